@@ -57,6 +57,15 @@ pub fn check_set_name(name: &str) -> Result<(), NameError> {
     check_len(name, SET_NAME_LEN_MAX)
 }
 
+/// Checks the name of a bare pod: a DNS subdomain that is short enough for a host name.
+///
+/// # Errors
+/// If it is no such name.
+pub fn check_pod_name(name: &str) -> Result<(), NameError> {
+    check_len(name, LABEL_LEN_MAX)?;
+    check_subdomain(name)
+}
+
 /// Checks a DNS label: namespaces, services, containers, ports, claim templates.
 ///
 /// # Errors

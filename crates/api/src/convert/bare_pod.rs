@@ -3,7 +3,7 @@
 use super::check::{At, FieldError};
 use super::meta::all_marks_from_wire;
 use super::template::{Owner, check_size, pod_template_from_wire, tolerations_from_wire};
-use crate::name::check_label;
+use crate::name::check_pod_name;
 use crate::v1;
 use codec::template_hash;
 use domain::id::Key;
@@ -14,7 +14,7 @@ use domain::spec::{Template, Toleration};
 /// # Errors
 /// The first field that breaks a rule.
 pub fn pod_from_wire(wire: &v1::Pod) -> Result<(Key, Template), FieldError> {
-    let key = all_marks_from_wire(wire.metadata.as_ref(), check_label)?.key;
+    let key = all_marks_from_wire(wire.metadata.as_ref(), check_pod_name)?.key;
     let at = At::root("spec");
     let spec = at.required(wire.spec.as_ref())?;
     check_size(spec, at)?;

@@ -130,13 +130,15 @@ impl<'a> At<'a> {
 
     pub(super) fn labels(&self, wire: &BTreeMap<String, String>) -> Result<Labels, FieldError> {
         self.within(LABEL_BYTES_MAX, wire.iter())?;
-        self.pairs(wire, check_label_value)
+        self.pairs(wire, |key, value| check_label_key(key).and_then(|()| check_label_value(value)))
     }
 
-    /// Keys as in labels, and values of any kind.
+    /// Keys as in labels but in any case, and values of any kind.
     pub(super) fn annotations(&self, wire: &BTreeMap<String, String>) -> Result<Labels, FieldError> {
         self.within(ANNOTATION_BYTES_MAX, wire.iter().filter(|(key, _)| *key != LAST_APPLIED))?;
-        self.pairs(wire, |_| Ok(()))
+        self.pairs(wire, |key, _| {
+            check_label_key(key).or_else(|error| check_label_key(&key.to_ascii_lowercase()).or(Err(error)))
+        })
     }
 
     /// Refuses keys and values of more than `max` bytes together.
@@ -171,10 +173,10 @@ impl<'a> At<'a> {
     fn pairs(
         &self,
         wire: &BTreeMap<String, String>,
-        check_value: impl Fn(&str) -> Result<(), NameError>,
+        check: impl Fn(&str, &str) -> Result<(), NameError>,
     ) -> Result<Labels, FieldError> {
         let pair = |(key, value): (&String, &String)| {
-            check_label_key(key).and_then(|()| check_value(value)).map_err(|error| self.refuse(error))?;
+            check(key, value).map_err(|error| self.refuse(error))?;
             Ok((key.as_str().into(), value.as_str().into()))
         };
         wire.iter().map(pair).collect()

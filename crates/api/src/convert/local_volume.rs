@@ -1,13 +1,12 @@
 //! Volumes that are made with the pod and end with it, both ways.
 
-use super::check::{At, FieldError, once};
+use super::check::{At, FieldError};
 use super::config::check_key;
 use super::env::{config_ref, field_to_wire, file_field_from_wire, resource_from_wire, resource_to_wire};
 use crate::quantity::{format_bytes, parse_bytes};
 use crate::v1;
 use domain::config::ConfigKind;
 use domain::spec::{EnvValue, FieldFile, KeyFile, LocalSource, LocalVolume, Projection};
-use std::collections::BTreeSet;
 
 const MODE_DEFAULT: u32 = 0o644;
 const MODE_MAX: i32 = 0o777;
@@ -95,13 +94,12 @@ fn empty_dir_from_wire(wire: &v1::EmptyDirVolumeSource, at: At<'_>) -> Result<Lo
 }
 
 fn items_from_wire(wire: &[v1::KeyToPath], at: At<'_>) -> Result<Vec<KeyFile>, FieldError> {
-    let mut seen = BTreeSet::new();
     let mut items = Vec::with_capacity(wire.len());
     for (index, item) in wire.iter().enumerate() {
         let at = at.item("items", index);
         let key = at.to("key").not_empty(&item.key)?;
         check_key(key).map_err(|rule| at.to("key").refuse(rule))?;
-        once(&mut seen, file_path(&item.path, at.to("path"))?, at.to("path"))?;
+        file_path(&item.path, at.to("path"))?;
         items.push(KeyFile {
             key: key.into(),
             path: item.path.clone(),
@@ -112,11 +110,10 @@ fn items_from_wire(wire: &[v1::KeyToPath], at: At<'_>) -> Result<Vec<KeyFile>, F
 }
 
 fn fields_from_wire(wire: &[v1::DownwardApiVolumeFile], at: At<'_>) -> Result<Vec<FieldFile>, FieldError> {
-    let mut seen = BTreeSet::new();
     let mut items = Vec::with_capacity(wire.len());
     for (index, item) in wire.iter().enumerate() {
         let at = at.item("items", index);
-        once(&mut seen, file_path(&item.path, at.to("path"))?, at.to("path"))?;
+        file_path(&item.path, at.to("path"))?;
         let value = match (&item.field_ref, &item.resource_field_ref) {
             (Some(field), None) => file_field_from_wire(field, at.to("fieldRef"))?,
             (None, Some(resource)) => {

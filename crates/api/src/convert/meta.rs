@@ -1,6 +1,6 @@
 //! Names, identity and marks of objects.
 
-use super::check::{At, FieldError, labels_to_wire, once};
+use super::check::{At, FieldError, labels_to_wire};
 use super::owners::reference_to_wire;
 use crate::name::{NameError, check_label, check_label_key};
 use crate::time::{format_ms, format_with_ms};
@@ -10,7 +10,7 @@ use domain::id::{Key, Name};
 use domain::object::Meta;
 use domain::spec::Labels;
 use domain::uid_text;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// More finalizers than this are refused: each is the word of a program that has to remove it.
 const FINALIZERS_MAX: usize = 100;
@@ -92,15 +92,11 @@ pub fn finalizers_of(finalizers: &[String]) -> Result<Vec<Name>, FieldError> {
 /// Reads finalizers, which are spelled like the keys of labels.
 pub(super) fn finalizers_from_wire(finalizers: &[String], at: At<'_>) -> Result<Vec<Name>, FieldError> {
     at.to("finalizers").at_most(FINALIZERS_MAX, finalizers.len())?;
-    let mut seen = BTreeSet::new();
-    let mut names = Vec::with_capacity(finalizers.len());
-    for (index, finalizer) in finalizers.iter().enumerate() {
-        let at = at.item("finalizers", index);
-        let name = at.name(finalizer, check_label_key)?;
-        once(&mut seen, finalizer, at)?;
-        names.push(name);
-    }
-    Ok(names)
+    finalizers
+        .iter()
+        .enumerate()
+        .map(|(index, name)| at.item("finalizers", index).name(name, check_label_key))
+        .collect()
 }
 
 pub(super) fn meta_to_wire(state: &State, key: &Key, meta: &Meta) -> v1::ObjectMeta {

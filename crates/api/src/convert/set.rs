@@ -71,7 +71,7 @@ pub fn set_from_wire(wire: &v1::StatefulSet) -> Result<Desired<SetSpec>, FieldEr
         conditions,
         service_name,
         policy: at.to("podManagementPolicy").word(&spec.pod_management_policy, &policies)?,
-        update: update_from_wire(spec.update_strategy.as_ref(), start, at.to("updateStrategy"))?,
+        update: update_from_wire(spec.update_strategy.as_ref(), at.to("updateStrategy"))?,
         template: Arc::new(Template { hash: template_hash(&template), ..template }),
         claim_templates,
         min_ready_ms: at.to("minReadySeconds").seconds(spec.min_ready_seconds.into())?,
@@ -169,11 +169,7 @@ fn retention_to_wire(retention: ClaimRetention) -> v1::StatefulSetPersistentVolu
     }
 }
 
-fn update_from_wire(
-    wire: Option<&v1::StatefulSetUpdateStrategy>,
-    start: Ordinal,
-    at: At<'_>,
-) -> Result<UpdateStrategy, FieldError> {
+fn update_from_wire(wire: Option<&v1::StatefulSetUpdateStrategy>, at: At<'_>) -> Result<UpdateStrategy, FieldError> {
     let Some(wire) = wire else { return Ok(UpdateStrategy::default()) };
     let rolling = at.to("type").word(&wire.r#type, &[("RollingUpdate", true), ("OnDelete", false)])?;
     let at = at.to("rollingUpdate");
@@ -183,11 +179,6 @@ fn update_from_wire(
         None => Ok(UpdateStrategy::default()),
         Some(bounds) => {
             let partition = Ordinal(at.to("partition").count(bounds.partition.unwrap_or(0))?);
-            // The partition is an ordinal. A number below the first ordinal was most likely meant as an offset from it.
-            if Ordinal(0) < partition && partition < start {
-                let rule = format_args!("must be 0 (update all pods) or an ordinal of the set, which begin at {start}");
-                return Err(at.to("partition").refuse(rule));
-            }
             let max_unavailable = amount_from_wire(bounds.max_unavailable.as_deref(), at.to("maxUnavailable"))?;
             Ok(UpdateStrategy::RollingUpdate { partition, max_unavailable })
         }

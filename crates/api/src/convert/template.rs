@@ -118,7 +118,12 @@ pub(super) fn pod_template_from_wire(
     }
     let (init_containers, containers) = containers_from_wire(spec, &mountable, at)?;
     let affinities = affinities_from_wire(spec.affinity.as_ref(), at.to("affinity"))?;
-    let grace = spec.termination_grace_period_seconds.unwrap_or(GRACE_SECONDS_DEFAULT);
+    let grace = match spec.termination_grace_period_seconds {
+        None => GRACE_SECONDS_DEFAULT,
+        // Kubernetes gives such a pod one second.
+        Some(..0) => 1,
+        Some(seconds) => seconds,
+    };
     Ok(Template {
         hash: 0,
         labels: meta_at.to("labels").labels(&meta.labels)?,

@@ -17,6 +17,7 @@ pub(super) fn advice(object: &Object) -> Vec<(String, String)> {
             format!("`{field}` has no effect: a pod has its own name as host name, below the service of its set");
         advice.push((format!("{top}.{field}"), sentence));
     }
+    advice.extend(set.spec.as_ref().and_then(of_partition));
     let mounts = spec.init_containers.iter().chain(&spec.containers).flat_map(|one| &one.volume_mounts);
     let mounted: BTreeSet<&String> = mounts.map(|mount| &mount.name).collect();
     for (index, claim) in set.spec.iter().flat_map(|spec| &spec.volume_claim_templates).enumerate() {
@@ -28,9 +29,24 @@ pub(super) fn advice(object: &Object) -> Vec<(String, String)> {
     advice
 }
 
+/// A partition below the first ordinal was most likely meant as an offset from it.
+fn of_partition(spec: &v1::StatefulSetSpec) -> Option<(String, String)> {
+    let start = spec.ordinals.as_ref()?.start;
+    let partition = spec.update_strategy.as_ref()?.rolling_update.as_ref()?.partition?;
+    (1..start).contains(&partition).then(|| {
+        let sentence =
+            format!("`partition` is an ordinal, and those of the set begin at {start}: all pods are updated");
+        ("spec.updateStrategy.rollingUpdate.partition".to_owned(), sentence)
+    })
+}
+
 /// The path of each such field of the containers of a pod, and a sentence. `top` is the path of the spec.
 pub(super) fn of_pod_spec(spec: &v1::PodSpec, top: &str) -> Vec<(String, String)> {
     let mut advice = Vec::new();
+    if spec.termination_grace_period_seconds.is_some_and(i64::is_negative) {
+        let sentence = "a negative `terminationGracePeriodSeconds` counts as 1".to_owned();
+        advice.push((format!("{top}.terminationGracePeriodSeconds"), sentence));
+    }
     for (list, containers) in [("initContainers", &spec.init_containers), ("containers", &spec.containers)] {
         for (index, container) in containers.iter().enumerate() {
             let mut add =

@@ -16,7 +16,8 @@ use schema::validation::{self, Cause};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// The most replica sets without pods that a deployment keeps. Kubernetes' word for "all" is the highest number.
+/// The most replica sets without pods that a deployment keeps, and the most old revisions of a set.
+/// Kubernetes' word for "all" is the highest number.
 const REVISION_HISTORY_MAX: u32 = 1_000;
 
 const CLAIMS: &str = "volumeClaimTemplates";
@@ -200,12 +201,6 @@ impl Planning<'_> {
 
     /// The spec of a deployment, a replica set or a daemon set.
     fn workload(&self, kind: WorkloadKind, object: &Value, warnings: &mut Vec<String>) -> Result<WorkloadSpec, Causes> {
-        if self.key.name.as_str().contains('.') {
-            return Err(vec![cause(
-                "metadata.name",
-                "must not contain dots: it is a part of the host names of its pods",
-            )]);
-        }
         let given = &object["spec"];
         let number = |field: &str| given[field].as_u64().unwrap_or(0);
         let mut spec = pods_of_workload(object, warnings)?;
@@ -315,6 +310,12 @@ fn read(mut object: Value, warnings: &mut Vec<String>) -> Result<Object, Causes>
     let place = if object["kind"] == "StatefulSet" { "/spec/template/spec" } else { "/spec" };
     if let Some(spec) = object.pointer_mut(place) {
         remove_defaults(spec);
+    }
+    if let Some(limit) = object.pointer_mut("/spec/revisionHistoryLimit")
+        && limit.as_u64().is_none_or(|limit| limit > u64::from(REVISION_HISTORY_MAX))
+    {
+        *limit = REVISION_HISTORY_MAX.into();
+        warnings.push(format!("spec.revisionHistoryLimit: at most {REVISION_HISTORY_MAX} old revisions are kept"));
     }
     let (wire, notes) = manifest::read_json(&object).map_err(causes_of_manifest)?;
     warnings.extend(notes.into_iter().map(|note| note.message));

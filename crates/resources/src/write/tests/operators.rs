@@ -93,3 +93,37 @@ fn an_added_toleration_places_a_pod_and_comes_back_as_it_was_written() {
     }
     assert!(cluster.write(&pod, patch(&json!([{"key": "a"}]))).unwrap_err().contains("spec.tolerations"));
 }
+
+#[test]
+fn odd_values_that_kubernetes_takes_come_back_as_they_were_written() {
+    let set = manifest::parse_value("set", SET).unwrap();
+    let patches = [
+        json!({"metadata": {"annotations": {"Example.com/team": "red"}}}),
+        json!({"metadata": {"finalizers": ["a.test/b", "a.test/b"]}}),
+        json!({"spec": {"ordinals": {"start": 5}, "updateStrategy": {"rollingUpdate": {"partition": 1}}}}),
+        json!({"spec": {"revisionHistoryLimit": i32::MAX}}),
+        json!({"spec": {"revisionHistoryLimit": -1}}),
+        json!({"spec": {"template": {"spec": {"terminationGracePeriodSeconds": -1}}}}),
+    ];
+    for patch in patches {
+        let set = api::patch::patched(set.clone(), &patch, PatchKind::Merge).unwrap();
+        assert_eq!(Cluster::new().check(&set), Ok(()), "{patch}");
+    }
+    let items = json!([{"key": "a", "path": "file"}, {"key": "b", "path": "file"}]);
+    let mut pod = pod_with("volumes", json!([{"name": "files", "configMap": {"name": "c", "items": items}}]));
+    pod["metadata"]["name"] = "shop-1.2".into();
+    pod["spec"]["containers"][0]["ports"] = json!([{"containerPort": 1}, {"containerPort": 1}]);
+    assert_eq!(Cluster::new().check(&pod), Ok(()));
+    for kind in ["DaemonSet", "Deployment", "ReplicaSet"] {
+        let mut cluster = Cluster::new();
+        assert_eq!(cluster.check(&workload_of(kind)), Ok(()));
+        assert_eq!(cluster.state().pods.len(), 1, "{kind}");
+    }
+}
+
+fn workload_of(kind: &str) -> Value {
+    let template =
+        json!({"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "main", "image": "a"}]}});
+    json!({"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": "shop-1.2"},
+        "spec": {"selector": {"matchLabels": {"a": "b"}}, "template": template}})
+}
