@@ -89,6 +89,7 @@ impl WorkloadStatus {
         let is_complete = !now.newest.as_str().is_empty()
             && [now.replicas, now.updated, now.available] == [deployment.spec.replicas; 3];
         now.progress = match before.progress {
+            Progress::TimedOut if deployment.spec.rollout.is_paused => Progress::TimedOut,
             _ if deployment.spec.rollout.is_paused => Progress::Paused,
             _ if is_complete => Progress::Complete,
             Progress::Complete if is_same_rollout && now.replicas == now.updated => Progress::Complete,

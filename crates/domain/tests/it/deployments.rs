@@ -169,6 +169,17 @@ fn a_rollout_without_progress_times_out_and_goes_on() {
 }
 
 #[test]
+fn a_pause_does_not_hide_a_missed_deadline() {
+    let mut story = Story::deployed(workload(2, "a", bounds(1, 0)));
+    let mut spec = workload(2, "bad", bounds(1, 0));
+    deploy_broken(&mut story, spec.clone());
+    story.pass(600_000);
+    spec.rollout.is_paused = true;
+    story.deploy(spec);
+    assert_eq!(story.status().progress, Progress::TimedOut);
+}
+
+#[test]
 fn a_rollout_waits_until_a_new_pod_has_been_ready_for_long_enough() {
     let mut story = Story::deployed(workload(1, "a", bounds(1, 0)));
     story.deploy(WorkloadSpec { min_ready_ms: 5_000, ..workload(1, "b", bounds(1, 0)) });
