@@ -1,10 +1,10 @@
-//! The kept fields of a template that have an effect. This module alone knows their paths and their JSON.
+//! The kept fields of a template or a service that have an effect. This module alone knows their paths and their JSON.
 //!
 //! They got their effect after a release had stored them as kept fields, and they stay there so that the digests of templates stay.
 //! A new field with an effect gets a field of its own instead. gRPC stores any JSON here, so a value of another type counts as none.
 
 use crate::id::Name;
-use crate::spec::{KeptFields, Template};
+use crate::spec::{Exposure, KeptFields, ServiceSpec, Template};
 use serde_json::Value;
 use std::borrow::Cow;
 
@@ -164,5 +164,13 @@ impl Template {
     pub(crate) fn forget_kept_of_volumes(&mut self, prefix: &str) {
         let prefix = format!("volumes/{prefix}");
         self.kept.retain(|path, _| !path.as_str().starts_with(&prefix));
+    }
+}
+
+impl ServiceSpec {
+    /// Whether it is a load balancer with `allocateLoadBalancerNodePorts: false`.
+    pub(crate) fn declines_node_ports(&self) -> bool {
+        let json = self.kept.get(&"allocateLoadBalancerNodePorts".into());
+        self.exposure == Exposure::LoadBalancer && json.is_some_and(|json| json.as_str() == "false")
     }
 }

@@ -92,7 +92,7 @@ const TREATMENTS: &[(&str, &str, Treatment)] = &[
     ("CsiPersistentVolumeSource", "readOnly", Refuse("set readOnly where the volume is mounted")),
     (
         "ServiceSpec",
-        "allocateLoadBalancerNodePorts externalIPs healthCheckNodePort loadBalancerClass loadBalancerIP loadBalancerSourceRanges",
+        "externalIPs healthCheckNodePort loadBalancerClass loadBalancerIP loadBalancerSourceRanges",
         Keep("a service is reached at its own address and at its node ports"),
     ),
     (
@@ -100,6 +100,7 @@ const TREATMENTS: &[(&str, &str, Treatment)] = &[
         "externalTrafficPolicy internalTrafficPolicy trafficDistribution sessionAffinity sessionAffinityConfig",
         Keep("connections go to all ready pods in turn"),
     ),
+    ("ServiceSpec", "allocateLoadBalancerNodePorts", Follow),
     ("ServiceSpec", "ipFamilies ipFamilyPolicy", Keep("services have IPv4 addresses")),
     ("ServiceSpec", "externalName", Refuse("names of the cluster lead only to pods")),
     ("ServicePort", "appProtocol", Keep("connections are passed on unchanged")),

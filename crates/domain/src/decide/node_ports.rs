@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 /// The ports of nodes that services may have, as in Kubernetes.
 const NODE_PORTS: RangeInclusive<u32> = 30_000..=32_767;
 
-/// The specification with a node port for each port: the requested one, its former one, or a free one.
+/// The specification with a node port for each port: the requested one, its former one, or a free one unless it declines that.
 pub(super) fn assign(state: &State, key: &Key, wanted: &ServiceSpec) -> Result<ServiceSpec, Rejection> {
     let mut spec = wanted.clone();
     if spec.exposure == Exposure::ClusterIp {
@@ -39,6 +39,9 @@ pub(super) fn assign(state: &State, key: &Key, wanted: &ServiceSpec) -> Result<S
     for port in spec.ports.iter_mut().filter(|port| port.node_port == 0) {
         let had = former.iter().find(|known| known.name == port.name).map_or(0, |known| known.node_port);
         port.node_port = if had != 0 && taken.insert(had) { had } else { 0 };
+    }
+    if spec.declines_node_ports() {
+        return Ok(spec);
     }
     // Clusters of one machine begin their search at different ports.
     let start =

@@ -127,3 +127,14 @@ fn workload_of(kind: &str) -> Value {
     json!({"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": "shop-1.2"},
         "spec": {"selector": {"matchLabels": {"a": "b"}}, "template": template}})
 }
+
+#[test]
+fn a_load_balancer_that_declines_node_ports_has_only_those_that_it_names() {
+    let ports = json!([{"name": "a", "port": 1}, {"name": "b", "port": 2, "nodePort": 30_002}]);
+    let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "shop"},
+        "spec": {"type": "LoadBalancer", "allocateLoadBalancerNodePorts": false, "ports": ports}});
+    let mut cluster = Cluster::new();
+    cluster.check(&service).unwrap();
+    let ports = cluster.get(&service)["spec"]["ports"].take();
+    assert_eq!([0, 1].map(|at| ports[at]["nodePort"].as_u64()), [None, Some(30_002)]);
+}
