@@ -46,6 +46,8 @@ pub(crate) struct Pod {
     started_at_ms: u64,
     /// Whether [`FIRST_PROCESS`] was asked to stop, because the pod has no more work.
     has_ended_first_process: bool,
+    /// Whether it is gone, and its containers had all ended well by then.
+    has_left_with_success: bool,
     sizes: Sizes,
     mounts: Mounts,
     /// The last report in the outbox. At first, the status that the control plane assumes without any report.
@@ -86,6 +88,7 @@ impl Pod {
             failure: Failure::default(),
             started_at_ms: 0,
             has_ended_first_process: false,
+            has_left_with_success: false,
             sizes: Sizes::default(),
             mounts: Mounts::default(),
             reported: Some(reported),
@@ -130,6 +133,7 @@ impl Pod {
             sizes: Sizes::default(),
             mounts: Mounts::default(),
             has_ended_first_process: false,
+            has_left_with_success: false,
             reported: None,
         }
     }
@@ -224,6 +228,7 @@ impl Pod {
             (Stage::Active, input) => self.on_container_change(now_ms, input),
             (Stage::Cleaning, Input::PodCleaned { .. }) => {
                 self.stage = Stage::Gone;
+                self.has_left_with_success = self.outcome() == Some(true);
                 self.containers.clear();
                 self.failure = Failure::default();
             }
@@ -579,6 +584,7 @@ impl Pod {
             {
                 (Some(_), _) | (None, Some(false)) => Phase::Failed,
                 (None, Some(true)) => Phase::Succeeded,
+                (None, None) if self.has_left_with_success => Phase::Succeeded,
                 (None, None) if has_started => Phase::Running,
                 (None, None) => Phase::Pending,
             },

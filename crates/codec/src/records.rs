@@ -350,7 +350,10 @@ record! {
         23: options since 2, 24: ephemeral since 4, 25: deadline_ms since 4, 26: readiness_gates since 4,
     }
     WorkloadSpec { 1: replicas, 2: selector, 3: conditions, 4: template, 5: min_ready_ms, 6: rollout, 7: job, 8: cron }
-    JobSpec { 1: completions, 2: is_indexed, 3: backoff_limit, 4: deadline_ms, 5: ttl_ms, 6: is_suspended, 7: has_own_selector }
+    JobSpec {
+        1: completions, 2: is_indexed, 3: backoff_limit, 4: deadline_ms, 5: ttl_ms, 6: is_suspended, 7: has_own_selector,
+        8: awaits_result since 4,
+    }
     CronSpec {
         1: schedule, 2: text, 3: concurrency, 4: starting_deadline_ms, 5: is_suspended, 6: completed_max, 7: failed_max,
         8: job_labels, 9: job_annotations,

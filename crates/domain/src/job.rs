@@ -3,6 +3,7 @@
 
 use crate::event::Event;
 use crate::id::{Key, Name, Uid, uid_text};
+use crate::level::EventLevel;
 use crate::object::Pod;
 use crate::object_kind::ObjectKind;
 use crate::plan::stateful_set::is_over;
@@ -17,6 +18,9 @@ pub const LABEL_JOB_NAME: &str = "batch.kubernetes.io/job-name";
 pub const LABEL_JOB_UID: &str = "batch.kubernetes.io/controller-uid";
 /// The label and the annotation with the index of a pod.
 pub const COMPLETION_INDEX: &str = "batch.kubernetes.io/job-completion-index";
+
+/// Older servers do not know [`JobSpec::awaits_result`].
+pub const AWAITED_RESULTS_SINCE: EventLevel = EventLevel(4);
 
 /// The pause after a failure. It doubles with each further one in a row.
 const BACK_OFF_MS_FIRST: u64 = 10_000;
@@ -39,6 +43,9 @@ pub struct JobSpec {
     pub is_suspended: bool,
     /// Whether its selector is the user's, and is not made of its uid.
     pub has_own_selector: bool,
+    /// `podReplacementPolicy: Failed`: a deleted pod that ends well within its grace period has succeeded. Otherwise it has failed,
+    /// because many programs end with exit code 0 when they are interrupted.
+    pub awaits_result: bool,
 }
 
 /// What a job or a cron job has done so far. It outlasts the pods and the jobs that did it. Times are 0 until they have come.
@@ -244,6 +251,13 @@ impl State {
     pub(crate) fn former_job_of<'a>(&self, key: &Key, pod: &'a Pod) -> Option<&'a Name> {
         let owner = pod.meta.controller().filter(|owner| owner.known == Some(ObjectKind::Job))?;
         (pod.may_run() && self.controller_of(WorkloadKind::Job, key, &pod.meta).is_none()).then_some(&owner.name)
+    }
+
+    /// Whether a pod that is being stopped may still succeed. One that its own job has stopped may not.
+    pub(crate) fn awaits_result(&self, key: &Key, pod: &Pod) -> bool {
+        pod.may_run()
+            && pod.deletion.as_ref().is_some_and(|deletion| !deletion.is_dismissal)
+            && self.job_of(key, pod).is_some_and(|(_, job)| job.spec.job.awaits_result && job.run.verdict.is_none())
     }
 
     /// Counts a pod that ends in its job. This is a part of the decision that reports or removes the pod, because no planner would

@@ -651,6 +651,21 @@ fn a_finished_pod_is_released_only_by_order_and_never_starts_again() {
     }
 }
 
+#[test]
+fn the_last_report_of_a_stopped_pod_says_whether_it_has_succeeded() {
+    let restart = domain::spec::RestartPolicy::Never;
+    let pod = pod_of(Template { containers: vec![named("main")], restart, ..Template::default() });
+    for code in [0, 143] {
+        let mut agent = Agent::new();
+        agent.assign(&pod, &[]);
+        agent.started("main");
+        agent.assign(&stopping(&pod, 30_000), &[]);
+        agent.exited("main", code);
+        agent.step(Input::PodCleaned { uid: UID });
+        assert_eq!(agent.status.phase == Phase::Succeeded, code == 0);
+    }
+}
+
 fn failure(reason: &str) -> Failure {
     Failure { reason: Name::new(reason), message: "the registry says no".to_owned() }
 }

@@ -18,6 +18,7 @@ fn applied(kind: WorkloadKind) -> Event {
         ttl_ms: Some(0),
         is_suspended: true,
         has_own_selector: true,
+        awaits_result: false,
     };
     let cron = CronSpec {
         schedule: Schedule { minutes: 1 << 59, hours: 2, days: 4, months: 8, weekdays: 16, is_either_day: true },

@@ -266,6 +266,7 @@ pub(super) fn report(
     }
     let (mut events, mut gone, mut released, mut grown) = (Vec::new(), Vec::new(), Vec::new(), BTreeSet::new());
     let mut own = Vec::new();
+    let mut succeeded = Vec::new();
     // If there is more than one report about a pod, the last one is the newest.
     let newest: BTreeMap<Uid, usize> = reports.iter().enumerate().map(|(index, report)| (report.uid, index)).collect();
     for (_, report) in reports.iter().enumerate().filter(|(index, report)| newest[&report.uid] == *index) {
@@ -280,7 +281,14 @@ pub(super) fn report(
         if let Some(pod) = state.pods.get(&report.pod)
             && (is_own(pod) || is_on(Mutant::SupersededReport))
         {
-            if report.is_gone {
+            // As in Kubernetes, a pod that the shutdown of its node has stopped fails whatever its exit code is.
+            let has_succeeded = report.status.phase == Phase::Succeeded && node.shutdown.is_none();
+            if report.is_gone && has_succeeded && state.awaits_result(&report.pod, pod) {
+                let status = agent_texts::shortened(&report.status, &pod.template).into_owned();
+                events.extend(state.count_in_job(&report.pod, pod, true));
+                events.push(Event::PodReported { pod: report.pod.clone(), uid: report.uid, status: status.clone() });
+                succeeded.push((&report.pod, Pod { status, ..Pod::clone(pod) }));
+            } else if report.is_gone {
                 gone.push((&report.pod, &**pod));
             } else if report.is_released {
                 released.extend(state.is_finished(pod).then_some((&report.pod, &**pod)));
@@ -290,6 +298,7 @@ pub(super) fn report(
         }
     }
     events.extend(storage_clients::report(state, name, &own));
+    gone.extend(succeeded.iter().map(|(key, pod)| (*key, pod)));
     events.extend(removal_of_all(state, &gone, &RemovalCause::Stopped));
     events.extend(release(state, &events, &released));
     // The end of a pod may be reported just after a user has force-deleted it.

@@ -211,3 +211,20 @@ fn a_finished_pod_keeps_its_place_until_all_servers_know_how_to_release_it() {
     story.rest();
     assert!(story.pod("once").is_some_and(|pod| pod.released.is_some() && pod.status.phase == Succeeded));
 }
+
+#[test]
+fn a_deleted_pod_that_ends_well_succeeds_only_if_its_job_awaits_the_result() {
+    for (awaits_result, is_dismissed, expected) in [(true, false, (1, 0)), (false, false, (0, 1)), (true, true, (0, 0))]
+    {
+        let mut spec = job(1, Some(1));
+        spec.job.awaits_result = awaits_result;
+        let mut story = Story::working(spec);
+        let pod = story.live().remove(0);
+        story.edit(WorkloadKind::Job, "work", |spec| spec.job.is_suspended = is_dismissed);
+        story.delete_pod(&pod);
+        let status = PodStatus { phase: Succeeded, ..PodStatus::default() };
+        story.report(&pod, PodReport { status, is_gone: true, ..PodReport::default() });
+        assert_eq!((story.run().succeeded, story.run().failed), expected);
+        assert!(story.names().is_empty());
+    }
+}

@@ -98,6 +98,7 @@ fn with_settings(spec: WorkloadSpec, given: &Value) -> Result<WorkloadSpec, Caus
         ttl_ms: milliseconds(&given["ttlSecondsAfterFinished"]),
         is_suspended: given["suspend"] == true,
         has_own_selector: given["manualSelector"] == true,
+        awaits_result: given["podReplacementPolicy"] == "Failed",
     };
     if job.is_indexed && job.completions > Some(INDEXES_MAX) {
         causes.push(cause("spec.completions", format!("an Indexed job may have {INDEXES_MAX}")));

@@ -9,6 +9,7 @@ use api::manifest::{self, ManifestError, Object};
 use api::v1;
 use domain::ObjectKind;
 use domain::extra::{TEMPLATE_META_SINCE, TemplateMeta};
+use domain::job::AWAITED_RESULTS_SINCE;
 use domain::record::{Record, Value as Typed};
 use domain::spec::{Amount, KeptFields, SetSpec, Template};
 use domain::workload::{Rolling, Rollout, Workload, WorkloadKind, WorkloadSpec};
@@ -33,13 +34,14 @@ impl Planning<'_> {
     /// The typed spec of an object, completed from the stored one.
     pub(super) fn convert(&self, object: &Value, warnings: &mut Vec<String>) -> Result<Converted, Causes> {
         if let Some(kind) = WorkloadKind::of(self.kind) {
-            let spec = match kind {
+            let mut spec = match kind {
                 WorkloadKind::CronJob => self.cron_job(object, warnings)?,
                 WorkloadKind::Job => self.job(object, warnings)?,
                 WorkloadKind::DaemonSet | WorkloadKind::Deployment | WorkloadKind::ReplicaSet => {
                     self.workload(kind, object, warnings)?
                 }
             };
+            spec.job.awaits_result &= self.state.event_level >= AWAITED_RESULTS_SINCE;
             let value = Typed::Workload(kind, Arc::new(Workload { spec, ..Workload::default() }));
             return Ok(Converted { value, drops_claim: false });
         }
