@@ -71,11 +71,11 @@ impl Notice {
         if let Event::ReplicaSetScaled { deployment_uid, .. } = self.event() {
             return uid_text(&self.applied.cluster, *deployment_uid);
         }
-        if let Event::PodCreated { set, .. } = self.event() {
-            // The batch notes the new count of the set.
+        if let Some(maker) = maker_of(self.event()) {
+            // The batch notes the new count of the workload.
             let subjects = self.applied.batch.events.iter().zip(&self.applied.subjects);
-            let mut of_set = subjects.filter(|(event, _)| event.object() == (ObjectKind::StatefulSet, set.clone()));
-            return of_set
+            let mut of_maker = subjects.filter(|(event, _)| event.object() == maker);
+            return of_maker
                 .find_map(|(_, uid)| *uid)
                 .map(|uid| uid_text(&self.applied.cluster, uid))
                 .unwrap_or_default();
@@ -130,21 +130,35 @@ impl Notice {
     }
 }
 
-/// The object of an Event. People look for the steps of a rollout at its deployment, and for new pods at their set.
+/// The object of an Event. People look for the steps of a rollout at its deployment, and for new pods at their workload.
 fn object_of(event: &Event) -> (ObjectKind, Key) {
     match event {
         Event::ReplicaSetScaled { set, deployment, .. } => {
             (ObjectKind::Deployment, Key { name: deployment.clone(), ..set.clone() })
         }
-        Event::PodCreated { set, .. } => (ObjectKind::StatefulSet, set.clone()),
-        _ => event.object(),
+        _ => maker_of(event).unwrap_or_else(|| event.object()),
     }
+}
+
+/// The workload that creates a pod with this event.
+fn maker_of(event: &Event) -> Option<(ObjectKind, Key)> {
+    let (kind, namespace, name) = match event {
+        Event::PodCreated { set, .. } => (ObjectKind::StatefulSet, &set.namespace, &set.name),
+        Event::OwnedPodCreated { pod, owner } => (ObjectKind::ReplicaSet, &pod.namespace, owner),
+        Event::DaemonPodCreated { pod, owner, .. } => (ObjectKind::DaemonSet, &pod.namespace, owner),
+        Event::JobPodCreated { pod, job, .. } => (ObjectKind::Job, &pod.namespace, job),
+        _ => return None,
+    };
+    Some((kind, Key { namespace: namespace.clone(), name: name.clone() }))
 }
 
 /// The type and the reason of an event, if it is shown.
 fn sort_of(event: &Event) -> Option<(&'static str, &str)> {
     Some(match event {
-        Event::PodCreated { .. } => (NORMAL, "SuccessfulCreate"),
+        Event::PodCreated { .. }
+        | Event::OwnedPodCreated { .. }
+        | Event::DaemonPodCreated { .. }
+        | Event::JobPodCreated { .. } => (NORMAL, "SuccessfulCreate"),
         Event::PodBound { .. } => (NORMAL, "Scheduled"),
         Event::PodUnplaced { .. } => (WARNING, "FailedScheduling"),
         Event::PodReported { status, .. } => sort_of_report(status)?,

@@ -11,6 +11,20 @@ fn pod_with(field: &str, value: Value) -> Value {
     pod
 }
 
+fn command_of(cluster: &Cluster, object: &Value, part: Part, content: Content) -> Command {
+    let (resource, key) = place(object);
+    let write = Write {
+        resource: Arc::clone(resource),
+        key,
+        part,
+        content,
+        manager: Some("test".to_owned()),
+        unknown_fields: UnknownFields::Strict,
+        expected: None,
+    };
+    write.plan(cluster.state(), 1).unwrap().command.unwrap()
+}
+
 fn condition_of(object: &Value, kind: &str) -> Value {
     elements(&object["status"]["conditions"]).iter().find(|one| one["type"] == kind).cloned().unwrap_or_default()
 }
@@ -27,7 +41,7 @@ fn a_revision_comes_back_with_its_data() {
 #[test]
 fn a_written_condition_opens_and_closes_its_gate() {
     let pod = pod_with("readinessGates", json!([{"conditionType": "a.test/b"}, {"conditionType": "Initialized"}]));
-    let (resource, key) = place(&pod);
+    let (_, key) = place(&pod);
     let mut cluster = Cluster::new();
     cluster.check(&pod).unwrap();
     let record = &cluster.state().pods[&key];
@@ -44,16 +58,7 @@ fn a_written_condition_opens_and_closes_its_gate() {
     assert_eq!(condition_of(&cluster.get(&pod), "Ready")["reason"], "ReadinessGatesNotReady");
     for status in ["True", "False"] {
         let patch = json!({"status": {"conditions": [{"type": "a.test/b", "status": status}]}});
-        let write = Write {
-            resource: Arc::clone(resource),
-            key: key.clone(),
-            part: Part::Status,
-            content: Content::Patch(PatchKind::Strategic, patch),
-            manager: Some("test".to_owned()),
-            unknown_fields: UnknownFields::Strict,
-            expected: None,
-        };
-        cluster.submit(write.plan(cluster.state(), 1).unwrap().command.unwrap());
+        cluster.submit(command_of(&cluster, &pod, Part::Status, Content::Patch(PatchKind::Strategic, patch)));
         cluster.write(&pod, Content::Patch(PatchKind::Merge, json!({"metadata": {"labels": {"a": status}}}))).unwrap();
         assert_eq!(condition_of(&cluster.get(&pod), "Ready")["status"], status);
         assert_eq!(condition_of(&cluster.get(&pod), "ContainersReady")["status"], "True");
@@ -137,4 +142,20 @@ fn a_load_balancer_that_declines_node_ports_has_only_those_that_it_names() {
     cluster.check(&service).unwrap();
     let ports = cluster.get(&service)["spec"]["ports"].take();
     assert_eq!([0, 1].map(|at| ports[at]["nodePort"].as_u64()), [None, Some(30_002)]);
+}
+
+#[test]
+fn a_workload_has_an_event_for_each_pod_that_it_creates() {
+    let job = json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "work"},
+        "spec": {"template": {"spec": pod_with("restartPolicy", "Never".into())["spec"]}}});
+    for workload in [workload_of("ReplicaSet"), workload_of("DaemonSet"), job] {
+        let mut cluster = Cluster::new();
+        let command = command_of(&cluster, &workload, Part::Object, Content::Create(workload.clone(), 0));
+        let request = Request { actor: "user".into(), caller: "".into(), id: None, expected: None, command };
+        let Ok(Outcome::Committed(batch)) = cluster.0.submit(&request, 1) else { panic!("{workload}") };
+        let applied = Arc::new(domain::AppliedBatch::new(batch, cluster.state(), 0));
+        let notice = crate::Notice::of(&applied).find(|notice| notice.field("reason") == "SuccessfulCreate").unwrap();
+        assert_eq!(workload["kind"], notice.field("kind"));
+        assert_eq!(cluster.get(&workload)["metadata"]["uid"], notice.field("uid"));
+    }
 }
