@@ -498,7 +498,7 @@ record! {
     BudgetState { 1: expected, 2: healthy, 3: desired, 4: allowed }
     ClaimStatus { 1: size_bytes, 2: access, 3: growth, 4: is_growing, 5: refusal }
     PodSurroundings { 1: host_address, 2: former }
-    Remains { 1: kinds, 2: held }
+    Remains { 1: kinds, 2: held, 3: finalizers since 4 }
     WorkloadStatus {
         1: generation, 2: replicas, 3: ready, 4: available, 5: held, 6: updated, 7: wanted, 8: newest, 9: has_minimum,
         10: minimum_at_ms, 11: progress, 12: progress_at_ms,

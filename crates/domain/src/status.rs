@@ -19,10 +19,17 @@ use crate::workload::WorkloadKind;
 pub use daemon_set::DaemonSetStatus;
 pub use job::{ActiveJob, JobStatus};
 use mutants::{Mutant, is_on};
+use std::collections::BTreeSet;
 pub use workload::{Progress, WorkloadStatus};
 
 /// The most held pods that the status of a namespace names.
 const HELD_NAMES_MAX: usize = 10;
+/// The most finalizers that the status of a namespace names.
+const FINALIZER_NAMES_MAX: usize = 10;
+/// They are those of so many objects of each kind, because they are found anew for each change in the namespace.
+const FINALIZED_OBJECTS_MAX: usize = 100;
+/// Older servers do not know [`Remains::finalizers`].
+const REMAINING_FINALIZERS_SINCE: EventLevel = EventLevel(4);
 
 /// Older servers know neither noted statuses nor namespaces.
 pub const NOTED_SINCE: EventLevel = EventLevel(2);
@@ -75,6 +82,8 @@ pub struct Remains {
     pub kinds: Vec<ObjectKind>,
     /// Its first held pods.
     pub held: Vec<Name>,
+    /// The first finalizers of its objects.
+    pub finalizers: Vec<Name>,
 }
 
 /// The numbers of the pods of a set.
@@ -308,7 +317,19 @@ impl State {
 
     fn remains(&self, namespace: &Name) -> Remains {
         let held = self.held().filter(|(key, _)| key.namespace == *namespace).map(|(key, _)| key.name.clone());
-        Remains { kinds: self.kinds_in(namespace).collect(), held: held.take(HELD_NAMES_MAX).collect() }
+        let kinds: Vec<ObjectKind> = self.kinds_in(namespace).collect();
+        let mut finalizers: BTreeSet<&Name> = BTreeSet::new();
+        if self.event_level >= REMAINING_FINALIZERS_SINCE {
+            for &kind in &kinds {
+                let first = self.keys(kind, Some(namespace)).take(FINALIZED_OBJECTS_MAX);
+                finalizers.extend(first.flat_map(|key| self.finalizers(kind, &key)));
+            }
+        }
+        Remains {
+            kinds,
+            held: held.take(HELD_NAMES_MAX).collect(),
+            finalizers: finalizers.into_iter().take(FINALIZER_NAMES_MAX).cloned().collect(),
+        }
     }
 
     fn claim_status(&self, key: &Key, claim: &Claim) -> ClaimStatus {

@@ -197,6 +197,11 @@ fn complete_namespace(object: &mut Value, namespace: &Namespace) {
         let message = format!("it still has objects of these kinds: {kinds}");
         conditions.push(condition("NamespaceContentRemaining", true, since_ms, "SomeResourcesRemain", &message));
     }
+    if !remains.finalizers.is_empty() {
+        let finalizers = remains.finalizers.iter().map(Name::as_str).collect::<Vec<_>>().join(", ");
+        let message = format!("its objects still have these finalizers: {finalizers}");
+        conditions.push(condition("NamespaceFinalizersRemaining", true, since_ms, "SomeFinalizersRemain", &message));
+    }
     if !remains.held.is_empty() {
         let pods = remains.held.iter().map(Name::as_str).collect::<Vec<_>>().join(", ");
         let message = format!("held pods keep it until their nodes return, or you take an exit: {pods}");

@@ -92,7 +92,7 @@ pub(crate) fn additions() -> Vec<Event> {
         annotations: annotations.clone(),
         spec,
     };
-    let remains = Remains { kinds: vec![ObjectKind::Pod, LEASE], held: vec!["web-2".into()] };
+    let remains = Remains { kinds: vec![ObjectKind::Pod, LEASE], held: vec!["web-2".into()], finalizers: Vec::new() };
     vec![
         Event::NamespaceApplied { namespace: "shop".into(), labels: labels.clone(), annotations: annotations.clone() },
         Event::AccountCreated { namespace: "shop".into() },

@@ -89,6 +89,10 @@ impl Unnoted {
             (_, Event::AuthorityAdded { .. } | Event::AuthorityRemoved { .. }) => {
                 self.namespaces.extend(state.namespaces.keys().cloned());
             }
+            // A higher level may add to the status of an ending namespace.
+            (_, Event::EventLevelRaised { .. }) => {
+                self.objects.extend(state.keys(ObjectKind::Namespace, None).map(|key| (ObjectKind::Namespace, key)));
+            }
             (_, Event::NamespaceRemoved { .. }) => drop(self.namespaces.remove(&key.name)),
             (ObjectKind::Namespace, _) => {
                 self.namespaces.insert(key.name.clone());

@@ -13,7 +13,7 @@ const fn own_conditions(kind: ObjectKind) -> &'static [&'static str] {
         ObjectKind::Deployment => &["Available", "Progressing", HELD],
         ObjectKind::DaemonSet | ObjectKind::ReplicaSet | ObjectKind::StatefulSet => &[HELD],
         ObjectKind::Job => crate::job::CONDITIONS,
-        ObjectKind::Namespace => &["NamespaceContentRemaining", HELD],
+        ObjectKind::Namespace => &["NamespaceContentRemaining", "NamespaceFinalizersRemaining", HELD],
         ObjectKind::PersistentVolumeClaim => &["Bound", "Resizing", "FileSystemResizePending"],
         ObjectKind::PodDisruptionBudget => &["DisruptionAllowed"],
         _ => &[],
