@@ -169,6 +169,7 @@ fn of_record(resource: &Resource, bare: &State, record: &Record) -> Value {
 fn derived(bare: &State, record: &Record) -> Value {
     let mut object = to_json(&record_to_wire(bare, record));
     match &record.value {
+        Typed::Endpoints { .. } => drop(take(&mut object["metadata"], "annotations")),
         Typed::Attachment { .. } => {
             object["status"]["attachmentMetadata"] = json!({"fence": record.identity().to_string()})
         }

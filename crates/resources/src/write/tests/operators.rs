@@ -173,3 +173,15 @@ fn an_ending_namespace_names_the_finalizers_of_its_objects_once_all_servers_can(
     cluster.submit(Command::RaiseEventLevel { level: EventLevel(4) });
     assert!(text(&condition(&cluster)["message"]).ends_with("a.test/b"));
 }
+
+#[test]
+fn derived_endpoints_have_the_labels_of_their_service_and_not_its_annotations() {
+    let metadata = json!({"name": "db", "labels": {"a": "b"}, "annotations": {"c": "d"}});
+    let spec = json!({"clusterIP": "None", "selector": {"a": "b"}});
+    let mut cluster = Cluster::new();
+    cluster.put(&json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec})).unwrap();
+    let (_, endpoints) =
+        crate::tests::objects_of(cluster.state(), Resource::find("v1", "endpoints").unwrap()).remove(0);
+    assert_eq!(endpoints["metadata"]["labels"]["a"], "b");
+    assert!(endpoints["metadata"]["annotations"].is_null());
+}
