@@ -3,6 +3,7 @@
 
 #[cfg(test)]
 mod arbitrary;
+pub mod cel;
 mod conform;
 pub mod custom;
 pub mod defaults;

@@ -5,9 +5,11 @@ use super::pattern::Patterns;
 use super::scale::Scale;
 use super::schema::Schema;
 use super::{elements, is_established, text, texts};
+use crate::cel::{RuleTree, VALIDATIONS};
 use crate::normalize::Mismatch;
 use serde_json::Value;
 use std::cmp::{Ordering, Reverse};
+use std::sync::OnceLock;
 
 /// A custom resource with all its versions.
 #[derive(Debug)]
@@ -55,8 +57,10 @@ pub struct Version {
     pub selectable_fields: Vec<SelectableField>,
     pub(crate) schema: Schema,
     pub(super) kind: String,
-    /// The schema as JSON. Only OpenAPI needs its descriptions, and a text takes far less memory than a tree.
-    pub(super) source: String,
+    /// The schema as JSON, for OpenAPI and for compiling the rules. A text takes far less memory than a tree.
+    pub(crate) source: String,
+    /// The CEL rules, if the schema has any. The first write of an object compiles them.
+    pub(crate) cel_rules: Option<OnceLock<RuleTree>>,
 }
 
 impl Definition {
@@ -141,6 +145,7 @@ impl Version {
             schema: Schema::parse_root(source, patterns)?,
             kind: kind.to_owned(),
             source: source.to_string(),
+            cel_rules: has_cel_rules(source).then(OnceLock::new),
         })
     }
 
@@ -155,6 +160,12 @@ impl Version {
         object["kind"] = self.kind.as_str().into();
         Ok(())
     }
+}
+
+pub(super) fn has_cel_rules(schema: &Value) -> bool {
+    let properties = schema["properties"].as_object().into_iter().flat_map(|properties| properties.values());
+    let mut inner = properties.chain(schema.get("items")).chain(schema.get("additionalProperties"));
+    schema.get(VALIDATIONS).is_some() || inner.any(has_cel_rules)
 }
 
 /// Orders the names of versions by falling priority: `v2`, `v1`, `v2beta1`, `v1beta2`, `v1alpha1`, and then all other names

@@ -53,7 +53,7 @@ const FORMATS: [(&str, Accepts); 23] = [
 
 impl Format {
     /// The format with this name. Dashes in a name do not count.
-    pub(super) fn find(name: &str) -> Option<Self> {
+    pub(crate) fn find(name: &str) -> Option<Self> {
         let letters = |name: &'static str| name.chars().filter(|char| *char != '-');
         let wanted = name.replace('-', "");
         let (name, accepts) = FORMATS.into_iter().find(|(name, _)| letters(name).eq(wanted.chars()))?;
@@ -89,7 +89,7 @@ fn is_host_name(text: &str) -> bool {
 }
 
 /// An absolute URI, or an absolute path.
-fn is_uri(text: &str) -> bool {
+pub(crate) fn is_uri(text: &str) -> bool {
     let before_query = text.split('?').next().unwrap_or_default();
     let authority = before_query.split_once("://").and_then(|(_, rest)| rest.split('/').next()).unwrap_or_default();
     let host = authority.rsplit('@').next().unwrap_or_default();
@@ -119,9 +119,14 @@ fn is_date_time(text: &str) -> bool {
     })
 }
 
+/// A duration such as `1h30m`.
+pub(crate) fn is_go_duration(text: &str) -> bool {
+    is_match!(text, r"[-+]?(?:0|(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[nuµμm]?s|m|h))+)")
+}
+
 /// A duration of Go, or any text with a number before a unit, such as `3 days`.
 fn is_duration(text: &str) -> bool {
-    is_match!(text, r"[-+]?(?:0|(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[nuµμm]?s|m|h))+)")
+    is_go_duration(text)
         || is_match!(
             text,
             "(?is).*[0-9][[:space:]]*(?:(?:[nuµm]?s|m|hr?|d|wk?)(?:[^a-zµ].*)?|(?:nano|micro|milli|sec|min|hour|day|week).*)"

@@ -3,6 +3,7 @@
 //! A `CustomResourceDefinition` is a built-in kind. [`Definition`] is its parsed form, and each [`Version`] of that is an
 //! [`ObjectType`](crate::ObjectType). The rules of validation for both are in [`validation`](crate::validation).
 
+mod automaton;
 mod column;
 mod defaults;
 mod definition;
@@ -15,7 +16,7 @@ mod scale;
 pub(crate) mod schema;
 mod status;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod warnings;
 mod write;
 

@@ -1,16 +1,15 @@
 //! The patterns of schemas. They are written in Go's dialect of regular expressions.
 
-use regex_automata::nfa::thompson::{self, NFA, State, WhichCaptures};
-use regex_automata::util::primitives::StateID;
-use regex_automata::util::syntax;
+use super::automaton::Automaton;
+use regex_syntax::ParserBuilder;
 use std::collections::HashMap;
-use std::error::Error as _;
+use std::ops::Range;
 use std::sync::Arc;
 
 const SOURCE_BYTES_MAX: usize = 32 << 10;
 /// How deeply groups, repetitions and classes may be nested. The compiler recurses along them.
 const NESTING_MAX: u32 = 64;
-/// The limits of a definition that is written. The compiler needs several times the memory of its result.
+/// The limits of a definition that is written.
 const OF_WRITTEN: Limits = Limits { memory: 32 << 20, source_bytes: 128 << 10, wide_class: 512 << 10 };
 /// The limits of a stored definition: version 0.4 has taken larger patterns.
 const OF_STORED: Limits = Limits { memory: 64 << 20, source_bytes: usize::MAX, wide_class: 64 << 10 };
@@ -27,66 +26,19 @@ struct Limits {
 #[derive(Debug)]
 pub(crate) struct Pattern {
     pub(crate) source: String,
-    automaton: NFA,
+    automaton: Automaton,
 }
 
 impl Pattern {
-    /// Whether the pattern matches somewhere in a text, or `None` if the search takes more steps than are left. A step is one state
-    /// of the automaton at one byte. The searches of the library cannot be stopped, and an estimate from the size of the automaton
-    /// would refuse harmless patterns such as `^.{1,1000}$`.
+    /// Whether the pattern matches somewhere in a text, or `None` if the search takes more steps than are left. An estimate from the
+    /// size of the automaton would refuse harmless patterns such as `^.{1,1000}$`.
     pub(crate) fn is_match(&self, text: &str, steps_left: &mut usize) -> Option<bool> {
-        let automaton = &self.automaton;
-        let is_anchored = automaton.is_always_start_anchored();
-        *steps_left = steps_left.checked_sub(automaton.states().len() / 16)?;
-        // For each state, the position after the one at which it was visited last.
-        let mut visited = vec![0; automaton.states().len()];
-        let mut current = Vec::new();
-        let mut following = Vec::new();
-        for at in 0..=text.len() {
-            if at == 0 || !is_anchored && text.is_char_boundary(at) {
-                current.push(automaton.start_anchored());
-            } else if is_anchored && current.is_empty() {
-                break;
-            }
-            let byte = text.as_bytes().get(at).copied();
-            while let Some(id) = current.pop() {
-                *steps_left = steps_left.checked_sub(1)?;
-                if std::mem::replace(&mut visited[id.as_usize()], at + 1) == at + 1 {
-                    continue;
-                }
-                let next = match (automaton.state(id), byte) {
-                    (State::Match { .. }, _) => return Some(true),
-                    (State::ByteRange { trans }, Some(byte)) if trans.matches_byte(byte) => Some(trans.next),
-                    (State::Dense(ranges), Some(byte)) => ranges.matches_byte(byte),
-                    (State::Sparse(ranges), Some(byte)) => {
-                        *steps_left = steps_left.checked_sub(ranges.transitions.len() / 8)?;
-                        ranges.matches_byte(byte)
-                    }
-                    (state, _) => {
-                        self.follow_without_input(state, text, at, &mut current);
-                        None
-                    }
-                };
-                if let Some(next) = next {
-                    following.push(next);
-                }
-            }
-            std::mem::swap(&mut current, &mut following);
-        }
-        Some(false)
+        Some(self.automaton.search(text, 0, true, steps_left)?.is_some())
     }
 
-    /// Adds the states that a state leads to at the same position of the text.
-    fn follow_without_input(&self, state: &State, text: &str, at: usize, states: &mut Vec<StateID>) {
-        match state {
-            State::Look { look, next } if self.automaton.look_matcher().matches(*look, text.as_bytes(), at) => {
-                states.push(*next);
-            }
-            State::Union { alternates } => states.extend_from_slice(alternates),
-            State::BinaryUnion { alt1, alt2 } => states.extend_from_slice(&[*alt1, *alt2]),
-            State::Capture { next, .. } => states.push(*next),
-            _ => {}
-        }
+    /// The first match from a position on, if there is one. Returns `None` if the search takes more steps than are left.
+    pub(crate) fn find(&self, text: &str, from: usize, steps_left: &mut usize) -> Option<Option<Range<usize>>> {
+        self.automaton.search(text, from, false, steps_left)
     }
 }
 
@@ -124,23 +76,16 @@ impl Patterns {
         let too_large = || format!("the compiled patterns of a definition may have at most {} bytes", limits.memory);
         let translated = translate(source);
         self.memory = self.memory.saturating_add(overhead(&translated, limits));
-        let left = limits.memory.checked_sub(self.memory).ok_or_else(too_large)?;
-        let built = NFA::compiler()
-            .configure(thompson::Config::new().nfa_size_limit(Some(left)).which_captures(WhichCaptures::None))
-            .syntax(syntax::Config::new().octal(true).nest_limit(NESTING_MAX))
-            .build(&translated);
-        let automaton = built.map_err(|error| match error.source() {
+        let mut left = limits.memory.checked_sub(self.memory).ok_or_else(too_large)?;
+        let mut parser = ParserBuilder::new().octal(true).nest_limit(NESTING_MAX).build();
+        let parsed = parser.parse(&translated).map_err(|error| {
             // The lines before the last one draw the translated pattern.
-            Some(error) => {
-                let error = error.to_string();
-                format!("must be a regular expression: {}", error.rsplit("error: ").next().unwrap_or_default())
-            }
-            None => {
-                self.memory = limits.memory;
-                too_large()
-            }
+            let error = error.to_string();
+            format!("must be a regular expression: {}", error.rsplit("error: ").next().unwrap_or_default())
         })?;
-        self.memory += automaton.memory_usage();
+        let automaton = Automaton::build(&parsed, &mut left);
+        self.memory = limits.memory - left;
+        let automaton = automaton.ok_or_else(too_large)?;
         let pattern = Arc::new(Pattern { source: source.to_owned(), automaton });
         self.compiled.insert(source.to_owned(), Arc::clone(&pattern));
         Ok(pattern)

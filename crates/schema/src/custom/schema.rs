@@ -37,6 +37,8 @@ pub(crate) struct Rules {
     /// The first of the allowed values, for messages.
     pub(crate) allowed_shown: Vec<String>,
     pub(crate) format: Option<Format>,
+    /// The type in CEL that the format gives to a text.
+    pub(crate) text_type: Option<&'static str>,
     pub(crate) pattern: Option<Arc<Pattern>>,
     pub(crate) minimum: Option<Bound>,
     pub(crate) maximum: Option<Bound>,
@@ -74,13 +76,13 @@ pub(crate) enum JsonType {
     String,
 }
 
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ListType {
     #[default]
     Atomic,
     Set,
     /// These fields identify an element.
-    Map(Vec<String>),
+    Map(Arc<[String]>),
 }
 
 /// How many allowed values a message lists, and how many characters of each.
@@ -160,7 +162,7 @@ impl Schema {
             is_atomic_map: source["x-kubernetes-map-type"] == "atomic",
             list_type: match text(&source["x-kubernetes-list-type"]) {
                 "set" => ListType::Set,
-                "map" => ListType::Map(texts(&source["x-kubernetes-list-map-keys"])),
+                "map" => ListType::Map(texts(&source["x-kubernetes-list-map-keys"]).into()),
                 _ => ListType::Atomic,
             },
             defaulted: defaulted.map(|(name, _)| name.clone()).collect(),
@@ -214,6 +216,7 @@ impl Rules {
             allowed: elements(&source["enum"]).cloned().collect(),
             allowed_shown: elements(&source["enum"]).take(SHOWN_MAX).map(shown).collect(),
             format: Format::find(text(&source["format"])),
+            text_type: crate::cel::Type::name_for_format(&source["format"]),
             pattern,
             minimum: bound("minimum", "exclusiveMinimum"),
             maximum: bound("maximum", "exclusiveMaximum"),

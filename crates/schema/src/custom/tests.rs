@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 
 const TIME: &str = "2024-05-01T12:00:00Z";
 
-fn cases(lines: &str) -> impl Iterator<Item = Value> {
+pub(crate) fn cases(lines: &str) -> impl Iterator<Item = Value> {
     lines.lines().map(|line| serde_json::from_str(line).unwrap())
 }
 
@@ -28,12 +28,12 @@ fn overlay(mut base: Value, changes: &Value) -> Value {
     base
 }
 
-fn definition_type() -> &'static Message {
+pub(crate) fn definition_type() -> &'static Message {
     Message::find("apiextensions.k8s.io/v1", KIND).unwrap()
 }
 
 /// A case has the `schema` of the spec or that of the `root`, and changes to the `version`, to `others` and to the `definition`.
-fn manifest(case: &Value) -> Value {
+pub(crate) fn manifest(case: &Value) -> Value {
     let spec = case.get("schema").cloned().unwrap_or_else(|| json!({"type": "object"}));
     let root = case.get("root").cloned().unwrap_or_else(|| json!({"type": "object", "properties": {"spec": spec}}));
     let version = json!({"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": root}});
@@ -46,24 +46,24 @@ fn manifest(case: &Value) -> Value {
     overlay(definition, &case["definition"])
 }
 
-fn stored(mut definition: Value) -> Value {
+pub(crate) fn stored(mut definition: Value) -> Value {
     normalize(&mut definition, definition_type()).unwrap();
     fill_definition(&mut definition);
     definition["status"] = status(&definition, [], TIME);
     definition
 }
 
-fn parsed(case: &Value) -> Definition {
+pub(crate) fn parsed(case: &Value) -> Definition {
     let definition = stored(manifest(case));
     assert_eq!(Definition::validate(&definition, None), []);
     Definition::parse(&definition).unwrap()
 }
 
-fn widget(fields: &Value) -> Value {
+pub(crate) fn widget(fields: &Value) -> Value {
     overlay(json!({"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "a"}}), fields)
 }
 
-fn named(causes: &[Cause]) -> BTreeSet<String> {
+pub(crate) fn named(causes: &[Cause]) -> BTreeSet<String> {
     causes.iter().map(|cause| format!("{} {}", cause.reason.trim_start_matches("FieldValue"), cause.field)).collect()
 }
 
@@ -74,7 +74,7 @@ fn agrees(causes: &[Cause], expected: &Value) -> bool {
         && texts(expected).iter().all(|cause| found.contains(cause) || cause.ends_with(" <nil>"))
 }
 
-fn assert_none(differences: &[String]) {
+pub(crate) fn assert_none(differences: &[String]) {
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 
@@ -199,13 +199,11 @@ fn a_definition_in_protobuf_equals_its_json() {
 }
 
 #[test]
-fn conversion_webhooks_are_refused_and_cel_rules_get_a_warning() {
+fn conversion_webhooks_are_refused() {
     let definition = stored(manifest(&json!({"definition": {"spec": {"conversion": {"strategy": "Webhook"}}}})));
     let [cause] = &Definition::validate(&definition, None)[..] else { panic!() };
     assert!(cause.field == "spec.conversion.strategy" && cause.message.contains("Webhook"));
     assert!(warnings(&definition).is_empty());
-    let items = json!({"type": "string", "x-kubernetes-validations": [{"rule": "self != ''"}]});
-    assert!(warnings(&manifest(&json!({"schema": {"type": "array", "items": items}})))[0].contains("CEL"));
 }
 
 #[test]
@@ -335,6 +333,18 @@ fn long_texts_pass_the_patterns_of_published_definitions() {
 }
 
 #[test]
+fn repetitions_of_a_unicode_class_take_little_memory() {
+    let mut patterns = Patterns::of_written();
+    for sign in "_.,;:!?#".chars() {
+        let pattern = patterns.compile(&format!(r"^[\p{{L}}\p{{N}} {sign}]{{1,1000}}$")).unwrap();
+        for (text, expected) in [("é".repeat(1000), true), ("é".repeat(1001), false), ("€".to_owned(), false)] {
+            assert_eq!(pattern.is_match(&text, &mut 100_000), Some(expected));
+        }
+    }
+    assert!(patterns.compile("((a{1000}){1000}){1000}").is_err());
+}
+
+#[test]
 fn a_stored_definition_keeps_patterns_that_a_new_one_may_not_have() {
     let property = |number| (format!("p{number}"), json!({"type": "string", "pattern": format!("^{number}$")}));
     let properties: Value = (0..9_000).map(property).collect();
@@ -400,8 +410,10 @@ proptest! {
         text in "[abé\n]{0,6}",
     ) {
         if let Ok(library) = PikeVM::new(&source) {
-            let found = Patterns::of_written().compile(&source).unwrap().is_match(&text, &mut 1_000_000);
-            prop_assert_eq!(found, Some(library.is_match(&mut library.create_cache(), &text)));
+            let pattern = Patterns::of_written().compile(&source).unwrap();
+            let expected = library.find(&mut library.create_cache(), &text).map(|found| found.range());
+            prop_assert_eq!(pattern.is_match(&text, &mut 1_000_000), Some(expected.is_some()));
+            prop_assert_eq!(pattern.find(&text, 0, &mut 1_000_000), Some(expected));
         }
     }
 

@@ -1,6 +1,10 @@
 //! The rules for definitions and for custom resources.
 
+mod cel;
+mod cel_rules;
+mod cel_values;
 mod definition;
+mod formats;
 mod keywords;
 mod lists;
 mod structure;
