@@ -254,6 +254,33 @@ impl Hook {
         Some(review)
     }
 
+    /// The result of a request that is not sent, because one of the hook's `matchConditions` is false or fails. This may take long.
+    #[must_use]
+    pub fn unless_matched(&self, review: Review<'_>, sent: &Value) -> Option<Answer> {
+        let request = &sent["request"];
+        let conditions = elements(&self.spec()["matchConditions"]);
+        match schema::cel::matches(conditions, &request["object"], &request["oldObject"], request) {
+            Ok(true) => None,
+            Ok(false) => Some(Answer::Allowed(None, Vec::new())),
+            Err(why) if self.spec()["failurePolicy"] == "Ignore" => {
+                Some(self.answer(review, sent, Err(why.to_string())))
+            }
+            Err(why) => {
+                let row = &review.write.resource.row;
+                let name = review.proposal.key.name.as_str();
+                let message = format!("{} {name:?} is forbidden: webhook {}: {why}", row.plural, self.spec()["name"]);
+                let details = json!({"name": name, "group": row.group(), "kind": row.plural});
+                Some(Answer::Denied(Denial { code: 403, reason: "Forbidden".to_owned(), message, details }))
+            }
+        }
+    }
+
+    /// Whether it has `matchConditions`.
+    #[must_use]
+    pub fn has_conditions(&self) -> bool {
+        self.spec()["matchConditions"].is_array()
+    }
+
     /// The meaning of what it has answered to a request, or of the reason why it has not.
     #[must_use]
     pub fn answer(&self, review: Review<'_>, sent: &Value, received: Result<Value, String>) -> Answer {

@@ -64,7 +64,9 @@ pub(crate) fn warnings(hook: &Value) -> Vec<String> {
         (sees_own, "sees only writes through this API, and not the pods, claims and other objects that Holdfast makes"),
         (sees_tokens, "is not called for serviceaccounts/token"),
         (rules().any(|rule| elements(&rule["operations"]).contains(&"CONNECT".into())), "is not called for CONNECT"),
-        (hook["matchConditions"].is_array(), "is called whatever its matchConditions say: CEL is not evaluated"),
     ];
-    table.into_iter().filter(|(holds, _)| *holds).map(|(_, what)| format!("webhook {} {what}", hook["name"])).collect()
+    let name = &hook["name"];
+    let of_rules = table.into_iter().filter(|(holds, _)| *holds).map(|(_, text)| format!("webhook {name} {text}"));
+    let of_conditions = schema::cel::condition_warnings(elements(&hook["matchConditions"]));
+    of_rules.chain(of_conditions.into_iter().map(|text| format!("webhook {name}: {text}"))).collect()
 }

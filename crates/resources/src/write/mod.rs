@@ -370,12 +370,28 @@ impl Planning<'_> {
         Ok(Some((Command::Put { kind: self.kind, object: self.key.clone(), commands }, json_bytes)))
     }
 
-    /// Refuses an object that breaks a rule of Kubernetes.
-    fn validate(&self, object: &Value, _warnings: &mut Vec<String>) -> Result<(), Refusal> {
-        let causes = self.write.resource.object_type().validate(object, self.former());
-        if !causes.is_empty() && !self.is_respelled(object) {
+    /// Refuses an object that breaks a rule of Kubernetes. Over gRPC, a rule that is not essential gives only a warning.
+    fn validate(&self, object: &Value, warnings: &mut Vec<String>) -> Result<(), Refusal> {
+        let of = self.write.resource.object_type();
+        let mut causes = of.validate(object, self.former());
+        if !causes.is_empty() && self.is_respelled(object) {
+            return Ok(());
+        }
+        if causes.is_empty() {
+            causes = of.check_rules(object, self.former());
+        } else if !self.write.is_of_kubernetes() {
+            let has_only_essential = self.write.resource.is_custom() || self.kind == ObjectKind::Stored(DEFINITION);
+            let essential =
+                if has_only_essential { causes.clone() } else { schema::validation::check(object, self.former()) };
+            if !essential.is_empty() {
+                return Err(self.invalid(essential));
+            }
+        }
+        if self.write.is_of_kubernetes() && !causes.is_empty() {
             return Err(self.invalid(causes));
         }
+        warnings
+            .extend(causes.iter().map(|one| format!("Kubernetes would refuse this: {}: {}", one.field, one.message)));
         Ok(())
     }
 

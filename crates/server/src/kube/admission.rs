@@ -1,6 +1,7 @@
 //! The checks of a write that depend on its object: the rights to create it and to grant what it grants, and webhooks.
 
 use super::{Call, webhook};
+use crate::engine::long_work::make_room;
 use crate::registry::{Admission, At, Context, WriteError, Written};
 use api::ApiError;
 use domain::record::Store;
@@ -141,6 +142,12 @@ impl Attempt<'_> {
         let review = Review { write: self.write, proposal, user: &self.call.user, is_dry_run: self.is_dry_run };
         let uid = domain::uid_text(&self.state.cluster, domain::id::Uid(number));
         let Some(mut request) = hook.request(self.state, review, &uid) else { return Ok((None, Vec::new())) };
+        if hook.has_conditions() {
+            let _turn = self.call.kube.renderer.turn().await;
+            if let Some(answer) = make_room(|| hook.unless_matched(review, &request)) {
+                return result_of(answer);
+            }
+        }
         let text = to_text(&request);
         // Validating hooks are called side by side, and only a patch needs the object again.
         request["request"]["oldObject"] = Value::Null;
@@ -148,10 +155,7 @@ impl Attempt<'_> {
             request["request"]["object"] = Value::Null;
         }
         let received = webhook::call(&self.call.kube.tunnels, self.state, hook, &text, number).await;
-        match hook.answer(review, &request, received) {
-            Answer::Allowed(changed, warnings) => Ok((changed, warnings)),
-            Answer::Denied(denial) => Err(WriteError::Denied(Box::new(denial))),
-        }
+        result_of(hook.answer(review, &request, received))
     }
 
     /// Does a step whose cost grows with the object.
@@ -163,6 +167,13 @@ impl Attempt<'_> {
             .run(move || step(&write, &state, now_ms, mutated.as_ref()))
             .await
             .map_err(WriteError::Refused)
+    }
+}
+
+fn result_of(answer: Answer) -> Result<(Option<Value>, Vec<String>), WriteError> {
+    match answer {
+        Answer::Allowed(changed, warnings) => Ok((changed, warnings)),
+        Answer::Denied(denial) => Err(WriteError::Denied(Box::new(denial))),
     }
 }
 
