@@ -46,7 +46,7 @@ fn of_subset(subset: &Value) -> impl Iterator<Item = Backend> {
 fn backend(address: &Value, endpoint: &Value, is_ready: bool, group: &Value) -> Option<Backend> {
     let port = |port: &Value| {
         let (name, protocol) = (text(&port["name"]).into(), text(&port["protocol"]).into());
-        Some(Port { name, protocol, port: port["port"].as_u64()?.try_into().ok()?, ..Port::default() })
+        Some(Port { name, protocol, port: u16::try_from(port["port"].as_u64()?).ok()?.into(), ..Port::default() })
     };
     Some(Backend {
         address: text(address).parse::<Ipv4Addr>().ok()?.into(),

@@ -381,8 +381,11 @@ impl Planning<'_> {
             causes = of.check_rules(object, self.former());
         } else if !self.write.is_of_kubernetes() {
             let has_only_essential = self.write.resource.is_custom() || self.kind == ObjectKind::Stored(DEFINITION);
-            let essential =
-                if has_only_essential { causes.clone() } else { schema::validation::check(object, self.former()) };
+            let essential = if has_only_essential {
+                causes.clone()
+            } else {
+                schema::validation::check_essential(object, self.former())
+            };
             if !essential.is_empty() {
                 return Err(self.invalid(essential));
             }

@@ -129,7 +129,7 @@ impl Planning<'_> {
             }
             _ => false,
         };
-        if !has_none || !validation::check(object, None).is_empty() {
+        if !has_none || !validation::check_essential(object, None).is_empty() {
             return false;
         }
         let Ok(Converted { mut value, .. }) = self.convert(object, &mut Vec::new()) else { return false };

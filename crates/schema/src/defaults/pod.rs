@@ -12,6 +12,9 @@ pub(crate) fn of_pod(pod: &mut Value) {
     let Some(spec) = pod.child("spec") else { return };
     of_pod_spec(spec);
     spec.or("enableServiceLinks", true);
+    if spec["terminationGracePeriodSeconds"].as_i64().is_some_and(i64::is_negative) {
+        spec.set("terminationGracePeriodSeconds", 1);
+    }
     let has_host_network = spec["hostNetwork"] == true;
     for list in ["containers", "initContainers"] {
         for container in spec.each(list) {

@@ -19,6 +19,7 @@ fn each_kind_gets_its_defaults() {
         ("Pod", &pod, "/volumes/0/emptyDir", json!({})),
         ("Pod", &pod, "/serviceAccount", json!("default")),
         ("Pod", &json!({"serviceAccount": "old"}), "/serviceAccountName", json!("old")),
+        ("Pod", &json!({"terminationGracePeriodSeconds": -5}), "/terminationGracePeriodSeconds", json!(1)),
         ("ReplicaSet", &template, "/template/spec/containers/0/resources/requests", json!({"cpu": "1"})),
         ("ReplicaSet", &template, "/template/spec/serviceAccountName", Value::Null),
         ("Deployment", &template, "/strategy/rollingUpdate", json!({"maxSurge": "25%", "maxUnavailable": "25%"})),

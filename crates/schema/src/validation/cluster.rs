@@ -21,9 +21,13 @@ pub(crate) fn check_namespace(spec: &Field<'_>) {
 pub(crate) fn check_node(node: &Field<'_>) {
     let spec = node.at("spec");
     spec.at("podCIDRs").items().for_each(|network| network.is(CIDR));
-    let mut seen = BTreeSet::new();
     // Kubernetes reports taints under `metadata`.
-    for taint in node.renamed("spec", "metadata").at("taints").items() {
+    check_taints(&node.renamed("spec", "metadata").at("taints"));
+}
+
+pub(super) fn check_taints(taints: &Field<'_>) {
+    let mut seen = BTreeSet::new();
+    for taint in taints.items() {
         taint.at("key").is_even_if_absent(QUALIFIED);
         taint.at("value").is(LABEL_VALUE);
         taint.at("effect").require_one_of(EFFECTS);

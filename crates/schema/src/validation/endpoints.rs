@@ -49,7 +49,7 @@ pub(crate) fn check_slice(slice: &Field<'_>) {
         let addresses = endpoint.at("addresses");
         match addresses.count() {
             0 => addresses.missing("needs an address"),
-            1..=ADDRESSES_MAX if family.text() == "FQDN" => addresses.items().for_each(|name| name.is(SUBDOMAIN)),
+            1..=ADDRESSES_MAX if family.text() == "FQDN" => addresses.items().for_each(|name| check_domain(&name)),
             1..=ADDRESSES_MAX => addresses.items().for_each(|one| check_address(&one, Some(family.text() == "IPv4"))),
             _ => addresses.too_many(ADDRESSES_MAX),
         }
@@ -57,7 +57,10 @@ pub(crate) fn check_slice(slice: &Field<'_>) {
     }
     slice.at("ports").unique_by("name");
     for port in slice.at("ports").items() {
-        port.at("port").within(PORTS);
+        // Kubernetes takes any number here.
+        if !slice.report.is_strict() {
+            port.at("port").within(PORTS);
+        }
         check_port(&port);
     }
 }
@@ -70,6 +73,13 @@ fn check_address(address: &Field<'_>, is_v4: Option<bool>) {
         Ok(IpAddr::V4(ip)) if ip.is_link_local() => address.invalid("must not be link-local"),
         Ok(_) => {}
         Err(_) => address.invalid("must be an IP address"),
+    }
+}
+
+fn check_domain(name: &Field<'_>) {
+    match name.text().strip_suffix('.') {
+        Some(stem) if name.report.is_strict() => name.key_is(stem, SUBDOMAIN),
+        _ => name.is(SUBDOMAIN),
     }
 }
 

@@ -21,7 +21,7 @@ pub(crate) fn check(event: &Field<'_>) {
         event.at(name).require();
     }
     if NOTE_BYTES_MAX < event.at(note).text().len() {
-        event.at(note).invalid(&format!("must have at most {NOTE_BYTES_MAX} bytes"));
+        event.renamed(note, "message").invalid(&format!("must have at most {NOTE_BYTES_MAX} bytes"));
     }
     if !is_core && !["Normal", "Warning"].contains(&event.at("type").text()) {
         event.at("type").invalid("must be Normal or Warning");

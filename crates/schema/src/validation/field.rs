@@ -23,9 +23,19 @@ pub(super) struct Report {
     is_excusing: Cell<bool>,
     /// During a trial, whether it has found a fault.
     trial: Cell<Option<bool>>,
+    is_strict: bool,
 }
 
 impl Report {
+    /// A report that follows Kubernetes strictly. The default one has the essential rules.
+    pub(super) fn strict() -> Self {
+        Self { is_strict: true, ..Self::default() }
+    }
+
+    pub(super) fn is_strict(&self) -> bool {
+        self.is_strict
+    }
+
     /// Runs checks without reporting their faults. Each of those faults excuses one equal fault that is found later.
     pub(super) fn excuse(&self, checks: impl FnOnce()) {
         self.is_excusing.set(true);
@@ -132,6 +142,22 @@ impl<'a> Field<'a> {
     /// The field `name`, reported as `shown`.
     pub(super) fn renamed(&self, name: &str, shown: &str) -> Self {
         self.at(shown).with(&self.value[name])
+    }
+
+    /// The same path without a value. A fault of a struct that is reported here stays excused while its other fields change.
+    pub(super) fn without_value(&self) -> Self {
+        self.with(&Value::Null)
+    }
+
+    /// The field `name`, if it is set.
+    pub(super) fn get(&self, name: &str) -> Option<Self> {
+        self.has(name).then(|| self.at(name))
+    }
+
+    /// The elements of this list, each reported at the path of the list.
+    pub(super) fn items_without_index(&self) -> impl Iterator<Item = Field<'a>> + use<'a> {
+        let list = self.clone();
+        self.elements().map(move |value| list.with(value))
     }
 
     pub(super) fn items(&self) -> impl Iterator<Item = Field<'a>> + use<'a> {
@@ -305,6 +331,12 @@ impl Field<'_> {
     pub(super) fn key_is(&self, key: &str, syntax: Syntax) {
         if !(syntax.accepts)(key) {
             self.with(&key.into()).invalid(syntax.rule);
+        }
+    }
+
+    pub(super) fn at_most_bytes(&self, most: usize) {
+        if self.text().len() > most {
+            self.invalid(&format!("must have at most {most} bytes"));
         }
     }
 

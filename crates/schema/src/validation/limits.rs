@@ -12,7 +12,7 @@ const METRICS: [(&str, &str); 5] = [
     ("Pods", "pods"),
     ("Resource", "resource"),
 ];
-const SCOPES: &[&str] = &[
+pub(super) const SCOPES: &[&str] = &[
     "Terminating",
     "NotTerminating",
     "BestEffort",
@@ -22,7 +22,7 @@ const SCOPES: &[&str] = &[
     "VolumeAttributesClass",
 ];
 /// The resources without a domain that a quota can limit, apart from huge pages.
-const QUOTA_RESOURCES: [&str; 19] = [
+pub(super) const QUOTA_RESOURCES: [&str; 19] = [
     "configmaps",
     "cpu",
     "ephemeral-storage",

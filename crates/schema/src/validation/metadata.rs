@@ -3,7 +3,7 @@
 use super::field::Field;
 use super::syntax::{LABEL, LABEL_VALUE, PATH_SEGMENT, QUALIFIED, QUALIFIED_ANY_CASE, SERVICE_NAME, SUBDOMAIN, Syntax};
 
-const ANNOTATION_BYTES_MAX: usize = 256 << 10;
+pub(super) const ANNOTATION_BYTES_MAX: usize = 256 << 10;
 const OWNERS_MAX: usize = 100;
 const FINALIZERS_MAX: usize = 100;
 /// The finalizers that need no domain.
@@ -97,7 +97,8 @@ fn check_finalizers(finalizers: &Field<'_>, kind: &str) {
             | "RuntimeClass"
             | "ValidatingAdmissionPolicy"
             | "ValidatingAdmissionPolicyBinding"
-    );
+    ) || (finalizers.report.is_strict()
+        && matches!(kind, "Event" | "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration"));
     for finalizer in finalizers.items() {
         finalizers.with(finalizer.value).is(QUALIFIED);
         if !takes_any_name {

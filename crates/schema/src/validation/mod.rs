@@ -17,6 +17,7 @@ pub(crate) mod rbac;
 mod selector;
 pub(crate) mod service;
 pub(crate) mod storage;
+pub(crate) mod strict;
 mod syntax;
 #[cfg(test)]
 mod tests;
@@ -42,15 +43,27 @@ pub struct Cause {
 /// created over gRPC may break these rules, and must remain editable.
 #[must_use]
 pub fn check(object: &Value, former: Option<&Value>) -> Vec<Cause> {
+    collect(object, former, Report::strict())
+}
+
+/// Like [`check`], with only the rules that refuse a write over gRPC. The code that reads an object can rely on these.
+#[must_use]
+pub fn check_essential(object: &Value, former: Option<&Value>) -> Vec<Cause> {
+    collect(object, former, Report::default())
+}
+
+fn collect(object: &Value, former: Option<&Value>, report: Report) -> Vec<Cause> {
     if object["kind"] == crate::custom::KIND {
         return crate::custom::Definition::validate(object, former);
     }
-    let report = Report::default();
     let root = Field::root(object, &report);
     if let Some(former) = former {
         update::check_metadata(&root, former);
         if let Some(rules) = crate::kinds::rules(object["kind"].as_str().unwrap_or_default()) {
             (rules.update)(&root, former);
+            if report.is_strict() {
+                (rules.strict_update)(&root, former);
+            }
         }
         report.excuse(|| check_values(&Field::root(former, &report)));
     }
@@ -64,6 +77,10 @@ fn check_values(object: &Field<'_>) {
     check_conditions(&object.at("status").at("conditions"));
     if let Some(rules) = crate::kinds::rules(kind) {
         (rules.values)(object);
+        if object.report.is_strict() {
+            strict::check_metadata(&object.at("metadata"));
+            (rules.strict)(object);
+        }
     }
 }
 

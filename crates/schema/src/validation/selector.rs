@@ -15,8 +15,17 @@ pub(super) fn check(selector: &Field<'_>) {
 
 fn check_expression(expression: &Field<'_>) {
     expression.at("key").is_even_if_absent(QUALIFIED);
+    expression.at("values").items().for_each(|value| value.is(LABEL_VALUE));
+    check_operator(expression);
+}
+
+/// Whether an expression compares numbers, which only a selector of nodes can.
+pub(super) fn is_comparison(expression: &Field<'_>) -> bool {
+    matches!(expression.at("operator").text(), "Gt" | "Lt")
+}
+
+pub(super) fn check_operator(expression: &Field<'_>) {
     let values = expression.at("values");
-    values.items().for_each(|value| value.is(LABEL_VALUE));
     match expression.at("operator").text() {
         "In" | "NotIn" if !values.is_set() => values.missing("the operators In and NotIn need values"),
         "In" | "NotIn" => {}
@@ -29,7 +38,7 @@ pub(super) fn check_nodes(selector: &Field<'_>) {
     let terms = selector.at("nodeSelectorTerms");
     terms.require();
     for expression in terms.items().flat_map(|term| term.at("matchExpressions").items()) {
-        if !matches!(expression.at("operator").text(), "Gt" | "Lt") {
+        if !is_comparison(&expression) {
             check_expression(&expression);
         } else if expression.at("values").count() != 1 {
             expression.at("values").missing("the operators Gt and Lt need exactly one value");

@@ -32,6 +32,11 @@ pub(super) const SUBDOMAIN: Syntax = Syntax {
     accepts: is_subdomain,
     rule: "must be an RFC 1123 subdomain: at most 253 characters, in parts of lowercase letters, digits and inner '-' joined by '.'",
 };
+/// The beginning of a generated name, which may end in a dash.
+pub(super) const NAME_PREFIX: Syntax = Syntax {
+    accepts: |text| (SUBDOMAIN.accepts)(text) || (text.ends_with('-') && (SUBDOMAIN.accepts)(&format!("{text}a"))),
+    rule: SUBDOMAIN.rule,
+};
 pub(super) const HOST: Syntax = Syntax {
     accepts: |text| is_subdomain(text.strip_prefix("*.").unwrap_or(text)),
     rule: "must be a lowercase DNS name, which may begin with \"*.\"",
@@ -74,6 +79,14 @@ pub(super) const RELATIVE_PATH: Syntax = Syntax {
     rule: "must be a relative path without \"..\"",
 };
 pub(super) const IP: Syntax = Syntax { accepts: |text| text.parse::<IpAddr>().is_ok(), rule: "must be an IP address" };
+/// The older fields of Kubernetes also take an IPv4 address with leading zeros.
+pub(super) const LEGACY_IP: Syntax = Syntax {
+    accepts: |text| {
+        let is_octet = |part: &str| !part.starts_with('+') && part.parse::<u8>().is_ok();
+        (IP.accepts)(text) || (text.split('.').count() == 4 && text.split('.').all(is_octet))
+    },
+    rule: IP.rule,
+};
 pub(super) const CIDR: Syntax =
     Syntax { accepts: |text| network(text).is_some(), rule: "must be a network in CIDR notation, such as 10.0.0.0/8" };
 
@@ -116,7 +129,7 @@ pub(super) fn network(text: &str) -> Option<RangeInclusive<u128>> {
 }
 
 /// The approximate value of a quantity, which is exact enough for signs and comparisons.
-fn amount(quantity: &Value) -> Option<f64> {
+pub(super) fn amount(quantity: &Value) -> Option<f64> {
     let text = quantity.as_str()?;
     let binary = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"].into_iter().zip(1..).map(|(unit, n)| (unit, 1024f64.powi(n)));
     let decimal = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"].into_iter().zip(-3..);

@@ -6,7 +6,7 @@ use super::syntax::exceeds;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-const IMMUTABLE: &str = "field is immutable";
+pub(super) const IMMUTABLE: &str = "field is immutable";
 /// The fields of a stateful set's spec that cannot change, apart from the claim templates.
 const SET_FIXED: [&str; 3] = ["selector", "serviceName", "podManagementPolicy"];
 const JOB_FIXED: [&str; 6] = ["selector", "manualSelector", "template", "completions", "completionMode", "managedBy"];
@@ -17,22 +17,8 @@ pub(super) fn check_metadata(object: &Field<'_>, former: &Value) {
 }
 
 pub(crate) fn check_pod(spec: &Field<'_>, former: &Value) {
-    if spec.value == former {
-        return;
-    }
-    let without = |map: &Value, field: &str| {
-        let mut fields = map.as_object().cloned().unwrap_or_default();
-        fields.remove(field);
-        fields
-    };
-    let tolerations = |spec: &Value| -> Vec<_> {
-        spec["tolerations"].as_array().into_iter().flatten().map(|one| without(one, "tolerationSeconds")).collect()
-    };
-    let present = tolerations(spec.value);
-    if !tolerations(former).iter().all(|one| present.contains(one)) {
-        spec.at("tolerations").forbidden("an existing toleration can change only in its tolerationSeconds");
-    }
-    if without(spec.value, "tolerations") != without(former, "tolerations") {
+    // The strict rules let tolerations be added.
+    if !equal_in(spec.value, former, |name| name != "tolerations" || !spec.report.is_strict()) {
         spec.forbidden("the spec of a pod cannot change: replace the pod");
     }
 }
@@ -80,7 +66,7 @@ pub(crate) fn fixed(parent: &Field<'_>, former: &Value, name: &str) {
 }
 
 /// Reports each change as forbidden.
-fn forbid_changes(parent: &Field<'_>, former: &Value, names: &[&str]) {
+pub(super) fn forbid_changes(parent: &Field<'_>, former: &Value, names: &[&str]) {
     for name in names.iter().filter(|name| parent.value[name] != former[name]) {
         parent.at(name).forbidden(IMMUTABLE);
     }
