@@ -202,7 +202,8 @@ struct Planning<'a> {
 
 impl Write {
     /// Whether a creation or an update has come through the Kubernetes API. gRPC mends some mistakes, and only warns of others.
-    const fn is_of_kubernetes(&self) -> bool {
+    #[must_use]
+    pub const fn is_of_kubernetes(&self) -> bool {
         self.manager.is_some()
     }
 

@@ -4,8 +4,8 @@ use super::body::{self, Format};
 use super::failure::Failure;
 use super::options::{WriteOptions, refuse};
 use super::route::Target;
-use super::{Call, Request, Response, media, output};
-use crate::registry::Written;
+use super::{Call, PATIENCE, Request, Response, media, output};
+use crate::registry::{Context, Written};
 use api::ApiError;
 use api::patch::PatchKind;
 use hyper::header::{HeaderValue, WARNING};
@@ -16,6 +16,7 @@ use resources::{Form, Item, View, to_text};
 use serde_json::Value;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
 
 const APPLY: &str = "application/apply-patch+yaml";
 const PATCHES: [(&str, PatchKind); 3] = [
@@ -65,7 +66,9 @@ pub(super) async fn answer(call: Call, target: &Target, request: &mut Request) -
         unknown_fields,
         expected: None,
     };
-    let written = call.carry_out(&call.context, write, options.is_dry_run).await;
+    // A large body may have taken long to arrive and to be parsed.
+    let context = Context { caller: call.context.caller.clone(), deadline: Instant::now() + PATIENCE };
+    let written = call.carry_out(&context, write, options.is_dry_run).await;
     let Written { record, former_version, json_bytes, mut warnings, .. } =
         written.map_err(|error| Failure::of_write(error, resource))?;
     warnings.extend(duplicates);

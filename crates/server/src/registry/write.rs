@@ -94,7 +94,7 @@ impl Registry {
         is_dry_run: bool,
     ) -> Result<Written, WriteError> {
         let key = write.key.clone();
-        let deadline = context.deadline;
+        let mut deadline = context.deadline;
         let failed = |error| WriteError::Failed(error, key.clone());
         let verb = if is_deletion(&write) { Verb::Delete } else { Verb::Apply };
         check_role(&context.caller, verb, &write.resource.row).map_err(failed)?;
@@ -111,7 +111,14 @@ impl Registry {
         // First plan on the state of this server, which may be stale. That saves a read, because the leader checks a command anyway.
         let mut unconfirmed = None;
         if !is_dry_run && attempt.id.is_none() && attempt.state.check_level(NOTED_SINCE).is_ok() {
-            match attempt.plan().await? {
+            let began = Instant::now();
+            let planned = attempt.plan().await?;
+            // On a busy server, planning could use up the time, and leave the outcome of the commit unknown. The deadline
+            // of gRPC is the client's own.
+            if attempt.write.is_of_kubernetes() {
+                deadline += began.elapsed();
+            }
+            match planned {
                 Ok(plan) if plan.command.is_some() => {
                     if let Some(written) = self.commit_unless_changed(&attempt, plan, deadline, deadline).await? {
                         return Ok(written);
