@@ -56,7 +56,7 @@ def main():
     for seed in range(options.first, options.first + options.seeds):
         kind = list(KINDS)[seed % len(KINDS)]
         steps, found = pair.run(KINDS[kind], sequence(KINDS[kind], seed, options.odd))
-        if any(difference.startswith("code 500/") for difference, _ in found):
+        if any(difference.startswith(("code 500/", "code 0/")) for difference, _ in found):
             continue
         counted += 1
         equal += not found

@@ -1,6 +1,7 @@
 //! The object that a write asks for: the body or the patched object, with defaults, the fields of the server, and its managers.
 
 use super::refusal::cause;
+use super::typed::CLAIMS;
 use super::{Class, Content, Live, Part, Planning, Refusal, Subject, UnknownFields, copy};
 use crate::custom::DEFINITION;
 use crate::json::{elements, put, take, text};
@@ -13,6 +14,7 @@ use schema::managed::{self, ApplyError, Manager, Scaling};
 use schema::validation::Cause;
 use schema::{Message, ObjectType, defaults};
 use serde_json::Value;
+use std::borrow::Cow;
 
 /// The metadata that only the server sets.
 const SERVER_FIELDS: [&str; 7] = [
@@ -41,7 +43,7 @@ impl Planning<'_> {
         let mut object = self.given(manager.as_ref(), warnings)?;
         self.check_values(&object)?;
         if self.write.is_of_kubernetes() && !resource.is_custom() {
-            defaults::fill_declared(&mut object);
+            self.fill_declared(&mut object);
         } else {
             resource.object_type().fill_defaults(&mut object).map_err(|why| bad_request(why.to_string()))?;
         }
@@ -84,6 +86,34 @@ impl Planning<'_> {
         }
     }
 
+    /// Adds the defaults of a built-in kind that the manager of the write owns.
+    fn fill_declared(&self, object: &mut Value) {
+        defaults::fill_declared(object);
+        let counts_templates = |set: &Value| set["metadata"]["annotations"][defaults::TEMPLATE_GENERATION].is_string();
+        if self.kind == ObjectKind::DaemonSet
+            && self.write.part == Part::Object
+            && self.former().is_none_or(counts_templates)
+            && !counts_templates(object)
+        {
+            object["metadata"]["annotations"][defaults::TEMPLATE_GENERATION] = "0".into();
+        }
+    }
+
+    /// The object with which an update is compared. Kubernetes takes the claim templates of a set for changed if a size in them is
+    /// not in its canonical form.
+    fn former_for_managers(&self, object: &Value) -> Option<Cow<'_, Value>> {
+        let sizes = |set: &Value| -> Vec<Value> {
+            elements(&set["spec"][CLAIMS]).iter().map(|claim| claim["spec"]["resources"]["requests"].clone()).collect()
+        };
+        let mut former = Cow::Borrowed(self.former()?);
+        if self.kind == ObjectKind::StatefulSet
+            && self.write.content.sent().map(sizes).is_some_and(|sent| !sent.is_empty() && sent != sizes(object))
+        {
+            take(&mut former.to_mut()["spec"], CLAIMS);
+        }
+        Some(former)
+    }
+
     /// Adds the values of a built-in kind that the server assigns, and no manager owns.
     fn assign(&self, object: &mut Value) {
         metadata::protect(&mut object["metadata"], self.write.resource.row.store);
@@ -108,8 +138,13 @@ impl Planning<'_> {
             // Server-side apply has recorded its manager already.
             (_, Content::Apply { .. }) if self.mutated.is_none() => {}
             (Some(manager), _) if self.write.part == Part::Scale => self.scaling(object).update(object, manager),
-            (Some(manager), _) => managed::update(self.former(), object, self.write.resource.object_type(), manager)
-                .map_err(bad_request)?,
+            (Some(manager), _) => managed::update(
+                self.former_for_managers(object).as_deref(),
+                object,
+                self.write.resource.object_type(),
+                manager,
+            )
+            .map_err(bad_request)?,
             (None, _) => {
                 let former = self.former().map_or(&Value::Null, |former| &former["metadata"]);
                 copy(former, &mut object["metadata"], "managedFields");

@@ -21,7 +21,7 @@ use std::sync::Arc;
 /// Kubernetes' word for "all" is the highest number.
 const REVISION_HISTORY_MAX: u32 = 1_000;
 
-const CLAIMS: &str = "volumeClaimTemplates";
+pub(super) const CLAIMS: &str = "volumeClaimTemplates";
 
 /// An object that has a spec and nothing else.
 pub(super) struct Converted {
@@ -231,6 +231,8 @@ impl Planning<'_> {
         }
         if kind == WorkloadKind::DaemonSet {
             spec.rollout.rolling = daemon_set_bounds(given, warnings)?;
+            // It has no effect, but its change is a new generation.
+            spec.rollout.revision_history_max = number("revisionHistoryLimit").try_into().unwrap_or(u32::MAX);
         }
         Ok(spec)
     }

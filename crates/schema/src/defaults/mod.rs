@@ -44,7 +44,6 @@ fn assign(object: &mut Value) {
         "Namespace" => object.child("spec").then(assign_finalizer),
         "Pod" => object.get_mut("spec").then(pod::assign_priority),
         "Service" => object.get_mut("spec").then(service::assign_addresses),
-        "StatefulSet" => object.get_mut("spec").then(workload::assign_kinds_of_claims),
         _ => {}
     }
 }

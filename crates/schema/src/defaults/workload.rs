@@ -34,16 +34,11 @@ pub(crate) fn of_stateful_set(spec: &mut Value) {
         retention.or("whenScaled", "Retain");
     }
     for claim in spec.each("volumeClaimTemplates") {
+        claim.set("apiVersion", "v1");
+        claim.set("kind", "PersistentVolumeClaim");
         claim.ensure("metadata");
         claim.child("spec").then(storage::of_claim_template);
         claim.child("status").then(|status| status.or("phase", "Pending"));
-    }
-}
-
-pub(super) fn assign_kinds_of_claims(spec: &mut Value) {
-    for claim in spec.each("volumeClaimTemplates") {
-        claim.set("apiVersion", "v1");
-        claim.set("kind", "PersistentVolumeClaim");
     }
 }
 

@@ -188,6 +188,7 @@ fn built_in_step(list: &Field, element: &Value) -> String {
     let (Ownership::Keyed(keys), Some(message)) = (&list.ownership, list.message()) else { return value_step(element) };
     let value = |field: &Field| match &element[field.name] {
         Value::Null if field.is_always_encoded => Some(zero(field.shape, field.kind)),
+        Value::Null if element.get(field.name).is_some() => Some(Value::Null),
         Value::Null => field.key_default.map(Value::from),
         given => Some(int64(given).map_or_else(|| given.clone(), Value::from)),
     };
