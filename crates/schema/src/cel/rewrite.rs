@@ -1,12 +1,12 @@
 //! Rewrites an expression so that it counts its cost, and calls [our functions](super::functions).
 //!
 //! The library can only limit the number of iterations, and a few iterations can double a value until memory is full. So variables,
-//! loops and calls pass through three functions whose names no expression can spell.
+//! loops and calls pass through functions whose names no expression can spell.
 
 use super::program::names_type;
 use super::{Outcome, cost, functions, signatures};
 use cel::common::ast::{CallExpr, ComprehensionExpr, EntryExpr, Expr, ListExpr, LiteralValue, operators};
-use cel::common::types::{CelInt, CelString, DYN_TYPE};
+use cel::common::types::{CelInt, CelNull, CelOptional, CelString, DYN_TYPE};
 use cel::common::value::CowVal;
 use cel::{DeclarationError, Env, IdedExpr};
 
@@ -16,6 +16,8 @@ const COPY: &str = "@copy";
 const LOOP: &str = "@loop";
 /// `@call(arguments..., name)` calls a function.
 const CALL: &str = "@call";
+/// `@operand(value)` turns null into an empty optional, so that `object.?field` has no value for an absent object.
+const OPERAND: &str = "@operand";
 /// The most arguments in a signature.
 const ARGUMENTS_MAX: usize = 4;
 /// The variable for the receiver of `or` and `orValue`.
@@ -25,6 +27,7 @@ const RECEIVER: &str = "@receiver";
 pub(super) fn declare(env: &mut Env) -> Result<(), DeclarationError> {
     let any = |count: usize| (0..count).map(|_| DYN_TYPE).collect::<Vec<_>>();
     env.add_overload(COPY, COPY, any(1), count_copy)?;
+    env.add_overload(OPERAND, OPERAND, any(1), none_if_null)?;
     env.add_overload(LOOP, LOOP, any(2), count_loop)?;
     (0..=ARGUMENTS_MAX).try_for_each(|count| env.add_overload(CALL, &count.to_string(), any(count + 1), dispatch))
 }
@@ -32,6 +35,11 @@ pub(super) fn declare(env: &mut Env) -> Result<(), DeclarationError> {
 fn count_copy<'b, 'v>(mut arguments: Vec<CowVal<'b, 'v>>) -> Outcome<CowVal<'b, 'v>> {
     cost::spend_on_copy(arguments[0].as_ref())?;
     Ok(arguments.swap_remove(0))
+}
+
+fn none_if_null<'b, 'v>(mut arguments: Vec<CowVal<'b, 'v>>) -> Outcome<CowVal<'b, 'v>> {
+    let is_null = arguments[0].downcast_ref::<CelNull>().is_some();
+    Ok(if is_null { CowVal::owned(CelOptional::none()) } else { arguments.swap_remove(0) })
 }
 
 fn count_loop<'b, 'v>(mut arguments: Vec<CowVal<'b, 'v>>) -> Outcome<CowVal<'b, 'v>> {
@@ -100,6 +108,7 @@ fn rewrite_call(name: String, mut arguments: Vec<IdedExpr>) -> IdedExpr {
         (".or" | ".orValue", [receiver, fallback]) => {
             return lazy_fallback(std::mem::take(receiver), std::mem::take(fallback), name == ".orValue");
         }
+        (operators::OPT_SELECT | operators::OPT_INDEX, [operand, _]) => wrap(operand, OPERAND, None),
         ("cel.@mapInsert", [_, entries]) => wrap(entries, LOOP, Some(0)),
         ("cel.@mapInsert", _) => {}
         (operators::ADD, [IdedExpr { expr: Expr::Ident(_), .. }, _]) => {}

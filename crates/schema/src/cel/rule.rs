@@ -57,7 +57,7 @@ impl Rule {
     /// Checks a value. A stored value may go on breaking the rule until a field changes that the rule reads.
     pub(crate) fn check(&self, operands: &Operands) -> Option<Breach> {
         let result = self.run(&self.program, operands);
-        if matches!(result, Ok(cel::Value::Bool(true))) || !self.is_transition && self.reads_no_change(operands) {
+        if matches!(result, Ok(cel::Value::Bool(true))) || !self.is_transition && self.is_former_breach(operands) {
             return None;
         }
         let shown = self.message.as_ref().unwrap_or(&self.source);
@@ -86,12 +86,16 @@ impl Rule {
         ((1..=MESSAGE_BYTES_MAX).contains(&text.len()) && !text.contains('\n')).then(|| text.to_owned())
     }
 
-    fn reads_no_change(&self, operands: &Operands) -> bool {
+    fn is_former_breach(&self, operands: &Operands) -> bool {
         let Some(old) = &operands.old else { return false };
-        self.program.reads.iter().all(|path| match [&operands.new, old].map(|root| select(root.as_ref(), &path[1..])) {
-            [Ok(new), Ok(old)] => equal(new, old),
-            [new, old] => new.err() == old.err(),
-        })
+        let is_unchanged = self.program.reads.iter().all(|path| {
+            match [&operands.new, old].map(|root| select(root.as_ref(), &path[1..])) {
+                [Ok(new), Ok(old)] => equal(new, old),
+                [new, old] => new.err() == old.err(),
+            }
+        });
+        // Sets are equal in any order, and a rule may depend on that.
+        is_unchanged && !matches!(self.program.run([("self", old.as_ref() as &dyn Val)]), Ok(cel::Value::Bool(true)))
     }
 }
 

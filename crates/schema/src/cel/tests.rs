@@ -103,6 +103,7 @@ fn a_false_condition_wins_over_an_error() {
         (&["object.a == 1", "oldObject == null", "request.namespace == 'n'"], Some(true)),
         (&["object.b == 1", "request.namespace == 'm'"], Some(false)),
         (&["true", "object.b == 1"], None),
+        (&["oldObject.?metadata.?labels[?'a'].hasValue()"], Some(false)),
         (&["!authorizer.path('/').check('get').allowed()"], Some(true)),
     ] {
         let verdict = matches(&conditions(expressions), &json!({"a": 1}), &Value::Null, &json!({"namespace": "n"}));
@@ -140,6 +141,14 @@ fn a_stored_object_may_break_a_rule_until_a_field_of_the_rule_changes() {
     ] {
         assert_eq!(breaches(&with_rule(&schema, rule), &spec, Some(&former)).is_empty(), is_taken, "{rule} {spec}");
     }
+}
+
+#[test]
+fn another_order_of_a_set_cannot_break_a_rule_unnoticed() {
+    let schema = json!({"type": "object", "properties": {
+        "a": {"type": "array", "items": {"type": "integer"}, "x-kubernetes-list-type": "set"}}});
+    let case = with_rule(&schema, "self.a.isSorted()");
+    assert_eq!(breaches(&case, &json!({"a": [2, 1]}), Some(&json!({"a": [1, 2]}))).len(), 1);
 }
 
 #[test]
