@@ -13,7 +13,7 @@ use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::header::{CONNECTION, HOST, HeaderName, HeaderValue, LOCATION, UPGRADE};
 use hyper::upgrade::OnUpgrade;
-use hyper::{HeaderMap, StatusCode};
+use hyper::{HeaderMap, Method, StatusCode};
 use hyper_util::rt::TokioIo;
 use resources::Resource;
 use std::net::Ipv4Addr;
@@ -74,14 +74,18 @@ pub(super) async fn respond(
     let place = call.kube.streams.take(1)?;
     let key = Key::new(target.namespace.as_str(), destination.name);
     let (container, port) = find(&call, resource, &key, destination.port).await?;
+    if let Some(redirect) = add_slash(request) {
+        return Ok(redirect);
+    }
     let (stream, carrying) = pod_port::open(&container, port, call.context.deadline).await?;
 
     let address = Ipv4Addr::from(container.pod.last_binding().map_or(0, |binding| binding.address));
+    let host = format!("{address}:{port}");
     let mut request = std::mem::take(request);
     let upgrade = hyper::upgrade::on(&mut request);
-    let (prefix, request) = rewrite(request, &format!("{address}:{port}"))?;
+    let (prefix, request) = rewrite(request, &host)?;
     let (responses, mut response) = mpsc::channel(1);
-    let relay = Relay { has_tls: destination.has_tls, prefix, upgrade, responses: responses.clone() };
+    let relay = Relay { has_tls: destination.has_tls, host, prefix, upgrade, responses: responses.clone() };
     call.spawn(async move {
         let result = tokio::select! {
             biased;
@@ -138,6 +142,30 @@ fn rewrite(request: Request, host: &str) -> Result<(String, Request), Failure> {
     Ok((prefix.to_owned(), request))
 }
 
+/// The redirect of a GET of the subresource itself to its path with a slash, on which relative links depend.
+fn add_slash(request: &Request) -> Option<Response> {
+    let uri = request.uri();
+    if request.method() != Method::GET
+        || request.headers().contains_key(UPGRADE)
+        || uri.path().matches('/').count() > PREFIX_PARTS
+    {
+        return None;
+    }
+    let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+    let response = hyper::Response::builder().status(StatusCode::MOVED_PERMANENTLY);
+    response.header(LOCATION, format!("{}/{query}", uri.path())).body(Body::empty()).ok()
+}
+
+/// The absolute path of a location, unless that is relative, or at another host.
+fn path_at<'a>(host: &str, location: &'a str) -> Option<&'a str> {
+    let within = |(scheme, default_port): (&str, &str)| {
+        let rest = location.strip_prefix(scheme)?;
+        rest.strip_prefix(host).or_else(|| rest.strip_prefix(host.strip_suffix(default_port)?))
+    };
+    let path = [("http://", ":80"), ("https://", ":443")].into_iter().find_map(within).unwrap_or(location);
+    (path.starts_with('/') && !path.starts_with("//")).then_some(path)
+}
+
 /// The headers of a request or a response that are passed on.
 fn forwarded(headers: &HeaderMap) -> HeaderMap {
     let is_private = |name: &HeaderName| {
@@ -160,6 +188,8 @@ fn forwarded(headers: &HeaderMap) -> HeaderMap {
 /// One exchange between a client and a pod.
 struct Relay {
     has_tls: bool,
+    /// The address and the port of the pod.
+    host: String,
     /// The path of the subresource.
     prefix: String,
     /// The connection of the client, if the pod switches protocols.
@@ -203,10 +233,9 @@ impl Relay {
         *response.status_mut() = received.status();
         *response.headers_mut() = forwarded(received.headers());
         if let Some(location) = response.headers_mut().get_mut(LOCATION)
-            && location.as_bytes().starts_with(b"/")
-            && !location.as_bytes().starts_with(b"//")
+            && let Some(path) = location.to_str().ok().and_then(|location| path_at(&self.host, location))
         {
-            *location = HeaderValue::from_bytes(&[self.prefix.as_bytes(), location.as_bytes()].concat())?;
+            *location = HeaderValue::try_from(format!("{}{path}", self.prefix))?;
         }
         if received.status() == StatusCode::SWITCHING_PROTOCOLS {
             self.responses.try_send(Ok(response.map(|_| Body::empty()))).map_err(|_| GONE)?;
@@ -233,6 +262,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_a_redirect_within_the_pod_leads_through_the_proxy() {
+        for location in ["/a?b", "http://pod:80/a?b", "http://pod/a?b"] {
+            assert_eq!(path_at("pod:80", location), Some("/a?b"));
+        }
+        for location in ["a", "//other/a", "http://other/a", "http://pod:8080/a", "https://pod/a"] {
+            assert_eq!(path_at("pod:80", location), None);
+        }
+    }
+
+    #[test]
     fn a_pod_gets_the_rest_of_the_path_and_no_credentials() {
         const PREFIX: &str = "/api/v1/namespaces/a/pods/https:b:1/proxy";
         for (rest, expected) in [("", "/"), ("?a=1", "/?a=1"), ("/x%2Fy/?a=%20", "/x%2Fy/?a=%20")] {
@@ -243,6 +282,9 @@ mod tests {
                 .header("connection", "close, X-Hop")
                 .header("x-hop", "1")
                 .header("x-own", "2");
+            let get = hyper::Request::get(format!("{PREFIX}{rest}")).body(Body::empty()).unwrap();
+            let location = add_slash(&get).map(|redirect| redirect.headers()[LOCATION].to_str().unwrap().to_owned());
+            assert_eq!(location, (rest != expected).then(|| format!("{PREFIX}{expected}")));
             let (prefix, sent) = rewrite(request.body(Body::empty()).unwrap(), "pod:1").unwrap();
             assert_eq!([prefix, sent.method().to_string(), sent.uri().to_string()], [PREFIX, "PUT", expected]);
             assert_eq!(format!("{:?}", sent.headers()), r#"{"host": "pod:1", "x-own": "2"}"#);
