@@ -156,16 +156,21 @@ impl Planning<'_> {
         // The status of a stored kind has all its conditions.
         let has_added = !added.is_empty() && !matches!(kind, ObjectKind::Stored(_));
         let is_pod_of_set = matches!(self.stored_value(), Some(Typed::Pod(pod)) if !pod.is_bare());
+        // Derived Endpoints go with the selector. A lock in their annotations must not come back with a later one.
+        let endpoints = match self.stored_value() {
+            Some(Typed::Service(service))
+                if !service.spec.selector.is_empty() && object["spec"]["selector"].is_object() =>
+            {
+                service.meta.extra().details.endpoints.clone()
+            }
+            _ => Blob::default(),
+        };
         let details = Details {
             generate_name: if is_pod_of_set { Name::default() } else { text(&given["generateName"]).into() },
             spelling,
             managed: to_blob(&given["managedFields"]),
             conditions: if has_added { to_blob(&added.into()) } else { Blob::default() },
-            endpoints: self
-                .live
-                .as_ref()
-                .map(|live| live.record.meta().extra().details.endpoints.clone())
-                .unwrap_or_default(),
+            endpoints,
         };
         Ok([
             Command::SetOwners { kind, object: self.key.clone(), owners },

@@ -31,6 +31,14 @@ async fn derived_endpoints_keep_written_annotations_until_they_are_deleted() {
         let again = kube.get(&path).await;
         assert_eq!([&again["kind"], &again["metadata"]["annotations"]], [&read["kind"], &Value::Null]);
         assert_ne!(again["metadata"]["uid"], read["metadata"]["uid"]);
+
+        read["metadata"] = json!({"name": "peers", "annotations": {"leader": "c"}});
+        kube.write("PUT", &path, &read).await;
+        changed["spec"]["selector"] = Value::Null;
+        for service in [&changed, &service] {
+            kube.write("PUT", &format!("{CORE}/services/peers"), service).await;
+        }
+        assert_eq!(kube.get(&path).await["metadata"]["annotations"], Value::Null);
     }
 }
 
