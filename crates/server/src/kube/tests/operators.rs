@@ -43,6 +43,17 @@ async fn derived_endpoints_keep_written_annotations_until_they_are_deleted() {
 }
 
 #[tokio::test]
+async fn an_object_whose_owner_is_derived_is_not_collected() {
+    let kube = start().await;
+    let service = json!({"metadata": {"name": "peers"}, "spec": {"selector": {"a": "b"}, "ports": [{"port": 1}]}});
+    kube.write("POST", &format!("{CORE}/services"), &service).await;
+    let uid = kube.get(&format!("{CORE}/endpoints/peers")).await["metadata"]["uid"].take();
+    let owners = json!([{"apiVersion": "v1", "kind": "Endpoints", "name": "peers", "uid": uid}]);
+    kube.write("POST", MAPS, &json!({"metadata": {"name": "owned", "ownerReferences": owners}})).await;
+    assert_eq!(kube.get(&format!("{MAPS}/owned")).await["metadata"]["ownerReferences"], owners);
+}
+
+#[tokio::test]
 async fn a_watch_of_api_services_has_no_objects_and_ends_in_time() {
     let query =
         "watch=1&timeoutSeconds=1&sendInitialEvents=true&allowWatchBookmarks=true&resourceVersionMatch=NotOlderThan";
