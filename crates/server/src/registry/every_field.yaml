@@ -25,12 +25,13 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: processes}
 spec:
-  selector: {matchLabels: {app: db}}
+  selector: {matchLabels: {app: db}, matchExpressions: [{key: app, operator: Exists}]}
   template:
     metadata: {labels: {app: db}}
     spec:
       terminationGracePeriodSeconds: 10
       restartPolicy: Always
+      readinessGates: [{conditionType: example.com/open}]
       hostNetwork: true
       shareProcessNamespace: true
       serviceAccountName: db
