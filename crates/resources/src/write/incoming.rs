@@ -89,6 +89,12 @@ impl Planning<'_> {
     /// Adds the defaults of a built-in kind that the manager of the write owns.
     fn fill_declared(&self, object: &mut Value) {
         defaults::fill_declared(object);
+        // An account of a wrong type, as gRPC may store it, is not rendered. Such a pod must stay editable.
+        let lacks_account =
+            |pod: &Value| self.kind == ObjectKind::Pod && text(&pod["spec"]["serviceAccountName"]).is_empty();
+        if lacks_account(object) && self.rendered().is_some_and(|pod| lacks_account(&pod)) {
+            defaults::fill(object);
+        }
         let counts_templates = |set: &Value| set["metadata"]["annotations"][defaults::TEMPLATE_GENERATION].is_string();
         if self.kind == ObjectKind::DaemonSet
             && self.write.part == Part::Object

@@ -108,8 +108,13 @@ impl Cluster {
 
     /// Returns whether the write has made a revision. Each has another time.
     fn write(&mut self, object: &Value, content: Content) -> Result<bool, String> {
+        self.write_as(Some("test"), object, content)
+    }
+
+    /// A write without a manager is one over gRPC.
+    fn write_as(&mut self, manager: Option<&str>, object: &Value, content: Content) -> Result<bool, String> {
         let (resource, key) = place(object);
-        let (manager, unknown_fields) = (Some("test".to_owned()), UnknownFields::Strict);
+        let (manager, unknown_fields) = (manager.map(str::to_owned), UnknownFields::Strict);
         let write = Write {
             resource: Arc::clone(resource),
             key,
@@ -329,9 +334,12 @@ fn job(more: &Value) -> Value {
 fn a_job_gets_its_selector_and_can_be_applied_again() {
     let job = job(&json!({"completions": 2, "ttlSecondsAfterFinished": 0}));
     let apply = || Content::Apply { object: job.clone(), force: false };
-    for content in [apply(), Content::Upsert(job.clone())] {
+    for (manager, content) in [(Some("test"), apply()), (None, Content::Upsert(job.clone()))] {
         let mut cluster = Cluster::new();
-        assert_eq!([cluster.write(&job, content.clone()), cluster.write(&job, content)], [Ok(true), Ok(false)]);
+        assert_eq!(
+            [cluster.write_as(manager, &job, content.clone()), cluster.write_as(manager, &job, content)],
+            [Ok(true), Ok(false)]
+        );
         let shown = cluster.get(&job);
         let labels = &shown["spec"]["template"]["metadata"]["labels"];
         assert_eq!(

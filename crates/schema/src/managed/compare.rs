@@ -32,9 +32,8 @@ impl Changes {
     pub(super) fn between(old: &Value, new: &Value, node: Node<'_>) -> Self {
         let mut changes = Self::default();
         let (mut old_parts, new_parts) = (node.encoded_parts(old), node.encoded_parts(new));
-        // In a custom object, null differs from an empty map or list.
-        let is_custom = matches!(node, Node::CustomObject(_) | Node::CustomList(_));
-        if node.is_leaf(old) || node.is_leaf(new) || is_custom && old_parts.is_empty() && new_parts.is_empty() {
+        // Null differs from an empty map or list.
+        if node.is_leaf(old) || node.is_leaf(new) || old_parts.is_empty() && new_parts.is_empty() {
             changes.modified.is_member = !is_equal(old, new);
         }
         for (step, new) in new_parts {

@@ -20,7 +20,7 @@ pub(super) enum Operation {
 /// The identity of an entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Owner {
-    operation: Operation,
+    pub(super) operation: Operation,
     name: String,
     /// Empty for an apply: its manager has one entry for all versions.
     api_version: String,

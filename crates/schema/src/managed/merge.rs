@@ -2,7 +2,7 @@
 
 use super::node::Node;
 use super::set::{FieldSet, field_step};
-use serde_json::Value;
+use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A null replaces a leaf. For a value with parts, it only says that the manager applies none of them.
@@ -68,7 +68,8 @@ fn merge_list(live: Vec<Value>, applied: &[Value], list: Node<'_>) -> Vec<Value>
 ///
 /// An optional struct or an element of a list goes as a whole, with its defaults. Maps, lists and other structs lose only the parts
 /// in `last`. Kubernetes removes those as a whole too, but here their other parts may come from gRPC, which records no manager.
-pub(super) fn prune(value: &mut Value, node: Node<'_>, last: &FieldSet, owned: &FieldSet) {
+/// As in Kubernetes, a value that another manager has made becomes null when it loses its last part, unless it is in `applied`.
+pub(super) fn prune(value: &mut Value, node: Node<'_>, last: &FieldSet, owned: &FieldSet, applied: &FieldSet) {
     let nothing = FieldSet::default();
     let keeps = |step: &str, name: &str, value: &mut Value| {
         let Some(last) = last.child(step) else { return true };
@@ -79,7 +80,12 @@ pub(super) fn prune(value: &mut Value, node: Node<'_>, last: &FieldSet, owned: &
             last.is_member && !owned.is_member
         };
         if !is_dropped {
-            prune(value, node.child(name), last, owned);
+            let applied = applied.child(step).unwrap_or(&nothing);
+            let was_empty = is_empty(value);
+            prune(value, node.child(name), last, owned, applied);
+            if node.has_fields() && owned.is_member && applied.is_empty() && !was_empty && is_empty(value) {
+                *value = Value::Null;
+            }
         }
         !is_dropped
     };
@@ -92,4 +98,8 @@ pub(super) fn prune(value: &mut Value, node: Node<'_>, last: &FieldSet, owned: &
         }
         _ => {}
     }
+}
+
+fn is_empty(value: &Value) -> bool {
+    value.as_object().is_some_and(Map::is_empty) || value.as_array().is_some_and(Vec::is_empty)
 }

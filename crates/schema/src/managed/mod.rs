@@ -106,7 +106,7 @@ pub fn apply<'a>(
 
     let mut object = before.clone();
     merge::merge(&mut object, applied, Node::root(of));
-    merge::prune(&mut object, Node::root(of), &last.fields, &owned);
+    merge::prune(&mut object, Node::root(of), &last.fields, &owned, &fields);
     drop((last.fields, owned));
     // As in Kubernetes, the applied spelling counts: `0.5` conflicts with another manager's `500m`.
     let Changes { added: mut changed, modified, removed } = manager.changes(before, &object, of);

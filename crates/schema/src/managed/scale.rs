@@ -40,7 +40,7 @@ impl Scaling {
                 self.give_to(Operation::Update, manager);
             }
         }
-        entries::write(scaled, self.entries);
+        self.write(scaled);
     }
 
     /// Records it as an apply.
@@ -59,8 +59,18 @@ impl Scaling {
             self.disown();
         }
         self.give_to(Operation::Apply, manager);
-        entries::write(scaled, self.entries);
+        self.write(scaled);
         Ok(())
+    }
+
+    /// As in Kubernetes, an update of the whole object loses the replicas to any scale, also to one that changes nothing.
+    fn write(mut self, scaled: &mut Value) {
+        for (owner, entry) in &mut self.entries {
+            if owner.operation == Operation::Update && entry.fields != self.field {
+                entry.fields.remove(&self.field);
+            }
+        }
+        entries::write(scaled, self.entries);
     }
 
     fn is_owned(&self) -> bool {

@@ -83,7 +83,7 @@ fn merged_lists_have_the_order_of_kubernetes() {
     for (live, applied, expected) in
         [("ab", "c", "abc"), ("abc", "db", "adbc"), ("abcd", "ca", "bcda"), ("aba", "a", "ab")]
     {
-        let merged = try_apply(&containers(live), "one", &containers(applied)).unwrap();
+        let merged = apply(Some(&containers(live)), &containers(applied), pod(), &manager("one"), true).unwrap();
         assert_eq!(merged["spec"], containers(expected)["spec"], "{live} {applied}");
     }
 }

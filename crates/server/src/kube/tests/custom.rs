@@ -154,7 +154,8 @@ async fn a_watch_has_derived_and_written_endpoints_in_the_order_of_their_revisio
     let lines = live.take(5).await;
     assert_eq!(kinds(&lines), ["ADDED a", "ADDED b", "ADDED c", "DELETED a", "ADDED a"]);
     assert_eq!(kube.watch(&from).await.take(5).await, lines);
-    assert_eq!(kube.send(Role::Admin, request("DELETE", &format!("{path}/b"), "")).await.status(), 405);
+    kube.write("DELETE", &format!("{path}/b"), &json!({})).await;
+    assert_eq!(kinds(&kube.watch(&from).await.take(6).await)[5], "MODIFIED b");
 }
 
 #[tokio::test]
