@@ -161,7 +161,12 @@ fn has_every_kubernetes_object(cluster: &Cluster, expected: &[Value]) {
     let runtime = tokio::runtime::Runtime::new().expect("there are threads");
     let mut differences = Vec::new();
     let is_whole = eventually(PATIENCE, || {
-        differences = lost(expected, &runtime.block_on(read(cluster, expected)));
+        let mut found = runtime.block_on(read(cluster, expected));
+        // Event level 4 adds this condition to those that were recorded.
+        for conditions in found.iter_mut().filter_map(|one| one.pointer_mut("/status/conditions")?.as_array_mut()) {
+            conditions.retain(|condition| condition["type"] != "NamespaceFinalizersRemaining");
+        }
+        differences = lost(expected, &found);
         differences.is_empty()
     });
     assert!(is_whole, "{differences:#?}");
