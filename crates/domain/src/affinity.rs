@@ -56,6 +56,12 @@ impl Requirement {
     }
 }
 
+/// Whether labels match both parts of a selector: its `matchLabels` and its `matchExpressions`.
+pub(crate) fn selects(wanted: &Labels, conditions: &[Requirement], labels: &Labels) -> bool {
+    wanted.iter().all(|(label, value)| labels.get(label) == Some(value))
+        && conditions.iter().all(|condition| condition.accepts(labels.get(&condition.key).map(Name::as_str)))
+}
+
 /// Conditions that a node meets together.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeTerm {
@@ -116,8 +122,6 @@ impl PodTerm {
     pub fn selects(&self, own: &Name, namespace: &Name, labels: &Labels) -> bool {
         let is_in_namespace = self.is_in_all_namespaces
             || if self.namespaces.is_empty() { own == namespace } else { self.namespaces.contains(namespace) };
-        is_in_namespace
-            && self.labels.iter().all(|(key, value)| labels.get(key) == Some(value))
-            && self.conditions.iter().all(|condition| condition.accepts(labels.get(&condition.key).map(Name::as_str)))
+        is_in_namespace && selects(&self.labels, &self.conditions, labels)
     }
 }

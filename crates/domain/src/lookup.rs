@@ -160,14 +160,19 @@ impl State {
         self.meta(*kind, key).is_some_and(|meta| meta.uid == owner.uid || is_on(Mutant::OwnerFoundByName))
     }
 
-    /// A reference with its kind, also if a definition has added that, or if it leads to a written ControllerRevision. The revision
-    /// of a set has no record of its own, so the collector would take it for gone.
+    /// A reference with its kind, also if a definition has added that. A reference to a derived object gets none: the revision of a
+    /// set and the endpoints of a selector have no record of their own, so the collector would take them for gone.
     pub(crate) fn resolve_owner(&self, dependent: &Key, owner: &Owner) -> Owner {
         let group = owner.api_version.as_str().split_once('/').map_or("", |(group, _)| group);
+        let key = Key { namespace: dependent.namespace.clone(), name: owner.name.clone() };
         let revision = ObjectKind::Stored(StoredKind::ControllerRevision);
         if group == "apps" && owner.kind.as_str() == revision.as_str() {
-            let key = Key { namespace: dependent.namespace.clone(), name: owner.name.clone() };
             return Owner { known: self.meta(revision, &key).map(|_| revision), ..owner.clone() };
+        }
+        if matches!(owner.known, Some(ObjectKind::Stored(StoredKind::Endpoints | StoredKind::EndpointSlice)))
+            && self.services.get(&key).is_some_and(|service| !service.spec.selector.is_empty())
+        {
+            return Owner { known: None, ..owner.clone() };
         }
         let custom = || self.custom_kind(owner.kind.as_str(), group).map(Into::into);
         Owner { known: owner.known.or_else(custom), ..owner.clone() }

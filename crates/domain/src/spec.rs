@@ -44,8 +44,7 @@ impl SetSpec {
     /// Whether its selector matches these labels.
     #[must_use]
     pub fn selects(&self, labels: &Labels) -> bool {
-        self.selector.iter().all(|(label, value)| labels.get(label) == Some(value))
-            && self.conditions.iter().all(|condition| condition.accepts(labels.get(&condition.key).map(Name::as_str)))
+        crate::affinity::selects(&self.selector, &self.conditions, labels)
     }
 
     /// The same with the owners of its claim templates [in a cluster](crate::extra::Owner::in_cluster).

@@ -162,8 +162,7 @@ impl WorkloadSpec {
     /// Whether it manages objects with these labels.
     #[must_use]
     pub fn selects(&self, labels: &Labels) -> bool {
-        self.selector.iter().all(|(label, value)| labels.get(label) == Some(value))
-            && self.conditions.iter().all(|condition| condition.accepts(labels.get(&condition.key).map(Name::as_str)))
+        crate::affinity::selects(&self.selector, &self.conditions, labels)
     }
 
     /// Whether a deployment has the strategy `Recreate`.

@@ -4,11 +4,13 @@ use super::pod::refuse_new_finalizers;
 use super::{Decision, not_found};
 use crate::address;
 use crate::command::Rejection;
+use crate::config::Blob;
 use crate::draft::{class_of, class_or_default};
 use crate::driver::DriverInfo;
 use crate::event::Event;
+use crate::extra::Details;
 use crate::id::{ClassName, Key, Name, Uid, VolumeName};
-use crate::object::{Claim, Volume, VolumePhase};
+use crate::object::{Claim, Service, Volume, VolumePhase};
 use crate::object_kind::ObjectKind;
 use crate::plan::claim;
 use crate::plan::claim::reclaimed;
@@ -290,7 +292,15 @@ pub(super) fn apply_service(
     let (service, labels, annotations) = (key.clone(), labels.clone(), annotations.clone());
     let applied = Event::ServiceApplied { service, labels, annotations, spec: spec.clone(), address };
     let written = super::stored::give_way_to_selector(state, key).filter(|_| !spec.selector.is_empty());
-    Ok(written.chain([applied]).collect())
+    let dropped = old.filter(|_| spec.selector.is_empty()).and_then(|old| drop_derived_endpoints(key, old));
+    Ok(written.chain([applied]).chain(dropped).collect())
+}
+
+/// Derived Endpoints go with the selector. A lock in their annotations must not come back with a later one.
+fn drop_derived_endpoints(key: &Key, service: &Service) -> Option<Event> {
+    let stored = &service.meta.extra().details;
+    let details = Details { endpoints: Blob::default(), ..stored.clone() };
+    (details != *stored).then(|| Event::DetailsChanged { kind: ObjectKind::Service, object: key.clone(), details })
 }
 
 /// The address of a new service: the requested one, or any free one.

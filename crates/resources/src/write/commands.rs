@@ -9,7 +9,7 @@ use api::convert::{Desired, finalizers_of, marks_of, owners_from_wire, toleratio
 use api::v1;
 use domain::config::Blob;
 use domain::extra::{Details, Owner};
-use domain::id::{Key, Name};
+use domain::id::Name;
 use domain::object::Pod;
 use domain::record::{Record, Value as Typed};
 use domain::spec::{Labels, SetSpec, Template};
@@ -156,11 +156,8 @@ impl Planning<'_> {
         // The status of a stored kind has all its conditions.
         let has_added = !added.is_empty() && !matches!(kind, ObjectKind::Stored(_));
         let is_pod_of_set = matches!(self.stored_value(), Some(Typed::Pod(pod)) if !pod.is_bare());
-        // Derived Endpoints go with the selector. A lock in their annotations must not come back with a later one.
         let endpoints = match self.stored_value() {
-            Some(Typed::Service(service))
-                if !service.spec.selector.is_empty() && object["spec"]["selector"].is_object() =>
-            {
+            Some(Typed::Service(service)) if object["spec"]["selector"].is_object() => {
                 service.meta.extra().details.endpoints.clone()
             }
             _ => Blob::default(),
@@ -227,15 +224,6 @@ impl Planning<'_> {
         let wire: Vec<_> = given.iter().map(metadata::wire_reference).collect();
         let mut owners = owners_from_wire(&self.state.cluster, &wire).map_err(cause_of)?;
         metadata::spell_owners(&mut owners, given);
-        // Derived Endpoints have no record of their own, so the collector would take them for gone.
-        for owner in &mut owners {
-            let key = Key { namespace: self.key.namespace.clone(), name: owner.name.clone() };
-            if matches!(owner.known, Some(ObjectKind::Stored(StoredKind::Endpoints | StoredKind::EndpointSlice)))
-                && self.state.services.get(&key).is_some_and(|service| !service.spec.selector.is_empty())
-            {
-                owner.known = None;
-            }
-        }
         Ok(owners)
     }
 
