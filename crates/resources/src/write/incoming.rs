@@ -323,11 +323,8 @@ impl Planning<'_> {
         }
         if self.write.part == Part::Status {
             let mut given = std::mem::replace(object, former.clone());
-            for field in ["labels", "annotations", "managedFields"] {
+            for field in super::status::written_metadata(self.kind) {
                 copy(&given["metadata"], &mut object["metadata"], field);
-            }
-            if self.kind == ObjectKind::Deployment {
-                copy(&former["metadata"], &mut object["metadata"], "labels");
             }
             let status = super::status::merged(self.kind, take(&mut given, "status"), &former["status"], warnings);
             put(object, "status", status);

@@ -185,3 +185,16 @@ fn derived_endpoints_have_the_labels_of_their_service_and_not_its_annotations() 
     assert_eq!(endpoints["metadata"]["labels"]["a"], "b");
     assert!(endpoints["metadata"]["annotations"].is_null());
 }
+
+#[test]
+fn a_write_of_a_status_changes_finalizers_and_owners_but_not_the_owners_of_a_pod() {
+    let owners = json!([{"apiVersion": "a.test/v1", "kind": "Shop", "name": "a", "uid": "1"}]);
+    let patch = json!({"metadata": {"finalizers": ["a.test/b"], "ownerReferences": owners}});
+    for (object, owners) in [(workload_of("Deployment"), owners), (pod_with("hostname", "a".into()), Value::Null)] {
+        let mut cluster = Cluster::new();
+        cluster.check(&object).unwrap();
+        cluster.submit(command_of(&cluster, &object, Part::Status, Content::Patch(PatchKind::Merge, patch.clone())));
+        let metadata = cluster.get(&object)["metadata"].take();
+        assert_eq!((&metadata["finalizers"], &metadata["ownerReferences"]), (&json!(["a.test/b"]), &owners));
+    }
+}
