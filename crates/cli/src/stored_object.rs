@@ -154,9 +154,9 @@ impl StoredObject<'_> {
             },
         };
         if is_pod {
-            change!(self.client, PodsClient.mark(request))?;
+            print::warnings(&change!(self.client, PodsClient.mark(request))?.warnings);
         } else {
-            change!(self.client, NodesClient.mark(request))?;
+            print::warnings(&change!(self.client, NodesClient.mark(request))?.warnings);
         }
         Ok(())
     }

@@ -15,6 +15,7 @@ use futures_util::future::BoxFuture;
 use tonic::Status;
 
 use crate::connection::{Client, REPLY_BYTES_MAX, request_id_or_new};
+use crate::dynamic::Deleted;
 use crate::error::Error;
 use crate::resource::Resource;
 use crate::watch::{past_events, whole_history};
@@ -305,6 +306,20 @@ pub async fn delete(
     name: &str,
     options: &DeleteOptions,
 ) -> Result<bool, Error> {
+    Ok(delete_boxed(client, resource, namespace, name, options).await?.is_gone)
+}
+
+/// Deletes an object like [`delete`], and also returns the warnings of the server.
+///
+/// # Errors
+/// As [`delete`].
+pub async fn delete_with_warnings(
+    client: &Client,
+    resource: Resource,
+    namespace: &str,
+    name: &str,
+    options: &DeleteOptions,
+) -> Result<Deleted, Error> {
     delete_boxed(client, resource, namespace, name, options).await
 }
 
@@ -314,7 +329,7 @@ fn delete_boxed<'a>(
     namespace: &'a str,
     name: &'a str,
     options: &'a DeleteOptions,
-) -> BoxFuture<'a, Result<bool, Error>> {
+) -> BoxFuture<'a, Result<Deleted, Error>> {
     Box::pin(async move {
         let request_id = request_id_or_new(options.request_id.as_ref())?;
         let (namespace, name) = (namespace.to_owned(), name.to_owned());
@@ -346,7 +361,7 @@ fn delete_boxed<'a>(
             Resource::Node => {
                 let request = v1::NodeRequest { name, request_id, expected_revision: None };
                 let removed = change!(client, NodesClient.remove(request));
-                removed.map(|reply| v1::DeleteReply { revision: reply.revision, gone: true })
+                removed.map(|reply| v1::DeleteReply { revision: reply.revision, gone: true, warnings: reply.warnings })
             }
             Resource::Claim => change!(client, StorageClient.delete_claim(plain)),
             Resource::Volume => change!(client, StorageClient.delete_volume(plain)),
@@ -359,7 +374,8 @@ fn delete_boxed<'a>(
                 return Err(Error::NotDeletable(resource));
             }
         };
-        Ok(reply.map_err(|error| about(error, resource, &named))?.gone)
+        let reply = reply.map_err(|error| about(error, resource, &named))?;
+        Ok(Deleted { is_gone: reply.gone, warnings: reply.warnings })
     })
 }
 

@@ -54,3 +54,42 @@ fn a_write_that_a_matching_webhook_does_not_see_gets_a_warning() {
     }
     assert_has(&Kubectl::newest(&cluster).warnings("create token default"), &[WARNING]);
 }
+
+#[test]
+fn each_verb_warns_of_the_webhooks_for_its_operation() {
+    let cluster = Cluster::up_with(&SMALL);
+    apply(&cluster, &DEPLOYMENT.replace("Deployment", "StatefulSet").replace("replicas:", "serviceName: a, replicas:"));
+    let verbs = [
+        ("scale statefulset/a --replicas=1", "UPDATE", "statefulsets/scale"),
+        ("rollout restart statefulset/a", "UPDATE", "statefulsets"),
+        ("cordon n1", "UPDATE", "nodes"),
+        ("delete statefulset/a --wait=false", "DELETE", "statefulsets"),
+    ];
+    for (number, (_, operation, resource)) in verbs.iter().enumerate() {
+        let hook = HOOK.replace("guard", &format!("guard-{number}"));
+        apply(&cluster, &hook.replace("CREATE", operation).replace("configmaps", resource));
+    }
+    for (number, (line, ..)) in verbs.iter().enumerate() {
+        let said = cluster.run(&line.split(' ').collect::<Vec<_>>());
+        assert_has(&said.stderr, &[&format!("guard-{number}")]);
+        assert_eq!((said.code, said.stderr.matches("was not called").count()), (Some(0), 1), "{said:#?}");
+    }
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn derived_endpoints_keep_their_dependents_and_lose_their_annotations_over_grpc_too() {
+    let cluster = Cluster::up_with(&SMALL);
+    let kubectl = Kubectl::newest(&cluster);
+    let service =
+        |spec| format!("{{apiVersion: v1, kind: Service, metadata: {{name: db}}, spec: {{clusterIP: None, {spec}}}}}");
+    apply(&cluster, &service("selector: {a: b}"));
+    let uid = kubectl.ok("get endpoints db -o jsonpath={.metadata.uid}");
+    let owner = format!("{{apiVersion: v1, kind: Endpoints, name: db, uid: {uid}}}");
+    apply(&cluster, &format!("{{apiVersion: v1, kind: ConfigMap, metadata: {{name: a, ownerReferences: [{owner}]}}}}"));
+    kubectl.ok("annotate endpoints db leader=old");
+    assert_has(&kubectl.ok("get configmap a -o yaml"), &[uid.trim()]);
+    apply(&cluster, &service(""));
+    apply(&cluster, &service("selector: {a: b}"));
+    assert_eq!(kubectl.ok("get endpoints db -o jsonpath={.metadata.annotations.leader}"), "");
+}

@@ -30,10 +30,10 @@ pub(crate) async fn run(
         let request =
             v1::NodeRequest { name: name.clone(), request_id: request_id_or_new(request_id)?, expected_revision: None };
         let word = if is_cordoned {
-            change!(client, NodesClient.cordon(request))?;
+            print::warnings(&change!(client, NodesClient.cordon(request))?.warnings);
             "cordoned"
         } else {
-            change!(client, NodesClient.uncordon(request))?;
+            print::warnings(&change!(client, NodesClient.uncordon(request))?.warnings);
             "uncordoned"
         };
         print::line(format!("node/{name} {word}"));

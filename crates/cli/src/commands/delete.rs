@@ -111,15 +111,17 @@ pub(crate) async fn run(
             true => Some(PendingDeletion::find(client, kind.clone(), namespace, name.clone()).await?),
             false => None,
         };
-        let is_gone = match delete_one(client, (kind, namespace, name), args.cascade, &options).await {
-            Err(error) if error.is_not_found() && ignores_missing => continue,
-            // The other objects are deleted all the same.
-            Err(error) if error.is_not_found() => {
-                missing.push(kind.not_found(name));
-                continue;
-            }
-            result => result?,
-        };
+        let dynamic::Deleted { is_gone, warnings, .. } =
+            match delete_one(client, (kind, namespace, name), args.cascade, &options).await {
+                Err(error) if error.is_not_found() && ignores_missing => continue,
+                // The other objects are deleted all the same.
+                Err(error) if error.is_not_found() => {
+                    missing.push(kind.not_found(name));
+                    continue;
+                }
+                result => result?,
+            };
+        print::warnings(&warnings);
         // A deletion that is refused has the same error as its dry run, so this is printed only afterwards.
         if let Some(error) = failed_check {
             print::note(assertion::unchecked(&error));
@@ -143,13 +145,12 @@ pub(crate) async fn run(
     last.map_or(Ok(()), Err)
 }
 
-/// Deletes one object; returns whether it is gone already.
 async fn delete_one(
     client: &Client,
     (kind, namespace, name): (&Kind, &str, &str),
     cascade: Cascade,
     options: &DeleteOptions,
-) -> Result<bool, client::Error> {
+) -> Result<dynamic::Deleted, client::Error> {
     let resource = match kind {
         Kind::Dynamic(resource) => resource.clone(),
         Kind::Typed(resource) => {
@@ -160,7 +161,7 @@ async fn delete_one(
                 Cascade::Foreground => false,
             };
             if is_typed {
-                match objects::delete(client, *resource, namespace, name, options).await {
+                match objects::delete_with_warnings(client, *resource, namespace, name, options).await {
                     // The request that is repeated may have gone the other way, and removed that finalizer.
                     Err(error) if error.reason() == reason::REQUEST_ID_REUSED => {}
                     deleted => return deleted,
@@ -169,7 +170,7 @@ async fn delete_one(
             match ApiResource::find(client, resource.plural()).await {
                 // In such a cluster, only sets own objects.
                 Err(client::Error::NotServed(_)) if cascade != Cascade::Foreground => {
-                    return objects::delete(client, *resource, namespace, name, options).await;
+                    return objects::delete_with_warnings(client, *resource, namespace, name, options).await;
                 }
                 found => found?,
             }
@@ -185,9 +186,7 @@ async fn delete_one(
         force: options.force,
         write: WriteOptions { request_id: options.request_id.clone(), ..WriteOptions::default() },
     };
-    let deleted = dynamic::delete(client, &resource, namespace, name, &options).await?;
-    print::warnings(&deleted.warnings);
-    Ok(deleted.is_gone)
+    dynamic::delete(client, &resource, namespace, name, &options).await
 }
 
 /// Whether an object has the finalizer of a deletion in the foreground, or of one that orphans.

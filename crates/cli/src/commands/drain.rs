@@ -131,7 +131,10 @@ async fn evict(client: &Client, args: &Drain, pod: &v1::Pod, deadline: Option<In
             change!(client, PodsClient.evict(request))
         };
         let why = match result {
-            Ok(_) => return Ok(()),
+            Ok(reply) => {
+                print::warnings(&reply.warnings);
+                return Ok(());
+            }
             // It is gone, or replaced by another pod of the same name.
             Err(why) if why.is_not_found() || why.is_conflict() => return Ok(()),
             Err(why) => CliError::from(why),

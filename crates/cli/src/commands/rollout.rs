@@ -116,7 +116,7 @@ pub fn run<'a>(
                 let (kind, name) = Targets::resolve(client, target).await?.one()?;
                 if let Kind::Typed(resource) = kind {
                     let request = request(name_of_set((resource, name.clone()))?, namespace, request_id)?;
-                    change!(client, StatefulSetsClient.restart(request))?;
+                    print::warnings(&change!(client, StatefulSetsClient.restart(request))?.warnings);
                 } else {
                     deployment(client, &kind, namespace, &name)?.restart(request_id).await?;
                 }
@@ -125,13 +125,18 @@ pub fn run<'a>(
             }
             Rollout::Pause { target } => {
                 let name = Targets::parse_set(target)?;
-                change!(client, StatefulSetsClient.pause(request(name.clone(), namespace, request_id)?))?;
+                print::warnings(
+                    &change!(client, StatefulSetsClient.pause(request(name.clone(), namespace, request_id)?))?.warnings,
+                );
                 print::line(format!("statefulset.apps/{name} paused"));
                 Ok(())
             }
             Rollout::Resume { target } => {
                 let name = Targets::parse_set(target)?;
-                change!(client, StatefulSetsClient.resume(request(name.clone(), namespace, request_id)?))?;
+                print::warnings(
+                    &change!(client, StatefulSetsClient.resume(request(name.clone(), namespace, request_id)?))?
+                        .warnings,
+                );
                 print::line(format!("statefulset.apps/{name} resumed"));
                 Ok(())
             }

@@ -81,7 +81,7 @@ async fn scale_set(set: &StoredObject<'_>, args: &Scale) -> Result<(), CliError>
         expected_revision: None,
         force_unready: args.force_unready,
     };
-    change!(set.client, StatefulSetsClient.scale(request))?;
+    print::warnings(&change!(set.client, StatefulSetsClient.scale(request))?.warnings);
     Ok(())
 }
 

@@ -1,13 +1,13 @@
 //! Warnings about the writes that a webhook would see in Kubernetes, and does not see here.
 
-use super::{Hook, Webhooks, lists};
+use super::{Hook, MUTATING, VALIDATING, Webhooks, lists};
 use crate::json::{elements, text};
 use crate::metadata::selects;
 use crate::resource::Resource;
-use domain::State;
 use domain::id::Name;
 use domain::record::Store;
 use domain::spec::Labels;
+use domain::{ObjectKind, State};
 use serde_json::Value;
 
 /// The kinds of which Holdfast itself makes objects.
@@ -22,8 +22,8 @@ pub struct Unseen<'a> {
     pub resource: &'a Resource,
     /// Empty for the object itself.
     pub subresource: &'a str,
-    /// The operations that it may count as, such as `CREATE`.
-    pub operations: &'a [&'a str],
+    /// Such as `CREATE`.
+    pub operation: &'a str,
     /// The namespace of its object.
     pub namespace: &'a Name,
     /// The labels of its object.
@@ -31,16 +31,22 @@ pub struct Unseen<'a> {
 }
 
 impl Webhooks {
+    /// Whether the cluster has any configuration of webhooks.
+    #[must_use]
+    pub fn exist_in(state: &State) -> bool {
+        [MUTATING, VALIDATING].into_iter().any(|kind| state.keys(ObjectKind::Stored(kind), None).next().is_some())
+    }
+
     /// A warning for each hook whose rules and selectors match the write.
     #[must_use]
     pub fn warn_of(&self, state: &State, write: Unseen<'_>) -> Vec<String> {
-        let Unseen { resource, subresource, operations, namespace, labels } = write;
+        let Unseen { resource, subresource, operation, namespace, labels } = write;
         let of_namespace = match resource.row.store {
             Store::Namespaces => Some(labels),
             _ => state.namespaces.get(namespace).map(|namespace| &namespace.meta.labels),
         };
         let matches = |hook: &Hook| {
-            operations.iter().any(|operation| hook.version_for(resource, subresource, Some(operation)).is_some())
+            hook.version_for(resource, subresource, Some(operation)).is_some()
                 && of_namespace.is_none_or(|labels| selects(&hook.spec()["namespaceSelector"], labels))
                 && selects(&hook.spec()["objectSelector"], labels)
         };

@@ -14,9 +14,7 @@ impl v1::configs_server::Configs for Configs {
         &self,
         request: Request<v1::ApplyConfigMapRequest>,
     ) -> Result<Response<v1::ConfigMapReply>, Status> {
-        applied::<v1::ConfigMapReply>(&self.0, &self.0.execute(request, requests::apply_config_map).await?, |reply| {
-            &mut reply.warnings
-        })
+        applied::<v1::ConfigMapReply>(&self.0.execute(request, requests::apply_config_map).await?)
     }
 
     async fn get_config_map(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::ConfigMapReply>, Status> {
@@ -41,9 +39,7 @@ impl v1::configs_server::Configs for Configs {
         &self,
         request: Request<v1::ApplySecretRequest>,
     ) -> Result<Response<v1::SecretReply>, Status> {
-        applied::<v1::SecretReply>(&self.0, &self.0.execute(request, requests::apply_secret).await?, |reply| {
-            &mut reply.warnings
-        })
+        applied::<v1::SecretReply>(&self.0.execute(request, requests::apply_secret).await?)
     }
 
     async fn get_secret(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::SecretReply>, Status> {

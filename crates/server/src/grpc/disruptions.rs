@@ -11,9 +11,7 @@ pub(super) struct Disruptions(pub(super) Api);
 
 impl v1::disruptions_server::Disruptions for Disruptions {
     async fn apply(&self, request: Request<v1::ApplyBudgetRequest>) -> Result<Response<v1::BudgetReply>, Status> {
-        applied::<v1::BudgetReply>(&self.0, &self.0.execute(request, requests::apply_budget).await?, |reply| {
-            &mut reply.warnings
-        })
+        applied::<v1::BudgetReply>(&self.0.execute(request, requests::apply_budget).await?)
     }
 
     async fn get(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::BudgetReply>, Status> {

@@ -41,10 +41,12 @@ impl v1::nodes_server::Nodes for Nodes {
     }
 
     async fn remove(&self, request: Request<v1::NodeRequest>) -> Result<Response<v1::RemoveNodeReply>, Status> {
-        let revision = self.0.execute(request, requests::remove_node).await?.committed.revision;
+        let outcome = self.0.execute(request, requests::remove_node).await?;
+        let revision = outcome.committed.revision;
         Ok(Response::new(v1::RemoveNodeReply {
             revision: revision.0,
             pods: removed_pods(self.0.forward.core(), revision),
+            warnings: outcome.warnings,
         }))
     }
 }

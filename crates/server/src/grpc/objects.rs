@@ -18,6 +18,11 @@ pub(super) trait ObjectReply {
     fn new(revision: u64, object: Option<Self::Object>) -> Self;
 }
 
+/// The same for a kind that can be changed.
+pub(super) trait ChangeReply: ObjectReply {
+    fn with_warnings(self, warnings: Vec<String>) -> Self;
+}
+
 /// A reply with a page of objects.
 pub(super) trait ListReply {
     type Object: Typed;
@@ -62,6 +67,20 @@ replies! {
     PodDisruptionBudget: BudgetReply, ListBudgetsReply;
 }
 
+macro_rules! change_replies {
+    ($($reply:ident),*) => {
+        $(impl ChangeReply for v1::$reply {
+            fn with_warnings(self, warnings: Vec<String>) -> Self {
+                Self { warnings, ..self }
+            }
+        })*
+    };
+}
+
+change_replies! {
+    StatefulSetReply, PodReply, ClaimReply, VolumeReply, ClassReply, NodeReply, ServiceReply, ConfigMapReply, SecretReply, BudgetReply
+}
+
 impl Api {
     /// Finds the object that a request names.
     pub(super) async fn find(&self, kind: &ApiResource, request: &Request<GetRequest>) -> Result<Found, ApiError> {
@@ -101,30 +120,25 @@ impl Api {
 }
 
 /// The reply to a change, with the changed object.
-pub(super) fn changed<R: ObjectReply>(outcome: &Outcome) -> Result<Response<R>, Status> {
+pub(super) fn changed<R: ChangeReply>(outcome: &Outcome) -> Result<Response<R>, Status> {
     let committed = &outcome.committed;
     let object = outcome.record().map(|record| message(&record, &committed.state));
-    Ok(Response::new(R::new(committed.revision.0, object)))
+    Ok(Response::new(R::new(committed.revision.0, object).with_warnings(outcome.warnings.clone())))
 }
 
-/// The same for an apply. The warnings about the object go into the list that `warnings` picks.
-pub(super) fn applied<R: ObjectReply>(
-    api: &Api,
-    outcome: &Outcome,
-    warnings: fn(&mut R) -> &mut Vec<String>,
-) -> Result<Response<R>, Status> {
+/// The same for an apply, which also gets the warnings about the fields of its object.
+pub(super) fn applied<R: ChangeReply>(outcome: &Outcome) -> Result<Response<R>, Status> {
     let committed = &outcome.committed;
     let object = outcome.record().map(|record| record_to_wire(&committed.state, &record));
-    let mut sentences = object.as_ref().map(manifest::warnings).unwrap_or_default();
-    sentences.extend(api.registry.webhook_warnings(outcome));
-    let mut reply = R::new(committed.revision.0, object.map(typed));
-    *warnings(&mut reply) = sentences;
-    Ok(Response::new(reply))
+    let mut warnings = object.as_ref().map(manifest::warnings).unwrap_or_default();
+    warnings.extend_from_slice(&outcome.warnings);
+    Ok(Response::new(R::new(committed.revision.0, object.map(typed)).with_warnings(warnings)))
 }
 
 /// The reply to a deletion.
 pub(super) fn deleted(outcome: &Outcome) -> Response<DeleteReply> {
-    Response::new(DeleteReply { revision: outcome.committed.revision.0, gone: outcome.is_gone() })
+    let warnings = outcome.warnings.clone();
+    Response::new(DeleteReply { revision: outcome.committed.revision.0, gone: outcome.is_gone(), warnings })
 }
 
 fn message<T: Typed>(record: &Record, state: &State) -> T {

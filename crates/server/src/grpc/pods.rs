@@ -26,7 +26,7 @@ impl v1::pods_server::Pods for Pods {
 
     async fn apply(&self, request: Request<v1::ApplyPodRequest>) -> Result<Response<v1::PodReply>, Status> {
         let outcome = self.0.execute(request, requests::apply_pod).await?;
-        let mut reply = applied::<v1::PodReply>(&self.0, &outcome, |reply| &mut reply.warnings)?;
+        let mut reply = applied::<v1::PodReply>(&outcome)?;
         reply.get_mut().warnings.extend(self.0.registry.template_warnings(&outcome));
         Ok(reply)
     }

@@ -23,7 +23,7 @@ impl v1::services_server::Services for Services {
                 resources::replaced_by_selector(&state, &Key::new(namespace_of(&metadata.namespace), &metadata.name));
         }
         let outcome = self.0.execute(request, requests::apply_service).await?;
-        let mut reply = applied::<v1::ServiceReply>(&self.0, &outcome, |reply| &mut reply.warnings)?;
+        let mut reply = applied::<v1::ServiceReply>(&outcome)?;
         if reply.get_ref().object.as_ref().is_some_and(has_selector) {
             reply.get_mut().warnings.extend(warnings);
         }

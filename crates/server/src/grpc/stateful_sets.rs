@@ -26,7 +26,7 @@ impl v1::stateful_sets_server::StatefulSets for StatefulSets {
         let paths = request.get_ref().update_mask.as_ref().map_or(&[][..], |mask| &mask.paths);
         let writes_spec = paths.is_empty() || !paths.iter().all(|path| path.starts_with("metadata"));
         let outcome = self.0.execute(request, requests::apply_set).await?;
-        let mut reply = applied::<v1::StatefulSetReply>(&self.0, &outcome, |reply| &mut reply.warnings)?;
+        let mut reply = applied::<v1::StatefulSetReply>(&outcome)?;
         let (state, warnings) = (&outcome.committed.state, &mut reply.get_mut().warnings);
         // The set is gone if it has lost its last finalizer.
         if let Some(set) = state.sets.get(&outcome.key) {
@@ -90,6 +90,8 @@ impl v1::stateful_sets_server::StatefulSets for StatefulSets {
     ) -> Result<Response<v1::StatefulSetReply>, Status> {
         let outcome = self.0.execute(request, requests::undo).await?;
         let mut reply = changed::<v1::StatefulSetReply>(&outcome)?;
+        // Clients take any warning here for a rollback that was skipped.
+        reply.get_mut().warnings.clear();
         if !outcome.committed.changed {
             reply.get_mut().warnings.push("the set already has this template".to_owned());
         }

@@ -20,9 +20,7 @@ pub(super) struct Storage(pub(super) Api);
 
 impl v1::storage_server::Storage for Storage {
     async fn apply_claim(&self, request: Request<v1::ApplyClaimRequest>) -> Result<Response<v1::ClaimReply>, Status> {
-        applied::<v1::ClaimReply>(&self.0, &self.0.execute(request, requests::apply_claim).await?, |reply| {
-            &mut reply.warnings
-        })
+        applied::<v1::ClaimReply>(&self.0.execute(request, requests::apply_claim).await?)
     }
 
     async fn get_claim(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::ClaimReply>, Status> {
@@ -41,9 +39,7 @@ impl v1::storage_server::Storage for Storage {
         &self,
         request: Request<v1::ApplyVolumeRequest>,
     ) -> Result<Response<v1::VolumeReply>, Status> {
-        applied::<v1::VolumeReply>(&self.0, &self.0.execute(request, requests::apply_volume).await?, |reply| {
-            &mut reply.warnings
-        })
+        applied::<v1::VolumeReply>(&self.0.execute(request, requests::apply_volume).await?)
     }
 
     async fn get_volume(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::VolumeReply>, Status> {
@@ -59,9 +55,7 @@ impl v1::storage_server::Storage for Storage {
     }
 
     async fn apply_class(&self, request: Request<v1::ApplyClassRequest>) -> Result<Response<v1::ClassReply>, Status> {
-        applied::<v1::ClassReply>(&self.0, &self.0.execute(request, requests::apply_class).await?, |reply| {
-            &mut reply.warnings
-        })
+        applied::<v1::ClassReply>(&self.0.execute(request, requests::apply_class).await?)
     }
 
     async fn get_class(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::ClassReply>, Status> {

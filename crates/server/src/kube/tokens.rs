@@ -119,7 +119,7 @@ pub(super) async fn answer(call: Call, key: &Key, request: &mut Request) -> Resu
     let unseen = Unseen {
         resource: accounts,
         subresource: "token",
-        operations: &["CREATE"],
+        operation: "CREATE",
         namespace: &key.namespace,
         labels: &Labels::new(),
     };

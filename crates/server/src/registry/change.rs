@@ -12,6 +12,8 @@ use domain::event::USER;
 use domain::id::{Key, Name, RequestId, Revision};
 use domain::record::Record;
 use domain::{Command, Draft, Request, State};
+use resources::Resource;
+use resources::webhooks::{Unseen, Webhooks};
 use std::sync::Arc;
 use std::time::SystemTime;
 use tokio::task::spawn_blocking;
@@ -84,6 +86,8 @@ pub(crate) struct Outcome {
     pub(crate) committed: Committed,
     pub(crate) key: Key,
     pub(super) kind: ApiResource,
+    /// About the webhooks that match the change, and have not seen it.
+    pub(crate) warnings: Vec<String>,
 }
 
 impl Outcome {
@@ -97,8 +101,32 @@ impl Registry {
     /// Executes a change, and waits until the state of this server contains it.
     pub(crate) async fn execute(&self, context: &Context, Change(change): Change) -> Result<Outcome, ApiError> {
         authorize(&context.caller, change.verb, &change.kind)?;
+        let before = Some(self.forward.core().state()).filter(|state| Webhooks::exist_in(state));
         let committed = change.execute(self, context.caller.to_string().into(), context.deadline).await?;
-        Ok(Outcome { committed, key: change.key, kind: change.kind })
+        let warnings = before.and_then(|before| self.webhook_warnings(&change, &before, &committed.state));
+        Ok(Outcome { committed, key: change.key, kind: change.kind, warnings: warnings.unwrap_or_default() })
+    }
+
+    /// The warnings about the webhooks that would have seen a change in Kubernetes.
+    fn webhook_warnings(&self, change: &Inner, before: &State, after: &State) -> Option<Vec<String>> {
+        let resource = Resource::of_kind(&change.kind.api_version, &change.kind.kind)?;
+        let former = change.kind.store.find(before, &change.key);
+        let (subresource, operation) = match (&change.mutation, change.verb) {
+            (Mutation::Command(Command::ScaleSet { .. }, _), _) => ("scale", "UPDATE"),
+            (Mutation::Command(Command::EvictPod { .. }, _), _) => ("eviction", "CREATE"),
+            (_, Verb::Delete) => ("", "DELETE"),
+            (_, Verb::Apply) if former.is_none() => ("", "CREATE"),
+            _ => ("", "UPDATE"),
+        };
+        let record = change.kind.store.find(after, &change.key).or(former)?;
+        let unseen = Unseen {
+            resource,
+            subresource,
+            operation,
+            namespace: &change.key.namespace,
+            labels: &record.meta().labels,
+        };
+        Some(self.webhooks.warn_of(after, unseen))
     }
 
     /// Executes changes in order, and returns a result for each. Those that are complete without the state go to the core

@@ -37,8 +37,8 @@ use authorize::authorize;
 use domain::State;
 use domain::id::Key;
 use domain::record::Record;
-use resources::webhooks::{Unseen, Webhooks};
-use resources::{Definitions, Resource};
+use resources::Definitions;
+use resources::webhooks::Webhooks;
 use std::sync::Arc;
 use tokio::time::Instant;
 use turns::Turns;
@@ -99,20 +99,6 @@ impl Registry {
     pub(crate) fn template_warnings(&self, outcome: &Outcome) -> Vec<String> {
         let of = |template| template_warnings::of(template, &outcome.committed.state, self.local_images.as_deref());
         outcome.record().as_ref().and_then(template_warnings::template_of).map(of).unwrap_or_default()
-    }
-
-    /// The warnings about the webhooks that have not seen an apply. The outcome does not tell a creation from an update.
-    pub(crate) fn webhook_warnings(&self, outcome: &Outcome) -> Vec<String> {
-        let resource = Resource::of_kind(&outcome.kind.api_version, &outcome.kind.kind);
-        let (Some(resource), Some(record)) = (resource, outcome.record()) else { return Vec::new() };
-        let unseen = Unseen {
-            resource,
-            subresource: "",
-            operations: &["CREATE", "UPDATE"],
-            namespace: &record.key.namespace,
-            labels: &record.meta().labels,
-        };
-        self.webhooks.warn_of(&outcome.committed.state, unseen)
     }
 
     /// The admission webhooks of the cluster.

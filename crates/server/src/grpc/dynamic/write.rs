@@ -109,7 +109,10 @@ async fn execute(
     let subresource = if write.part == Part::Status { "status" } else { "" };
     let is_deletion = matches!(write.content, Content::Delete(_));
     let mut written = registry.write(context, write, request_id, is_dry_run).await?;
-    if let Some(record) = &written.record {
+    // Clients take the warnings of a deletion's dry run for those about its storage.
+    if let Some(record) = &written.record
+        && !(is_deletion && is_dry_run)
+    {
         let operation = match written.former_version {
             _ if is_deletion => "DELETE",
             Some(_) => "UPDATE",
@@ -118,7 +121,7 @@ async fn execute(
         let unseen = Unseen {
             resource: &resource,
             subresource,
-            operations: &[operation],
+            operation,
             namespace: &record.key.namespace,
             labels: &record.meta().labels,
         };
