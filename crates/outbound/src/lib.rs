@@ -4,6 +4,8 @@
 //! such programs. So a connection in the machine's network is opened with [`connect`] whenever somebody else chooses its target or
 //! its content. `docs/reference/access.md` lists these places.
 
+pub mod tls;
+
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;

@@ -10,12 +10,13 @@ use hyper::Request;
 use hyper::client::conn::http1;
 use hyper::header::LOCATION;
 use hyper_util::rt::TokioIo;
+use outbound::tls;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::network::ports;
+use crate::probe::Network;
 use crate::probe::write_first::WriteFirst;
-use crate::probe::{Network, tls};
 
 /// The largest head of a response, in bytes.
 const HEAD_BYTES_MAX: usize = 64 * 1024;

@@ -2,7 +2,6 @@
 //! Never counts successes or failures; that is agent-core's.
 
 mod http;
-mod tls;
 mod write_first;
 
 use std::io;

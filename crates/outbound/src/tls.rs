@@ -1,5 +1,5 @@
-//! TLS for probes and hooks. As in Kubernetes, the certificate is not checked: the agent knows which pod it calls, and the pod's
-//! authority is unknown to it.
+//! TLS for probes, hooks and the clients of databases. As in the probes of Kubernetes, the certificate is not checked: the caller
+//! knows which pod it calls, and the pod's authority is unknown to it.
 
 use std::io;
 use std::sync::Arc;
@@ -14,13 +14,17 @@ use tokio_rustls::rustls::{ClientConfig, DigitallySignedStruct, Error, Signature
 
 #[allow(
     deprecated,
-    reason = "`ring` lacks key exchanges that withstand quantum computers, which a probe does not need"
+    reason = "`ring` lacks key exchanges that withstand quantum computers, which these callers do not need"
 )]
 fn provider() -> CryptoProvider {
     tokio_rustls::rustls::crypto::ring::default_provider()
 }
 
-pub(crate) async fn connect(stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+/// Begins TLS on a connection, and accepts any certificate.
+///
+/// # Errors
+/// If the handshake fails.
+pub async fn connect(stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
     let config = ClientConfig::builder_with_provider(Arc::new(provider())).with_safe_default_protocol_versions();
     let config = config.map_err(io::Error::other)?.dangerous().with_custom_certificate_verifier(Arc::new(AnyServer));
     TlsConnector::from(Arc::new(config.with_no_client_auth())).connect(stream.peer_addr()?.ip().into(), stream).await
