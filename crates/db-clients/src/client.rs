@@ -1,0 +1,93 @@
+//! Decides when a connection is opened, kept and closed, and to which address.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::time::{Instant, timeout};
+
+use crate::connection::Connection;
+use crate::error::{Error, ErrorKind, Result};
+use crate::request::Request;
+use crate::target::Role;
+use crate::{Settings, names};
+
+/// A client with at most one connection.
+pub(crate) struct Client<'a> {
+    settings: &'a Settings,
+    connection: Option<Connection>,
+}
+
+impl<'a> Client<'a> {
+    pub(crate) const fn new(settings: &'a Settings) -> Self {
+        Self { settings, connection: None }
+    }
+
+    pub(crate) async fn handle(&mut self, request: &Request) -> Result<Value> {
+        let role = match request {
+            Request::Connect | Request::Status => Role::Any,
+            // An administrator could create the table on a replica of MySQL, and no other server would get it.
+            Request::Prepare => Role::Primary,
+            Request::Operation(_) => self.settings.target.role,
+        };
+        let mut connection = self.take_connection(role).await.map_err(Error::before_commit)?;
+        let result = match request {
+            Request::Connect => Ok(Value::Null),
+            Request::Prepare => connection.prepare().await.map(|()| Value::Null),
+            Request::Status => connection.status().await.map(|status| json!(status)).map_err(Error::before_commit),
+            Request::Operation(operation) if operation.is_read_only() => connection.read(operation, role).await,
+            Request::Operation(operation) => connection.execute(operation).await,
+        };
+        // After any other error, closing the connection ends its transaction, and lets a Service choose another server.
+        if matches!(result, Ok(_) | Err(Error { kind: ErrorKind::Conflict, .. })) {
+            self.connection = Some(connection);
+        }
+        result
+    }
+
+    /// Returns the present connection if it still fits, or else a new one. A server can change its role while a connection lasts.
+    async fn take_connection(&mut self, role: Role) -> Result<Connection> {
+        if let Some(mut connection) = self.connection.take()
+            && !connection.is_closed()
+            && connection.require(role).await.is_ok()
+        {
+            return Ok(connection);
+        }
+        Box::pin(connect(self.settings, role)).await
+    }
+}
+
+/// Connects to the first address of the host whose server has the role.
+async fn connect(settings: &Settings, role: Role) -> Result<Connection> {
+    let host = settings.target.host();
+    let limit = Duration::from_millis(settings.connect_timeout_ms);
+    let started = Instant::now();
+    let addresses =
+        within(limit, names::resolve(settings)).await.map_err(|error| error.context(format!("resolving {host}")))?;
+
+    let mut reason = Error::new(ErrorKind::Unreachable, format!("{host} has no address"));
+    for (index, ip) in addresses.iter().enumerate() {
+        let address = SocketAddr::new(*ip, settings.target.port);
+        // A silent server must leave time for the others. All addresses of localhost lead to the same server.
+        let servers_left = if names::is_localhost(host) { 1 } else { addresses.len() - index };
+        let share = limit.saturating_sub(started.elapsed()) / u32::try_from(servers_left).unwrap_or(u32::MAX);
+        let attempt = async {
+            let mut connection = Connection::open(address, settings).await?;
+            connection.require(role).await?;
+            Ok(connection)
+        };
+        match within(share, Box::pin(attempt)).await {
+            Ok(connection) => return Ok(connection),
+            // The words of a server explain more than a closed port at another address.
+            Err(error) if reason.kind == ErrorKind::Unreachable => {
+                reason = error.context(format!("connecting to {address}"))
+            }
+            Err(_) => {}
+        }
+    }
+    Err(reason)
+}
+
+async fn within<T>(limit: Duration, future: impl Future<Output = Result<T>>) -> Result<T> {
+    timeout(limit, future).await.map_err(|_| Error::failed("timed out"))?
+}

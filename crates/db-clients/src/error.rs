@@ -1,0 +1,54 @@
+//! Errors, classified by their effect on the data.
+
+use std::fmt::Display;
+
+pub(crate) type Result<T> = std::result::Result<T, Error>;
+
+/// The reason why a request was not acknowledged.
+#[derive(Debug)]
+pub(crate) struct Error {
+    pub(crate) kind: ErrorKind,
+    pub(crate) message: String,
+}
+
+/// Every kind except `Unknown` promises that the operation has not happened, and never will.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ErrorKind {
+    /// No server has accepted the connection.
+    Unreachable,
+    /// A serialization failure, a deadlock, or a `cas` whose value differs. The connection stays usable.
+    Conflict,
+    /// The server does not have the table.
+    MissingTable,
+    /// Any other certain failure.
+    Failed,
+    /// The operation may have happened, or may still happen.
+    Unknown,
+}
+
+impl Error {
+    pub(crate) fn new(kind: ErrorKind, message: impl Display) -> Self {
+        Self { kind, message: message.to_string() }
+    }
+
+    pub(crate) fn failed(message: impl Display) -> Self {
+        Self::new(ErrorKind::Failed, message)
+    }
+
+    pub(crate) fn unknown(message: impl Display) -> Self {
+        Self::new(ErrorKind::Unknown, message)
+    }
+
+    pub(crate) fn value_differs() -> Self {
+        Self::new(ErrorKind::Conflict, "the key has another value")
+    }
+
+    /// Makes the error a certain failure, because nothing was sent that could commit a write.
+    pub(crate) fn before_commit(self) -> Self {
+        if self.kind == ErrorKind::Unknown { Self { kind: ErrorKind::Failed, ..self } } else { self }
+    }
+
+    pub(crate) fn context(self, context: impl Display) -> Self {
+        Self { kind: self.kind, message: format!("{context}: {}", self.message) }
+    }
+}

@@ -1,0 +1,121 @@
+//! The meaning of replies. A reply of an unexpected type acknowledges nothing.
+
+use redis::{ServerError, Value as Reply};
+use serde_json::Value;
+
+use crate::error::{Error, Result};
+use crate::request::{Operation, Step};
+use crate::response::{Status, completed_step, stored_value};
+
+/// Turns an error of the server into an `Err`.
+pub(super) fn check(reply: Reply) -> Result<Reply> {
+    match reply {
+        Reply::ServerError(error) => Err(classify(&error)),
+        reply => Ok(reply),
+    }
+}
+
+/// The outcome of an operation. The reply of a transaction is that of `EXEC`.
+pub(super) fn outcome(operation: &Operation, reply: &Reply) -> Result<Value> {
+    match (operation, reply) {
+        (Operation::Add { .. }, Reply::Int(1..))
+        | (Operation::Write { .. }, Reply::Okay)
+        | (Operation::Cas { .. }, Reply::Int(1))
+        | (Operation::Read { .. }, Reply::Nil) => Ok(Value::Null),
+        (Operation::Cas { .. }, Reply::Int(0)) => Err(Error::value_differs()),
+        (Operation::Read { .. }, _) => scalar(reply),
+        (Operation::ReadSet, Reply::Array(values)) => list(values),
+        (Operation::Transaction(steps), Reply::Array(replies)) if replies.len() == steps.len() => {
+            steps.iter().zip(replies).map(|(step, reply)| step_outcome(*step, reply)).collect()
+        }
+        _ => Err(unexpected(reply)),
+    }
+}
+
+fn step_outcome(step: Step, reply: &Reply) -> Result<Value> {
+    match (step, reply) {
+        (Step::Append { .. }, Reply::Int(1..)) => Ok(completed_step(step, &Value::Null)),
+        (Step::Read { .. }, Reply::Array(values)) => Ok(completed_step(step, &list(values)?)),
+        // There is no rollback, so the other steps have happened.
+        (_, Reply::ServerError(error)) => Err(Error::unknown(quote(error)).context("inside EXEC")),
+        _ => Err(unexpected(reply)),
+    }
+}
+
+/// Parses the replies to `INFO`.
+pub(super) fn status(sections: Vec<Reply>) -> Result<Status> {
+    let mut info = String::new();
+    for section in sections {
+        info += &text(&check(section)?)?;
+    }
+    let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+    let version = match field("valkey_version") {
+        Some(number) => format!("Valkey {number}"),
+        None => format!("Redis {}", field("redis_version").unwrap_or("of an unknown version")),
+    };
+    Ok(Status { version, primary: field("role") == Some("master"), read_only: false })
+}
+
+fn list(values: &[Reply]) -> Result<Value> {
+    values.iter().map(scalar).collect()
+}
+
+fn scalar(reply: &Reply) -> Result<Value> {
+    Ok(stored_value(&text(reply)?))
+}
+
+fn text(reply: &Reply) -> Result<String> {
+    match reply {
+        Reply::BulkString(bytes) => Ok(String::from_utf8_lossy(bytes).into_owned()),
+        _ => Err(unexpected(reply)),
+    }
+}
+
+fn unexpected(reply: &Reply) -> Error {
+    Error::unknown(format!("unexpected reply: {reply:?}"))
+}
+
+/// An error is certain if servers give it before they execute a command. Proxies also use the general `ERR` for a lost server.
+fn classify(error: &ServerError) -> Error {
+    let message = quote(error);
+    match error.code() {
+        "MOVED" | "ASK" | "CROSSSLOT" | "CLUSTERDOWN" => {
+            Error::failed(message).context("Redis Cluster is not supported")
+        }
+        "READONLY" | "LOADING" | "MASTERDOWN" | "NOREPLICAS" | "MISCONF" | "OOM" | "BUSY" | "NOAUTH" | "NOPERM"
+        | "WRONGTYPE" | "EXECABORT" => Error::failed(message),
+        _ => Error::unknown(message),
+    }
+}
+
+fn quote(error: &ServerError) -> String {
+    let details = error.details().unwrap_or_default();
+    // A server that does not know `AUTH` repeats the beginning of the password here.
+    let details = details.split_once(", with args beginning with").map_or(details, |(start, _)| start);
+    format!("{} {details}", error.code())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::error::ErrorKind;
+
+    #[test]
+    fn only_errors_before_the_execution_are_certain() {
+        let transaction = Operation::Transaction(vec![Step::Append { key: 1, value: 1 }, Step::Read { key: 2 }]);
+        for (reply, expected) in [
+            ("-READONLY replica\r\n", ErrorKind::Failed),
+            ("-EXECABORT discarded\r\n", ErrorKind::Failed),
+            ("-MOVED 1 db:6379\r\n", ErrorKind::Failed),
+            ("-ERR upstream failure\r\n", ErrorKind::Unknown),
+            ("-TIMEOUT no reply from leader\r\n", ErrorKind::Unknown),
+            ("*2\r\n:1\r\n-WRONGTYPE no list\r\n", ErrorKind::Unknown),
+            ("*1\r\n:1\r\n", ErrorKind::Unknown),
+            ("+QUEUED\r\n", ErrorKind::Unknown),
+        ] {
+            let parsed = redis::parse_redis_value(reply.as_bytes()).unwrap();
+            let error = check(parsed).and_then(|reply| outcome(&transaction, &reply)).unwrap_err();
+            assert_eq!(error.kind, expected, "{reply}");
+        }
+    }
+}

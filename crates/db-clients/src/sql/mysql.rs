@@ -1,0 +1,166 @@
+//! The protocol of MySQL, and the meaning of its errors.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use mysql_async::prelude::Queryable as _;
+use mysql_async::{Conn, OptsBuilder, Row, Value};
+
+use super::{Dialect, Driver, Output};
+use crate::Settings;
+use crate::error::{Error, ErrorKind, Result};
+use crate::response::Status;
+
+/// MariaDB's serialization failure under `innodb_snapshot_isolation`.
+const ER_CHECKREAD: u16 = 1020;
+/// A member of Galera that is not ready refuses statements with this code.
+const ER_UNKNOWN_COM_ERROR: u16 = 1047;
+const ER_TABLEACCESS_DENIED_ERROR: u16 = 1142;
+const ER_NO_SUCH_TABLE: u16 = 1146;
+/// Galera also reports a failed certification as a deadlock.
+const ER_LOCK_DEADLOCK: u16 = 1213;
+/// The error of a server with `read_only`.
+const ER_OPTION_PREVENTS_STATEMENT: u16 = 1290;
+const ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION: u16 = 1792;
+const ER_READ_ONLY_MODE: u16 = 1836;
+
+pub(crate) struct Mysql {
+    connection: Conn,
+}
+
+impl Mysql {
+    pub(crate) async fn connect(address: SocketAddr, settings: &Settings) -> Result<Self> {
+        let options = OptsBuilder::default()
+            .ip_or_hostname(address.ip().to_string())
+            .tcp_port(address.port())
+            // The server's path of its socket would name a file of the machine, and no fault of the network would apply.
+            .prefer_socket(false)
+            .client_found_rows(true)
+            .user(Some(settings.target.user.as_deref().unwrap_or("root")))
+            .pass(settings.password.as_deref())
+            .db_name(settings.target.database.as_deref());
+        match Conn::new(options).await {
+            Ok(connection) => Ok(Self { connection }),
+            Err(mysql_async::Error::Io(error)) => Err(Error::new(ErrorKind::Unreachable, error)),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Reads `VARIABLES` or `STATUS`. Unlike `SELECT`, this skips unknown names, and works in a minority of Galera.
+    async fn show(&mut self, kind: &str, names: &[&str]) -> Result<BTreeMap<String, String>> {
+        let output = self.query(&format!("SHOW {kind} WHERE Variable_name IN ('{}')", names.join("', '"))).await?;
+        Ok(output.rows.into_iter().filter_map(|row| <[String; 2]>::try_from(row).ok()).map(Into::into).collect())
+    }
+}
+
+impl Driver for Mysql {
+    const DIALECT: Dialect = Dialect::Mysql;
+
+    async fn query(&mut self, statement: &str) -> Result<Output> {
+        let rows: Vec<Row> = self.connection.query(statement).await?;
+        Ok(Output { rows: rows.iter().map(cells).collect(), matched: self.connection.affected_rows(), warning: None })
+    }
+
+    async fn configure(&mut self) -> Result<()> {
+        // A limit on the rows of a read would look like lost values.
+        self.query(&format!("SET autocommit = 1, sql_select_limit = {}", u64::MAX)).await?;
+        Ok(())
+    }
+
+    async fn finish_table(&mut self, table: &str) -> Result<()> {
+        let without_transactions = format!(
+            "SELECT engine FROM information_schema.tables JOIN information_schema.engines USING (engine) \
+             WHERE table_schema = DATABASE() AND table_name = '{table}' AND transactions = 'NO'"
+        );
+        if let Some(engine) = self.query(&without_transactions).await?.rows.concat().first() {
+            return Err(Error::failed(format!(
+                "the engine {engine} cannot roll back: add `SET default_storage_engine = InnoDB` to `before`"
+            )));
+        }
+        // The server refuses this without the privilege RELOAD.
+        match self.connection.query_drop("FLUSH LOCAL ENGINE LOGS").await {
+            Ok(()) | Err(mysql_async::Error::Server(_)) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    async fn status(&mut self) -> Result<Status> {
+        let names = ["version", "read_only", "innodb_read_only", "transaction_read_only", "tx_read_only", "wsrep_on"];
+        let variables = self.show("VARIABLES", &names).await?;
+        let is_on = |name: &str| variables.get(name).is_some_and(|value| value != "OFF" && value != "0");
+        let is_ready =
+            !is_on("wsrep_on") || self.show("STATUS", &["wsrep_ready"]).await?.values().all(|value| value == "ON");
+        Ok(Status {
+            version: short_version(variables.get("version").map_or("", String::as_str)),
+            primary: is_ready && !is_on("read_only") && !is_on("innodb_read_only"),
+            read_only: is_on("transaction_read_only") || is_on("tx_read_only"),
+        })
+    }
+
+    /// The library does not watch an idle connection.
+    fn is_closed(&self) -> bool {
+        false
+    }
+}
+
+/// In the text protocol, each cell is a string or NULL.
+fn cells(row: &Row) -> Vec<String> {
+    (0..row.len())
+        .map(|index| match row.as_ref(index) {
+            Some(Value::Bytes(bytes)) => String::from_utf8_lossy(bytes).into_owned(),
+            _ => "NULL".to_owned(),
+        })
+        .collect()
+}
+
+fn short_version(version: &str) -> String {
+    match version.split_once("-MariaDB") {
+        Some((number, _)) => format!("MariaDB {number}"),
+        None => format!("MySQL {version}"),
+    }
+}
+
+impl From<mysql_async::Error> for Error {
+    fn from(error: mysql_async::Error) -> Self {
+        match error {
+            mysql_async::Error::Server(error) => Self::new(classify(error.code), error),
+            mysql_async::Error::Io(error) => Self::unknown(error),
+            error => Self::unknown(error),
+        }
+    }
+}
+
+/// Other errors that speak of a rollback are not certain: a member that leaves its group rolls back its waiting transactions, and
+/// the majority may have received them.
+const fn classify(code: u16) -> ErrorKind {
+    match code {
+        ER_LOCK_DEADLOCK | ER_CHECKREAD => ErrorKind::Conflict,
+        ER_NO_SUCH_TABLE => ErrorKind::MissingTable,
+        ER_UNKNOWN_COM_ERROR
+        | ER_TABLEACCESS_DENIED_ERROR
+        | ER_OPTION_PREVENTS_STATEMENT
+        | ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION
+        | ER_READ_ONLY_MODE => ErrorKind::Failed,
+        _ => ErrorKind::Unknown,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_listed_errors_of_a_commit_are_certain() {
+        for (code, meaning, expected) in [
+            (1213, "deadlock", ErrorKind::Conflict),
+            (1290, "read-only", ErrorKind::Failed),
+            (1180, "error during commit", ErrorKind::Unknown),
+            (1205, "time-out of a lock", ErrorKind::Unknown),
+            (1317, "interrupted", ErrorKind::Unknown),
+            (1932, "the engine cannot open the table", ErrorKind::Unknown),
+            (3101, "rollback by group replication", ErrorKind::Unknown),
+        ] {
+            assert_eq!(classify(code), expected, "{meaning}");
+        }
+    }
+}

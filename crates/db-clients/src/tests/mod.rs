@@ -1,0 +1,10 @@
+//! Tests of the whole program, through its input and output. The ignored ones start real servers on the loopback address.
+
+mod contract;
+mod harness;
+mod mariadb;
+mod postgresql;
+mod program;
+mod proxy;
+mod redis;
+mod server;
