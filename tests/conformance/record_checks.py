@@ -13,41 +13,21 @@ The lines of a file, with values in YAML:
 Every case is a dry run. Objects to update are stored for a moment, and the namespace `validation` stays.
 """
 
-import base64
-import http.client
-import json
 import re
-import ssl
 import sys
-import tempfile
 from pathlib import Path
 
 import yaml
+from kit import Client, overlay
 
 NAME = "validation"
 
 
-class Server:
-    def __init__(self, kubeconfig):
-        config = yaml.safe_load(Path(kubeconfig).read_text())
-        cluster = config["clusters"][0]["cluster"]
-        user = config["users"][0]["user"]
-        context = ssl.create_default_context(cadata=base64.b64decode(cluster["certificate-authority-data"]).decode())
-        with tempfile.NamedTemporaryFile(buffering=0) as file:
-            file.write(base64.b64decode(user["client-certificate-data"]) + base64.b64decode(user["client-key-data"]))
-            context.load_cert_chain(file.name)
-        self.connection = http.client.HTTPSConnection(cluster["server"].removeprefix("https://"), context=context)
-
-    def call(self, method, path, body=None):
-        kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        text = None if body is None else json.dumps(body, separators=(",", ":"))
-        self.connection.request(method, path, text, {"Content-Type": kind})
-        return json.load(self.connection.getresponse())
-
-    def collection(self, item):
-        root = "/api/v1" if item["apiVersion"] == "v1" else f"/apis/{item['apiVersion']}"
-        resource = next(one for one in self.call("GET", root)["resources"] if one["kind"] == item["kind"])
-        return root + (f"/namespaces/{NAME}/" if resource["namespaced"] else "/") + resource["name"]
+def collection_of(server, item):
+    root = "/api/v1" if item["apiVersion"] == "v1" else f"/apis/{item['apiVersion']}"
+    _, discovery = server.call("GET", root)
+    resource = next(one for one in discovery["resources"] if one["kind"] == item["kind"])
+    return root + (f"/namespaces/{NAME}/" if resource["namespaced"] else "/") + resource["name"]
 
 
 def parse(text):
@@ -57,16 +37,9 @@ def parse(text):
     return yaml.load(re.sub(r"<<(\d+) (.*?)>>", repeat, text), yaml.CSafeLoader)
 
 
-def merged(target, patch):
-    if not isinstance(target, dict) or not isinstance(patch, dict):
-        return patch
-    fields = target | {name: merged(target.get(name), value) for name, value in patch.items()}
-    return {name: value for name, value in fields.items() if value is not None}
-
-
 def patched(target, steps, patch):
     if not steps:
-        return merged(target, patch)
+        return overlay(target, patch)
     if steps[0] == "0":
         first, *others = target or [None]
         return [patched(first, steps[1:], patch), *others]
@@ -94,20 +67,21 @@ def record(server, lines):
     for line in lines:
         word, _, rest = line.partition(" ")
         if word == "object":
-            base = merged({"metadata": {"name": NAME}}, parse(rest))
-            collection = server.collection(base)
+            base = overlay({"metadata": {"name": NAME}}, parse(rest))
+            collection = collection_of(server, base)
         elif word in ("create", "update", "status"):
             verb, scope = word, rest
             if verb != "create" and not path:
-                path = f"{collection}/{server.call('POST', collection, base)['metadata']['name']}"
+                _, stored = server.call("POST", collection, base)
+                path = f"{collection}/{stored['metadata']['name']}"
         elif word not in ("", "#"):
             patch = line.partition(" => ")[0]
             steps = re.findall(r"\w+", scope)
             if verb == "create":
-                response = server.call("POST", f"{collection}?dryRun=All", patched(base, steps, parse(patch)))
+                _, response = server.call("POST", f"{collection}?dryRun=All", patched(base, steps, parse(patch)))
             else:
                 part = "/status" if verb == "status" else ""
-                response = server.call("PATCH", f"{path}{part}?dryRun=All", patched(None, steps, parse(patch)))
+                _, response = server.call("PATCH", f"{path}{part}?dryRun=All", patched(None, steps, parse(patch)))
             yield f"{patch} => {verdict(response, scope)}"
             continue
         yield line
@@ -117,7 +91,7 @@ def record(server, lines):
 
 
 def main():
-    server = Server(sys.argv[1])
+    server = Client(sys.argv[1])
     server.call("POST", "/api/v1/namespaces", {"metadata": {"name": NAME}})
     server.call("POST", f"/api/v1/namespaces/{NAME}/serviceaccounts", {"metadata": {"name": "default"}})
     for file in map(Path, sys.argv[2:]):

@@ -9,9 +9,11 @@ import re
 import sys
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+
 from compare import Pair
+from kit import Client
 from steps import next_step
-from subject import Server
 from templates import KINDS
 
 STEPS = 8
@@ -49,7 +51,7 @@ def main():
     parser.add_argument("--odd", type=float, default=0, help="the chance that a value is null, empty or negative")
     parser.add_argument("--shrink", type=float, default=0, metavar="SECONDS", help="for each class of differences")
     options = parser.parse_args()
-    pair = Pair([Server(options.reference), Server(options.holdfast)])
+    pair = Pair([Client(options.reference), Client(options.holdfast)])
     unknown = collections.defaultdict(list)
     known = collections.Counter()
     counted = equal = 0

@@ -1,67 +1,9 @@
 """Sends writes to one server, and makes its objects comparable."""
 
-import base64
-import http.client
 import json
 import re
-import ssl
-import tempfile
-import urllib.parse
 
-import yaml
 from steps import merged, without
-
-PATCH_TYPES = {
-    "merge": "merge-patch+json",
-    "strategic": "strategic-merge-patch+json",
-    "json": "json-patch+json",
-    "apply": "apply-patch+yaml",
-}
-
-
-class Server:
-    def __init__(self, kubeconfig):
-        with open(kubeconfig) as file:
-            config = yaml.safe_load(file)
-
-        def named(kind, name):
-            return next(entry[kind] for entry in config[kind + "s"] if entry["name"] == name)
-
-        context = named("context", config["current-context"])
-        cluster, user = named("cluster", context["cluster"]), named("user", context["user"])
-        self.address = urllib.parse.urlsplit(cluster["server"]).netloc
-        self.tls = ssl.create_default_context(cadata=base64.b64decode(cluster["certificate-authority-data"]).decode())
-        self.headers = {"User-Agent": "differential"}
-        if "token" in user:
-            self.headers["Authorization"] = "Bearer " + user["token"]
-        else:
-            with tempfile.NamedTemporaryFile() as file:
-                file.write(b"\n".join(base64.b64decode(user[f"client-{part}-data"]) for part in ("certificate", "key")))
-                file.flush()
-                self.tls.load_cert_chain(file.name)
-        self.connection = http.client.HTTPSConnection(self.address, context=self.tls, timeout=90)
-
-    def call(self, method, path, body=None, media="json", headers=None):
-        """The status code and the JSON of the answer. Bytes are sent as they are."""
-        data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
-        headers = {
-            **self.headers,
-            "Content-Type": "application/" + PATCH_TYPES.get(media, media)
-            if method == "PATCH"
-            else "application/" + media,
-            **(headers or {}),
-        }
-        try:
-            self.connection.request(method, path, data, headers)
-            answer = self.connection.getresponse()
-            text = answer.read()
-        except (OSError, http.client.HTTPException) as error:
-            self.connection.close()
-            return 0, {"message": repr(error)}
-        try:
-            return answer.status, json.loads(text)
-        except (ValueError, RecursionError):
-            return answer.status, {"message": text[:300].decode(errors="replace")}
 
 
 def forget_owners_of_annotations(entries):
