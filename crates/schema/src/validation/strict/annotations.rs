@@ -57,6 +57,14 @@ pub(super) fn check(annotations: &Field<'_>, spec: &Field<'_>) {
             }
         }
     }
+}
+
+/// Compares the annotations for seccomp and AppArmor with the fields that have replaced them.
+pub(super) fn check_profiles(annotations: &Field<'_>, spec: &Field<'_>, is_template: bool) {
+    if !annotations.is_set() {
+        return;
+    }
+    check_inherited_profiles(annotations, spec, is_template);
     check_agreement(&spec.at("securityContext").at("seccompProfile"), &annotations.value[POD_SECCOMP]);
     for container in container::all(spec) {
         for (profile, prefix) in [("seccompProfile", SECCOMP_PREFIX), ("appArmorProfile", APP_ARMOR_PREFIX)] {
@@ -66,16 +74,27 @@ pub(super) fn check(annotations: &Field<'_>, spec: &Field<'_>) {
     }
 }
 
-/// In a template, the annotation of a container must also agree with the AppArmor profile that it inherits from the pod.
-pub(super) fn check_inherited_profiles(annotations: &Field<'_>, spec: &Field<'_>) {
+/// The annotation of a container must agree with the AppArmor profile that it inherits from the pod. Outside of templates, an
+/// annotation that names a valid profile overrides the inherited one.
+fn check_inherited_profiles(annotations: &Field<'_>, spec: &Field<'_>, is_template: bool) {
     let Some(inherited) = spec.at("securityContext").get("appArmorProfile") else { return };
     for container in container::all(spec) {
         let profile = container.at("securityContext").at("appArmorProfile");
         // A longer name is refused, and would be hashed once for each container.
         if !profile.is_set() && inherited.at("localhostProfile").text().len() <= PATH_BYTES_MAX {
             let key = format!("{APP_ARMOR_PREFIX}{}", container.at("name").text());
-            check_agreement(&profile.with(inherited.value), &annotations.value[key]);
+            let annotation = &annotations.value[key];
+            if is_template || !annotation.as_str().is_some_and(names_profile) {
+                check_agreement(&profile.with(inherited.value), annotation);
+            }
         }
+    }
+}
+
+fn names_profile(annotation: &str) -> bool {
+    match annotation.strip_prefix("localhost/") {
+        Some(name) => name.trim() == name && (1..=PATH_BYTES_MAX).contains(&name.len()),
+        None => matches!(annotation, "runtime/default" | "unconfined"),
     }
 }
 

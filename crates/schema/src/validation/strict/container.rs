@@ -23,14 +23,31 @@ pub(super) fn check_all(spec: &Field<'_>, grace_seconds: i64) {
         check_variables(&container);
         check_resize_policy(&container.at("resizePolicy"), spec.at("restartPolicy").text());
         resources::check(&container.at("resources"));
-        for mount in container.at("volumeMounts").items() {
-            if mount.has("subPath") && mount.has("subPathExpr") {
-                mount.at("subPathExpr").invalid("cannot be combined with subPath");
-            }
-        }
+        check_mounts(&container);
     }
     for container in spec.at("initContainers").items() {
         check_init(&container);
+    }
+}
+
+fn check_mounts(container: &Field<'_>) {
+    let mounts = container.at("volumeMounts");
+    for mount in mounts.items() {
+        if mount.has("subPath") && mount.has("subPathExpr") {
+            mount.at("subPathExpr").invalid("cannot be combined with subPath");
+        }
+        // Kubernetes' paths have no index here.
+        let mount = mounts.with(mount.value);
+        let propagation = mount.at("mountPropagation");
+        if propagation.text() == "Bidirectional" && container.value["securityContext"]["privileged"] != true {
+            propagation.forbidden("\"Bidirectional\" needs a privileged container");
+        }
+        let recursion = mount.at("recursiveReadOnly");
+        recursion.one_of(&["Disabled", "Enabled", "IfPossible"]);
+        let can_recurse = mount.value["readOnly"] == true && matches!(propagation.text(), "" | "None");
+        if matches!(recursion.text(), "Enabled" | "IfPossible") && !can_recurse {
+            recursion.forbidden("needs a read-only mount without propagation");
+        }
     }
 }
 

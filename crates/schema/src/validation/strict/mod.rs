@@ -7,6 +7,7 @@ pub(crate) mod admission;
 mod annotations;
 pub(crate) mod cluster;
 mod container;
+mod devices;
 mod downward;
 pub(crate) mod event;
 pub(crate) mod limits;

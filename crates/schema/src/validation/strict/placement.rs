@@ -4,7 +4,7 @@ use crate::validation::field::Field;
 use crate::validation::selector;
 use crate::validation::syntax::{LABEL, LABEL_VALUE, QUALIFIED, SUBDOMAIN};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
@@ -84,6 +84,11 @@ fn check_pod_term(term: &Field<'_>) {
         namespace.is(LABEL);
     }
     term.at("topologyKey").require_as(QUALIFIED);
+    check_label_keys(term, &Value::Null);
+    let mismatches: BTreeSet<_> = term.at("mismatchLabelKeys").items().map(|key| key.text()).collect();
+    for key in term.at("matchLabelKeys").items().filter(|key| mismatches.contains(key.text())) {
+        key.invalid("is also in mismatchLabelKeys");
+    }
 }
 
 fn check_spread(constraint: &Field<'_>, labels: &Value) {
@@ -93,14 +98,22 @@ fn check_spread(constraint: &Field<'_>, labels: &Value) {
     for policy in ["nodeAffinityPolicy", "nodeTaintsPolicy"] {
         constraint.at(policy).one_of(&["Honor", "Ignore"]);
     }
+    check_label_keys(constraint, labels);
+}
+
+/// Checks the keys that extend the selector of a spread constraint or of a term of affinity.
+fn check_label_keys(constraint: &Field<'_>, labels: &Value) {
+    for keys in ["matchLabelKeys", "mismatchLabelKeys"].map(|name| constraint.at(name)) {
+        if !constraint.has("labelSelector") {
+            keys.forbid("needs a labelSelector");
+            continue;
+        }
+        for key in keys.items() {
+            key.is(QUALIFIED);
+        }
+    }
+    let Some(selector) = constraint.get("labelSelector") else { return };
     let keys = constraint.at("matchLabelKeys");
-    if !constraint.has("labelSelector") {
-        return keys.forbid("needs a labelSelector");
-    }
-    for key in keys.items() {
-        key.is(QUALIFIED);
-    }
-    let selector = constraint.at("labelSelector");
     let mut uses: BTreeMap<_, usize> = selector.at("matchLabels").entries().map(|(key, _)| (key, 1)).collect();
     let added = keys.items().map(|key| key.text()).filter(|key| labels[key].is_string());
     for key in selector.at("matchExpressions").items().map(|expression| expression.at("key").text()).chain(added) {

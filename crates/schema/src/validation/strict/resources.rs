@@ -2,6 +2,7 @@
 
 use crate::validation::field::Field;
 use crate::validation::syntax::{QUALIFIED, Syntax, amount, check_amounts, exceeds};
+use std::collections::BTreeMap;
 
 pub(super) const HUGE_PAGES: &str = "hugepages-";
 /// The resources without a domain that are counted in whole numbers.
@@ -25,9 +26,12 @@ pub(super) const CONTAINER_RESOURCE: Syntax = Syntax {
     rule: "must be cpu, memory, ephemeral-storage, hugepages-SIZE, or a name with a domain",
 };
 
-/// Whether a resource is defined outside of Kubernetes, such as a device.
+/// Whether a resource is defined outside of Kubernetes, such as a device. A quota must be able to name its requests.
 fn is_extended(name: &str) -> bool {
-    name.contains('/') && !name.contains("kubernetes.io/") && !name.starts_with("requests.")
+    name.contains('/')
+        && !name.contains("kubernetes.io/")
+        && !name.starts_with("requests.")
+        && (QUALIFIED.accepts)(&format!("requests.{name}"))
 }
 
 /// Whether the request for a resource must equal its limit.
@@ -61,6 +65,62 @@ pub(super) fn check_overhead(overhead: &Field<'_>) {
         check_amounts(&resources.at("limits"));
         check(&resources);
     }
+}
+
+/// Checks the resources of a pod as a whole, which must cover those of its containers.
+pub(super) fn check_pod(spec: &Field<'_>) {
+    let Some(resources) = spec.get("resources") else { return };
+    check(&resources);
+    resources.at("claims").forbid("only a container can use a claim");
+    for side in ["limits", "requests"] {
+        let list = resources.at(side);
+        check_amounts(&list);
+        let peaks = peak_amounts(spec, side);
+        for (name, quantity) in list.entries() {
+            let is_huge = name.starts_with(HUGE_PAGES);
+            if !is_huge && !matches!(name, "cpu" | "memory") && (CONTAINER_RESOURCE.accepts)(name) {
+                list.key(name).with(&name.into()).unsupported(&["cpu", "hugepages-SIZE", "memory"]);
+            }
+            // The margin covers the rounding of the sums.
+            let is_short = amount(quantity).zip(peaks.get(name)).is_some_and(|(own, peak)| own < peak * (1.0 - 1e-14));
+            if is_short && (is_huge || side == "requests") {
+                list.key(name).invalid("must cover all containers that run together");
+            }
+        }
+    }
+    let limits = &resources.value["limits"];
+    let requests = resources.at("requests");
+    for (_, request) in requests.entries().filter(|(name, request)| exceeds(request, &limits[name])) {
+        requests.with(request).invalid("a request must not exceed its limit");
+    }
+    // Kubernetes reports the containers below the resources of the pod.
+    for container in resources.at("containers").with(&spec.value["containers"]).items() {
+        for (name, limit) in container.at("resources").at("limits").entries() {
+            if exceeds(limit, &limits[name]) {
+                container.key(name).at("limits").with(limit).invalid("must not exceed the limit of the pod");
+            }
+        }
+    }
+}
+
+/// The greatest sum of each resource among containers that run together. `side` is `limits` or `requests`.
+fn peak_amounts<'a>(spec: &Field<'a>, side: &str) -> BTreeMap<&'a str, f64> {
+    let mut running: BTreeMap<_, f64> = BTreeMap::new();
+    let mut peaks: BTreeMap<_, f64> = BTreeMap::new();
+    for list in ["initContainers", "containers"] {
+        for container in spec.at(list).items() {
+            let keeps_running = list == "containers" || container.value["restartPolicy"] == "Always";
+            for (name, quantity) in container.at("resources").at(side).entries() {
+                let sum = running.get(name).unwrap_or(&0.0) + amount(quantity).unwrap_or(0.0);
+                let peak = peaks.entry(name).or_default();
+                *peak = peak.max(sum);
+                if keeps_running {
+                    running.insert(name, sum);
+                }
+            }
+        }
+    }
+    peaks
 }
 
 fn check_list(list: &Field<'_>) {

@@ -36,16 +36,25 @@ pub(super) fn check(spec: &Field<'_>) {
     context.at("sysctls").unique_by("name");
     for name in context.at("sysctls").items().map(|sysctl| sysctl.at("name")) {
         name.require_as(SYSCTL);
+        if spec.value["hostIPC"] == true && is_of_ipc(name.text()) {
+            name.invalid("a setting of IPC cannot be combined with hostIPC");
+        }
         if has_host_network && name.text().split_once(['.', '/']).is_some_and(|(first, _)| first == "net") {
             name.invalid("a setting of the network cannot be combined with hostNetwork");
         }
     }
-    if has_host_network && spec.value["hostUsers"] == false {
-        spec.at("hostNetwork").forbidden("needs the users of the host");
+    let has_own_users = spec.value["hostUsers"] == false;
+    for (name, shown) in [("hostNetwork", "hostNetwork"), ("hostPID", "HostPID"), ("hostIPC", "HostIPC")] {
+        if has_own_users && spec.value[name] == true {
+            spec.renamed(name, shown).forbidden("needs the users of the host");
+        }
     }
     for context in container::all(spec).filter_map(|container| container.get("securityContext")) {
         check_shared(&context);
         context.at("procMount").one_of(&["Default", "Unmasked"]);
+        if context.value["procMount"] == "Unmasked" && !has_own_users {
+            context.at("procMount").invalid("needs hostUsers: false");
+        }
         // Kubernetes looks only for the spelling with the prefix.
         if context.value["allowPrivilegeEscalation"] == false
             && let Some(capability) =
@@ -54,6 +63,14 @@ pub(super) fn check(spec: &Field<'_>) {
             context.with(capability).invalid("a container with this capability must allow privilege escalation");
         }
     }
+}
+
+/// Whether a sysctl belongs to the namespace of inter-process communication.
+fn is_of_ipc(sysctl: &str) -> bool {
+    const OF_KERNEL: [&str; 10] =
+        ["msg", "msgmax", "msgmnb", "msgmni", "sem", "shm", "shm_rmid_forced", "shmall", "shmmax", "shmmni"];
+    let name = sysctl.replace('/', ".");
+    name.starts_with("fs.mqueue.") || name.strip_prefix("kernel.").is_some_and(|rest| OF_KERNEL.contains(&rest))
 }
 
 /// Checks the fields that the contexts of pods and containers share.

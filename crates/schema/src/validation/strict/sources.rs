@@ -1,7 +1,7 @@
-//! The strict rules for the sources of persistent volumes.
+//! The strict rules for the sources of persistent volumes, and for the same sources in a pod.
 
 use crate::validation::field::Field;
-use crate::validation::syntax::{LABEL, SUBDOMAIN, Syntax};
+use crate::validation::syntax::{DRIVER_NAME, LABEL, RELATIVE_PATH, SUBDOMAIN, Syntax};
 
 /// The required fields of each source.
 const REQUIRED: [(&str, &[&str]); 16] = [
@@ -33,15 +33,15 @@ const FORMS: [(&str, &str, Syntax); 8] = [
     ("storageos", "volumeName", LABEL),
     ("storageos", "volumeNamespace", LABEL),
 ];
-const DESCENDING_PATH: Syntax =
+pub(super) const DESCENDING_PATH: Syntax =
     Syntax { accepts: |text| text.split('/').all(|part| part != ".."), rule: "must not have the segment \"..\"" };
 const ADDRESSES: Syntax = Syntax {
-    accepts: |text| text.split(',').all(|address| address.contains(':')),
+    accepts: |text| text.split(',').all(has_host_and_port),
     rule: "must be HOST:PORT, or several joined by ','",
 };
 const ISCSI_NAME: Syntax = Syntax { accepts: is_iscsi_name, rule: "must be an iSCSI name of the type iqn, eui or naa" };
 
-pub(super) fn check_host_path(source: &Field<'_>) {
+fn check_host_path(source: &Field<'_>) {
     source.at("path").is(DESCENDING_PATH);
     source.at("type").one_of(&[
         "",
@@ -55,7 +55,40 @@ pub(super) fn check_host_path(source: &Field<'_>) {
     ]);
 }
 
-pub(super) fn check(spec: &Field<'_>, volume_name: &str) {
+pub(super) fn check_persistent(spec: &Field<'_>, volume_name: &str) {
+    check_shared(spec);
+    check_secrets(spec);
+    let iscsi = spec.at("iscsi");
+    check_portal_length(&iscsi, volume_name, &iscsi.renamed("targetPortal", "targetportal"));
+    if let Some(secret) = iscsi.get("secretRef") {
+        secret.at("name").require();
+    }
+}
+
+pub(super) fn check_in_pod(volume: &Field<'_>) {
+    check_shared(volume);
+    let name = volume.at("name");
+    check_portal_length(&volume.at("iscsi"), name.text(), &name);
+    for (source, field) in [("nfs", "server"), ("nfs", "path"), ("gitRepo", "repository")] {
+        if let Some(source) = volume.get(source) {
+            source.at(field).require();
+        }
+    }
+    volume.at("gitRepo").at("directory").is(RELATIVE_PATH);
+    for secret in ["cinder", "storageos"].into_iter().filter_map(|source| volume.at(source).get("secretRef")) {
+        secret.at("name").require();
+    }
+    if let Some(source) = volume.get("csi") {
+        source.at("driver").require_as(DRIVER_NAME);
+        if let Some(secret) = source.get("nodePublishSecretRef") {
+            secret.at("name").require();
+            // Kubernetes' paths leave out the reference here.
+            source.with(secret.value).at("name").is(SUBDOMAIN);
+        }
+    }
+}
+
+fn check_shared(spec: &Field<'_>) {
     for (name, required) in REQUIRED.into_iter().filter(|(name, _)| spec.has(name)) {
         let source = spec.renamed(name, if name == "gcePersistentDisk" { "persistentDisk" } else { name });
         for field in required {
@@ -67,8 +100,7 @@ pub(super) fn check(spec: &Field<'_>, volume_name: &str) {
         spec.at(source).at(name).is(syntax);
     }
     check_host_path(&spec.at("hostPath"));
-    check_secrets(spec);
-    check_iscsi(&spec.at("iscsi"), volume_name);
+    check_iscsi(&spec.at("iscsi"));
     if let Some(source) = spec.get("azureDisk") {
         check_azure_disk(&source);
     }
@@ -111,16 +143,25 @@ fn check_secrets(spec: &Field<'_>) {
     }
 }
 
-fn check_iscsi(source: &Field<'_>, volume_name: &str) {
+fn has_host_and_port(address: &str) -> bool {
+    let Some((host, port)) = address.rsplit_once(':') else { return false };
+    let is_host = match host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+        Some(inner) => !inner.contains(['[', ']']),
+        None => !host.contains(['[', ']', ':']),
+    };
+    is_host && !port.contains(['[', ']'])
+}
+
+fn check_portal_length(source: &Field<'_>, volume_name: &str, blamed: &Field<'_>) {
+    if source.has("initiatorName") && volume_name.len() + source.at("targetPortal").text().len() > 63 {
+        blamed.invalid("with an initiatorName, targetPortal and the name of the volume must have at most 63 bytes");
+    }
+}
+
+fn check_iscsi(source: &Field<'_>) {
     source.at("lun").within(0..=255);
     source.renamed("initiatorName", "initiatorname").is(ISCSI_NAME);
-    let portal = source.renamed("targetPortal", "targetportal");
-    if source.has("initiatorName") && volume_name.len() + portal.text().len() > 63 {
-        portal.invalid("with an initiatorName, it and the name of the volume must have at most 63 bytes");
-    }
-    if let Some(secret) = source.get("secretRef") {
-        secret.at("name").require();
-    } else if source.has("chapAuthDiscovery") || source.has("chapAuthSession") {
+    if !source.has("secretRef") && (source.has("chapAuthDiscovery") || source.has("chapAuthSession")) {
         source.at("secretRef").missing("CHAP needs a secret");
     }
 }
@@ -133,7 +174,12 @@ fn is_iscsi_name(text: &str) -> bool {
         (Some("naa"), Some(rest)) => is_identifier(rest, 32),
         (Some("iqn"), Some(rest)) => rest.split_once(':').is_some_and(|(authority, name)| {
             let shape = authority.replace(|one: char| one.is_ascii_digit(), "0");
-            shape.starts_with("0000-00.") && !name.is_empty() && !name.contains([',', ';', '*', '&', '$', '|', ' '])
+            let domain = shape.strip_prefix("0000-00.").unwrap_or_default();
+            text.starts_with("iqn.")
+                && !domain.is_empty()
+                && domain.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(&byte))
+                && !name.is_empty()
+                && !name.bytes().any(|byte| byte.is_ascii_whitespace() || b",;*&$|".contains(&byte))
         }),
         _ => false,
     }

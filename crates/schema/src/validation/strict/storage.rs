@@ -3,13 +3,30 @@
 use super::volume::TOKEN_SECONDS;
 use super::{placement, sources};
 use crate::validation::field::Field;
-use crate::validation::syntax::{QUALIFIED, SUBDOMAIN};
+use crate::validation::syntax::{LABEL, QUALIFIED, SUBDOMAIN};
 use crate::validation::update::IMMUTABLE;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 const ATTRIBUTES_CLASS: &str = "volumeAttributesClassName";
 const CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
+const OPTIONS_ANNOTATION: &str = "volume.beta.kubernetes.io/mount-options";
+/// The sources that can have the [`OPTIONS_ANNOTATION`].
+const MOUNTED_SOURCES: [&str; 13] = [
+    "awsElasticBlockStore",
+    "azureDisk",
+    "azureFile",
+    "cephfs",
+    "cinder",
+    "gcePersistentDisk",
+    "glusterfs",
+    "iscsi",
+    "nfs",
+    "photonPersistentDisk",
+    "quobyte",
+    "rbd",
+    "vsphereVolume",
+];
 const PARAMETERS_MAX: usize = 512;
 const PARAMETER_BYTES_MAX: usize = 256 << 10;
 
@@ -19,7 +36,31 @@ pub(crate) fn check_claim(spec: &Field<'_>) {
     }
 }
 
+pub(super) fn check_data_sources(spec: &Field<'_>) {
+    let [source, reference] = ["dataSource", "dataSourceRef"].map(|name| spec.at(name));
+    for one in [&source, &reference].into_iter().filter(|one| one.is_set()) {
+        if !one.at("apiGroup").text().is_empty() {
+            one.at("apiGroup").is(SUBDOMAIN);
+        } else if one.value["kind"] != "PersistentVolumeClaim" {
+            one.invalid("without an apiGroup, the kind must be PersistentVolumeClaim");
+        }
+    }
+    let namespace = reference.at("namespace");
+    let is_foreign = !namespace.text().is_empty();
+    if is_foreign {
+        namespace.is(LABEL);
+    }
+    let differs = ["apiGroup", "kind", "name"].iter().any(|name| source.value[name] != reference.value[name]);
+    if source.is_set() && reference.is_set() && (is_foreign || differs) {
+        spec.with(source.value).invalid("dataSource and dataSourceRef must be equal");
+    }
+}
+
 pub(crate) fn check_claim_update(claim: &Field<'_>, former: &Value) {
+    let is_changed = |name: &str| claim.value["spec"][name] != former["spec"][name];
+    if former["status"]["phase"] == "Lost" && (is_changed("resources") || is_changed(ATTRIBUTES_CLASS)) {
+        claim.at("spec").forbidden("only a bound claim can change its size or its class of attributes");
+    }
     let annotation = claim.at("metadata").at("annotations").at(CLASS_ANNOTATION);
     let former_class = &former["metadata"]["annotations"][CLASS_ANNOTATION];
     let class = &claim.value["spec"]["storageClassName"];
@@ -35,7 +76,10 @@ pub(crate) fn check_claim_update(claim: &Field<'_>, former: &Value) {
 
 pub(crate) fn check_volume(volume: &Field<'_>) {
     let spec = volume.at("spec");
-    sources::check(&spec, volume.at("metadata").at("name").text());
+    if !MOUNTED_SOURCES.iter().any(|source| spec.has(source)) {
+        volume.at("metadata").at("annotations").at(OPTIONS_ANNOTATION).forbid("this source takes no such options");
+    }
+    sources::check_persistent(&spec, volume.at("metadata").at("name").text());
     placement::check_nodes(&spec.at("nodeAffinity").at("required"));
     let path = spec.at("hostPath").at("path").text();
     let policy = spec.at("persistentVolumeReclaimPolicy");

@@ -14,7 +14,7 @@ const FILE_PATH: Syntax = Syntax {
 };
 
 pub(super) fn check(volume: &Field<'_>) {
-    sources::check_host_path(&volume.at("hostPath"));
+    sources::check_in_pod(volume);
     let size = volume.at("emptyDir").at("sizeLimit");
     if amount(size.value).is_some_and(|bytes| bytes < 0.0) {
         size.forbidden("must not be negative");
@@ -27,6 +27,7 @@ pub(super) fn check(volume: &Field<'_>) {
     check_projection(&volume.at("projected"));
     if let Some(template) = volume.at("ephemeral").get("volumeClaimTemplate") {
         storage::check_claim(&template.at("spec"));
+        storage::check_data_sources(&template.at("spec"));
         let metadata = template.at("metadata");
         for (name, _) in metadata.entries() {
             match name {

@@ -2,7 +2,7 @@
 
 use super::container;
 use crate::validation::field::Field;
-use crate::validation::syntax::{SUBDOMAIN, Syntax};
+use crate::validation::syntax::{LABEL, SUBDOMAIN, Syntax};
 
 const CREDENTIAL_BYTES_MAX: usize = 64 << 10;
 /// The fields of security contexts that only Linux has.
@@ -37,7 +37,7 @@ pub(super) fn check(spec: &Field<'_>) {
         }
     };
     if system.text() == "windows" {
-        forbid(spec, &["hostUsers", "shareProcessNamespace"]);
+        forbid(spec, &["hostIPC", "hostPID", "hostUsers", "resources", "shareProcessNamespace"]);
     }
     for context in container::all(spec).chain([spec.clone()]).filter_map(|owner| owner.get("securityContext")) {
         match system.text() {
@@ -79,7 +79,9 @@ fn is_user_name(text: &str) -> bool {
     let (domain, user) = text.split_once('\\').unwrap_or(("", text));
     let has_any = |text: &str, characters: &str| text.contains(|one| characters.contains(one));
     let is_net_bios = domain.chars().count() <= 15 && !domain.starts_with('.') && !has_any(domain, "/:*?\"<>|");
-    (is_net_bios || (SUBDOMAIN.accepts)(&domain.to_ascii_lowercase()))
+    let is_dns = domain.len() < 256 && domain.to_ascii_lowercase().split('.').all(LABEL.accepts);
+    (is_net_bios || is_dns)
+        && !text.starts_with('\\')
         && user.len() <= 104
         && !user.trim_matches(['.', ' ']).is_empty()
         && !has_any(user, "\"/\\:;|=,+*?<>@[]")
