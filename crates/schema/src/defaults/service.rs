@@ -99,6 +99,14 @@ pub(super) fn after_update(spec: &mut Value, former: &Value) {
     if has_cluster_ip(spec) {
         keep(spec, former, "ipFamilyPolicy");
     }
+    // A change to one family releases the second one.
+    if spec["ipFamilyPolicy"] == "SingleStack"
+        && former["ipFamilyPolicy"] != "SingleStack"
+        && spec["ipFamilies"] == former["ipFamilies"]
+        && let Some(Value::Array(families)) = spec.get_mut("ipFamilies")
+    {
+        families.truncate(1);
+    }
     if has_health_check(former) && has_health_check(spec) {
         keep(spec, former, "healthCheckNodePort");
     }

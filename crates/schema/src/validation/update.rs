@@ -121,6 +121,9 @@ pub(crate) fn check_stateful_set(spec: &Field<'_>, former: &Value) {
 }
 
 pub(crate) fn check_service(spec: &Field<'_>, former: &Value) {
+    if spec.report.is_strict() {
+        super::strict::service::check_update(spec, former);
+    }
     if spec.value["type"] != "ExternalName"
         && let Some(first) = spec.at("clusterIPs").items().next()
         && former["clusterIP"].is_string()
