@@ -7,6 +7,11 @@ use crate::validation::syntax::{PATH_SEGMENT, SERVICE_NAME, SUBDOMAIN, Syntax};
 use std::collections::BTreeSet;
 
 const CONDITIONS_MAX: usize = 64;
+const AUDIT_ANNOTATIONS_MAX: usize = 20;
+const AUDIT_EXPRESSION_BYTES_MAX: usize = 5 << 10;
+const RESERVED_WORDS: &str = "as break const continue else false for function if import in let loop namespace null \
+                              package return true var void while";
+const BLANK: &str = "must not be blank";
 const SERVICE_PATH: Syntax = Syntax {
     accepts: |text| text.strip_prefix('/').is_none_or(|rest| rest.split_terminator('/').all(SUBDOMAIN.accepts)),
     rule: "each segment must be an RFC 1123 subdomain",
@@ -22,11 +27,14 @@ const IDENTIFIER: Syntax = Syntax {
     accepts: |text| {
         !text.starts_with(|first: char| first.is_ascii_digit())
             && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+            && !RESERVED_WORDS.split(' ').any(|word| word == text)
     },
-    rule: "must be letters, digits and '_', with no digit first",
+    rule: "must be letters, digits and '_', with no digit first, and not a reserved word of CEL",
 };
-const MESSAGE: Syntax =
-    Syntax { accepts: |text| text.trim().lines().count() == 1, rule: "must be one line that is not blank" };
+const MESSAGE: Syntax = Syntax {
+    accepts: |text| !text.trim().is_empty() && !text.trim().contains(['\n', '\r']),
+    rule: "must be one line that is not blank",
+};
 
 pub(crate) fn check_webhooks(configuration: &Field<'_>) {
     for hook in configuration.at("webhooks").items() {
@@ -101,6 +109,9 @@ pub(crate) fn check_policy(policy: &Field<'_>) {
     check_rules(&spec.at("matchConstraints"));
     for validation in spec.at("validations").items() {
         validation.at("message").is(MESSAGE);
+        if is_blank(&validation.at("messageExpression")) {
+            validation.at("messageExpression").invalid(BLANK);
+        }
         validation.at("reason").one_of(&["Forbidden", "Invalid", "RequestEntityTooLarge"]);
     }
     for variable in spec.at("variables").items() {
@@ -109,16 +120,44 @@ pub(crate) fn check_policy(policy: &Field<'_>) {
     if spec.at("matchConditions").count() > CONDITIONS_MAX {
         spec.at("matchConditions").without_value().too_many(CONDITIONS_MAX);
     }
-    spec.at("auditAnnotations").unique_by("key");
-    for key in spec.at("auditAnnotations").items().map(|annotation| annotation.at("key")) {
-        if key.text().contains('/') {
-            key.invalid("must not have a domain: the name of the policy is its domain");
-        }
+    for entry in ["validations", "matchConditions", "variables"].into_iter().flat_map(|list| spec.at(list).items()) {
+        forbid_blank(&entry.at("expression"));
     }
+    check_audit_annotations(&spec.at("auditAnnotations"));
     check_standard_conditions(policy);
     for warning in policy.at("status").at("typeChecking").at("expressionWarnings").items() {
         warning.at("fieldRef").require();
+        forbid_blank(&warning.at("fieldRef"));
         warning.at("warning").require();
+    }
+}
+
+fn check_audit_annotations(annotations: &Field<'_>) {
+    if annotations.count() > AUDIT_ANNOTATIONS_MAX {
+        annotations.without_value().invalid(&format!("must have at most {AUDIT_ANNOTATIONS_MAX} items"));
+    }
+    annotations.unique_by("key");
+    for annotation in annotations.items() {
+        let key = annotation.at("key");
+        if key.text().contains('/') {
+            key.invalid("must not have a domain: the name of the policy is its domain");
+        }
+        let expression = annotation.at("valueExpression");
+        forbid_blank(&expression);
+        if expression.text().trim().len() > AUDIT_EXPRESSION_BYTES_MAX {
+            expression.missing(&format!("must have at most {AUDIT_EXPRESSION_BYTES_MAX} bytes"));
+        }
+    }
+}
+
+/// Whether a text is not empty, but has only white space.
+fn is_blank(text: &Field<'_>) -> bool {
+    !text.text().is_empty() && text.text().trim().is_empty()
+}
+
+fn forbid_blank(text: &Field<'_>) {
+    if is_blank(text) {
+        text.missing(BLANK);
     }
 }
 

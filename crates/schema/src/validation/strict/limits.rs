@@ -25,7 +25,11 @@ fn is_standard(name: &str) -> bool {
 
 pub(crate) fn check_autoscaler(autoscaler: &Field<'_>) {
     let spec = autoscaler.at("spec");
-    spec.at("scaleTargetRef").at("apiVersion").is(API_VERSION);
+    let version = spec.at("scaleTargetRef").at("apiVersion");
+    version.is(API_VERSION);
+    if version.text().starts_with('/') && spec.value["scaleTargetRef"]["kind"] != "ReplicationController" {
+        version.invalid("must have a group");
+    }
     for metric in spec.at("metrics").items() {
         metric.at("object").at("describedObject").at("apiVersion").is(API_VERSION);
         metric.at("containerResource").at("name").is(CONTAINER_RESOURCE);

@@ -4,10 +4,19 @@ use super::{is_creation, pod, storage};
 use crate::validation::field::Field;
 
 const INDEXED_PARALLELISM_MAX: i64 = 100_000;
+const ROLLBACK: &str = "deprecated.deployment.rollback.to";
 
-/// Checks the pod template in the spec of an object.
+/// Checks the pod template in the spec of an object, and the revision to which a deployment would return it.
 pub(crate) fn check_template(workload: &Field<'_>) {
     pod::check_template(&workload.at("spec").at("template"), &[]);
+    if workload.value["kind"] == "Deployment"
+        && let Some(revision) = workload.at("metadata").at("annotations").get(ROLLBACK)
+        && !revision.text().parse::<i64>().is_ok_and(|number| number >= 0)
+    {
+        // Kubernetes reports the annotation at a field of an older API.
+        let field = workload.at("spec").at("rollback").at("version").with(revision.value);
+        field.invalid(&format!("the annotation {ROLLBACK} must be the number of a revision"));
+    }
 }
 
 pub(crate) fn check_stateful_set(set: &Field<'_>) {
