@@ -24,6 +24,7 @@ mod tests;
 pub(crate) mod update;
 pub(crate) mod workload;
 
+pub use custom::strict::check_extension;
 use field::{Field, Report};
 use serde_json::Value;
 

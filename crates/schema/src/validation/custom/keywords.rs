@@ -48,7 +48,7 @@ fn forbid_defaults(schema: &Field<'_>) {
 }
 
 /// The schemas of the parts of a value.
-fn children<'a>(schema: &Field<'a>) -> impl Iterator<Item = Field<'a>> {
+pub(super) fn children<'a>(schema: &Field<'a>) -> impl Iterator<Item = Field<'a>> {
     let properties = schema.at("properties");
     let others = ["items", "additionalProperties"].map(|keyword| schema.at(keyword));
     let named = properties.entries().map(move |(name, _)| properties.key(name));

@@ -7,6 +7,7 @@ mod definition;
 mod formats;
 mod keywords;
 mod lists;
+pub(super) mod strict;
 mod structure;
 mod values;
 

@@ -221,7 +221,7 @@ fn check_count(field: &Field<'_>, count: usize, bounds: Count) {
     }
 }
 
-fn check_embedded(resource: &Field<'_>) {
+pub(super) fn check_embedded(resource: &Field<'_>) {
     let api_version = resource.at("apiVersion");
     let kind = resource.at("kind");
     [&api_version, &kind].into_iter().filter(|field| !field.is_set()).for_each(|field| field.missing(""));

@@ -1,6 +1,6 @@
 //! Compares the rules with the verdicts of kube-apiserver in `cases/`. `tests/conformance/record_checks.py` describes the format, and records them.
 
-use crate::validation::{Cause, check, check_essential};
+use crate::validation::{Cause, check_essential, check_extension};
 use crate::{Message, defaults};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -95,6 +95,11 @@ fn cases() -> Vec<Case> {
         }
     }
     cases
+}
+
+fn check(object: &Value, former: Option<&Value>) -> Vec<Cause> {
+    let causes = crate::validation::check(object, former);
+    if causes.is_empty() { check_extension(object, former) } else { causes }
 }
 
 /// The causes as `tests/conformance/record_checks.py` writes them.
