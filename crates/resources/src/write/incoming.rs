@@ -48,6 +48,7 @@ impl Planning<'_> {
             resource.object_type().fill_defaults(&mut object).map_err(|why| bad_request(why.to_string()))?;
         }
         self.check_values(&object)?;
+        self.check_deletion_fields(&object)?;
         match &self.live {
             Some(live) => self.carry_over(&mut object, live, warnings),
             None => self.clear_for_creation(&mut object),
@@ -63,6 +64,19 @@ impl Planning<'_> {
             object["status"] = super::definition::status(self.state, &self.key, &object, &time);
         }
         Ok(object)
+    }
+
+    /// Refuses an update that would begin a deletion.
+    fn check_deletion_fields(&self, object: &Value) -> Result<(), Refusal> {
+        let former = self.former().filter(|_| self.write.is_of_kubernetes() && self.write.part == Part::Object);
+        for field in ["deletionTimestamp", "deletionGracePeriodSeconds"] {
+            let given = &object["metadata"][field];
+            if !given.is_null() && former.is_some_and(|former| former["metadata"]["deletionTimestamp"].is_null()) {
+                let why = format!("Invalid value: {given}: field is immutable");
+                return Err(self.invalid(vec![cause(format!("metadata.{field}"), why)]));
+            }
+        }
+        Ok(())
     }
 
     /// The manager of the written fields, at this time.

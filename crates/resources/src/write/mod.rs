@@ -47,6 +47,9 @@ use std::sync::Arc;
 /// The size of the text of an object or a patch in a request.
 pub const JSON_BYTES_MAX: u32 = 3 << 20;
 
+/// The classes that every Kubernetes has.
+const SYSTEM_PRIORITIES: [&str; 2] = ["system-cluster-critical", "system-node-critical"];
+
 /// A request to change one object.
 #[derive(Clone, Debug)]
 pub struct Write {
@@ -378,15 +381,15 @@ impl Planning<'_> {
         if !causes.is_empty() && self.is_respelled(object) {
             return Ok(());
         }
+        let is_extension = self.write.resource.is_custom() || self.kind == ObjectKind::Stored(DEFINITION);
         if causes.is_empty() {
             causes = of.check_rules(object, self.former());
+            if is_extension {
+                causes.extend(schema::validation::check_extension(object, self.former()));
+            }
         } else if !self.write.is_of_kubernetes() {
-            let has_only_essential = self.write.resource.is_custom() || self.kind == ObjectKind::Stored(DEFINITION);
-            let essential = if has_only_essential {
-                causes.clone()
-            } else {
-                schema::validation::check_essential(object, self.former())
-            };
+            let essential =
+                if is_extension { causes.clone() } else { schema::validation::check_essential(object, self.former()) };
             if !essential.is_empty() {
                 return Err(self.invalid(essential));
             }
@@ -434,15 +437,31 @@ impl Planning<'_> {
             let namespaces = Resource::find("v1", "namespaces").expect("invariant: namespaces are built in");
             return Err(Refusal::not_found(namespaces, namespace));
         }
-        let account =
-            Key { namespace: namespace.clone(), name: Name::new(text(&object["spec"]["serviceAccountName"])) };
-        let is_missing = || self.state.meta(ObjectKind::Stored(StoredKind::ServiceAccount), &account).is_none();
-        if self.kind == ObjectKind::Pod && account.name.as_str() != DEFAULT_ACCOUNT && is_missing() {
-            let why =
-                format!("error looking up service account {account}: serviceaccount {:?} not found", account.name);
+        if self.kind == ObjectKind::Pod
+            && let Some(why) = self.missing_for_pod(&object["spec"])
+        {
             return Err(Refusal::forbidden(resource, &self.key, &why));
         }
         Ok(())
+    }
+
+    /// A sentence about the account or the class that a new pod names, if that does not exist.
+    fn missing_for_pod(&self, spec: &Value) -> Option<String> {
+        let exists = |kind, key: &Key| self.state.meta(ObjectKind::Stored(kind), key).is_some();
+        let account = Key { namespace: self.key.namespace.clone(), name: Name::new(text(&spec["serviceAccountName"])) };
+        if account.name.as_str() != DEFAULT_ACCOUNT && !exists(StoredKind::ServiceAccount, &account) {
+            return Some(format!(
+                "error looking up service account {account}: serviceaccount {:?} not found",
+                account.name
+            ));
+        }
+        let lacks = |kind, name: &str| !name.is_empty() && !exists(kind, &Key::cluster_wide(name));
+        let priority = text(&spec["priorityClassName"]);
+        if lacks(StoredKind::PriorityClass, priority) && !SYSTEM_PRIORITIES.contains(&priority) {
+            return Some(format!("there is no PriorityClass {priority:?}"));
+        }
+        let runtime = text(&spec["runtimeClassName"]);
+        lacks(StoredKind::RuntimeClass, runtime).then(|| format!("there is no RuntimeClass {runtime:?}"))
     }
 }
 

@@ -198,3 +198,15 @@ fn a_write_of_a_status_changes_finalizers_and_owners_but_not_the_owners_of_a_pod
         assert_eq!((&metadata["finalizers"], &metadata["ownerReferences"]), (&json!(["a.test/b"]), &owners));
     }
 }
+
+#[test]
+fn a_pod_needs_its_classes_and_no_update_begins_its_deletion() {
+    let mut cluster = Cluster::new();
+    for (field, kind) in [("priorityClassName", "PriorityClass"), ("runtimeClassName", "RuntimeClass")] {
+        assert!(cluster.check(&pod_with(field, "absent".into())).unwrap_err().contains(&format!("no {kind}")));
+    }
+    let pod = pod_with("priorityClassName", "system-node-critical".into());
+    cluster.check(&pod).unwrap();
+    let patch = json!({"metadata": {"deletionTimestamp": "2030-01-01T00:00:00Z"}});
+    assert!(cluster.write(&pod, Content::Patch(PatchKind::Merge, patch)).unwrap_err().contains("immutable"));
+}
