@@ -6,6 +6,7 @@ use super::signatures;
 use super::types::Type;
 use cel::IdedExpr;
 use cel::common::ast::{CallExpr, ComprehensionExpr, EntryExpr, Expr, LiteralValue, operators};
+use std::collections::HashMap;
 
 /// A local variable of a deeper type is not checked: chained macros could make its type grow with the expression.
 const VARIABLE_DEPTH_MAX: usize = 8;
@@ -19,6 +20,8 @@ pub(super) struct Checker<'a> {
     locals: Vec<(&'a str, Type<'a>)>,
     /// Each use of a global variable: its name, and those of the fields that are selected from it.
     pub(super) reads: Vec<Vec<String>>,
+    /// The types of the nodes, by id.
+    pub(super) types: HashMap<u64, Type<'a>>,
     /// The id of the node whose value the last of `reads` names.
     last_read: Option<u64>,
     /// Whether a list may mix types, as it may in the arguments of `format`.
@@ -27,10 +30,23 @@ pub(super) struct Checker<'a> {
 
 impl<'a> Checker<'a> {
     pub(super) fn new(globals: &'a [(&'a str, Type<'a>)]) -> Self {
-        Self { globals, locals: Vec::new(), reads: Vec::new(), last_read: None, allows_mixing: false }
+        Self {
+            globals,
+            locals: Vec::new(),
+            reads: Vec::new(),
+            types: HashMap::new(),
+            last_read: None,
+            allows_mixing: false,
+        }
     }
 
     pub(super) fn check(&mut self, node: &'a IdedExpr) -> Checked<'a> {
+        let found = self.infer(node)?;
+        self.types.insert(node.id, found.clone());
+        Ok(found)
+    }
+
+    fn infer(&mut self, node: &'a IdedExpr) -> Checked<'a> {
         match &node.expr {
             Expr::Literal(LiteralValue::Null) => Ok(Type::Simple("null")),
             Expr::Literal(LiteralValue::Boolean(_)) => Ok(Type::BOOL),

@@ -1,7 +1,7 @@
 //! The Common Expression Language, as Kubernetes has it in the rules of definitions and in the conditions of webhooks.
 //!
 //! The library `cel` parses and evaluates expressions. This module adds the check of types, the values and the functions of
-//! Kubernetes, and a limit on the cost. [`validation`](crate::validation) applies rules to objects.
+//! Kubernetes, an estimate of the cost, and a limit on it. [`validation`](crate::validation) applies rules to objects.
 
 mod check;
 mod conditions;
@@ -9,6 +9,7 @@ mod containers;
 mod convert;
 pub(crate) mod cost;
 mod equality;
+mod estimate;
 mod functions;
 mod program;
 mod rewrite;
@@ -21,6 +22,7 @@ mod types;
 pub(crate) use conditions::compile_condition;
 pub use conditions::{ConditionError, condition_warnings, matches};
 pub(crate) use convert::{convert, convert_root};
+pub(crate) use estimate::{Sizes, bound};
 pub(crate) use program::{Compiler, Program, isolated};
 pub(crate) use rule::{Breach, Operands, Rule, RuleTree, VALIDATIONS};
 pub(crate) use types::Type;

@@ -1,6 +1,7 @@
 //! Compiles and runs expressions.
 
 use super::check::Checker;
+use super::estimate::{Estimator, Sizes};
 use super::types::Type;
 use super::{cost, rewrite};
 use cel::common::ast::Expr;
@@ -194,6 +195,20 @@ pub(crate) struct Program {
 impl Program {
     pub(crate) fn uses(&self, variable: &str) -> bool {
         self.reads.iter().any(|path| path[0] == variable)
+    }
+
+    /// The cost of one evaluation as Kubernetes estimates it. `variables` are those of the compilation, and `schema` is that of `self`.
+    pub(crate) fn estimate(
+        &self,
+        variables: &[(&str, Type<'_>)],
+        schema: &serde_json::Value,
+        sizes: &mut Sizes,
+    ) -> u64 {
+        let mut checker = Checker::new(variables);
+        checker.check(&self.parsed.original).expect("invariant: the expression compiled with these variables");
+        let is_resource =
+            variables.iter().any(|variable| matches!(variable, ("self", Type::Object { is_resource: true, .. })));
+        Estimator::new(&checker.types, schema, is_resource, sizes).cost(&self.parsed.original)
     }
 
     pub(super) fn run<'a>(

@@ -162,6 +162,64 @@ fn a_stored_definition_may_keep_a_bad_rule() {
     assert_eq!(definition_faults(&second, Some(&first)).len(), 1);
 }
 
+/// The first line of `recorded` has the schema. A cost is known to six digits, and is null above the budget of a rule.
+fn assert_estimates(recorded: &'static str) {
+    let mut lines = cases(recorded);
+    let schema = lines.next().unwrap();
+    let variables = ["self", "oldSelf"].map(|name| (name, Type::of(&schema).unwrap()));
+    let mut differences = Vec::new();
+    for line in lines {
+        let estimate = || {
+            let program = Compiler::default().compile(line[1].as_str()?, &variables, &Type::BOOL).ok()?;
+            Some(program.estimate(&variables, &schema, &mut Sizes::default()))
+        };
+        let found = isolated(estimate).unwrap();
+        let agrees = found.is_some_and(|found| match line[0].as_u64() {
+            Some(cost) => found.abs_diff(cost) <= cost / 1_000_000,
+            None => found > 10_000_000,
+        });
+        if !agrees {
+            differences.push(format!("{line}: {found:?}"));
+        }
+    }
+    assert_none(&differences);
+}
+
+#[test]
+fn estimates_are_those_of_kubernetes() {
+    assert_estimates(include_str!("answers/estimates.jsonl"));
+}
+
+#[test]
+fn costly_definitions_have_the_causes_of_kubernetes() {
+    for case in cases(include_str!("answers/budgets.jsonl")) {
+        assert_eq!(Definition::validate(&stored(manifest(&case)), None), []);
+        assert_eq!(json!(named(&definition_faults(&case, None))), case["causes"], "{case}");
+    }
+}
+
+#[test]
+fn a_stored_definition_may_keep_costly_rules() {
+    let rule = |text: &str| json!({"rule": format!("self.all(x, x.contains('{text}'))")});
+    let mut first = json!({"schema": {"type": "array", "items": {"type": "string"}}});
+    first["schema"][VALIDATIONS] = json!(["a", "b", "c", "d", "e"].map(rule));
+    assert_ne!(definition_faults(&first, None), []);
+    assert_eq!(breaches(&first, &json!(["abcd"]), None).len(), 1);
+
+    let mut second = first.clone();
+    second["schema"]["maxItems"] = 1000.into();
+    second["schema"][VALIDATIONS][0]["rule"] = "size(self) > 0".into();
+    assert_eq!(definition_faults(&second, Some(&first)), []);
+    second["schema"][VALIDATIONS][0] = rule("f");
+    assert_eq!(named(&definition_faults(&second, Some(&first))).len(), 1);
+}
+
+#[test]
+fn a_rule_with_an_unknown_function_has_no_cost() {
+    let schema = json!({"type": "array", "items": {"type": "integer"}});
+    assert_eq!(definition_faults(&with_rule(&schema, "self.all(a, self.all(b, odd(a + b)))"), None), []);
+}
+
 #[test]
 fn costly_expressions_are_stopped() {
     let object = json!({"list": (0..1_000).collect::<Value>(), "text": "a".repeat(1 << 15)});

@@ -7,7 +7,8 @@ use std::sync::{Arc, LazyLock};
 
 /// The part of the metadata that every resource shows to rules.
 static METADATA: LazyLock<Value> =
-    LazyLock::new(|| json!({"properties": {"name": {"type": "string"}, "generateName": {"type": "string"}}}));
+    LazyLock::new(|| json!({"type": "object", "properties": {"name": *TEXT, "generateName": *TEXT}}));
+static TEXT: LazyLock<Value> = LazyLock::new(|| json!({"type": "string"}));
 
 #[derive(Clone, Debug)]
 pub(crate) enum Type<'a> {
@@ -83,13 +84,7 @@ impl<'a> Type<'a> {
             Self::Simple(_) | Self::List(_) => None,
             Self::Optional(inner) => inner.field(name).map(Self::optional),
             Self::Map(_, value) => Some(value.as_ref().clone()),
-            Self::Object { schema, is_resource } => match name {
-                "apiVersion" | "kind" if *is_resource => Some(Self::STRING),
-                "metadata" if *is_resource && !declares_identity(schema) => {
-                    Some(Self::Object { schema: &METADATA, is_resource: false })
-                }
-                _ => Self::of(&schema["properties"][unescape(name).as_ref()]),
-            },
+            Self::Object { schema, is_resource } => Self::of(property(schema, *is_resource, &unescape(name))),
         }
     }
 
@@ -119,6 +114,15 @@ impl<'a> Type<'a> {
                 | Self::Map(..)
                 | Self::Simple("bool" | "int" | "uint" | "double" | "string" | "bytes" | "type")
         )
+    }
+}
+
+/// The schema of a field as rules see it, or null.
+pub(super) fn property<'a>(schema: &'a Value, is_resource: bool, name: &str) -> &'a Value {
+    match name {
+        "apiVersion" | "kind" if is_resource && !declares_identity(schema) => &TEXT,
+        "metadata" if is_resource && !declares_identity(schema) => &METADATA,
+        _ => &schema["properties"][name],
     }
 }
 

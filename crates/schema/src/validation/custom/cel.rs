@@ -1,5 +1,6 @@
 //! The checks that involve CEL, for each kind that has them.
 
+use super::cel_budget::Budget;
 use super::cel_rules::RuleCompiler;
 use super::cel_values;
 use super::definition::of_versions;
@@ -28,7 +29,7 @@ impl ObjectType<'_> {
             (Self::Custom(version), _) => check_object(version, object, former),
             (_, KIND) => new_faults(object, former, "/spec/versions", check_definition),
             (_, "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration") => {
-                new_faults(object, former, "/webhooks", check_webhooks)
+                new_faults(object, former, "/webhooks", |configuration, _| check_webhooks(configuration))
             }
             _ => Vec::new(),
         }
@@ -41,7 +42,7 @@ impl Definition {
         let mut compiler = RuleCompiler::default();
         collect(|report| {
             for root in schemas(&Field::root(definition, report)) {
-                compiler.compile_root(&root);
+                compiler.compile_root(&root, &mut Budget::default());
             }
         });
         compiler.unsupported
@@ -60,16 +61,16 @@ fn collect(checks: impl FnOnce(&Report) + Send) -> Vec<Cause> {
     })
 }
 
-/// The faults that `former` does not have. `part` points to all that `check` reads.
-fn new_faults(object: &Value, former: Option<&Value>, part: &str, check: fn(&Field<'_>)) -> Vec<Cause> {
+/// The faults that `former` does not have. `part` points to all that `check` reads. Its flag is set for `former`.
+fn new_faults(object: &Value, former: Option<&Value>, part: &str, check: fn(&Field<'_>, bool)) -> Vec<Cause> {
     if former.is_some_and(|former| former.pointer(part) == object.pointer(part)) {
         return Vec::new();
     }
-    let causes = collect(|report| check(&Field::root(object, report)));
+    let causes = collect(|report| check(&Field::root(object, report), false));
     match former {
         Some(former) if !causes.is_empty() => collect(|report| {
-            report.excuse(|| check(&Field::root(former, report)));
-            check(&Field::root(object, report));
+            report.excuse(|| check(&Field::root(former, report), true));
+            check(&Field::root(object, report), false);
         }),
         _ => causes,
     }
@@ -84,7 +85,8 @@ fn check_object(version: &Version, object: &Value, former: Option<&Value>) -> Ve
     collect(|report| {
         let tree = rules.get_or_init(|| {
             let source = serde_json::from_str(&version.source).unwrap_or_default();
-            RuleCompiler::default().compile_root(&Field::root(&source, &Report::default()))
+            let ignored = Report::default();
+            RuleCompiler::default().compile_root(&Field::root(&source, &ignored), &mut Budget::default())
         });
         cel_values::check_all(&Field::root(object, report), &version.schema, tree, former);
     })
@@ -101,11 +103,13 @@ fn schemas<'a>(definition: &Field<'a>) -> Vec<Field<'a>> {
         .collect()
 }
 
-fn check_definition(definition: &Field<'_>) {
+fn check_definition(definition: &Field<'_>, is_former: bool) {
     let mut compiler = RuleCompiler::default();
     let mut patterns = Patterns::of_stored();
     for root in schemas(definition) {
-        let tree = compiler.compile_root(&root);
+        let mut budget = Budget::default();
+        let tree = compiler.compile_root(&root, &mut budget);
+        budget.check_total(&root, is_former);
         if !tree.is_empty()
             && let Ok(schema) = Schema::parse_root(root.value, &mut patterns)
         {

@@ -1,13 +1,14 @@
 //! Compiles the CEL rules of a schema, and reports their faults.
 
-use crate::cel::{Compiler, Program, Rule, RuleTree, Type, VALIDATIONS};
+use super::cel_budget::Budget;
+use crate::cel::{Compiler, Program, Rule, RuleTree, Type, VALIDATIONS, bound};
 use crate::validation::field::Field;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
 const REASONS: &[&str] = &["FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"];
 
-/// Compiles the rules of one definition. A rule whose expression has a fault is left out.
+/// Compiles the rules of one definition. A rule whose expression does not compile is left out, and has no cost.
 #[derive(Default)]
 pub(super) struct RuleCompiler {
     compiler: Compiler,
@@ -19,45 +20,76 @@ pub(super) struct RuleCompiler {
 struct Place<'a> {
     schema: &'a Value,
     self_type: Type<'a>,
-    /// Whether a value there can have a counterpart in the former object.
+    nesting: Nesting,
+}
+
+/// The effects of the lists and maps around a value.
+#[derive(Clone, Copy)]
+struct Nesting {
+    /// Whether the value can have a counterpart in the former object.
     has_counterpart: bool,
+    /// How many such values an object can have, if the schema bounds that.
+    cardinality: Option<u64>,
+}
+
+impl Nesting {
+    /// The nesting of the parts of a value with this schema.
+    fn enter(self, schema: &Value) -> Self {
+        let is_list = schema["type"] == "array";
+        let members = if is_list {
+            bound(&schema["maxItems"])
+        } else if schema["additionalProperties"].is_null() {
+            Some(1)
+        } else {
+            bound(&schema["maxProperties"])
+        };
+        Self {
+            has_counterpart: self.has_counterpart && (!is_list || schema["x-kubernetes-list-type"] == "map"),
+            cardinality: self.cardinality.zip(members).map(|(outer, members)| outer.saturating_mul(members)),
+        }
+    }
 }
 
 impl RuleCompiler {
-    pub(super) fn compile_root(&mut self, root: &Field<'_>) -> RuleTree {
-        self.compile_tree(root, true, true)
+    pub(super) fn compile_root<'a>(&mut self, root: &Field<'a>, budget: &mut Budget<'a>) -> RuleTree {
+        self.compile_tree(root, true, Nesting { has_counterpart: true, cardinality: Some(1) }, budget)
     }
 
-    fn compile_tree(&mut self, schema: &Field<'_>, is_root: bool, has_counterpart: bool) -> RuleTree {
+    fn compile_tree<'a>(
+        &mut self,
+        schema: &Field<'a>,
+        is_root: bool,
+        nesting: Nesting,
+        budget: &mut Budget<'a>,
+    ) -> RuleTree {
         let mut tree = RuleTree::default();
         if schema.has(VALIDATIONS) {
             let rules = schema.at(VALIDATIONS);
             let root_type = is_root.then_some(Type::Object { schema: schema.value, is_resource: true });
             if let Some(self_type) = root_type.or_else(|| Type::of(schema.value)) {
-                let place = Place { schema: schema.value, self_type, has_counterpart };
-                tree.rules = rules.items().filter_map(|rule| self.compile_rule(&rule, &place)).collect();
+                let place = Place { schema: schema.value, self_type, nesting };
+                tree.rules = rules.items().filter_map(|rule| self.compile_rule(&rule, &place, budget)).collect();
             } else {
                 rules.invalid_secret("a value without a type cannot have rules");
             }
         }
+        let nesting = nesting.enter(schema.value);
         let properties = schema.at("properties");
         for (name, _) in properties.entries() {
-            let inner = self.compile_tree(&properties.key(name), false, has_counterpart);
+            let inner = self.compile_tree(&properties.key(name), false, nesting, budget);
             if !inner.is_empty() {
                 tree.properties.insert(name.to_owned(), inner);
             }
         }
-        let is_list = schema.value["type"] == "array";
-        let keyword = if is_list { "items" } else { "additionalProperties" };
+        let keyword = if schema.value["type"] == "array" { "items" } else { "additionalProperties" };
         if schema.has(keyword) {
-            let has_keys = !is_list || schema.value["x-kubernetes-list-type"] == "map";
-            let inner = self.compile_tree(&schema.at(keyword), false, has_counterpart && has_keys);
+            let inner = self.compile_tree(&schema.at(keyword), false, nesting, budget);
             tree.members = (!inner.is_empty()).then(|| Box::new(inner));
         }
         tree
     }
 
-    fn compile_rule(&mut self, rule: &Field<'_>, place: &Place<'_>) -> Option<Rule> {
+    fn compile_rule<'a>(&mut self, rule: &Field<'a>, place: &Place<'_>, budget: &mut Budget<'a>) -> Option<Rule> {
         let source = rule.at("rule");
         let message = check_message(&rule.at("message"), source.text());
         let field_path = check_field_path(&rule.at("fieldPath"), place.schema);
@@ -69,11 +101,21 @@ impl RuleCompiler {
         let variables = [("self", place.self_type.clone()), ("oldSelf", old_type)];
         let program = self.compile(&source, &variables, &Type::BOOL)?;
         let message_program = self.compile(&rule.at("messageExpression"), &variables, &Type::STRING);
+
+        let cardinality = place.nesting.cardinality.unwrap_or_else(|| budget.sizes.per_request(place.schema));
+        let cost = program.estimate(&variables, place.schema, &mut budget.sizes);
+        budget.charge(source.clone(), cost.saturating_mul(cardinality));
+        if let Some(program) = &message_program {
+            // Kubernetes counts a message once, even within a list.
+            let cost = program.estimate(&variables, place.schema, &mut budget.sizes);
+            budget.charge(rule.at("messageExpression"), cost);
+        }
+
         let is_transition = program.uses("oldSelf");
         if optional_old.is_set() && !is_transition {
             optional_old.invalid("only for a rule that uses oldSelf");
         }
-        if is_transition && !place.has_counterpart {
+        if is_transition && !place.nesting.has_counterpart {
             source.invalid("oldSelf cannot be used within a list without keys");
             return None;
         }

@@ -1,6 +1,7 @@
 //! The rules for definitions and for custom resources.
 
 mod cel;
+mod cel_budget;
 mod cel_rules;
 mod cel_values;
 mod definition;
