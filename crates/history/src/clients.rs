@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::entry::{Function, Kind};
+use crate::entry::Kind;
 use crate::reading::Operation;
 use crate::verdict::{Words, length};
 
@@ -42,7 +42,7 @@ fn latency(operations: &[&Operation]) -> Option<String> {
 
 /// The longest time without an acknowledged write, between the first write and the last.
 fn longest_outage(words: &Words<'_>, operations: &[&Operation]) -> Option<String> {
-    let writes = || operations.iter().filter(|one| one.function != Function::Read);
+    let writes = || operations.iter().filter(|one| one.is_write());
     let mut moments = vec![writes().map(|one| one.began).min()?, writes().map(|one| one.last()).max()?];
     moments.extend(writes().filter(|one| one.outcome == Kind::Ok).map(|one| one.last()));
     moments.sort_unstable();

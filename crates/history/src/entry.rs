@@ -13,16 +13,19 @@ pub enum Model {
     Set,
     /// Each key has one value, which is read, written, or compared and set.
     Register,
+    /// Each key has a list. Transactions append to lists and read them.
+    Append,
 }
 
 impl FromStr for Model {
-    type Err = &'static str;
+    type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text {
             "set" => Ok(Self::Set),
-            "register" => Ok(Self::Register),
-            _ => Err("expected set or register"),
+            "register" | "cas-register" => Ok(Self::Register),
+            "append" | "list-append" => Ok(Self::Append),
+            _ => Err(format!("there is no model `{text}`: expected set, register or append")),
         }
     }
 }
@@ -48,6 +51,8 @@ pub enum Function {
     Write,
     /// Compare and set.
     Cas,
+    /// A transaction of appends and reads.
+    Txn,
 }
 
 impl Function {
@@ -59,6 +64,7 @@ impl Function {
             Self::Read => "read",
             Self::Write => "write",
             Self::Cas => "cas",
+            Self::Txn => "txn",
         }
     }
 }

@@ -1,11 +1,15 @@
-//! Histories of the operations of clients, and their verdicts. docs/reference/histories.md has the format and the rules. This crate
-//! knows nothing of clusters.
+//! Histories of the operations of clients, and their verdicts. In docs/reference, history-files.md has the formats, and
+//! histories.md and transactions.md have the rules. This crate knows nothing of clusters.
 //!
 //! A [`History`] is read from [`Entry`]s. [`judge`] gives it to the checker of its [`Model`].
 
+mod append;
 mod clients;
 mod coverage;
 mod entry;
+mod file;
+mod level;
+mod micro_op;
 pub mod order;
 mod reading;
 mod register;
@@ -14,16 +18,18 @@ mod stale_read;
 mod verdict;
 
 pub use entry::{Entry, Function, Kind, Model};
+pub use level::Level;
 pub use reading::{CUT, History, Operation, ReadError, shorten};
-pub use verdict::{Conclusion, ProofStep, Verdict};
+pub use verdict::{Conclusion, CycleStep, ProofStep, Verdict};
 
-/// Judges a history. Times in the sentences count from `origin_ns`.
+/// Judges a history. Times in the sentences count from `origin_ns`. Only [`Model::Append`] uses the `level`.
 #[must_use]
-pub fn judge(history: &History, origin_ns: u64) -> Verdict {
+pub fn judge(history: &History, origin_ns: u64, level: Level) -> Verdict {
     let words = verdict::Words { history, origin_ns };
     let mut verdict = match history.model {
         Model::Set => set::judge(&words),
         Model::Register => register::judge(&words),
+        Model::Append => append::judge(&words, level),
     };
     if verdict.conclusion == Conclusion::Right {
         verdict = coverage::qualify(&words, verdict);

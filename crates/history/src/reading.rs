@@ -2,17 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::io::{BufRead, Read as _};
+use std::io::BufRead;
 
 use foldhash::HashMap;
 use serde_json::Value;
 
 use crate::entry::{Entry, Function, Kind, Model};
+use crate::file;
+use crate::micro_op::{self, MicroOp};
 
 const OPERATIONS_MAX: usize = 2_000_000;
 /// Floating-point numbers beyond this one have gaps between them.
 const EXACT_MAX: f64 = (1_u64 << 53) as f64;
-const LINE_BYTES_MAX: u64 = 64 << 20;
 /// A longer value is cut off in sentences.
 const SHOWN_CHARS_MAX: usize = 60;
 
@@ -21,7 +22,7 @@ pub(crate) type Symbol = u32;
 /// That of `null`.
 pub(crate) const NULL: Symbol = 0;
 
-/// A time and the number of a line.
+/// A time and the number of an entry. That is the number of its line, unless entries share lines: then it is the next free one.
 pub(crate) type Moment = (u64, usize);
 
 /// The operations of a history, in the order of their first lines.
@@ -31,6 +32,10 @@ pub struct History {
     pub operations: Vec<Operation>,
     /// Without times, the lines give the order.
     pub(crate) has_times: bool,
+    /// A history of transactions may list only outcomes. It then has no order in real time.
+    pub(crate) has_invocations: bool,
+    /// The first value of each register.
+    pub(crate) initial: Symbol,
     /// The first reason for which an operation was not acknowledged.
     pub(crate) first_error: Option<String>,
     /// The first such reason for each function.
@@ -38,6 +43,17 @@ pub struct History {
     /// The last reason for which a read was not acknowledged.
     pub(crate) last_read_error: Option<String>,
     texts: Vec<String>,
+    /// The entries whose number is not that of their line, in order.
+    places: Vec<Place>,
+}
+
+/// Where an entry stands in its file.
+#[derive(Clone, Copy, Debug, Default)]
+struct Place {
+    number: usize,
+    line: usize,
+    /// Counts the entries of the line from 1.
+    in_line: usize,
 }
 
 /// An operation with its outcome.
@@ -46,7 +62,8 @@ pub struct Operation {
     pub function: Function,
     /// [`Kind::Info`] if it has no last line.
     pub outcome: Kind,
-    /// The time and the number of its first line, which order it among the others.
+    /// The time and the number of its first line, which order it among the others. Entries that share a line get
+    /// numbers of their own.
     pub began: Moment,
     /// The same of its last line.
     pub ended: Option<Moment>,
@@ -55,11 +72,23 @@ pub struct Operation {
     pub(crate) key: Symbol,
     /// One value; for a compare-and-set the old and the new one; for a read of a set, all.
     pub(crate) values: Vec<Symbol>,
+    /// The appends and reads of a transaction.
+    pub(crate) micro_ops: Vec<MicroOp>,
 }
 
 impl Operation {
+    /// Whether it changes data if it succeeds.
+    #[must_use]
+    pub fn is_write(&self) -> bool {
+        match self.function {
+            Function::Read => false,
+            Function::Add | Function::Write | Function::Cas => true,
+            Function::Txn => self.micro_ops.iter().any(|micro_op| matches!(micro_op, MicroOp::Append { .. })),
+        }
+    }
+
     pub(crate) fn is_acknowledged_write(&self) -> bool {
-        self.outcome == Kind::Ok && self.function != Function::Read
+        self.outcome == Kind::Ok && self.is_write()
     }
 
     /// Its end, or its beginning if it has none.
@@ -85,32 +114,35 @@ impl fmt::Display for ReadError {
 impl std::error::Error for ReadError {}
 
 impl History {
-    /// Reads one JSON object from each line.
+    /// Reads entries in JSON or EDN: one after the other, or all in one array, vector or list.
     pub fn read(model: Model, mut input: impl BufRead) -> Result<Self, ReadError> {
-        let (mut reader, mut bytes) = (Reader::new(model), Vec::new());
-        for line in 1.. {
-            let refuse = |reason: String| ReadError { line, reason };
-            bytes.clear();
-            match input.by_ref().take(LINE_BYTES_MAX + 1).read_until(b'\n', &mut bytes) {
-                Ok(0) => break,
-                Ok(count) if LINE_BYTES_MAX < count as u64 => {
-                    return Err(refuse(format!("a line has at most {} MiB", LINE_BYTES_MAX >> 20)));
-                }
-                Ok(_) => parse(&bytes).and_then(|entry| entry.map_or(Ok(()), |entry| reader.add(line, &entry))),
-                Err(error) => Err(error.to_string()),
-            }
-            .map_err(refuse)?;
-        }
+        let mut reader = Reader::new(model);
+        file::read(model, &mut input, &mut |line, entry| reader.add(line, entry))?;
         Ok(reader.finish())
     }
 
-    /// The same for entries that are parsed already.
+    /// Pairs entries that are parsed already.
     pub fn of(model: Model, entries: &[Entry]) -> Result<Self, ReadError> {
         let mut reader = Reader::new(model);
         for (line, entry) in (1..).zip(entries) {
             reader.add(line, entry).map_err(|reason| ReadError { line, reason })?;
         }
         Ok(reader.finish())
+    }
+
+    /// Lets each register begin with `value` instead of `null`.
+    pub fn with_initial(mut self, value: &Value) -> Result<Self, String> {
+        if self.model != Model::Register {
+            return Err("only a register has a first value".to_owned());
+        }
+        check_scalar(value)?;
+        let text = value.to_string();
+        let index = self.texts.iter().position(|known| *known == text).unwrap_or_else(|| {
+            self.texts.push(text);
+            self.texts.len() - 1
+        });
+        self.initial = Symbol::try_from(index).expect("invariant: memory ends before the numbers do");
+        Ok(self)
     }
 
     /// The time of the first operation.
@@ -122,7 +154,20 @@ impl History {
     /// Who has carried an operation out.
     #[must_use]
     pub fn client(&self, operation: &Operation) -> String {
-        self.text(operation.client).trim_matches('"').to_owned()
+        self.client_name(operation.client)
+    }
+
+    pub(crate) fn client_name(&self, client: Symbol) -> String {
+        self.text(client).trim_matches('"').to_owned()
+    }
+
+    /// Where the entry with a number stands: `line 7`, or `line 1, entry 7` if it is not the first of its line.
+    pub(crate) fn place(&self, number: usize) -> String {
+        match self.places.binary_search_by_key(&number, |place| place.number).map(|index| self.places[index]) {
+            Ok(Place { line, in_line: 1, .. }) => format!("line {line}"),
+            Ok(Place { line, in_line, .. }) => format!("line {line}, entry {in_line}"),
+            Err(_) => format!("line {number}"),
+        }
     }
 
     /// A value as JSON, for a sentence.
@@ -140,18 +185,18 @@ pub fn shorten(text: &str, chars_max: usize) -> String {
     text.char_indices().nth(chars_max).map_or_else(|| text.to_owned(), |(end, _)| format!("{}{CUT}", &text[..end]))
 }
 
-/// `None` for an empty line, and for one about faults.
-fn parse(line: &[u8]) -> Result<Option<Entry>, String> {
-    let is_of_faults = || serde_json::from_slice::<Value>(line).is_ok_and(|object| object["process"] == "nemesis");
-    match serde_json::from_slice::<Entry>(line) {
-        Ok(_) if !line.trim_ascii_start().starts_with(b"{") => Err("expected a JSON object".to_owned()),
-        Ok(entry) => Ok(Some(entry).filter(|entry| entry.process != "nemesis")),
-        Err(_) if line.trim_ascii().is_empty() || is_of_faults() => Ok(None),
-        Err(error) => {
-            let text = error.to_string();
-            Err(shorten(text.rsplit_once(" at line ").map_or(&text, |(reason, _)| reason), 200))
-        }
+fn check_scalar(value: &Value) -> Result<(), &'static str> {
+    if value.is_array() || value.is_object() {
+        return Err("expected a number, a string, a boolean or null");
     }
+    check_exact(value)
+}
+
+fn check_exact(value: &Value) -> Result<(), &'static str> {
+    if value.is_f64() && value.as_f64().is_some_and(|number| number.abs() > EXACT_MAX) {
+        return Err("the number is too large to be told from its neighbours; write it as a string");
+    }
+    Ok(())
 }
 
 struct Reader {
@@ -159,6 +204,10 @@ struct Reader {
     symbols: HashMap<String, Symbol>,
     /// The operation of each process that has one.
     open: HashMap<Symbol, usize>,
+    /// For each key, the number of the entry that has appended each value.
+    appended: HashMap<Symbol, HashMap<Symbol, usize>>,
+    /// The place of the latest entry.
+    place: Place,
 }
 
 impl Reader {
@@ -167,13 +216,16 @@ impl Reader {
             model,
             operations: Vec::new(),
             has_times: false,
+            has_invocations: true,
+            initial: NULL,
             first_error: None,
             first_errors: BTreeMap::new(),
             last_read_error: None,
             texts: Vec::new(),
+            places: Vec::new(),
         };
         let symbols = [(Value::Null.to_string(), NULL)].into_iter().collect();
-        Self { history, symbols, open: HashMap::default() }
+        Self { history, symbols, open: HashMap::default(), appended: HashMap::default(), place: Place::default() }
     }
 
     fn finish(mut self) -> History {
@@ -189,21 +241,41 @@ impl Reader {
         *self.symbols.entry(value.to_string()).or_insert(next)
     }
 
+    /// Gives the next entry its number.
+    fn number(&mut self, line: usize) -> usize {
+        let number = line.max(self.place.number + 1);
+        let in_line = if line == self.place.line { self.place.in_line + 1 } else { 1 };
+        self.place = Place { number, line, in_line };
+        if number != line {
+            self.history.places.push(self.place);
+        }
+        number
+    }
+
     fn add(&mut self, line: usize, entry: &Entry) -> Result<(), String> {
         if self.history.operations.is_empty() {
             self.history.has_times = entry.time.is_some();
+            self.history.has_invocations = entry.kind == Kind::Invoke || self.history.model != Model::Append;
         } else if self.history.has_times != entry.time.is_some() {
             return Err("time: either all lines have one, or none".to_owned());
         }
         if !entry.process.is_number() && !entry.process.is_string() {
             return Err("process: expected a number or a string".to_owned());
         }
-        let (process, at) = (self.symbol(&entry.process), (entry.time.unwrap_or(0), line));
+        let process = self.symbol(&entry.process);
+        let at = (entry.time.unwrap_or(0), self.number(line));
         match (entry.kind, self.open.remove(&process)) {
+            (Kind::Invoke, _) if !self.history.has_invocations => {
+                Err("type: either all transactions have an `invoke`, or none; the first has none".to_owned())
+            }
+            _ if !self.history.has_invocations => {
+                self.begin(process, at, entry)?;
+                self.end(self.history.operations.len() - 1, at, entry)
+            }
             (Kind::Invoke, None) => self.begin(process, at, entry),
             (Kind::Invoke, Some(open)) => Err(format!(
-                "the process has not ended its operation of line {}",
-                self.history.operations[open].began.1
+                "the process has not ended its operation of {}",
+                self.history.place(self.history.operations[open].began.1)
             )),
             (_, None) => Err("the process has invoked no operation".to_owned()),
             (_, Some(open)) => self.end(open, at, entry),
@@ -215,61 +287,90 @@ impl Reader {
             return Err(format!("a history has at most {OPERATIONS_MAX} operations"));
         }
         let (key, values) = self.arguments(entry)?;
+        let micro_ops = if entry.function == Function::Txn { self.micro_ops(entry)? } else { Vec::new() };
+        self.check_unique(&micro_ops, began.1)?;
         let client = match &entry.client {
             Value::Null => self.symbol(&format!("process {}", entry.process.to_string().trim_matches('"')).into()),
             name => self.symbol(name),
         };
         self.open.insert(process, self.history.operations.len());
-        let function = entry.function;
-        self.history.operations.push(Operation {
-            function,
+        let mut operation = Operation {
+            function: entry.function,
             outcome: Kind::Info,
             began,
             ended: None,
-            is_final: entry.is_final && function == Function::Read,
+            is_final: false,
             client,
             key,
             values,
-        });
+            micro_ops,
+        };
+        operation.is_final = entry.is_final && !operation.is_write();
+        self.history.operations.push(operation);
         Ok(())
     }
 
     fn end(&mut self, index: usize, ended: Moment, entry: &Entry) -> Result<(), String> {
         let Operation { function, began, .. } = self.history.operations[index];
         if function != entry.function {
-            return Err(format!("f: the process has invoked another one in line {}", began.1));
+            return Err(format!("f: the process has invoked another one in {}", self.history.place(began.1)));
         }
         if ended < began {
-            return Err(format!("time: it is before that of the invocation in line {}", began.1));
+            return Err(format!("time: it is before that of the invocation in {}", self.history.place(began.1)));
         }
         if entry.kind == Kind::Ok && function == Function::Read {
             let (key, values) = self.arguments(entry)?;
             let operation = &mut self.history.operations[index];
             if key != NULL && operation.key != NULL && key != operation.key {
-                return Err(format!("key: the process has read another one in line {}", began.1));
+                return Err(format!("key: the process has read another one in {}", self.history.place(began.1)));
             }
             (operation.key, operation.values) = (operation.key.max(key), values);
         }
-        if entry.kind == Kind::Ok && function != Function::Read && !entry.value.is_null() {
+        if entry.kind == Kind::Ok && function == Function::Txn {
+            let micro_ops = self.micro_ops(entry)?;
+            if !micro_op::is_same_request(&micro_ops, &self.history.operations[index].micro_ops) {
+                let place = self.history.place(began.1);
+                return Err(format!("value: the process has invoked another transaction in {place}"));
+            }
+            self.history.operations[index].micro_ops = micro_ops;
+        } else if entry.kind == Kind::Ok && function != Function::Read && !entry.value.is_null() {
             let (key, values) = self.arguments(entry)?;
             let operation = &self.history.operations[index];
             if key != NULL && key != operation.key {
-                return Err(format!("key: the process has written another one in line {}", began.1));
+                return Err(format!("key: the process has written another one in {}", self.history.place(began.1)));
             }
             if values != operation.values {
-                return Err(format!("value: the process has written another one in line {}", began.1));
+                return Err(format!("value: the process has written another one in {}", self.history.place(began.1)));
             }
         }
         if entry.kind != Kind::Ok && !entry.error.is_null() {
             let error = shorten(&entry.error.to_string(), 200);
             self.history.first_error.get_or_insert_with(|| error.clone());
             self.history.first_errors.entry(function).or_insert_with(|| error.clone());
-            if function == Function::Read {
+            if !self.history.operations[index].is_write() {
                 self.history.last_read_error = Some(error);
             }
         }
         let operation = &mut self.history.operations[index];
         (operation.outcome, operation.ended) = (entry.kind, Some(ended));
+        Ok(())
+    }
+
+    fn micro_ops(&mut self, entry: &Entry) -> Result<Vec<MicroOp>, String> {
+        micro_op::parse(&entry.value, |value| check_scalar(value).map(|()| self.symbol(value)))
+            .map_err(|reason| format!("value: {reason}"))
+    }
+
+    /// Refuses a second append of a value to a key, because a read must tell which transaction it has seen.
+    fn check_unique(&mut self, micro_ops: &[MicroOp], number: usize) -> Result<(), String> {
+        for micro_op in micro_ops {
+            if let MicroOp::Append { key, value } = *micro_op
+                && let Some(first) = self.appended.entry(key).or_default().insert(value, number)
+            {
+                let place = self.history.place(first);
+                return Err(format!("value: the same value was appended to the same key in {place}"));
+            }
+        }
         Ok(())
     }
 
@@ -285,9 +386,16 @@ impl Reader {
             _ => (&entry.key, &entry.value),
         };
         let values = match (self.history.model, entry.function, value) {
+            (Model::Append, Function::Txn, _) if key.is_null() => return Ok((NULL, Vec::new())),
+            (Model::Append, Function::Txn, _) => return Err("key: a transaction has its keys in `value`".to_owned()),
+            (Model::Append, ..) => return Err("f: the model append has only txn".to_owned()),
             (Model::Set, ..) if !key.is_null() => return Err("key: a set has none".to_owned()),
-            (Model::Set, Function::Write | Function::Cas, _) => return Err("f: a set has add and read".to_owned()),
-            (Model::Register, Function::Add, _) => return Err("f: a register has read, write and cas".to_owned()),
+            (Model::Set, Function::Write | Function::Cas | Function::Txn, _) => {
+                return Err("f: a set has add and read".to_owned());
+            }
+            (Model::Register, Function::Add | Function::Txn, _) => {
+                return Err("f: a register has read, write and cas".to_owned());
+            }
             (_, Function::Read, _) if entry.kind == Kind::Invoke => &[],
             (Model::Set, Function::Read, Value::Array(values)) => values.as_slice(),
             (Model::Set, Function::Read, _) => return Err("value: expected the list of all values".to_owned()),
@@ -296,16 +404,7 @@ impl Reader {
             (_, Function::Cas, _) => return Err("value: expected [OLD, NEW]".to_owned()),
             (_, _, value) => std::slice::from_ref(value),
         };
-        if values.iter().any(|value| value.is_array() || value.is_object()) {
-            return Err("value: expected a number, a string, a boolean or null".to_owned());
-        }
-        let is_rounded =
-            |value: &Value| value.is_f64() && value.as_f64().is_some_and(|number| EXACT_MAX < number.abs());
-        if values.iter().chain([key]).any(is_rounded) {
-            return Err(
-                "value: the number is too large to be told from its neighbours; write it as a string".to_owned()
-            );
-        }
+        values.iter().try_for_each(check_scalar).and(check_exact(key)).map_err(|reason| format!("value: {reason}"))?;
         Ok((self.symbol(key), values.iter().map(|value| self.symbol(value)).collect()))
     }
 }

@@ -1,4 +1,4 @@
-//! The checker of registers: the operations on each key are linearizable. A register begins with `null`.
+//! The checker of registers: the operations on each key are linearizable.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use foldhash::HashSet;
 
 use crate::entry::{Function, Kind};
 use crate::order::{self, Call, Found, Goal};
-use crate::reading::{Moment, NULL, Operation, Symbol};
+use crate::reading::{Moment, Operation, Symbol};
 use crate::stale_read;
 use crate::verdict::{Conclusion, Verdict, Words};
 
@@ -62,7 +62,7 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
             break;
         }
         let (operations, calls) = calls(operations, first.as_ref().map(|(operation, _)| operation.last()));
-        match order::search(&[NULL], &calls, Goal::AnyOrder, STATES_MAX) {
+        match order::search(&[words.history.initial], &calls, Goal::AnyOrder, STATES_MAX) {
             Found::Order(_) => {}
             Found::NoOrder { call, values } => first = Some((operations[call], values)),
             Found::GaveUp => undecided.push(*key),
@@ -94,7 +94,8 @@ fn lack_of_proof(words: &Words<'_>, keys: &BTreeMap<Symbol, Vec<&Operation>>) ->
     let is_write_seen = |own: &Vec<&Operation>| {
         let Some(write) = own.iter().find(|one| one.is_acknowledged_write()) else { return false };
         let sees_it = |one: &&Operation| {
-            let follows = write.last() < one.began || write.began < one.last() && one.values[0] != NULL;
+            let follows =
+                write.last() < one.began || write.began < one.last() && one.values[0] != words.history.initial;
             one.outcome == Kind::Ok && one.function != Function::Write && one.began != write.began && follows
         };
         own.iter().any(sees_it)

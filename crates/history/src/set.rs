@@ -9,8 +9,6 @@ use crate::entry::{Function, Kind};
 use crate::reading::{Operation, Symbol};
 use crate::verdict::{Conclusion, Verdict, Words, length};
 
-/// How many values a sentence names.
-const VALUES_SHOWN: usize = 5;
 /// How many clients get a sentence about their lost writes.
 const CLIENTS_SHOWN: usize = 8;
 
@@ -80,7 +78,7 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
     let gone = unknown.map(|add| add.values[0]).filter(|value| seen.contains(value) && !present.contains(value));
     let gone: Vec<_> = gone.collect();
     verdict.evidence.extend((!gone.is_empty()).then(|| {
-        format!("writes without a clear answer that were read, and are gone: {}", some(words, gone.into_iter()))
+        format!("writes without a clear answer that were read, and are gone: {}", words.some(gone.into_iter()))
     }));
     verdict.evidence.extend(invisibility(words, kept, &reads));
     verdict.blamed.sort_unstable();
@@ -170,7 +168,7 @@ fn lag(words: &Words<'_>, read: &Operation, kept: &[&Operation]) -> Option<Strin
     let lacking: Vec<_> = earlier.filter(|value| !own.contains(value)).collect();
     let (client, count) = (words.history.client(read), lacking.len());
     (count != 0)
-        .then(|| format!("{client} does not see {count} writes that others see: {}", some(words, lacking.into_iter())))
+        .then(|| format!("{client} does not see {count} writes that others see: {}", words.some(lacking.into_iter())))
 }
 
 /// `lost` is in the order of the acknowledgements.
@@ -187,7 +185,7 @@ fn losses(words: &Words<'_>, lost: &[&Operation], total: usize) -> Verdict {
             "the client {client} got {} of them acknowledged, {}: {}",
             adds.len(),
             period(adds),
-            some(words, adds.iter().map(|add| add.values[0]))
+            words.some(adds.iter().map(|add| add.values[0]))
         )
     };
     let (count, verb) = (lost.len(), if lost.len() == 1 { "is" } else { "are" });
@@ -202,12 +200,6 @@ fn losses(words: &Words<'_>, lost: &[&Operation], total: usize) -> Verdict {
         blamed: lost.iter().map(|add| add.began.1).collect(),
         ..Verdict::new(Conclusion::Wrong, sentence)
     }
-}
-
-fn some(words: &Words<'_>, values: impl ExactSizeIterator<Item = Symbol>) -> String {
-    let more = values.len().saturating_sub(VALUES_SHOWN);
-    let shown = values.take(VALUES_SHOWN).map(|value| words.history.text(value)).collect::<Vec<_>>().join(", ");
-    if more == 0 { shown } else { format!("{shown} and {more} more") }
 }
 
 /// The first read that has a value more often than it can have been added by then, as a sentence, and its line.

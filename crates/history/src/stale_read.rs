@@ -4,7 +4,7 @@
 //! began. No write that could have brought the value back may be left.
 
 use crate::entry::{Function, Kind};
-use crate::reading::{NULL, Operation, Symbol};
+use crate::reading::{Operation, Symbol};
 use crate::verdict::{Verdict, Words, length};
 
 /// The value that the register has right after an operation.
@@ -22,9 +22,9 @@ pub(crate) fn verdict(words: &Words<'_>, read: &Operation, others: &[&Operation]
     let writers: Vec<&Operation> = others.iter().copied().filter(is_writer).collect();
     // By the end of this operation, the value has been written for the last time.
     let source = match writers[..] {
-        [] if value == NULL => None,
+        [] if value == words.history.initial => None,
         [] => return None,
-        [_] if value != NULL => {
+        [_] if value != words.history.initial => {
             Some(acknowledged().filter(|one| value_after(one) == Some(value)).min_by_key(|one| one.last())?)
         }
         _ if writers.iter().all(|one| one.outcome == Kind::Ok) => writers.iter().copied().max_by_key(|one| one.last()),

@@ -3,7 +3,11 @@
 use serde::Serialize;
 
 use crate::entry::{Function, Kind};
+use crate::level::Level;
 use crate::reading::{History, NULL, Operation, Symbol};
+
+/// How many values a sentence names.
+const VALUES_SHOWN: usize = 5;
 
 /// Whether a history is one that its model allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -30,6 +34,36 @@ pub struct Verdict {
     /// For a register that is wrong: the operations that show it, in the order of their beginnings.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub proof: Vec<ProofStep>,
+    /// For transactions: the shortest cycle that was found of the anomaly in `sentence`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cycle: Vec<CycleStep>,
+    /// For transactions: the names of all anomalies that were found, the gravest first. The level may allow them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub anomalies: Vec<String>,
+    /// For transactions: the strongest level that the history keeps. `None` if it keeps none, or is undecided.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub strongest_level: Option<Level>,
+}
+
+/// A transaction of a cycle, and the reason why it precedes the next one. The last one precedes the first.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CycleStep {
+    /// Such as `T1`.
+    pub name: String,
+    pub client: String,
+    /// The number of its first entry, as in [`Operation::began`].
+    pub line: usize,
+    /// Such as `append 5 to key 3`.
+    pub operations: Vec<String>,
+    /// The time since the origin of the verdict.
+    pub began_ns: i64,
+    /// `None` if its outcome is unknown.
+    pub ended_ns: Option<i64>,
+    /// `write-write`, `write-read`, `read-write` or `real-time`.
+    pub dependency: &'static str,
+    /// The dependency in words.
+    pub sentence: String,
 }
 
 /// An operation of a proof, for a drawing.
@@ -51,7 +85,17 @@ pub struct ProofStep {
 impl Verdict {
     #[must_use]
     pub const fn new(conclusion: Conclusion, sentence: String) -> Self {
-        Self { conclusion, sentence, evidence: Vec::new(), blamed: Vec::new(), clients: Vec::new(), proof: Vec::new() }
+        Self {
+            conclusion,
+            sentence,
+            evidence: Vec::new(),
+            blamed: Vec::new(),
+            clients: Vec::new(),
+            proof: Vec::new(),
+            cycle: Vec::new(),
+            anomalies: Vec::new(),
+            strongest_level: None,
+        }
     }
 }
 
@@ -63,9 +107,9 @@ pub(crate) struct Words<'a> {
 
 impl Words<'_> {
     /// `+2.105s`, or `line 7` in a history without times.
-    pub(crate) fn moment(&self, (at_ns, line): (u64, usize)) -> String {
+    pub(crate) fn moment(&self, (at_ns, number): (u64, usize)) -> String {
         if !self.history.has_times {
-            return format!("line {line}");
+            return self.history.place(number);
         }
         format!("{}{:.3}s", if at_ns < self.origin_ns { '-' } else { '+' }, at_ns.abs_diff(self.origin_ns) as f64 / 1e9)
     }
@@ -77,30 +121,42 @@ impl Words<'_> {
             Function::Read => format!("read {}", value(0)),
             Function::Add | Function::Write => format!("wrote {}", value(0)),
             Function::Cas => format!("changed {} to {}", value(0), value(1)),
+            Function::Txn => unreachable!("invariant: a register has no transactions"),
         }
     }
 
     /// What an operation on a register did, with its client and its time.
     pub(crate) fn operation(&self, operation: &Operation) -> String {
-        let history = self.history;
-        let key = self.at_key(operation.key);
+        let client = self.history.client(operation);
+        format!("{client} {}{} {}", self.action(operation), self.at_key(operation.key), self.period(operation))
+    }
+
+    /// When an operation took effect, with its line.
+    pub(crate) fn period(&self, operation: &Operation) -> String {
         let time = match operation.outcome {
             Kind::Ok => format!("from {} to {}", self.moment(operation.began), self.moment(operation.last())),
             _ => format!("perhaps, at {} or later", self.moment(operation.began)),
         };
-        let line = if history.has_times { format!(" (line {})", operation.began.1) } else { String::new() };
-        format!("{} {}{key} {time}{line}", history.client(operation), self.action(operation))
+        if self.history.has_times { format!("{time} ({})", self.history.place(operation.began.1)) } else { time }
+    }
+
+    pub(crate) const fn since_origin(&self, at_ns: u64) -> i64 {
+        at_ns.wrapping_sub(self.origin_ns).cast_signed()
+    }
+
+    /// The first few values, and the number of the others.
+    pub(crate) fn some(&self, values: impl ExactSizeIterator<Item = Symbol>) -> String {
+        few(values.map(|value| self.history.text(value)))
     }
 
     /// The verdict that blames one operation on a register. `others` show why.
     pub(crate) fn blame(&self, sentence: String, blamed: &Operation, others: &[&Operation]) -> Verdict {
-        let since_origin = |at_ns: u64| at_ns.wrapping_sub(self.origin_ns).cast_signed();
         let step = |operation: &Operation| ProofStep {
             client: self.history.client(operation),
             function: operation.function,
             text: self.action(operation),
-            began_ns: since_origin(operation.began.0),
-            ended_ns: (operation.outcome == Kind::Ok).then(|| since_origin(operation.last().0)),
+            began_ns: self.since_origin(operation.began.0),
+            ended_ns: (operation.outcome == Kind::Ok).then(|| self.since_origin(operation.last().0)),
             is_blamed: operation.began == blamed.began,
         };
         let mut all = [others, &[blamed]].concat();
@@ -135,6 +191,13 @@ impl Words<'_> {
     pub(crate) fn at_key(&self, key: Symbol) -> String {
         if key == NULL { String::new() } else { format!(" at key {}", self.history.text(key)) }
     }
+}
+
+/// The first few texts, and the number of the others.
+pub(crate) fn few(texts: impl ExactSizeIterator<Item = String>) -> String {
+    let more = texts.len().saturating_sub(VALUES_SHOWN);
+    let shown = texts.take(VALUES_SHOWN).collect::<Vec<_>>().join(", ");
+    if more == 0 { shown } else { format!("{shown} and {more} more") }
 }
 
 /// `12.5 ms` or `1.2s`.

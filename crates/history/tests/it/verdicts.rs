@@ -1,14 +1,12 @@
-//! Verdicts on histories that are written out, and on generated ones with planted faults.
-
-#![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
+//! Verdicts on sets and registers: histories that are written out, and generated ones with planted faults.
 
 use history::order::{Action, Call, Found, Goal, search};
-use history::{Conclusion, Entry, Function, History, Kind, Model, Verdict, judge};
+use history::{Conclusion, Entry, Function, History, Kind, Level, Model, Verdict, judge};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
 /// Each step is `PROCESS TYPE F VALUE`, a second after the one before. The type `final` begins a final read.
-fn lines(steps: &str) -> String {
+pub(crate) fn lines(steps: &str) -> String {
     let line = |(at, step): (u64, &str)| {
         let words: Vec<_> = step.split_whitespace().collect();
         let value: Value = serde_json::from_str(words.get(3).unwrap_or(&"null")).unwrap();
@@ -23,7 +21,7 @@ fn lines(steps: &str) -> String {
 
 fn assert_verdicts(model: Model, table: &[(&str, Conclusion, &str)]) {
     for (steps, conclusion, words) in table {
-        let verdict = judge(&History::read(model, lines(steps).as_bytes()).unwrap(), 0);
+        let verdict = judge(&History::read(model, lines(steps).as_bytes()).unwrap(), 0, Level::Serializable);
         let text = [vec![verdict.sentence], verdict.evidence, verdict.clients].concat().join("\n");
         assert!(verdict.conclusion == *conclusion && text.contains(words), "{steps}: {text}");
     }
@@ -140,7 +138,8 @@ fn a_stale_read_is_named_and_has_only_the_operations_that_prove_it() {
             format!("0 invoke {rest}; 0 {outcome} {rest}")
         };
         let steps: Vec<_> = operations.split(';').map(pair).collect();
-        let verdict = judge(&History::read(Model::Register, lines(&steps.join(";")).as_bytes()).unwrap(), 0);
+        let verdict =
+            judge(&History::read(Model::Register, lines(&steps.join(";")).as_bytes()).unwrap(), 0, Level::Serializable);
         let texts: Vec<&str> = verdict.proof.iter().map(|step| step.text.as_str()).collect();
         let found = verdict.sentence.contains("a stale read").then(|| texts.join(", "));
         assert_eq!((verdict.conclusion, found.as_deref()), (Conclusion::Wrong, proof), "{operations}");
@@ -289,7 +288,7 @@ fn generate(shape: &Shape, seed: u64) -> Vec<Entry> {
                     Function::Read => entry.value = register.clone(),
                     Function::Cas if entry.value[0] != *register => entry.kind = Kind::Fail,
                     Function::Cas => *register = entry.value[1].clone(),
-                    Function::Write | Function::Add => *register = entry.value.clone(),
+                    _ => *register = entry.value.clone(),
                 }
                 Some((entry, true))
             }
@@ -303,7 +302,7 @@ fn generate(shape: &Shape, seed: u64) -> Vec<Entry> {
 }
 
 fn verdict(entries: &[Entry]) -> Verdict {
-    judge(&History::of(Model::Register, entries).unwrap(), 0)
+    judge(&History::of(Model::Register, entries).unwrap(), 0, Level::Serializable)
 }
 
 #[test]
@@ -393,7 +392,7 @@ proptest! {
         let at = at.index(text.len());
         text.replace_range(at..=at, &bytes);
         match History::read(model, text.as_bytes()) {
-            Ok(history) => prop_assert!(!judge(&history, 0).sentence.is_empty()),
+            Ok(history) => prop_assert!(!judge(&history, 0, Level::Serializable).sentence.is_empty()),
             Err(error) => prop_assert!((1..=text.lines().count()).contains(&error.line)),
         }
     }

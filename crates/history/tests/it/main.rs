@@ -1,0 +1,9 @@
+//! The tests of reading and judging histories.
+
+#![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
+
+mod all_orders;
+mod files;
+mod store;
+mod transactions;
+mod verdicts;
