@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::process::ExitStatusExt as _;
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
@@ -130,6 +130,23 @@ pub async fn start_through(
     let network = if verb.is_empty() { network::of_container(dir).map_err(inspect)? } else { None };
     let mut process = ExecProcess { child: runtime.spawn(command, network).await? };
     let streams = streams(&mut process.child, terminal, spec.has_stdin).map_err(inspect)?;
+    Ok((process, streams))
+}
+
+/// Starts a hidden verb of this program in the network of the container of `dir`, and otherwise outside of it. `entrance` is the
+/// verb of [`start_through`].
+pub async fn start_verb(
+    runtime: &ContainerRuntime,
+    entrance: &[OsString],
+    dir: &Path,
+    verb: &str,
+) -> Result<(ExecProcess, ExecStreams), RuntimeError> {
+    let mut command = Command::new(runtime.exe());
+    command.args(entrance).arg(runtime.exe()).arg(verb).env_clear().process_group(0);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut process = ExecProcess { child: runtime.spawn(command, None).await? };
+    let streams = streams(&mut process.child, None, true)
+        .map_err(|source| RuntimeError::Inspect { dir: dir.to_owned(), source })?;
     Ok((process, streams))
 }
 

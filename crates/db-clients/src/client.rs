@@ -25,14 +25,13 @@ impl<'a> Client<'a> {
 
     pub(crate) async fn handle(&mut self, request: &Request) -> Result<Value> {
         let role = match request {
-            Request::Connect | Request::Status => Role::Any,
+            Request::Status => Role::Any,
             // An administrator could create the table on a replica of MySQL, and no other server would get it.
             Request::Prepare => Role::Primary,
             Request::Operation(_) => self.settings.target.role,
         };
         let mut connection = self.take_connection(role).await.map_err(Error::before_commit)?;
         let result = match request {
-            Request::Connect => Ok(Value::Null),
             Request::Prepare => connection.prepare().await.map(|()| Value::Null),
             Request::Status => connection.status().await.map(|status| json!(status)).map_err(Error::before_commit),
             Request::Operation(operation) if operation.is_read_only() => connection.read(operation, role).await,
@@ -69,7 +68,7 @@ async fn connect(settings: &Settings, role: Role) -> Result<Connection> {
     for (index, ip) in addresses.iter().enumerate() {
         let address = SocketAddr::new(*ip, settings.target.port);
         // A silent server must leave time for the others. All addresses of localhost lead to the same server.
-        let servers_left = if names::is_localhost(host) { 1 } else { addresses.len() - index };
+        let servers_left = if settings.target.is_localhost() { 1 } else { addresses.len() - index };
         let share = limit.saturating_sub(started.elapsed()) / u32::try_from(servers_left).unwrap_or(u32::MAX);
         let attempt = async {
             let mut connection = Connection::open(address, settings).await?;

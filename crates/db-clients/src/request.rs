@@ -12,7 +12,6 @@ const STEPS_MAX: usize = 100;
 
 #[derive(Debug)]
 pub(crate) enum Request {
-    Connect,
     Prepare,
     Status,
     Operation(Operation),
@@ -48,7 +47,6 @@ impl Request {
     pub(crate) fn parse(line: &str, data: Data) -> Result<Self> {
         let Line { f, key, value } = serde_json::from_str(line).map_err(Error::failed)?;
         let operation = match (f.as_str(), data) {
-            ("connect", _) => return Ok(Self::Connect),
             ("prepare", _) => return Ok(Self::Prepare),
             ("status", _) => return Ok(Self::Status),
             ("add", Data::Set) => Operation::Add { value: field(value)? },

@@ -59,6 +59,12 @@ impl Target {
         &self.host
     }
 
+    /// Whether the host stands for the client's own pod.
+    #[must_use]
+    pub fn is_localhost(&self) -> bool {
+        matches!(self.host.as_str(), "localhost" | "localhost." | "127.0.0.1" | "::1")
+    }
+
     fn set_parameter(&mut self, name: &str, value: &str) -> Result<(), String> {
         match (name, self.protocol) {
             ("target_session_attrs", _) => {

@@ -47,6 +47,7 @@ pub fn main() -> ExitCode {
         Some("network-daemon") => Some(cli::commands::network_daemon::run),
         Some(lab::scenario::beside::VERB) => Some(lab::scenario::beside::run),
         Some(lab::scenario::copy_volume::VERB) => Some(lab::scenario::copy_volume::run),
+        Some(lab::scenario::database::VERB) => Some(lab::scenario::database::run),
         Some(lab::scenario::enter::VERB) => Some(lab::scenario::enter::run),
         Some(agent::pull_child::VERB) => Some(agent::pull_child::run),
         Some("bench-peer") => Some(bench::peer::run),

@@ -143,7 +143,7 @@ async fn run_experiment(verb: &Experiment, globals: &Globals) -> Result<(), CliE
         if globals.past.is_some() {
             return Err(CliError::usage("expected --history or --run, not both"));
         }
-        return judge::run_history(path, model);
+        return judge::run_history(args, path, model);
     }
     let address = match verb {
         // These need no cluster, so an unusable one must not stop them.

@@ -254,3 +254,56 @@ expect: [{{never: two-at-once}}]
     let result = result(&place, "mine-1");
     assert_eq!([&result["verdict"], &result["conclusion"]], ["failed", "undecided"]);
 }
+
+#[test]
+fn files_of_jepsen_are_judged_at_a_level_and_from_a_first_value() {
+    let place = Cluster::prepared(&[]);
+    let file = |name, operations: &[(&str, &str)]| {
+        let lines = operations.iter().flat_map(|(f, value)| {
+            ["invoke", "ok"].map(|kind| format!("{{:type :{kind}, :process 0, :f :{f}, :value {value}}}\n"))
+        });
+        place.file(name, &lines.collect::<String>());
+    };
+    file(
+        "skew.edn",
+        &[
+            ("txn", "[[:r 1 nil] [:append 2 1]]"),
+            ("txn", "[[:r 2 nil] [:append 1 1]]"),
+            ("txn", "[[:r 1 [1]] [:r 2 [1]]]"),
+        ],
+    );
+    file("zero.edn", &[("read", "0"), ("write", "1"), ("read", "1")]);
+    for (flags, code, words) in [
+        ("skew.edn --model append --level snapshot-isolation", 0, "✓"),
+        ("skew.edn --model append --level serializable", 1, "write skew"),
+        ("skew.edn --model append", 2, "needs --level"),
+        ("skew.edn --model bank", 2, "no model `bank`"),
+        ("zero.edn --model register", 1, "not linearizable"),
+        ("zero.edn --model register --initial 0", 0, "are linearizable"),
+        ("zero.edn --model register --level serializable", 2, "needs --model append"),
+    ] {
+        let said = alone(&place, &format!("experiment judge --history {flags}"));
+        assert!(
+            said.code == Some(code) && (said.stdout.contains(words) || said.stderr.contains(words)),
+            "{flags}: {said:#?}"
+        );
+    }
+}
+
+#[test]
+fn a_store_that_forgets_every_append_keeps_no_level() {
+    let (_, said) = run(&format!(
+        r#"
+load:
+- name: lists
+  model: append
+  settle: 1s
+  {FIRST_POD}
+  run: |
+    sh -c 'tee -a $HOLDFAST_MOUNT_DATA/asked | sed -u "s/null/[]/g; s/\"f\":\"txn\"/\"type\":\"ok\"/"'
+steps: [{{do: "exec store-0 -- sh -c 'grep -c append $HOLDFAST_MOUNT_DATA/asked | grep ..'", retry: 60s}}]
+expect: [{{always: lists, is: read-committed}}]
+"#
+    ));
+    assert!(said.code == Some(1) && said.stdout.contains("✗ lists: ") && said.stdout.contains("lost"), "{said:#?}");
+}

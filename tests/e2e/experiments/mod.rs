@@ -1,6 +1,7 @@
 //! Experiments: faults, scenarios with expectations, their reports, the past, and the live page.
 
 mod built_in;
+mod databases;
 mod faults;
 mod findings;
 mod histories;

@@ -77,6 +77,9 @@ pub struct LoadHistory {
     /// `NAMESPACE/NAME` of the pods in which its clients ran. Empty if they had pods of their own.
     #[serde(default)]
     pub pods: BTreeSet<String>,
+    /// The versions that servers have told its ready-made clients.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub versions: BTreeSet<String>,
     /// They have a file of their own.
     #[serde(skip)]
     pub entries: Arc<[history::Entry]>,

@@ -17,14 +17,10 @@ use crate::error::{Error, Result};
 /// The largest `hosts` or `resolv.conf`, in bytes. Containers can write to both.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
-pub(crate) fn is_localhost(host: &str) -> bool {
-    matches!(host, "localhost" | "localhost." | "127.0.0.1" | "::1")
-}
-
 /// The addresses of the target, in the order in which they are tried.
 pub(crate) async fn resolve(settings: &Settings) -> Result<Vec<IpAddr>> {
     let host = settings.target.host();
-    if is_localhost(host) {
+    if settings.target.is_localhost() {
         return Ok(settings.localhost.clone());
     }
     if let Ok(address) = host.parse() {

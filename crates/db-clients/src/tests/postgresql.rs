@@ -33,7 +33,7 @@ fn a_server_that_demands_tls_keeps_all_kinds_of_data() {
     start(&mut server, "--ssl=on --ssl_cert_file=../cert --ssl_key_file=../key");
     contract::logs_in(&server, "PostgreSQL ", "password authentication failed");
     contract::keeps_all_kinds_of_data(|data| server.settings_with("sslmode=require", data));
-    Program::start(&server.settings_with("sslmode=disable", Data::Set)).fails(json!({"f": "connect"}), "pg_hba.conf");
+    Program::start(&server.settings_with("sslmode=disable", Data::Set)).fails(json!({"f": "status"}), "pg_hba.conf");
 
     server.execute("UPDATE lists SET v = '1,01,,x'");
     assert_eq!(
@@ -48,7 +48,7 @@ fn outcomes_agree_with_the_data() {
     let mut server = create(PLAIN);
     start(&mut server, "");
     Program::start(&server.settings_with("sslmode=require", Data::Set))
-        .fails(json!({"f": "connect"}), "does not support TLS");
+        .fails(json!({"f": "status"}), "does not support TLS");
     contract::a_lost_response_is_unknown_only_after_the_commit(&server, "INSERT", "COMMIT");
     contract::the_isolation_level_applies(&server);
     contract::an_open_transaction_of_before_is_committed(&server);

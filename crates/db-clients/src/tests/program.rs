@@ -30,7 +30,7 @@ fn a_write_without_a_connection_has_failed() {
 fn the_program_ends_with_its_input_while_a_call_hangs() {
     let (listener, settings) = silent_server("postgres://localhost");
     let mut program = Program::start(&Settings { connect_timeout_ms: 3_600_000, ..settings });
-    program.send(json!({"f": "connect"}));
+    program.send(json!({"f": "status"}));
     let mut connection = None;
     wait_until(|| connection.insert(listener.accept()).is_ok());
     program.finish().unwrap();
@@ -42,9 +42,9 @@ fn each_connection_reads_the_hosts_file_and_tries_all_addresses() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let mut program =
         Program::start(&Settings { hosts: file.path().into(), resolv_conf: file.path().into(), ..settings });
-    program.fails(json!({"f": "connect"}), "resolving db: the pod has no name server");
+    program.fails(json!({"f": "status"}), "resolving db: the pod has no name server");
     fs::write(file.path(), "127.0.0.1 db\n127.0.0.1 db\n").unwrap();
-    program.send(json!({"f": "connect"}));
+    program.send(json!({"f": "status"}));
     for _ in 0..2 {
         wait_until(|| listener.accept().is_ok());
     }

@@ -91,7 +91,7 @@ impl Server {
     #[track_caller]
     pub(super) fn execute(&self, statement: &str) {
         Program::start(&Settings { before: vec![statement.to_owned()], ..self.settings(Data::Set) })
-            .ok(json!({"f": "connect"}));
+            .ok(json!({"f": "status"}));
     }
 
     fn command(&self, line: &str) -> Command {

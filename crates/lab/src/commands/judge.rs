@@ -11,7 +11,8 @@ use cli::output::print;
 use cli::past::kept;
 use cli::past::logs::read_logs;
 use domain::id::Revision;
-use history::{Conclusion, History, Model};
+use history::{Conclusion, History, Level, Model};
+use serde_json::Value;
 
 use crate::report::Outcome;
 use crate::scenario::Scenario;
@@ -23,14 +24,20 @@ pub struct Judge {
     /// The same as --run.
     #[arg(value_name = "RUN", hide = true)]
     pub(crate) dir: Option<PathBuf>,
-    /// Judge this client history instead, or standard input for `-`: one JSON object on each line.
+    /// Judge this client history instead, or standard input for `-`: JSON or EDN, as Jepsen writes them.
     ///
     /// The exit code is 0 if it is right, 1 if it is wrong, 2 if it cannot be read, and 3 if it is undecided.
     #[arg(long, value_name = "FILE", requires = "model", conflicts_with = "dir")]
     history: Option<PathBuf>,
-    /// The model of the client history: `set` for a value set, or `register`.
+    /// The model of the client history: `set` for a value set, `register`, or `append` for transactions on lists.
     #[arg(long, requires = "history")]
     model: Option<Model>,
+    /// The level that transactions must keep: `read-committed`, `snapshot-isolation`, `serializable` or `strict-serializable`.
+    #[arg(long, requires = "history")]
+    level: Option<Level>,
+    /// The first value of each register, as JSON, such as `0`. By default a register begins empty.
+    #[arg(long, value_name = "VALUE", requires = "history", allow_negative_numbers = true, value_parser = str::parse::<Value>)]
+    initial: Option<Value>,
 }
 
 impl Judge {
@@ -40,14 +47,29 @@ impl Judge {
     }
 }
 
-pub(crate) fn run_history(path: &Path, model: Model) -> Result<(), CliError> {
+pub(crate) fn run_history(args: &Judge, path: &Path, model: Model) -> Result<(), CliError> {
+    let level = match (model, args.level) {
+        (Model::Append, Some(level)) => level,
+        (Model::Append, None) => {
+            let levels = Level::ALL.map(Level::as_str).join(", ");
+            return Err(CliError::usage(format!("--model append needs --level, with one of {levels}")));
+        }
+        (_, Some(_)) => return Err(CliError::usage("--level needs --model append")),
+        (_, None) => Level::StrictSerializable,
+    };
+    if args.initial.is_some() && model != Model::Register {
+        return Err(CliError::usage("--initial needs --model register"));
+    }
     let unreadable = |reason: &dyn Display| CliError::usage(format!("{}: {reason}", path.display()));
     let history = match path.to_str() {
         Some("-") => History::read(model, std::io::stdin().lock()),
         _ => History::read(model, BufReader::new(File::open(path).map_err(|error| unreadable(&error))?)),
     };
-    let history = history.map_err(|error| unreadable(&error))?;
-    let verdict = history::judge(&history, history.first_ns());
+    let mut history = history.map_err(|error| unreadable(&error))?;
+    if let Some(initial) = &args.initial {
+        history = history.with_initial(initial).map_err(|error| CliError::usage(format!("--initial: {error}")))?;
+    }
+    let verdict = history::judge(&history, history.first_ns(), level);
     let (mark, outcome) = match verdict.conclusion {
         Conclusion::Right => ('✓', Ok(())),
         Conclusion::Wrong => ('✗', Err(CliError::quiet())),

@@ -1,7 +1,9 @@
 //! The changes and operations of all clients, each with its outcome.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use cli::past::trace::{self, LoadHistory, Trace};
-use history::{Function, History, Kind, Operation};
+use history::{History, Kind, Operation};
 use serde::Serialize;
 
 use super::relative;
@@ -47,19 +49,20 @@ pub(super) fn of(trace: &Trace, findings: &[Finding]) -> Vec<Change> {
     let has_history = |load: &str| facts.histories.iter().any(|history| history.load == load);
     let mut changes: Vec<Change> = facts.changes.iter().filter(|one| !has_history(&one.load)).map(change).collect();
     for recorded in &facts.histories {
-        let judged = findings.iter().filter_map(|one| one.history.as_ref()).find(|one| one.load == recorded.load);
+        let judged = findings.iter().filter_map(|one| one.history.as_ref()).filter(|one| one.load == recorded.load);
+        let blamed = judged.flat_map(|one| one.verdict.blamed.iter().copied()).collect();
         // The verdict says so if it cannot be read.
-        if let (Some(judged), Ok(history)) = (judged, History::of(recorded.model, &recorded.entries)) {
-            changes.extend(operations(trace, recorded, &history, &judged.verdict.blamed));
+        if let Ok(history) = History::of(recorded.model, &recorded.entries) {
+            changes.extend(operations(trace, recorded, &history, &blamed));
         }
     }
     changes.sort_by_key(|change| change.at_ms);
     changes
 }
 
-fn operations(trace: &Trace, recorded: &LoadHistory, history: &History, blamed: &[usize]) -> Vec<Change> {
+fn operations(trace: &Trace, recorded: &LoadHistory, history: &History, blamed: &BTreeSet<usize>) -> Vec<Change> {
     const NS_PER_MS: u64 = 1_000_000;
-    let mut numbers = std::collections::BTreeMap::new();
+    let mut numbers = BTreeMap::new();
     let change = |operation: &Operation| {
         let (name, (began_ns, line), next) = (history.client(operation), operation.began, numbers.len() as u32);
         Change {
@@ -69,9 +72,9 @@ fn operations(trace: &Trace, recorded: &LoadHistory, history: &History, blamed: 
             at_ms: relative(trace, recorded.began_ms + began_ns / NS_PER_MS),
             took_ms: operation.ended.map_or(0, |(ended_ns, _)| (ended_ns - began_ns) / NS_PER_MS),
             is_done: operation.outcome == Kind::Ok,
-            is_read: operation.function == Function::Read,
+            is_read: !operation.is_write(),
             outcome: match operation.outcome {
-                Kind::Ok if blamed.binary_search(&line).is_ok() => Outcome::Wrong,
+                Kind::Ok if blamed.contains(&line) => Outcome::Wrong,
                 Kind::Ok => Outcome::Ok,
                 Kind::Fail => Outcome::Failed,
                 Kind::Info | Kind::Invoke => Outcome::Unknown,

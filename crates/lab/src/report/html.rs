@@ -8,7 +8,7 @@ use cli::past::trace::seconds;
 
 use super::faults::{Acknowledged, Counts, FaultEffect};
 use super::story::capitalised;
-use super::{Conclusion, Outcome, others, proof, time_line};
+use super::{Conclusion, Outcome, cycle, others, proof, time_line};
 use crate::scenario::evaluation::Finding;
 
 /// A table, a list or a group of lanes shows at most so many rows; `result.json` has all.
@@ -169,7 +169,8 @@ fn findings(outcome: &Outcome, is_shown: impl Fn(&Finding) -> bool) -> String {
         let list = |lines: &[String]| lines.iter().map(|line| format!("<div class=aside>{}</div>", escape(line))).collect::<String>();
         let details = one.history.as_ref().map(|judged| {
             let (proof, clients, file) = (proof::draw(&judged.verdict.proof), list(&judged.verdict.clients), escape(&judged.file));
-            format!("{proof}<details><summary>Outages and latencies</summary>{clients}<a href='{file}'>The client history</a></details>")
+            let cycle = cycle::draw(&judged.load, &judged.verdict.cycle);
+            format!("{proof}{cycle}<details><summary>Outages and latencies</summary>{clients}<a href='{file}'>The client history</a></details>")
         });
         let sentence = match &one.history {
             // The headline has its verdict.

@@ -1,6 +1,7 @@
 //! The report of a run: its outcome as data, which is written as JSON and as one page of HTML.
 
 mod changes;
+mod cycle;
 mod endings;
 mod faults;
 pub(crate) mod html;

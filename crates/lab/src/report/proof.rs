@@ -22,7 +22,7 @@ pub(super) fn draw(proof: &[ProofStep]) -> String {
         let class = match step.function {
             _ if step.is_blamed => "twice",
             Function::Read => "seen",
-            Function::Add | Function::Write | Function::Cas => "leader",
+            Function::Add | Function::Write | Function::Cas | Function::Txn => "leader",
         };
         let seconds = |at_ns: i64| format!("{:+.3}s", at_ns as f64 / 1e9);
         let times =

@@ -124,7 +124,9 @@ impl Secrets {
         let is_of_history = finding.history.is_some();
         let of_history = finding.history.iter_mut().map(|judged| &mut judged.verdict).flat_map(|verdict| {
             let proof = verdict.proof.iter_mut().map(|step| &mut step.text);
-            verdict.evidence.iter_mut().chain([&mut verdict.sentence]).chain(proof)
+            let cycle =
+                verdict.cycle.iter_mut().flat_map(|step| step.operations.iter_mut().chain([&mut step.sentence]));
+            verdict.evidence.iter_mut().chain([&mut verdict.sentence]).chain(proof).chain(cycle)
         });
         for text in of_history.chain([&mut finding.seen, &mut finding.sentence]) {
             // The verdict on a history has the words of programs only in quotes.

@@ -98,7 +98,7 @@ fn of_roles(trace: &Trace) -> Vec<Line> {
         if facts.began_ms + ROLE_SEEN_WITHIN_MS < *since_ms {
             say(*since_ms, "is now seen as");
         }
-        if until_ms + ROLE_SEEN_WITHIN_MS < facts.ended_ms {
+        if until_ms + ROLE_SEEN_WITHIN_MS < facts.loads_ended_ms.unwrap_or(facts.ended_ms) {
             say(*until_ms, "is last seen as");
         }
     }

@@ -36,6 +36,9 @@ pub(super) struct Subject {
 pub(super) struct Load {
     pub(super) name: String,
     pub(super) about: String,
+    /// Those of the servers, if it has a ready-made client.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) versions: Vec<String>,
     /// By the name of their field, or of their file.
     pub(super) commands: Vec<(String, String)>,
 }
@@ -75,7 +78,9 @@ pub(super) fn of(run: &Run, trace: &Trace, scenario: &Scenario, secrets: &Secret
         let mut commands: Vec<_> = load.commands().into_iter().map(|(field, line)| (field.to_owned(), line)).collect();
         commands.extend(named_files(commands.iter().map(|(_, line)| line), &run.inputs.manifests));
         let commands = commands.into_iter().map(|(name, text)| (name, secrets.hide(&text))).collect();
-        Load { name: load.name.clone(), about: secrets.hide(&load.describe()), commands }
+        let histories = trace.facts.histories.iter().filter(|history| history.load == load.name);
+        let versions = histories.flat_map(|history| &history.versions).map(|version| secrets.hide(version)).collect();
+        Load { name: load.name.clone(), about: secrets.hide(&load.describe()), versions, commands }
     };
     let pick = |(name, value): (&String, &String)| {
         let about =

@@ -6,7 +6,8 @@ use std::ops::Range;
 use super::changes::{self, Change};
 use super::html::{escape, limited, time};
 use super::lanes::{Bar, Kind, Lane, OWN_GROUPS};
-use super::{Outcome, Step};
+use super::{Outcome, Step, cycle};
+use crate::scenario::evaluation::Judged;
 
 /// The changes of one client are drawn on a grid with so many columns: those that fall on the same point are drawn once.
 const COLUMNS: f64 = 1_000.0;
@@ -143,15 +144,35 @@ impl Axis {
             self.lane(&format!("{load}, {client}"), &self.changes(changes))
         };
         let (lanes, more) = limited(clients.iter().map(lane));
+        let judged = outcome.expectations.iter().filter_map(|one| one.history.as_ref());
+        let cycles: String = judged.filter(|one| !one.verdict.cycle.is_empty()).map(|one| self.cycle(one)).collect();
         let used: BTreeSet<_> = outcome.changes.iter().map(|change| (change.outcome, change.is_read)).collect();
         let keys = OUTCOMES.iter().filter(|(outcome, is_read, ..)| used.contains(&(*outcome, *is_read)));
         let legend: String =
             keys.map(|(.., class, words)| format!("<span class='key {class}'>{words}</span> ")).collect();
         format!(
-            "<h3>Clients</h3>{lanes}{more}{}<p class=aside>{legend}<br>One mark for each operation, as wide as it lasted, and the \
+            "<h3>Clients</h3>{cycles}{lanes}{more}{}<p class=aside>{legend}<br>One mark for each operation, as wide as it lasted, and the \
              higher the longer it took. A lost write is marked where it was acknowledged.</p>",
             self.ruler()
         )
+    }
+
+    /// A lane with a mark for each transaction of a cycle.
+    fn cycle(&self, judged: &Judged) -> String {
+        let mut steps: Vec<_> = judged.verdict.cycle.iter().collect();
+        steps.sort_by_key(|step| step.began_ns);
+        let marks = steps.into_iter().map(|step| {
+            let id = cycle::id(&judged.load, step);
+            let at = self.percent(step.began_ns / 1_000_000);
+            let (side, span) = place_of_mark(at, &step.name);
+            let name = escape(&step.name);
+            (
+                span,
+                format!("<a class='mark bad{side}' style='left:{at:.2}%' id='mark-{id}' href='#box-{id}'>{name}</a>"),
+            )
+        });
+        let rows: String = in_rows(marks).iter().map(|row| format!("<div class=marks>{row}</div>")).collect();
+        self.lane(&format!("{}, the cycle", judged.load), &rows)
     }
 
     fn bar(&self, bar: &Bar) -> String {
@@ -231,8 +252,7 @@ impl Axis {
                 .collect();
             let numbers = if first == last { first.to_string() } else { format!("{first}–{last}") };
             let at = self.percent(step.at_ms);
-            let width = MARK_PERCENT + DIGIT_PERCENT * numbers.chars().count() as f64;
-            let (side, span) = if at + width > 100.0 { (" before", at - width..at) } else { ("", at..at + width) };
+            let (side, span) = place_of_mark(at, &numbers);
             let title = title.join("\n");
             (span, format!("<b class='{class}{side}' style='left:{at:.2}%' title='{title}'>{numbers}</b>"))
         };
@@ -248,6 +268,12 @@ impl Axis {
         };
         faults.take(BANDS_MAX).map(band).collect()
     }
+}
+
+/// The further class of a mark, and the percentages that it covers. Near the right edge, it stands before its time.
+fn place_of_mark(at: f64, text: &str) -> (&'static str, Range<f64>) {
+    let width = MARK_PERCENT + DIGIT_PERCENT * text.chars().count() as f64;
+    if at + width > 100.0 { (" before", at - width..at) } else { ("", at..at + width) }
 }
 
 /// Puts each label into the first row in which it covers no other. The labels come from left to right.

@@ -122,19 +122,35 @@ impl Container {
         !self.processes.shim.is_alive()
     }
 
-    /// Waits while the container is paused. After an error, the command has certainly not run.
-    pub(super) async fn start(&self, argv: Vec<String>, has_stdin: bool) -> anyhow::Result<(Running, ExecStreams)> {
-        // A fault stops a new process only after a while, and it would do the work of a paused pod until then.
+    pub(super) async fn wait_while_paused(&self) {
         while self.processes.container.is_paused() {
             tokio::time::sleep(PAUSED_LOOK_EVERY).await;
         }
+    }
+
+    /// Waits while the container is paused. Returns the hidden verb that enters its network, with its arguments.
+    async fn entrance(&self) -> anyhow::Result<[OsString; 3]> {
+        // A fault stops a new process only after a while, and it would do the work of a paused pod until then.
+        self.wait_while_paused().await;
         anyhow::ensure!(self.is_alive() && !self.is_over(), "the container has ended");
-        let spec = ExecSpec { argv, has_stdin, has_terminal: false, terminal_size: None };
         let network = format!("/proc/{}/ns/net", self.processes.shim.pid);
-        let verb: [OsString; 3] = [enter::VERB.into(), self.way_in.network.clone().into(), network.into()];
+        Ok([enter::VERB.into(), self.way_in.network.clone().into(), network.into()])
+    }
+
+    /// Waits while the container is paused. After an error, the command has certainly not run.
+    pub(super) async fn start(&self, argv: Vec<String>, has_stdin: bool) -> anyhow::Result<(Running, ExecStreams)> {
+        let verb = self.entrance().await?;
+        let spec = ExecSpec { argv, has_stdin, has_terminal: false, terminal_size: None };
         let started =
             exec_session::start_through(&self.way_in.runtime, &verb, &self.dir, self.processes.container, &spec).await;
         Ok(started.map(|(process, streams)| (Running(Some(process)), streams))?)
+    }
+
+    /// Starts a hidden verb of this program that shares only the network with the container.
+    pub(super) async fn start_in_network(&self, verb: &str) -> anyhow::Result<(Running, ExecStreams)> {
+        let entrance = self.entrance().await?;
+        let (process, streams) = exec_session::start_verb(&self.way_in.runtime, &entrance, &self.dir, verb).await?;
+        Ok((Running(Some(process)), streams))
     }
 
     /// Starts a command line of the container's shell.

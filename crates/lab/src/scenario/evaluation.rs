@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use cli::past::spans::Span;
 use cli::past::trace::{StepDone, Trace, is_of_config, seconds};
 use domain::{Event, State};
-use history::{Conclusion, History, Verdict};
+use history::{Conclusion, History, Level, Verdict};
 use serde::Serialize;
 
 use super::checks::Checked;
@@ -96,7 +96,7 @@ pub(crate) fn evaluate(scenario: &Scenario, trace: &Trace, checked: &Checked) ->
     let expectations = &scenario.expectations;
     let run = Evaluator { scenario, trace, states: states_for(expectations, trace), checked };
     let finding = |one: &Expectation| {
-        let history = if let Claim::History(load) = &one.claim { run.judge(load) } else { None };
+        let history = if let Claim::History(load, level) = &one.claim { run.judge(load, *level) } else { None };
         let (is_met, seen) = match &history {
             Some(Judged { verdict, .. }) => (verdict.conclusion == Conclusion::Right, verdict.sentence.clone()),
             None => run.decide(one),
@@ -138,7 +138,7 @@ fn states_for(expectations: &[Expectation], trace: &Trace) -> Vec<(u64, State)> 
 /// An expectation that was missed is not true, so what has happened comes first.
 fn sentence(expectation: &Expectation, is_met: bool, seen: &str) -> String {
     match (&expectation.claim, is_met) {
-        (Claim::History(load), _) => format!("{load}: {seen}"),
+        (Claim::History(load, _), _) => format!("{load}: {seen}"),
         (_, true) => format!("{} ({seen})", expectation.text),
         (Claim::State(_), false) if ["true", "false", "still"].iter().any(|word| seen.starts_with(word)) => {
             format!("the condition was {seen} (expected: {})", expectation.text)
@@ -164,11 +164,13 @@ struct Phase {
 }
 
 impl Evaluator<'_> {
-    fn judge(&self, load: &str) -> Option<Judged> {
+    fn judge(&self, load: &str, level: Level) -> Option<Judged> {
         let recorded = self.trace.facts.histories.iter().find(|history| history.load == load)?;
         let origin_ns = self.trace.facts.began_ms.saturating_sub(recorded.began_ms) * 1_000_000;
         let verdict = match History::of(recorded.model, &recorded.entries) {
-            Ok(history) => stakes::qualify(history::judge(&history, origin_ns), recorded, self.scenario, self.trace),
+            Ok(history) => {
+                stakes::qualify(history::judge(&history, origin_ns, level), recorded, self.scenario, self.trace)
+            }
             Err(error) => Verdict::new(Conclusion::Undecided, format!("undecided: {}: {error}", recorded.file())),
         };
         Some(Judged { load: load.to_owned(), file: recorded.file(), verdict })
@@ -188,7 +190,7 @@ impl Evaluator<'_> {
                 self.over_time(mode, &windows, origin_ms, &self.phases_of(&asked.awaited.condition, mode, origin_ms))
             }
             Claim::TwoAtOnce => self.over_time(mode, &windows, origin_ms, &self.phases_of_overlaps()),
-            Claim::History(_) => (false, "undecided: the load did not begin".to_owned()),
+            Claim::History(..) => (false, "undecided: the load did not begin".to_owned()),
             Claim::Succeeded(index) => {
                 // A fault may be repeated.
                 let rounds = facts.steps.iter().filter(|step| step.index == *index);
@@ -255,7 +257,7 @@ impl Evaluator<'_> {
                 kept < done
             }
             Claim::Succeeded(index) => self.trace.facts.steps.iter().any(|step| step.index == *index),
-            Claim::History(_) => false,
+            Claim::History(..) => false,
             Claim::Checker { .. } => true,
         }
     }

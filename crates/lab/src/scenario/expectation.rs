@@ -2,7 +2,7 @@
 
 use cli::output::duration;
 use cli::past::trace::seconds;
-use history::Model;
+use history::{Level, Model};
 use serde::Deserialize;
 
 use super::condition::Asked;
@@ -39,8 +39,8 @@ pub(crate) enum Claim {
     },
     /// Every change that this load got an answer for is in the log.
     Kept(String),
-    /// The history of this load is one that its model allows.
-    History(String),
+    /// The history of this load is one that its model allows. The level counts only for transactions.
+    History(String, Level),
     /// The step with this index has not failed.
     Succeeded(usize),
     /// A checker finds no violation, or is not asked.
@@ -147,14 +147,24 @@ impl Expectation {
         [(Mode::SteadyBefore, "before"), (Mode::SteadyAfter, "afterwards")].into_iter().map(&mut read).collect()
     }
 
-    /// A load with a model is judged, whether the file says so or not.
-    pub(super) fn add_for_models(all: &mut Vec<Self>, loads: &[Load]) {
-        for (load, model) in loads.iter().filter_map(|load| Some((load, load.model.as_ref()?.model))) {
-            if !all.iter().any(|one| matches!(&one.claim, Claim::History(name) if *name == load.name)) {
-                let (text, claim) = (text_of_history(&load.name, model), Claim::History(load.name.clone()));
-                all.push(Self { place: load.place.clone(), text, claim, mode: Mode::Always, after: None });
+    /// A load with a model is judged, whether the file says so or not. Only the user knows the level that a database promises.
+    pub(super) fn add_for_models(all: &mut Vec<Self>, loads: &[Load]) -> Result<(), String> {
+        for (Load { place, name, .. }, model) in
+            loads.iter().filter_map(|load| Some((load, load.model.as_ref()?.model)))
+        {
+            if all.iter().any(|one| matches!(&one.claim, Claim::History(load, _) if load == name)) {
+                continue;
             }
+            if model == Model::Append {
+                return Err(format!(
+                    "{place}: `model: append` needs an expectation with a level, such as {{always: {name}, is: serializable}}"
+                ));
+            }
+            let text = text_of_history(name, model, Level::StrictSerializable);
+            let claim = Claim::History(name.clone(), Level::StrictSerializable);
+            all.push(Self { place: place.clone(), text, claim, mode: Mode::Always, after: None });
         }
+        Ok(())
     }
 
     /// The condition that a run waits for in this mode.
@@ -175,10 +185,11 @@ impl Expectation {
     }
 }
 
-fn text_of_history(load: &str, model: Model) -> String {
+fn text_of_history(load: &str, model: Model, level: Level) -> String {
     match model {
         Model::Set => format!("every acknowledged write of {load:?} is kept"),
         Model::Register => format!("the operations of {load:?} are linearizable"),
+        Model::Append => format!("the transactions of {load:?} keep the level {level}"),
     }
 }
 
@@ -195,7 +206,9 @@ impl FileExpectation {
         let model =
             loads.iter().find(|load| load.name == reader.fill(&line)).and_then(|load| Some(load.model.as_ref()?.model));
         let find = |name: &String| steps.iter().position(|step| step.name.as_ref() == Some(name));
-        let claim = match (self.is.as_deref(), reader.fill(&line)) {
+        let is = self.is.as_ref().map(|is| reader.fill(is));
+        let level = is.as_ref().and_then(|is| is.parse::<Level>().ok());
+        let claim = match (is.as_deref(), reader.fill(&line)) {
             (Some(_), _) if mode != Mode::Always => return Err("`is` needs `always`".to_owned()),
             (None, name) if self.succeeds.is_some() => {
                 text = format!("the step {name:?} succeeds");
@@ -203,16 +216,23 @@ impl FileExpectation {
             }
             (Some(is), name)
                 if matches!(
-                    (is, model),
-                    ("acknowledged-kept", Some(Model::Set)) | ("linearizable", Some(Model::Register))
+                    (is, model, level),
+                    ("acknowledged-kept", Some(Model::Set), _)
+                        | ("linearizable", Some(Model::Register), _)
+                        | (_, Some(Model::Append), Some(_))
                 ) =>
             {
                 if self.after.is_some() {
                     return Err("after: a history is judged as a whole".to_owned());
                 }
-                text = model.map(|model| text_of_history(&name, model)).unwrap_or_default();
-                Claim::History(name)
+                let level = level.unwrap_or(Level::StrictSerializable);
+                text = model.map(|model| text_of_history(&name, model, level)).unwrap_or_default();
+                Claim::History(name, level)
             }
+            (Some(other), _) if model == Some(Model::Append) => {
+                return Err(format!("is: expected one of {}, not {other:?}", Level::ALL.map(Level::as_str).join(", ")));
+            }
+            (Some(_), name) if level.is_some() => return Err(format!("{name:?} is no load with `model: append`")),
             (Some("linearizable"), name) => return Err(format!("{name:?} is no load with `model: register`")),
             (Some("never"), line_filled) => {
                 (mode, text) = (Mode::Never, format!("never: {line_filled}"));

@@ -203,7 +203,7 @@ impl Scenario {
                 given.value.read(&place, &mut reader, &loads, &steps).map_err(|error| format!("{place}: {error}"))?,
             );
         }
-        Expectation::add_for_models(&mut expectations, &loads);
+        Expectation::add_for_models(&mut expectations, &loads)?;
         let size = own_cluster.as_ref().map_or((file.servers, file.nodes), OwnOptions::size);
         Ok(Self {
             about: reader.fill(file.about.trim()),

@@ -12,7 +12,7 @@ use cli::commands::fault::sight;
 use cli::error::CliError;
 use cli::output::duration;
 use cli::past::source::Source;
-use cli::past::trace::{Change, LoadHistory};
+use cli::past::trace::{Change, LoadHistory, Role};
 use cli::selectors::{Selector, Sort};
 use client::objects::{self, ApplyOptions, DeleteOptions};
 use client::{Client, ClusterAddress, Resource, change, new_request_id};
@@ -26,6 +26,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::beside;
 use super::containers::Containers;
+use super::database::SecretKey;
 use super::expectation::RESERVED;
 use super::file::Reader;
 use super::model_load::{ModelClients, ModelLoad, remove_client_pods};
@@ -33,7 +34,8 @@ use super::process_group::ProcessGroup;
 
 pub(super) const LOADS_MAX: usize = 16;
 const CLIENTS_MAX: u32 = 64;
-const EVERY_MS: std::ops::RangeInclusive<u64> = 10..=3_600_000;
+const EVERY_MS_MIN: u64 = 10;
+const EVERY_MS_MAX: u64 = 3_600_000;
 const EVERY_MS_DEFAULT: u64 = 100;
 /// When so many changes are recorded, the clients stop.
 const CHANGES_MAX: usize = 1_000_000;
@@ -107,6 +109,10 @@ pub(super) struct FileLoad {
     pub(super) write: Option<String>,
     pub(super) cas: Option<String>,
     pub(super) fails_with: Option<Vec<u8>>,
+    pub(super) client: Option<String>,
+    pub(super) password: Option<SecretKey>,
+    pub(super) isolation: Option<String>,
+    pub(super) before: Option<Vec<String>>,
     pub(super) operations: Option<Vec<history::Function>>,
 }
 
@@ -121,8 +127,9 @@ impl FileLoad {
             .filter(|count| (1..=CLIENTS_MAX).contains(count))
             .ok_or(format!("clients: expected 1 to {CLIENTS_MAX}"))?;
         let every_ms = reader.time("every", self.every.as_ref())?.unwrap_or(EVERY_MS_DEFAULT);
-        if !EVERY_MS.contains(&every_ms) {
-            return Err("every: expected 10ms to 1h".to_owned());
+        let least_ms = if self.model.is_some() { 1 } else { EVERY_MS_MIN };
+        if !(least_ms..=EVERY_MS_MAX).contains(&every_ms) {
+            return Err("every: expected 10ms to 1h, or from 1ms for a load with a model".to_owned());
         }
         let program =
             self.run.as_ref().map(|text| reader.words(text)).transpose().map_err(|error| format!("run: {error}"))?;
@@ -272,6 +279,11 @@ impl Clients {
         self.must_stop.send_replace(true);
         self.with_models.iter().for_each(ModelClients::stop);
         join_all(self.with_models.iter_mut().map(ModelClients::finish)).await.into_iter().collect()
+    }
+
+    /// The periods in which servers have told ready-made clients that they are primaries.
+    pub(super) fn primaries(&self) -> Vec<Role> {
+        self.with_models.iter().flat_map(ModelClients::primaries).collect()
     }
 
     /// Ends the clients without a model in the middle of their changes.

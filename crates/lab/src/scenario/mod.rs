@@ -45,6 +45,7 @@ pub(crate) use file::Scenario;
 #[cfg(test)]
 pub(crate) use file::tests::parse;
 pub(crate) use load::{Load, WARM_UP_MS};
+pub use model_load::database;
 pub(crate) use names::Inventory;
 pub(crate) use source::{Parameters, open_source};
 pub(crate) use step::{Place, Step};

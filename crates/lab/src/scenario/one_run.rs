@@ -184,10 +184,11 @@ impl Experiment<'_> {
         if outcome.is_err() {
             clients.abort().await;
         }
+        course.facts.roles = clients.primaries();
         let (changes, histories, load_failure) = clients.stop().await;
         course.facts.changes = changes;
         course.facts.histories = histories;
-        course.facts.roles = roles.finish().await;
+        course.facts.roles.extend(roles.finish().await);
         course.facts.steps = steps.take_done();
         if self.own.is_none()
             && let Err(error) = clients.clean_up(&client).await

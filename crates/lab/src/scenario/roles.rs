@@ -30,9 +30,10 @@ pub(super) struct RoleWatcher {
     record: Arc<Mutex<Record>>,
 }
 
+/// Joins answers into periods.
 #[derive(Debug, Default)]
-struct Record {
-    roles: Vec<Role>,
+pub(super) struct Record {
+    pub(super) roles: Vec<Role>,
     /// The index of the period of each pick and pod whose last answer was yes.
     open: BTreeMap<(String, String), usize>,
 }
@@ -104,7 +105,7 @@ async fn watch(
 }
 
 impl Record {
-    fn add(&mut self, pick: String, pod: &str, fits: bool, at_ms: u64) {
+    pub(super) fn add(&mut self, pick: String, pod: &str, fits: bool, at_ms: u64) {
         let key = (pick, pod.to_owned());
         match self.open.get(&key) {
             _ if !fits => {

@@ -156,8 +156,14 @@ mod tests {
 
     fn verdict(facts: Facts) -> (Conclusion, String) {
         let pods = ["default/db-0", "default/db-1"].map(str::to_owned).into();
-        let history =
-            LoadHistory { load: "w".into(), model: history::Model::Set, began_ms: 0, pods, entries: [].into() };
+        let history = LoadHistory {
+            load: "w".into(),
+            model: history::Model::Set,
+            began_ms: 0,
+            pods,
+            versions: [].into(),
+            entries: [].into(),
+        };
         let scenario = crate::scenario::parse("steps: [{do: fault crash pod/db-0, mayFail: true}]", "data").unwrap();
         let right = Verdict::new(Conclusion::Right, "kept".into());
         let verdict = qualify(right, &history, &scenario, &Trace { facts, ..Trace::default() });

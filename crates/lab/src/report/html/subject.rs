@@ -14,7 +14,8 @@ fn block(title: &str, text: &str) -> String {
 pub(super) fn clients(subject: &Subject) -> String {
     let load = |load: &Load| {
         let commands: String = load.commands.iter().map(|(name, text)| block(name, text)).collect();
-        format!("<p><b>{}</b>: {}.</p>{commands}", escape(&load.name), escape(&load.about))
+        let versions: String = load.versions.iter().map(|one| format!("<p>Server: {}</p>", code(one))).collect();
+        format!("<p><b>{}</b>: {}.</p>{versions}{commands}", escape(&load.name), escape(&load.about))
     };
     subject.loads.iter().map(load).collect()
 }

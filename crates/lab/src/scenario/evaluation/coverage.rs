@@ -36,7 +36,7 @@ impl Evaluator<'_> {
         let is_steady = matches!(expectation.mode, Mode::SteadyBefore | Mode::SteadyAfter);
         let reason = match &expectation.claim {
             _ if windows.is_empty() => "the run has no such time",
-            Claim::History(_) => "the load did not begin",
+            Claim::History(..) => "the load did not begin",
             Claim::State(_) if lacks_log && !matches!(expectation.mode, Mode::End | Mode::SteadyAfter) => LOG_DROPPED,
             Claim::Kept(_) | Claim::Measure { measure: Measure::Holds, .. } if lacks_log => LOG_DROPPED,
             Claim::State(asked) if is_met => return self.lack_of_objects(&asked.awaited.condition, is_steady),

@@ -1,24 +1,30 @@
-//! Carries out an operation in a container: by a command, or by a lasting program.
+//! Carries out an operation in a container: by a command, or by a lasting program such as a ready-made client.
 
 use std::io;
 use std::time::Duration;
 
 use container_runtime::exec_session::ExecStreams;
+use db_clients::Settings;
 use history::{Function, Kind, Model};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::recorder::{Answer, Request};
-use super::{ModelLoad, Way};
+use super::{ModelLoad, Way, database};
 use crate::scenario::containers::{Container, Output, Running, read_errors, read_more};
 
 /// How much of an answer that cannot be understood is quoted.
 const QUOTED_CHARS_MAX: usize = 200;
 
+/// What a value that is not understood should have been.
+type Expected = &'static str;
+
 /// The way of one client into its container.
 #[derive(Debug)]
 pub(super) struct Adapter<'a> {
     load: &'a ModelLoad,
+    /// Those of a ready-made client.
+    settings: Option<&'a Settings>,
     container: &'a Container,
     timeout: Duration,
     /// It is kept only while it answers: a late answer would be taken for that of the next operation.
@@ -46,8 +52,13 @@ struct Reply {
 }
 
 impl<'a> Adapter<'a> {
-    pub(super) const fn new(load: &'a ModelLoad, container: &'a Container, timeout: Duration) -> Self {
-        Self { load, container, timeout, program: None }
+    pub(super) const fn new(
+        load: &'a ModelLoad,
+        settings: Option<&'a Settings>,
+        container: &'a Container,
+        timeout: Duration,
+    ) -> Self {
+        Self { load, settings, container, timeout, program: None }
     }
 
     pub(super) async fn perform(&mut self, request: &Request) -> Answer {
@@ -55,9 +66,24 @@ impl<'a> Adapter<'a> {
         let performing = async {
             match &load.way {
                 Way::Commands { lines, fails_with } => self.run(&lines[&request.function], fails_with, request).await,
-                Way::Program(words) => self.ask(words, request).await,
+                Way::Program(_) | Way::Client(_) => {
+                    self.ask(serde_json::to_string(request)?, |value| of_value(load.model, request, value)).await
+                }
             }
         };
+        Self::within(timeout, performing).await
+    }
+
+    /// Calls a function of a ready-made client that is no operation of the history.
+    pub(super) async fn call(&mut self, function: &str) -> Result<Value, String> {
+        match Self::within(self.timeout, self.ask(json!({"f": function}).to_string(), |value| Ok(value.clone()))).await
+        {
+            Answer::Done(value) => Ok(value),
+            Answer::Failed(reason) | Answer::Unknown(reason) | Answer::Silent(reason) => Err(reason),
+        }
+    }
+
+    async fn within(timeout: Duration, performing: impl Future<Output = io::Result<Answer>>) -> Answer {
         match tokio::time::timeout(timeout, performing).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(error)) => Answer::Unknown(error.to_string()),
@@ -76,7 +102,25 @@ impl<'a> Adapter<'a> {
         })
     }
 
-    async fn ask(&mut self, words: &[String], request: &Request) -> io::Result<Answer> {
+    /// Starts the lasting program of the load.
+    async fn start(&self) -> anyhow::Result<Program> {
+        let (process, streams) = match (&self.load.way, self.settings) {
+            (Way::Program(words), _) => self.container.start(words.clone(), true).await?,
+            (_, settings) => {
+                let settings = settings.expect("invariant: the other lasting programs are ready-made clients");
+                let line = serde_json::to_string(&database::settings_in(self.container, settings)?)? + "\n";
+                let (process, mut streams) = self.container.start_in_network(database::VERB).await?;
+                streams.stdin.as_mut().expect("invariant: it was started with one").write_all(line.as_bytes()).await?;
+                (process, streams)
+            }
+        };
+        Ok(Program { process, streams, printed: Vec::new(), errors: Vec::new() })
+    }
+
+    /// Sends a line to the lasting program. `read` takes the value of an acknowledgement.
+    async fn ask(&mut self, request: String, read: impl Fn(&Value) -> Result<Value, Expected>) -> io::Result<Answer> {
+        // A ready-made client is no process of the container, so a pause does not stop it.
+        self.container.wait_while_paused().await;
         if let Some(program) = &mut self.program
             && program.has_said_more().await
         {
@@ -84,13 +128,13 @@ impl<'a> Adapter<'a> {
         }
         let mut program = match self.program.take() {
             Some(program) => program,
-            None => match self.container.start(words.to_vec(), true).await {
-                Ok((process, streams)) => Program { process, streams, printed: Vec::new(), errors: Vec::new() },
+            None => match self.start().await {
+                Ok(program) => program,
                 Err(error) => return Ok(Answer::Failed(format!("{error:#}"))),
             },
         };
-        let line = program.exchange(format!("{}\n", serde_json::to_string(request)?)).await?;
-        let answer = of_reply(self.load.model, request.function, &line).map_err(io::Error::other)?;
+        let line = program.exchange(request + "\n").await?;
+        let answer = of_reply(&line, read).map_err(io::Error::other)?;
         // After an unknown outcome the true one may follow, and would be taken for that of the next operation.
         self.program = Some(program).filter(|_| !matches!(answer, Answer::Unknown(_)));
         Ok(answer)
@@ -154,7 +198,7 @@ fn of_output(model: Model, output: &Output, fails_with: &[u8]) -> Answer {
     }
 }
 
-fn of_reply(model: Model, function: Function, line: &str) -> Result<Answer, String> {
+fn of_reply(line: &str, read: impl Fn(&Value) -> Result<Value, Expected>) -> Result<Answer, String> {
     let wrong = |expected: &str| {
         let quoted = history::shorten(line.trim(), QUOTED_CHARS_MAX);
         format!("the program has printed `{quoted}`: expected {expected}")
@@ -165,28 +209,63 @@ fn of_reply(model: Model, function: Function, line: &str) -> Result<Answer, Stri
         Value::Null => "the program has given no reason".to_owned(),
         error => history::shorten(&error.as_str().map_or_else(|| error.to_string(), str::to_owned), QUOTED_CHARS_MAX),
     };
-    let scalar = |value: &Value| match value {
-        Value::Array(_) | Value::Object(_) => Err(wrong("a number, a string or null as a value")),
+    Ok(match reply.kind {
+        Kind::Ok => Answer::Done(read(&reply.value).map_err(wrong)?),
+        Kind::Fail => Answer::Failed(reason()),
+        Kind::Info | Kind::Invoke => Answer::Unknown(reason()),
+    })
+}
+
+/// The value that is recorded for an acknowledged operation.
+fn of_value(model: Model, request: &Request, value: &Value) -> Result<Value, Expected> {
+    match (request.function, model) {
+        (Function::Read, Model::Set) => of_list(value),
+        (Function::Read, _) => of_scalar(value),
+        (Function::Txn, _) => of_steps(&request.value, value),
+        (Function::Add | Function::Write | Function::Cas, _) => Ok(Value::Null),
+    }
+}
+
+fn of_scalar(value: &Value) -> Result<Value, Expected> {
+    match value {
+        Value::Array(_) | Value::Object(_) => Err("a number, a string or null as a value"),
         Value::String(text) => Ok(of_text(text)),
         other => Ok(other.clone()),
-    };
-    Ok(match (reply.kind, function, model) {
-        (Kind::Ok, Function::Read, Model::Set) => {
-            let values = reply.value.as_array().ok_or_else(|| wrong("a list as `value`"))?;
-            Answer::Done(values.iter().map(scalar).collect::<Result<_, _>>()?)
+    }
+}
+
+fn of_list(value: &Value) -> Result<Value, Expected> {
+    value.as_array().ok_or("a list as `value`")?.iter().map(of_scalar).collect()
+}
+
+/// A read that is still null was not filled in. Taken for an empty list, it would be a false alarm.
+fn of_steps(asked: &Value, answered: &Value) -> Result<Value, Expected> {
+    const EXPECTED: Expected = "the steps of the request as `value`, with a list in each read";
+    let both = asked.as_array().zip(answered.as_array());
+    let (asked, answered) = both.filter(|(asked, answered)| asked.len() == answered.len()).ok_or(EXPECTED)?;
+    let step = |(asked, answered): (&Value, &Value)| match asked[0].as_str() {
+        Some("append") if asked == answered => Ok(asked.clone()),
+        Some("r") if asked[0] == answered[0] && asked[1] == answered[1] && answered[2].is_array() => {
+            Ok(json!(["r", asked[1], of_list(&answered[2])?]))
         }
-        (Kind::Ok, Function::Read, Model::Register) => Answer::Done(scalar(&reply.value)?),
-        (Kind::Ok, ..) => Answer::Done(Value::Null),
-        (Kind::Fail, ..) => Answer::Failed(reason()),
-        (Kind::Info | Kind::Invoke, ..) => Answer::Unknown(reason()),
-    })
+        _ => Err(EXPECTED),
+    };
+    asked.iter().zip(answered).map(step).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
+
+    #[test]
+    fn the_answer_to_a_transaction_must_have_its_steps_and_their_lists() {
+        let asked = json!([["append", 1, 5], ["r", 2, null]]);
+        let read = |answered| of_steps(&asked, &answered).ok();
+        assert_eq!(read(json!([["append", 1, 5], ["r", 2, ["3"]]])), Some(json!([["append", 1, 5], ["r", 2, [3]]])));
+        for wrong in [asked.clone(), Value::Null, json!([["append", 1, 5]]), json!([["append", 1, 5], ["r", 1, []]])] {
+            assert_eq!(read(wrong), None);
+        }
+    }
 
     #[test]
     fn only_a_named_exit_code_is_a_certain_failure() {
@@ -218,7 +297,8 @@ mod tests {
             (Model::Register, r#"{"type": "invoke"}"#, Err("ok, fail or info")),
             (Model::Register, "connected", Err("ok, fail or info")),
         ] {
-            match (of_reply(model, Function::Read, line), expected) {
+            let read = Request { function: Function::Read, key: Value::Null, value: Value::Null, is_final: false };
+            match (of_reply(line, |value| of_value(model, &read, value)), expected) {
                 (Err(error), Err(end)) => assert!(error.ends_with(end), "{error}"),
                 (found, expected) => assert_eq!(found.ok(), expected.ok(), "{line}"),
             }

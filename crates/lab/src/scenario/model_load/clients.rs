@@ -6,9 +6,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use cli::error::CliError;
+use cli::output::print;
 use cli::past::spans::short;
-use cli::past::trace::{Change, LoadHistory};
+use cli::past::trace::{Change, LoadHistory, Role};
 use client::Client;
+use db_clients::Settings;
 use history::Model;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -17,8 +19,9 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::adapter::Adapter;
 use super::final_reads::{FinalReads, QUIET_IF_SLOW, Round};
-use super::recorder::{Answer, Caller, OPERATIONS_MAX, Recorder, Request};
-use super::{ModelLoad, client_pods};
+use super::recorder::{Answer, Caller, Recorder, Request};
+use super::servers::{self, Servers};
+use super::{ModelLoad, Way, client_pods, transactions};
 use crate::scenario::Load;
 use crate::scenario::containers::{Container, Containers};
 use crate::scenario::pods::Member;
@@ -29,8 +32,12 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 const LIST_WITHIN: Duration = Duration::from_secs(1);
 /// How long the pods of a load may take to run at its beginning, unless the scenario has `ready`.
 const PODS_MS_DEFAULT: u64 = 60_000;
+/// How long a server may take to make a table, and to sync it.
+const PREPARE_WITHIN: Duration = Duration::from_secs(30);
 /// The pause before each round of final reads, in which replicas catch up.
 const LAST_READS_PAUSE: Duration = Duration::from_secs(1);
+/// The least time from an operation that was not acknowledged to the next one. A server that is down refuses very quickly.
+const FAILURE_PAUSE: Duration = Duration::from_millis(10);
 /// A load with more clients at a time is refused.
 const CLIENTS_MAX: usize = 256;
 
@@ -50,6 +57,9 @@ struct Shared {
     containers: Arc<Containers>,
     recorder: Mutex<Recorder>,
     members: Mutex<Members>,
+    /// Only for a ready-made client.
+    settings: Option<Settings>,
+    servers: Mutex<Servers>,
 }
 
 #[derive(Debug, Default)]
@@ -60,12 +70,12 @@ struct Members {
     first_uids: BTreeMap<String, u64>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl ModelClients {
-    /// Returns when all pods of the load run.
+    /// Returns when all pods of the load run, and a ready-made client has its table.
     pub(in crate::scenario) async fn start(
         (load, model): (&Load, &ModelLoad),
         (client, dir): (Client, &Path),
@@ -76,10 +86,26 @@ impl ModelClients {
         if let Some(image) = &model.image {
             client_pods::create(&client, dir, &load.name, image).await?;
         }
+        let settings = match &model.way {
+            Way::Client(database) => Some(database.settings(load, &client, &model.pods.namespace).await?),
+            Way::Commands { .. } | Way::Program(_) => None,
+        };
         let (recorder, members) = (Mutex::new(Recorder::new(&load.name, model, seed)), Mutex::default());
-        let shared =
-            Arc::new(Shared { load: load.clone(), model: model.clone(), client, containers, recorder, members });
-        shared.wait_for_pods(ready_ms.unwrap_or(PODS_MS_DEFAULT)).await?;
+        let shared = Arc::new(Shared {
+            load: load.clone(),
+            model: model.clone(),
+            client,
+            containers,
+            recorder,
+            members,
+            settings,
+            servers: Mutex::default(),
+        });
+        let within_ms = ready_ms.unwrap_or(PODS_MS_DEFAULT);
+        shared.wait_for_pods(within_ms).await?;
+        if shared.settings.is_some() {
+            shared.prepare(within_ms).await?;
+        }
         let (must_stop, mut supervisor) = (watch::Sender::new(false), JoinSet::new());
         supervisor.spawn(Arc::clone(&shared).supervise(must_stop.subscribe()));
         Ok(Self { shared, must_stop, supervisor })
@@ -107,12 +133,17 @@ impl ModelClients {
         finished.map_err(|error| CliError::refused(format!("{}: {}", self.shared.load.place, error.message)))
     }
 
+    pub(in crate::scenario) fn primaries(&self) -> Vec<Role> {
+        lock(&self.shared.servers).primaries.roles.clone()
+    }
+
     pub(in crate::scenario) fn into_history(self) -> (LoadHistory, Vec<Change>) {
         let pods = match self.shared.model.image {
             Some(_) => BTreeSet::new(),
             None => lock(&self.shared.members).first_uids.keys().cloned().collect(),
         };
-        lock(&self.shared.recorder).take(pods)
+        let versions = lock(&self.shared.servers).versions.clone();
+        lock(&self.shared.recorder).take(pods, versions)
     }
 }
 
@@ -136,6 +167,33 @@ impl Shared {
         }
     }
 
+    /// Lets a ready-made client make its table, from the first pod that reaches a primary.
+    async fn prepare(&self, within_ms: u64) -> Result<(), CliError> {
+        let began = Instant::now();
+        let mut reasons = BTreeMap::new();
+        loop {
+            for (name, container) in self.running()? {
+                let mut adapter = Adapter::new(&self.model, self.settings.as_ref(), &container, PREPARE_WITHIN);
+                let Err(reason) = adapter.call("prepare").await else { return Ok(()) };
+                if reasons.insert(name.clone(), format!("{name}: {reason}")).is_none() {
+                    print::note(format!("the load {} cannot write from {name} yet: {reason}", self.load.name));
+                }
+            }
+            if began.elapsed() >= Duration::from_millis(within_ms) {
+                let reasons = print::some_names(reasons.values());
+                return Err(CliError::refused(format!("client: no server has taken the data of the load: {reasons}")));
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+
+    /// Records the version and the role of the server that the ready-made clients of a container reach.
+    async fn watch_server(self: Arc<Self>, name: String, container: Container) {
+        let Some(Settings { target, .. }) = &self.settings else { return };
+        let server = if target.is_localhost() { name } else { format!("{} from {name}", target.host()) };
+        servers::watch(&self.servers, &self.load.name, &server, &container, self.adapter(&container)).await;
+    }
+
     /// The containers of the load that run, each with the name of its clients.
     fn running(&self) -> Result<Vec<(String, Container)>, CliError> {
         let (mut all, Members { pods, first_uids }) = (self.containers.all()?, &mut *lock(&self.members));
@@ -156,14 +214,18 @@ impl Shared {
 
     async fn supervise(self: Arc<Self>, must_stop: watch::Receiver<bool>) -> Result<(), CliError> {
         let (mut clients, mut served) = (JoinSet::new(), BTreeSet::<(PathBuf, u64)>::new());
+        let mut watchers = JoinSet::new();
         let mut are_new = false;
         while !*must_stop.borrow() {
             while let Some(ended) = clients.try_join_next() {
                 ended.map_err(anyhow::Error::from)??;
             }
             for (name, container) in self.running()? {
-                let count =
-                    if served.insert((container.dir.clone(), container.since_ms)) { self.load.clients } else { 0 };
+                if !served.insert((container.dir.clone(), container.since_ms)) {
+                    continue;
+                }
+                watchers.spawn(Arc::clone(&self).watch_server(name.clone(), container.clone()));
+                let count = self.load.clients;
                 for number in 0..count {
                     let name = if count == 1 { name.clone() } else { format!("{name} #{}", number + 1) };
                     clients.spawn(Arc::clone(&self).work(name, container.clone(), are_new, must_stop.clone()));
@@ -205,8 +267,11 @@ impl Shared {
             if !container.is_alive() {
                 return Ok(());
             }
-            if lock(&self.recorder).is_full() {
-                return Err(CliError::refused(format!("the clients have stopped after {OPERATIONS_MAX} operations")));
+            let reached_limit = lock(&self.recorder).reached_limit();
+            if let Some(limit) = reached_limit {
+                return Err(CliError::refused(format!(
+                    "the clients have stopped after {limit} operations: give the load a longer `every`"
+                )));
             }
             while let Some(read) = first_reads.last()
                 && self.perform(&mut caller, &mut adapter, read.clone()).await.is_some()
@@ -221,7 +286,7 @@ impl Shared {
     }
 
     const fn adapter<'a>(&'a self, container: &'a Container) -> Adapter<'a> {
-        Adapter::new(&self.model, container, Duration::from_millis(self.load.timeout_ms))
+        Adapter::new(&self.model, self.settings.as_ref(), container, Duration::from_millis(self.load.timeout_ms))
     }
 
     /// Returns the answer if it was acknowledged.
@@ -230,6 +295,9 @@ impl Shared {
         let answer = adapter.perform(&request).await;
         let value = if let Answer::Done(value) = &answer { Some(value.clone()) } else { None };
         lock(&self.recorder).end(caller, request, began, answer);
+        if value.is_none() && Duration::from_millis(self.load.every_ms) < FAILURE_PAUSE {
+            tokio::time::sleep(FAILURE_PAUSE).await;
+        }
         value
     }
 
@@ -262,14 +330,24 @@ impl Shared {
         Ok(())
     }
 
-    /// `None` unless all reads are answered. Otherwise the values of a set; a register has none.
+    /// `None` unless all reads are answered. Otherwise the values of a set or of all lists; a register has none.
     async fn read_all(&self, name: String, container: &Container, reads: &[Request]) -> Option<BTreeSet<String>> {
         let name = if self.load.clients == 1 { name } else { format!("{name} #1") };
-        let (mut caller, mut adapter) = (lock(&self.recorder).add_caller(name), self.adapter(container));
+        let mut caller = lock(&self.recorder).add_caller(name);
+        // A replica that hangs while a client connects may have the missing writes. It must not seem to have refused.
+        let connect_timeout_ms = self.load.timeout_ms.saturating_add(1_000);
+        let settings = self.settings.clone().map(|settings| Settings { connect_timeout_ms, ..settings });
+        let mut adapter =
+            Adapter::new(&self.model, settings.as_ref(), container, Duration::from_millis(self.load.timeout_ms));
         let mut values = BTreeSet::new();
         for read in reads {
             let answer = self.perform(&mut caller, &mut adapter, read.clone()).await?;
-            values.extend(answer.as_array().into_iter().flatten().map(Value::to_string));
+            match self.model.model {
+                Model::Append => values.extend(transactions::seen(&answer).map(Value::to_string)),
+                Model::Set | Model::Register => {
+                    values.extend(answer.as_array().into_iter().flatten().map(Value::to_string))
+                }
+            }
         }
         Some(values)
     }

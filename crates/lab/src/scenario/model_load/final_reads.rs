@@ -17,7 +17,7 @@ pub(super) type Round = BTreeMap<String, BTreeSet<String>>;
 
 #[derive(Debug)]
 pub(super) struct FinalReads {
-    /// The acknowledged values of a set, the newest last.
+    /// The acknowledged values of a set or of all lists, the newest last.
     acknowledged: Vec<String>,
     /// Takes the place of both quiet times.
     settle: Option<Duration>,

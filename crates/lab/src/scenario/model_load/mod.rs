@@ -1,14 +1,19 @@
-//! Loads with a model: Holdfast chooses operations, a user's commands carry them out in pods, and their history is recorded.
+//! Loads with a model: Holdfast chooses operations, a user's commands or a ready-made client carry them out in pods, and their
+//! history is recorded.
 //!
 //! This file reads their fields. `clients.rs` keeps clients in the right containers, `recorder.rs` chooses and records their
 //! operations, and `adapter.rs` carries one out. `final_reads.rs` decides when the data has come to rest. `client_pods.rs` makes
-//! pods for a load that names an image.
+//! pods for a load that names an image. `database.rs` sets up ready-made clients, `servers.rs` asks them for the primary, and
+//! `transactions.rs` draws transactions.
 
 mod adapter;
 mod client_pods;
 mod clients;
+pub mod database;
 mod final_reads;
 mod recorder;
+mod servers;
+mod transactions;
 
 use std::collections::BTreeMap;
 
@@ -16,11 +21,13 @@ use history::{Function, Model};
 
 pub(super) use self::client_pods::remove as remove_client_pods;
 pub(super) use self::clients::ModelClients;
+use self::database::Database;
 use super::file::Reader;
 use super::load::FileLoad;
 use super::pods::Pods;
 
 const KEYS_DEFAULT: u32 = 3;
+const LISTS_DEFAULT: u32 = 8;
 const KEYS_MAX: u32 = 100;
 
 /// What a load with a model has beside the fields of all loads.
@@ -44,6 +51,8 @@ enum Way {
     Commands { lines: BTreeMap<Function, String>, fails_with: Vec<u8> },
     /// By a lasting program that answers lines of JSON.
     Program(Vec<String>),
+    /// By a ready-made client, which is a lasting program of Holdfast in the network of the pod.
+    Client(Box<Database>),
 }
 
 impl ModelLoad {
@@ -61,11 +70,16 @@ impl ModelLoad {
         ];
         let lines: BTreeMap<_, _> =
             lines.into_iter().filter_map(|(function, line)| Some((function, reader.fill(line.as_ref()?)))).collect();
+        if given.client.is_none() && (given.password.is_some() || given.isolation.is_some() || given.before.is_some()) {
+            return Err("`password`, `isolation` and `before` need `client`".to_owned());
+        }
         let Some(model) = &given.model else {
-            let has_place = given.within.is_some() || given.image.is_some();
+            let has_place = given.within.is_some() || given.image.is_some() || given.client.is_some();
             let has_others = given.keys.is_some() || given.fails_with.is_some() || given.operations.is_some();
             if has_place || has_others || given.settle.is_some() || !lines.is_empty() {
-                return Err("`in`, `image`, `keys`, `settle` and the fields for operations need `model`".to_owned());
+                return Err(
+                    "`in`, `image`, `client`, `keys`, `settle` and the fields for operations need `model`".to_owned()
+                );
             }
             return Ok(None);
         };
@@ -73,10 +87,11 @@ impl ModelLoad {
         if given.at.is_some() {
             return Err("at: a load with a model runs in pods, which `in` or `image` names".to_owned());
         }
-        let (way, functions) = read_way(model, given, program, lines)?;
+        let (way, functions) = read_way(model, given, program, lines, reader)?;
         let keys = match (&given.keys, model) {
             (Some(_), Model::Set) => return Err("keys: a set has none".to_owned()),
-            (Some(text), Model::Register) => reader.fill(text).parse().ok(),
+            (Some(text), _) => reader.fill(text).parse().ok(),
+            (None, Model::Append) => Some(LISTS_DEFAULT),
             (None, _) => Some(KEYS_DEFAULT),
         };
         let keys =
@@ -102,6 +117,7 @@ impl ModelLoad {
         let model = match self.model {
             Model::Set => "adds of unique numbers to a set, and reads of it".to_owned(),
             Model::Register => format!("operations on registers (keys: {})", self.keys),
+            Model::Append => format!("transactions that append to lists and read them (keys at a time: {})", self.keys),
         };
         match &self.image {
             Some(image) => format!("{model}, in a pod of the image {image} on each node"),
@@ -109,9 +125,13 @@ impl ModelLoad {
         }
     }
 
-    /// The command line for each function. A lasting program has none.
+    /// The command line or the statements for each function. A lasting program has none.
     pub(super) fn commands(&self) -> Vec<(&'static str, String)> {
-        let Way::Commands { lines, fails_with } = &self.way else { return Vec::new() };
+        let (lines, fails_with) = match &self.way {
+            Way::Commands { lines, fails_with } => (lines, fails_with),
+            Way::Program(_) => return Vec::new(),
+            Way::Client(database) => return database.statements(),
+        };
         let mut commands: Vec<_> = lines.iter().map(|(function, line)| (function.as_str(), line.clone())).collect();
         if !fails_with.is_empty() {
             commands.push(("failsWith", format!("{fails_with:?}")));
@@ -125,6 +145,7 @@ fn read_way(
     given: &FileLoad,
     program: Option<&Vec<String>>,
     lines: BTreeMap<Function, String>,
+    reader: &Reader<'_>,
 ) -> Result<(Way, Vec<Function>), String> {
     let (all, expected) = match model {
         Model::Set => (&[Function::Add, Function::Read][..], "a set needs `add` and `read`"),
@@ -132,15 +153,24 @@ fn read_way(
             &[Function::Read, Function::Write, Function::Cas][..],
             "a register needs `read` and `write`, and may have `cas`",
         ),
+        Model::Append => {
+            (&[Function::Txn][..], "transactions need `client` or `run`, and have only the operation `txn`")
+        }
     };
-    let (way, functions): (_, Vec<Function>) = match (program, &given.operations) {
-        (Some(_), _) if !lines.is_empty() || given.fails_with.is_some() => {
+    let has_commands = !lines.is_empty() || given.fails_with.is_some();
+    let named = given.operations.clone().unwrap_or_else(|| all.to_vec());
+    let (way, functions): (_, Vec<Function>) = match (program, &given.client) {
+        (_, Some(_)) if has_commands || program.is_some() => {
+            return Err("client: it takes the place of the commands, of `failsWith` and of `run`".to_owned());
+        }
+        (_, Some(url)) => (Way::Client(Box::new(Database::read(url, model, given, reader)?)), named),
+        (Some(_), None) if has_commands => {
             return Err(
                 "run: the program carries out all operations, so it takes no commands and no `failsWith`".to_owned()
             );
         }
-        (Some(words), named) => (Way::Program(words.clone()), named.clone().unwrap_or_else(|| all.to_vec())),
-        (None, Some(_)) => return Err("`operations` needs `run`".to_owned()),
+        (Some(words), None) => (Way::Program(words.clone()), named),
+        (None, None) if given.operations.is_some() => return Err("`operations` needs `run` or `client`".to_owned()),
         (None, None) => {
             let fails_with = given.fails_with.clone().unwrap_or_default();
             // Shells use the higher codes for signals, and for commands that they could not start.
@@ -154,7 +184,9 @@ fn read_way(
             (Way::Commands { lines, fails_with }, functions)
         }
     };
-    if all[..2].iter().any(|one| !functions.contains(one)) || functions.iter().any(|one| !all.contains(one)) {
+    if all.iter().any(|one| *one != Function::Cas && !functions.contains(one))
+        || functions.iter().any(|one| !all.contains(one))
+    {
         return Err(expected.to_owned());
     }
     Ok((way, functions))
@@ -168,7 +200,15 @@ mod tests {
     fn a_load_that_cannot_be_judged_is_refused() {
         for (fields, reason) in [
             ("add: a", "need `model`"),
-            ("model: queue", "model: expected set or register"),
+            ("model: queue", "there is no model `queue`"),
+            ("model: append, in: pods, read: r", "transactions need `client` or `run`"),
+            ("model: append, in: pods, run: p", "needs an expectation with a level"),
+            ("client: 'redis://a'", "need `model`"),
+            ("model: set, in: pods, run: p, isolation: serializable", "need `client`"),
+            ("model: set, in: pods, client: 'redis://a', add: a", "takes the place of the commands"),
+            ("model: set, in: pods, client: 'redis://a', isolation: serializable", "RESP has no levels"),
+            ("model: set, in: pods, client: 'mysql://u@a/d', isolation: high", "isolation: "),
+            ("model: set, in: pods, client: 'http://a'", "client: "),
             ("model: set, in: pods, add: a", "a set needs `add` and `read`"),
             ("model: set, in: pods, add: a, read: r, write: w", "a set needs `add` and `read`"),
             ("model: set, add: a, read: r", "one of `in` and `image`"),

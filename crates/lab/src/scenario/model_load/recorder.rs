@@ -11,9 +11,12 @@ use serde_json::{Value, json};
 use sim::chance::{Chance, Stream};
 
 use super::ModelLoad;
+use super::transactions::{self, Transactions};
 
 /// When a load has so many operations, its clients stop.
-pub(super) const OPERATIONS_MAX: usize = 1_000_000;
+const OPERATIONS_MAX: usize = 1_000_000;
+/// The same for transactions, which take more memory.
+const TRANSACTIONS_MAX: usize = 250_000;
 /// How often each client reads the whole set.
 const SET_READ_EVERY: Duration = Duration::from_secs(1);
 /// When the reads of a set have brought so many values, only the last reads follow.
@@ -32,10 +35,19 @@ pub(super) struct Request {
     pub(super) is_final: bool,
 }
 
+impl Request {
+    fn is_read(&self) -> bool {
+        match self.function {
+            Function::Txn => transactions::appended(&self.value).next().is_none(),
+            function => function == Function::Read,
+        }
+    }
+}
+
 /// The outcome of an operation.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Answer {
-    /// With the value of a read.
+    /// With the value of a read, or the steps of a transaction.
     Done(Value),
     Failed(String),
     Unknown(String),
@@ -64,6 +76,7 @@ pub(super) struct Recorder {
     began: Instant,
     began_ms: u64,
     chance: Chance,
+    transactions: Transactions,
     entries: Vec<Entry>,
     /// The writes.
     changes: Vec<Change>,
@@ -86,6 +99,7 @@ impl Recorder {
             began: Instant::now(),
             began_ms: duration::now_ms(),
             chance: Chance::new(seed, Stream::Clients),
+            transactions: Transactions::new(model.keys),
             entries: Vec::new(),
             changes: Vec::new(),
             callers: 0,
@@ -112,8 +126,10 @@ impl Recorder {
         self.processes - 1
     }
 
-    pub(super) const fn is_full(&self) -> bool {
-        self.entries.len() / 2 >= OPERATIONS_MAX
+    /// The limit for the number of operations, if it is reached.
+    pub(super) fn reached_limit(&self) -> Option<usize> {
+        let limit = if self.model == Model::Append { TRANSACTIONS_MAX } else { OPERATIONS_MAX };
+        (self.entries.len() / 2 >= limit).then_some(limit)
     }
 
     /// Each value is written once, so that a read shows which write it has seen.
@@ -122,6 +138,7 @@ impl Recorder {
         let (function, key) = match self.model {
             Model::Set if is_read_due && self.read_values < READ_VALUES_MAX => (Function::Read, Value::Null),
             Model::Set => (Function::Add, Value::Null),
+            Model::Append => (Function::Txn, Value::Null),
             Model::Register => {
                 let function = *self.chance.pick(&self.functions).expect("invariant: a register has operations");
                 (function, self.chance.between(1..=self.keys.into()).into())
@@ -131,6 +148,7 @@ impl Recorder {
         self.values += u64::from(function != Function::Read);
         let (function, value) = match (function, self.latest.get(&key.to_string())) {
             (Function::Read, _) => (function, Value::Null),
+            (Function::Txn, _) => (function, self.transactions.draw(&mut self.chance)),
             (Function::Cas, Some(old)) => (function, json!([old, self.values])),
             (Function::Cas, None) => (Function::Write, json!(self.values)),
             (Function::Add | Function::Write, _) => (function, json!(self.values)),
@@ -144,13 +162,24 @@ impl Recorder {
         match self.model {
             Model::Set => vec![read(Value::Null)],
             Model::Register => (1..=self.keys).map(|key| read(key.into())).collect(),
+            Model::Append => {
+                let transaction = |value| Request { function: Function::Txn, key: Value::Null, value, is_final };
+                self.transactions.all_reads().into_iter().map(transaction).collect()
+            }
         }
     }
 
-    /// The acknowledged values of a set, the newest last.
+    /// The acknowledged values of a set or of all lists, the newest last.
     pub(super) fn added_values(&self) -> Vec<String> {
-        let added = self.entries.iter().filter(|entry| (entry.kind, entry.function) == (Kind::Ok, Function::Add));
-        added.map(|entry| entry.value.to_string()).collect()
+        let mut values = Vec::new();
+        for entry in self.entries.iter().filter(|entry| entry.kind == Kind::Ok) {
+            match entry.function {
+                Function::Add => values.push(entry.value.to_string()),
+                Function::Txn => values.extend(transactions::appended(&entry.value).map(Value::to_string)),
+                Function::Read | Function::Write | Function::Cas => {}
+            }
+        }
+        values
     }
 
     /// Whether a write was acknowledged that began at this time or later.
@@ -164,8 +193,12 @@ impl Recorder {
     }
 
     pub(super) fn end(&mut self, caller: &mut Caller, mut request: Request, began: Duration, answer: Answer) {
-        let is_read = request.function == Function::Read;
+        let is_read = request.is_read();
         let (kind, error) = match answer {
+            Answer::Done(steps) if request.function == Function::Txn => {
+                request.value = steps;
+                (Kind::Ok, Value::Null)
+            }
             Answer::Done(value) => {
                 self.read_values += value.as_array().map_or(0, Vec::len);
                 request.value = if is_read { value } else { request.value };
@@ -218,10 +251,16 @@ impl Recorder {
         now
     }
 
-    pub(super) fn take(&mut self, pods: BTreeSet<String>) -> (LoadHistory, Vec<Change>) {
+    pub(super) fn take(&mut self, pods: BTreeSet<String>, versions: BTreeSet<String>) -> (LoadHistory, Vec<Change>) {
         let entries = std::mem::take(&mut self.entries).into();
-        let history =
-            LoadHistory { load: self.load.clone(), model: self.model, began_ms: self.began_ms, pods, entries };
+        let history = LoadHistory {
+            load: self.load.clone(),
+            model: self.model,
+            began_ms: self.began_ms,
+            pods,
+            versions,
+            entries,
+        };
         (history, std::mem::take(&mut self.changes))
     }
 }

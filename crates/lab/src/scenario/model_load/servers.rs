@@ -1,0 +1,49 @@
+//! Asks the servers of a load with a ready-made client for their versions, and whether they are primaries.
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use cli::output::duration;
+
+use super::adapter::Adapter;
+use super::clients::lock;
+use crate::scenario::containers::Container;
+use crate::scenario::roles;
+
+const PAUSE: Duration = Duration::from_secs(1);
+/// Further versions are not recorded.
+const VERSIONS_MAX: usize = 16;
+const VERSION_CHARS_MAX: usize = 200;
+
+/// The answers so far.
+#[derive(Debug, Default)]
+pub(super) struct Servers {
+    pub(super) versions: BTreeSet<String>,
+    pub(super) primaries: roles::Record,
+}
+
+/// Asks as long as the container runs. `server` is the name for the lane of the one that its clients reach.
+pub(super) async fn watch(
+    servers: &Mutex<Servers>,
+    load: &str,
+    server: &str,
+    container: &Container,
+    mut adapter: Adapter<'_>,
+) {
+    let record =
+        |is_primary| lock(servers).primaries.add(format!("primary for {load}"), server, is_primary, duration::now_ms());
+    while container.is_alive() {
+        // A server that does not answer is no primary for its clients, and their operations record the error.
+        let status = adapter.call("status").await.unwrap_or_default();
+        record(status["primary"] == true);
+        if let Some(version) = status["version"].as_str() {
+            let versions = &mut lock(servers).versions;
+            if versions.len() < VERSIONS_MAX {
+                versions.insert(history::shorten(version, VERSION_CHARS_MAX));
+            }
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    record(false);
+}

@@ -1,0 +1,125 @@
+//! Ready-made clients and transactions, with real databases.
+
+use super::programs::{KEPT, LOST, has_verdict};
+use super::*;
+
+const NO_ANOMALY: &str = "✓ lists: ";
+
+/// Runs a built-in scenario with `client` in the place of its commands, once for each setting.
+#[track_caller]
+fn has_verdicts_with(name: &str, client: &str, verdicts: &[(&str, i32, &str)]) -> Cluster {
+    let place = Cluster::prepared(&[]);
+    let text = alone(&place, &format!("experiment scenarios {name}")).stdout;
+    let mut scenario = api::manifest::parse_value(name, &text).expect("it is YAML");
+    let load = scenario["load"][0].as_object_mut().expect("it has a load");
+    load.retain(|field, _| !["add", "read", "failsWith", "run"].contains(&field.as_str()));
+    load.append(
+        api::manifest::parse_value("client", client).expect("it is YAML").as_object_mut().expect("it is a map"),
+    );
+    place.file("mine.yaml", &scenario.to_string());
+    for (flags, code, words) in verdicts {
+        let said = alone(&place, &format!("experiment run mine.yaml --keep-volumes=never {flags}"));
+        assert!(
+            said.code == Some(*code) && said.stdout.replace("writes is", "writes are").contains(words),
+            "{said:#?}"
+        );
+    }
+    place
+}
+
+#[test]
+#[ignore = "needs redis-server and user namespaces"]
+fn sentinel_loses_writes_and_the_report_has_its_version_and_both_primaries() {
+    let place =
+        has_verdicts_with("redis-sentinel", "client: redis://localhost?target_session_attrs=primary", &[("", 1, LOST)]);
+    let page = read(&place, "holdfast-runs/mine-1/report.html");
+    assert!(page.contains("Server: <code>Redis "));
+    assert!(page.matches("title='primary for writes: redis-").count() >= 2);
+}
+
+#[test]
+#[ignore = "needs redis-server, root and loop devices"]
+fn redis_outlasts_a_power_loss_only_if_it_syncs() {
+    has_verdicts_with(
+        "redis-power-loss",
+        "client: redis://localhost",
+        &[("", 1, LOST), ("--with appendfsync=always", 0, KEPT)],
+    );
+}
+
+#[test]
+#[ignore = "needs postgresql, root and loop devices"]
+fn postgresql_outlasts_a_power_loss_only_if_it_syncs() {
+    let verdicts = [("", 1, LOST), ("--with synchronous_commit=on", 0, KEPT)];
+    has_verdicts_with("postgresql-power-loss", "client: postgresql://postgres@localhost/postgres", &verdicts);
+}
+
+#[test]
+#[ignore = "needs patroni, postgresql and user namespaces"]
+fn patroni_keeps_all_rows_only_if_it_is_synchronous() {
+    let client = "client: postgresql://postgres@localhost/postgres?target_session_attrs=primary";
+    has_verdicts_with("patroni", client, &[("", 1, LOST), ("--with synchronous=true", 0, KEPT)]);
+}
+
+#[test]
+#[ignore = "needs mariadb-server, galera-4, rsync, pymysql and user namespaces"]
+fn galera_has_stale_reads_unless_they_wait() {
+    let client = "{client: 'mysql://root@localhost/t', before: ['set wsrep_sync_wait = {wait}']}";
+    has_verdicts_with("galera-reads", client, &[("", 1, "not linearizable"), ("--with wait=7", 0, "are linearizable")]);
+}
+
+#[test]
+#[ignore = "needs mariadb-server, galera-4, rsync and user namespaces"]
+fn galera_is_serializable_only_at_one_member() {
+    has_verdict("galera-updates", 1, "✗ lists: ");
+    has_verdict("galera-updates --with host=db-0.db", 0, NO_ANOMALY);
+}
+
+#[test]
+#[ignore = "needs postgresql and user namespaces"]
+fn each_level_of_postgresql_shows_the_anomalies_that_it_allows_and_no_others() {
+    for (isolation, anomaly, kept) in
+        [("read-committed", "G-single", "read-committed"), ("repeatable-read", "G2-item", "snapshot-isolation")]
+    {
+        let place = has_verdict(&format!("postgresql-isolation --with isolation={isolation}"), 1, anomaly);
+        let verdict = &result(&place, "postgresql-isolation-1")["expectations"][0]["history"];
+        assert_eq!(verdict["strongestLevel"], kept);
+        let page = read(&place, "holdfast-runs/postgresql-isolation-1/report.html");
+        let line = &verdict["cycle"][1]["line"];
+        for part in ["id='box", "href='#box", "id='mark", "href='#mark"] {
+            assert!(page.contains(&format!("{part}-lists-{line}'")), "{part}");
+        }
+    }
+    has_verdict("postgresql-isolation --with isolation=serializable", 0, NO_ANOMALY);
+}
+
+#[test]
+#[ignore = "needs postgresql and user namespaces"]
+fn a_commit_whose_answer_is_cut_off_is_unknown() {
+    let place = Cluster::prepared(&[]);
+    let text = alone(&place, "experiment scenarios postgresql-isolation").stdout;
+    let server = text[text.find("apply:").unwrap()..text.find("load:").unwrap()]
+        .replace("rm -f pg/", "echo host all app all scram-sha-256 >>pg/pg_hba.conf; rm -f pg/")
+        .replace("-D pg", "-D pg -h 0.0.0.0");
+    let rest = r#"
+- {apiVersion: v1, kind: Service, metadata: {name: pg}, spec: {selector: {app: pg}, ports: [{port: 5432}]}}
+- {apiVersion: v1, kind: Secret, metadata: {name: app}, stringData: {password: open-sesame}}
+cluster: {servers: 1, nodes: 1}
+setup: [{do: "exec pg-0 -- psql -c \"create user app superuser password 'open-sesame'\""}]
+load:
+- {name: rows, model: set, image: busybox, client: 'postgresql://app@pg/postgres', password: {secret: app, key: password}, clients: 8, timeout: 4s}
+steps:
+- {do: "exec pg-0 -- psql -Atc \"select count(*) from pg_stat_activity where usename = 'app' and query != ''\"", prints: '9', retry: 60s}
+- {do: fault partition pod/pg-0 --one-way out --for 8s}
+rest: 1s
+"#;
+    place.file("mine.yaml", &(server + rest));
+    let said = alone(&place, "experiment run mine.yaml");
+    // A value that is read although its write has failed would make the history wrong.
+    assert!(said.code == Some(0) && said.stdout.contains(KEPT), "{said:#?}");
+    let history = read(&place, "holdfast-runs/mine-1/data/history-rows.jsonl");
+    let entries: Vec<Value> = history.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let rows = entries.last().unwrap()["value"].as_array().unwrap();
+    assert!(entries.iter().any(|entry| entry["type"] == "info" && rows.contains(&entry["value"])), "{said:#?}");
+    assert!(!history.contains("sesame") && !read(&place, "holdfast-runs/mine-1/report.html").contains("sesame"));
+}
