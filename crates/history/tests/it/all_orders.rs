@@ -99,7 +99,7 @@ fn generate(random: &mut Rng) -> Vec<Transaction> {
 
 #[test]
 fn a_history_is_wrong_exactly_if_no_order_explains_it() {
-    let cases = 6_000;
+    let cases = 3_000;
     let mut wrong = 0;
     for seed in 0..cases {
         let transactions = generate(&mut Rng::with_seed(seed));

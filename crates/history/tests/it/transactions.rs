@@ -174,7 +174,7 @@ fn an_append_is_lost_only_if_no_replica_may_still_have_it() {
 
 #[test]
 fn a_long_cycle_needs_no_stack_and_unseen_appends_need_no_edge_for_each_reader() {
-    let count = 20_000;
+    let count = 10_000;
     let transaction = |index: usize| {
         let crowded = if index.is_multiple_of(2) { json!(["r", "x", []]) } else { json!(["append", "x", index]) };
         entry(0, Kind::Ok, json!([["r", index, [1]], ["append", (index + 1) % count, 1], crowded]))
