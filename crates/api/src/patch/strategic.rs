@@ -195,8 +195,13 @@ impl Dialect {
 
         let mut places = BTreeMap::new();
         let mut elements = Vec::new();
-        for (at, value) in kept.enumerate() {
+        for value in kept {
+            let at = elements.len();
             let first = *places.entry(name(&value)).or_insert(at);
+            // A list of words, such as finalizers, is merged as a set.
+            if first != at && self == Self::ApiServer && key.field().is_none() {
+                continue;
+            }
             elements.push(Element { value, former: Some(first), wanted: None });
         }
         for (wanted, change) in changes.into_iter().enumerate() {

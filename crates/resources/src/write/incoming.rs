@@ -15,6 +15,7 @@ use schema::validation::Cause;
 use schema::{Message, ObjectType, defaults};
 use serde_json::Value;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 /// The metadata that only the server sets.
 const SERVER_FIELDS: [&str; 7] = [
@@ -49,6 +50,9 @@ impl Planning<'_> {
         }
         self.check_values(&object)?;
         self.check_deletion_fields(&object)?;
+        if self.write.is_of_kubernetes() {
+            drop_repeated_owners(&mut object, warnings);
+        }
         match &self.live {
             Some(live) => self.carry_over(&mut object, live, warnings),
             None => self.clear_for_creation(&mut object),
@@ -68,7 +72,10 @@ impl Planning<'_> {
 
     /// Refuses an update that would begin a deletion.
     fn check_deletion_fields(&self, object: &Value) -> Result<(), Refusal> {
-        let former = self.former().filter(|_| self.write.is_of_kubernetes() && self.write.part == Part::Object);
+        // Kubernetes resets these fields in a write of the status, wherever it resets the owners.
+        let is_written = self.write.part == Part::Object
+            || managed::status_metadata(self.write.resource.object_type()).contains(&"ownerReferences");
+        let former = self.former().filter(|_| self.write.is_of_kubernetes() && is_written);
         for field in ["deletionTimestamp", "deletionGracePeriodSeconds"] {
             let given = &object["metadata"][field];
             if !given.is_null() && former.is_some_and(|former| former["metadata"]["deletionTimestamp"].is_null()) {
@@ -335,9 +342,15 @@ impl Planning<'_> {
         if self.write.part == Part::Status && self.write.resource.is_custom() {
             return schema::custom::keep_all_but_status(object, former);
         }
+        if let Some(own) = metadata::protection(live.record.store())
+            && former["metadata"]["deletionTimestamp"].is_string()
+            && !elements(&object["metadata"]["finalizers"]).contains(&own.into())
+        {
+            warnings.push(format!("the finalizer {own} stays: the object goes as soon as nothing uses it"));
+        }
         if self.write.part == Part::Status {
             let mut given = std::mem::replace(object, former.clone());
-            for field in super::status::written_metadata(self.kind) {
+            for field in managed::status_metadata(self.write.resource.object_type()).iter().chain(&["managedFields"]) {
                 copy(&given["metadata"], &mut object["metadata"], field);
             }
             let status = super::status::merged(self.kind, take(&mut given, "status"), &former["status"], warnings);
@@ -352,12 +365,6 @@ impl Planning<'_> {
         for field in SERVER_FIELDS {
             copy(known, given, field);
         }
-        if let Some(own) = metadata::protection(live.record.store())
-            && known["deletionTimestamp"].is_string()
-            && !elements(&given["finalizers"]).contains(&own.into())
-        {
-            warnings.push(format!("the finalizer {own} stays: the object goes as soon as nothing uses it"));
-        }
         if let Typed::Pod(pod) = &live.record.value
             && let (Some(_), Some(set)) = (pod.owner, elements(&known["ownerReferences"]).first())
         {
@@ -365,6 +372,16 @@ impl Planning<'_> {
             let others = elements(&given["ownerReferences"]).iter().filter(|owner| owner["uid"] != set["uid"]);
             given["ownerReferences"] = [set].into_iter().chain(others).cloned().collect();
         }
+    }
+}
+
+fn drop_repeated_owners(object: &mut Value, warnings: &mut Vec<String>) {
+    let Some(Value::Array(owners)) = object.pointer_mut("/metadata/ownerReferences") else { return };
+    let count = owners.len();
+    let mut seen = BTreeSet::new();
+    owners.retain(|owner| seen.insert(owner.to_string()));
+    if owners.len() < count {
+        warnings.push("metadata.ownerReferences: repeated entries are dropped".to_owned());
     }
 }
 

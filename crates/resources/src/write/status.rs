@@ -1,6 +1,5 @@
 //! Writes of a status. Holdfast derives that of every kind that runs, so other programs can only add conditions to it.
 
-use crate::custom::DEFINITION;
 use crate::json::{elements, put, text};
 use crate::pod::{FORMER_COPY, HELD};
 use domain::ObjectKind;
@@ -18,16 +17,6 @@ const fn own_conditions(kind: ObjectKind) -> &'static [&'static str] {
         ObjectKind::PersistentVolumeClaim => &["Bound", "Resizing", "FileSystemResizePending"],
         ObjectKind::PodDisruptionBudget => &["DisruptionAllowed"],
         _ => &[],
-    }
-}
-
-/// The metadata that a write of the status changes, too, as in Kubernetes.
-pub(super) const fn written_metadata(kind: ObjectKind) -> &'static [&'static str] {
-    match kind {
-        ObjectKind::Stored(DEFINITION) => &["managedFields"],
-        ObjectKind::Pod => &["managedFields", "annotations", "finalizers", "labels"],
-        ObjectKind::Deployment => &["managedFields", "annotations", "finalizers", "ownerReferences"],
-        _ => &["managedFields", "annotations", "finalizers", "labels", "ownerReferences"],
     }
 }
 

@@ -28,11 +28,21 @@ pub use error::{ApplyError, Conflict};
 pub use scale::Scaling;
 
 /// The metadata that can have an owner. The rest belongs to the server.
-const OWNED_METADATA: [&str; 5] = ["f:labels", "f:annotations", "f:finalizers", "f:ownerReferences", "f:generateName"];
-/// The metadata that a write of the status of a built-in kind can change.
-const STATUS_METADATA: [&str; 2] = ["f:labels", "f:annotations"];
+const OWNED_METADATA: [&str; 5] = ["labels", "annotations", "finalizers", "ownerReferences", "generateName"];
 /// The owner of the fields of an object that has no managers at its first apply.
 const BEFORE_FIRST_APPLY: &str = "before-first-apply";
+
+/// The metadata that a write of the status changes, too.
+#[must_use]
+pub fn status_metadata(of: ObjectType<'_>) -> &'static [&'static str] {
+    let ObjectType::BuiltIn(message) = of else { return &[] };
+    match message.name.rsplit('.').next() {
+        Some("CustomResourceDefinition" | "ValidatingAdmissionPolicy") => &[],
+        Some("Pod") => &["annotations", "finalizers", "labels"],
+        Some("Deployment") => &["annotations", "finalizers", "ownerReferences"],
+        _ => &["annotations", "finalizers", "labels", "ownerReferences"],
+    }
+}
 
 /// The author of a write.
 #[derive(Clone, Copy, Debug)]
@@ -51,16 +61,14 @@ impl Manager<'_> {
     /// Leaves the paths that this manager can own.
     fn restrict(&self, fields: &mut FieldSet, of: ObjectType<'_>) {
         let is_status = self.subresource == "status";
-        let (status_metadata, has_status) = match of {
-            ObjectType::BuiltIn(message) if message.name == "io.k8s.api.apps.v1.Deployment" => {
-                (&["f:annotations"][..], true)
-            }
-            ObjectType::BuiltIn(_) => (&STATUS_METADATA[..], true),
-            ObjectType::Custom(version) => (&[][..], version.has_status),
+        let has_status = match of {
+            ObjectType::BuiltIn(_) => true,
+            ObjectType::Custom(version) => version.has_status,
         };
+        let owned = if is_status { status_metadata(of) } else { &OWNED_METADATA };
         let mut metadata = fields.take("f:metadata");
         metadata.is_member = false;
-        metadata.retain(|step| if is_status { status_metadata } else { &OWNED_METADATA }.contains(&step));
+        metadata.retain(|step| step.strip_prefix("f:").is_some_and(|field| owned.contains(&field)));
         fields.retain(|step| {
             !matches!(step, "f:apiVersion" | "f:kind") && (has_status && step == "f:status") == is_status
         });

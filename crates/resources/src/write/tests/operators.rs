@@ -210,3 +210,29 @@ fn a_pod_needs_its_classes_and_no_update_begins_its_deletion() {
     let patch = json!({"metadata": {"deletionTimestamp": "2030-01-01T00:00:00Z"}});
     assert!(cluster.write(&pod, Content::Patch(PatchKind::Merge, patch)).unwrap_err().contains("immutable"));
 }
+
+#[test]
+fn an_apply_of_a_status_removes_the_finalizer_that_it_has_added() {
+    let set = workload_of("ReplicaSet");
+    let mut cluster = Cluster::new();
+    cluster.check(&set).unwrap();
+    for metadata in [json!({"name": "shop-1.2", "finalizers": ["a.test/b"]}), json!({"name": "shop-1.2"})] {
+        let object = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": metadata});
+        cluster.submit(command_of(&cluster, &set, Part::Status, Content::Apply { object, force: false }));
+        assert_eq!(cluster.get(&set)["metadata"]["finalizers"], metadata["finalizers"]);
+    }
+}
+
+#[test]
+fn repeated_owners_are_dropped_and_so_are_repeated_finalizers_in_a_merge() {
+    let owner = json!({"apiVersion": "a.test/v1", "kind": "Shop", "name": "a", "uid": "1"});
+    let metadata = json!({"name": "a", "ownerReferences": [owner, owner], "finalizers": ["a.test/b", "a.test/b"]});
+    let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata});
+    let mut cluster = Cluster::new();
+    cluster.write(&map, Content::Create(map.clone(), 0)).unwrap();
+    cluster
+        .write(&map, Content::Patch(PatchKind::ApiServer, json!({"metadata": {"finalizers": ["a.test/b"]}})))
+        .unwrap();
+    let metadata = cluster.get(&map)["metadata"].take();
+    assert_eq!((&metadata["ownerReferences"], &metadata["finalizers"]), (&json!([owner]), &json!(["a.test/b"])));
+}
