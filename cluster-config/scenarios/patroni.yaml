@@ -67,7 +67,9 @@ apply:
               parameters: {unix_socket_directories: "", shared_buffers: 16MB, dynamic_shared_memory_type: mmap}
             END
             # PostgreSQL refuses to be root, which the first user of a sandbox is.
-            exec unshare --user --map-user=65534 --map-group=65534 patroni patroni.yaml
+            # The shell stays the first process, because without root no command could join one in a further user namespace.
+            unshare --user --map-user=65534 --map-group=65534 patroni patroni.yaml &
+            wait $!
           readinessProbe: {httpGet: {path: /readiness, port: 8008}, periodSeconds: 1}
           volumeMounts: [{name: data, mountPath: /data}]
     volumeClaimTemplates:

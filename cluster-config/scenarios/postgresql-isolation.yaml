@@ -30,8 +30,10 @@ apply:
             as_nobody="unshare --user --map-user=65534 --map-group=65534"
             [ -e pg/PG_VERSION ] || $as_nobody initdb --pgdata=pg --username=postgres --auth=trust --no-sync
             rm -f pg/postmaster.pid
-            exec $as_nobody postgres -D pg -c unix_socket_directories= -c shared_buffers=16MB \
-              -c dynamic_shared_memory_type=mmap -c deadlock_timeout=20ms
+            # The shell stays the first process, because without root no command could join one in a further user namespace.
+            $as_nobody postgres -D pg -c unix_socket_directories= -c shared_buffers=16MB \
+              -c dynamic_shared_memory_type=mmap -c deadlock_timeout=20ms &
+            wait $!
           readinessProbe: {exec: {command: [pg_isready, --quiet]}, periodSeconds: 1, timeoutSeconds: 5}
           volumeMounts: [{name: data, mountPath: /data}]
     volumeClaimTemplates:

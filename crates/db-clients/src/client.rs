@@ -1,6 +1,6 @@
 //! Decides when a connection is opened, kept and closed, and to which address.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -15,7 +15,8 @@ use crate::{Settings, names};
 /// A client with at most one connection.
 pub(crate) struct Client<'a> {
     settings: &'a Settings,
-    connection: Option<Connection>,
+    /// With the address of its server.
+    connection: Option<(IpAddr, Connection)>,
 }
 
 impl<'a> Client<'a> {
@@ -25,39 +26,45 @@ impl<'a> Client<'a> {
 
     pub(crate) async fn handle(&mut self, request: &Request) -> Result<Value> {
         let role = match request {
-            Request::Status => Role::Any,
+            Request::Ping => return Ok(Value::Null),
+            // Another name may lead to several servers. The status is that of the one which operations reach.
+            Request::Status if self.settings.target.is_localhost() => Role::Any,
             // An administrator could create the table on a replica of MySQL, and no other server would get it.
             Request::Prepare => Role::Primary,
-            Request::Operation(_) => self.settings.target.role,
+            Request::Status | Request::Operation(_) => self.settings.target.role,
         };
-        let mut connection = self.take_connection(role).await.map_err(Error::before_commit)?;
+        let (address, mut connection) = self.take_connection(role).await.map_err(Error::before_commit)?;
         let result = match request {
+            Request::Ping => unreachable!("invariant: it is answered above"),
             Request::Prepare => connection.prepare().await.map(|()| Value::Null),
-            Request::Status => connection.status().await.map(|status| json!(status)).map_err(Error::before_commit),
+            Request::Status => {
+                let status = connection.status().await.map_err(Error::before_commit);
+                status.map(|status| json!({"version": status.version, "primary": status.primary, "address": address}))
+            }
             Request::Operation(operation) if operation.is_read_only() => connection.read(operation, role).await,
             Request::Operation(operation) => connection.execute(operation).await,
         };
         // After any other error, closing the connection ends its transaction, and lets a Service choose another server.
         if matches!(result, Ok(_) | Err(Error { kind: ErrorKind::Conflict, .. })) {
-            self.connection = Some(connection);
+            self.connection = Some((address, connection));
         }
         result
     }
 
     /// Returns the present connection if it still fits, or else a new one. A server can change its role while a connection lasts.
-    async fn take_connection(&mut self, role: Role) -> Result<Connection> {
-        if let Some(mut connection) = self.connection.take()
+    async fn take_connection(&mut self, role: Role) -> Result<(IpAddr, Connection)> {
+        if let Some((address, mut connection)) = self.connection.take()
             && !connection.is_closed()
             && connection.require(role).await.is_ok()
         {
-            return Ok(connection);
+            return Ok((address, connection));
         }
         Box::pin(connect(self.settings, role)).await
     }
 }
 
 /// Connects to the first address of the host whose server has the role.
-async fn connect(settings: &Settings, role: Role) -> Result<Connection> {
+async fn connect(settings: &Settings, role: Role) -> Result<(IpAddr, Connection)> {
     let host = settings.target.host();
     let limit = Duration::from_millis(settings.connect_timeout_ms);
     let started = Instant::now();
@@ -76,7 +83,7 @@ async fn connect(settings: &Settings, role: Role) -> Result<Connection> {
             Ok(connection)
         };
         match within(share, Box::pin(attempt)).await {
-            Ok(connection) => return Ok(connection),
+            Ok(connection) => return Ok((*ip, connection)),
             // The words of a server explain more than a closed port at another address.
             Err(error) if reason.kind == ErrorKind::Unreachable => {
                 reason = error.context(format!("connecting to {address}"))

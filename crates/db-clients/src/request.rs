@@ -12,6 +12,8 @@ const STEPS_MAX: usize = 100;
 
 #[derive(Debug)]
 pub(crate) enum Request {
+    /// It needs no connection, and tells that the program has started.
+    Ping,
     Prepare,
     Status,
     Operation(Operation),
@@ -47,6 +49,7 @@ impl Request {
     pub(crate) fn parse(line: &str, data: Data) -> Result<Self> {
         let Line { f, key, value } = serde_json::from_str(line).map_err(Error::failed)?;
         let operation = match (f.as_str(), data) {
+            ("ping", _) => return Ok(Self::Ping),
             ("prepare", _) => return Ok(Self::Prepare),
             ("status", _) => return Ok(Self::Status),
             ("add", Data::Set) => Operation::Add { value: field(value)? },

@@ -23,12 +23,11 @@ pub(crate) enum Response {
 }
 
 /// The version and the role of a server.
-#[derive(Debug, Serialize)]
+#[derive(Debug)]
 pub(crate) struct Status {
     pub(crate) version: String,
     pub(crate) primary: bool,
     /// Whether the transactions of this connection are read-only by default.
-    #[serde(skip)]
     pub(crate) read_only: bool,
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::entry::{Function, Kind};
+use crate::reading::Operation;
 use crate::verdict::{Conclusion, Verdict, Words};
 
 /// An operation that was tried so often without success is broken. Fewer failures may be chance.
@@ -12,13 +13,18 @@ const CLIENTS_SHOWN: usize = 8;
 
 /// Withdraws the verdict on a right history, or adds what it does not cover.
 pub(crate) fn qualify(words: &Words<'_>, mut verdict: Verdict) -> Verdict {
-    for function in [Function::Add, Function::Read, Function::Write, Function::Cas] {
-        let tried = || words.history.operations.iter().filter(|one| one.function == function);
+    for function in [Function::Add, Function::Read, Function::Write, Function::Cas, Function::Txn] {
+        // Single steps and mere reads say little about isolation.
+        let counts = |one: &Operation| function != Function::Txn || one.micro_ops.len() > 1 && one.is_write();
+        let tried = || words.history.operations.iter().filter(|one| one.function == function && counts(one));
         let count = tried().count();
         if count == 0 || tried().any(|one| one.outcome == Kind::Ok) {
             continue;
         }
-        let fact = format!("none of {count} operations `{}` has succeeded", function.as_str());
+        let fact = match function {
+            Function::Txn => format!("none of {count} transactions with an append and further steps has succeeded"),
+            _ => format!("none of {count} operations `{}` has succeeded", function.as_str()),
+        };
         if count >= TRIES_MIN {
             let error = words.history.first_errors.get(&function).map(|error| format!("its first error was {error}"));
             let undecided = Verdict::new(Conclusion::Undecided, format!("undecided: {fact}"));

@@ -17,6 +17,7 @@ mod set;
 mod stale_read;
 mod verdict;
 
+pub use append::contention::NO_CONTENTION;
 pub use entry::{Entry, Function, Kind, Model};
 pub use level::Level;
 pub use reading::{CUT, History, Operation, ReadError, shorten};

@@ -33,7 +33,12 @@ pub(crate) fn parse(
     mut symbol: impl FnMut(&Value) -> Result<Symbol, &'static str>,
 ) -> Result<Vec<MicroOp>, &'static str> {
     let parse_one = |part: &Value| {
-        let Some([name, key, value]) = part.as_array().map(Vec::as_slice) else { return Err(EXPECTED) };
+        let (name, key, value) = match part.as_array().map(Vec::as_slice) {
+            Some([name, key, value]) => (name, key, value),
+            // Some tools leave the null out.
+            Some([name, key]) => (name, key, &Value::Null),
+            _ => return Err(EXPECTED),
+        };
         let key = symbol(key)?;
         match (name.as_str(), value) {
             (Some("append"), value) if !value.is_null() => Ok(MicroOp::Append { key, value: symbol(value)? }),

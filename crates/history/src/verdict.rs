@@ -97,6 +97,19 @@ impl Verdict {
             strongest_level: None,
         }
     }
+
+    /// Makes it undecided, so that it vouches for no level. Returns its former sentence.
+    pub fn withdraw(&mut self, reason: &str) -> String {
+        self.conclusion = Conclusion::Undecided;
+        if let Some(claim) = self.strongest_level.take().map(strongest_sentence) {
+            self.evidence.retain(|line| *line != claim);
+        }
+        std::mem::replace(&mut self.sentence, format!("undecided: {reason}"))
+    }
+}
+
+pub(crate) fn strongest_sentence(level: Level) -> String {
+    format!("the strongest level that the history keeps is {level}")
 }
 
 /// A history, and the time from which its sentences count.

@@ -123,3 +123,13 @@ rest: 1s
     assert!(entries.iter().any(|entry| entry["type"] == "info" && rows.contains(&entry["value"])), "{said:#?}");
     assert!(!history.contains("sesame") && !read(&place, "holdfast-runs/mine-1/report.html").contains("sesame"));
 }
+
+#[test]
+#[ignore = "needs postgresql and user namespaces"]
+fn one_client_of_an_ordinary_user_proves_no_isolation() {
+    let place = Cluster::prepared(&[]).of_ordinary_user();
+    let text = alone(&place, "experiment scenarios postgresql-isolation").stdout;
+    place.file("mine.yaml", &text.replace("clients: 8", "clients: 1"));
+    let said = alone(&place, "experiment run mine.yaml --with isolation=read-committed --keep-volumes=never");
+    assert!(said.code == Some(1) && said.stdout.contains("? lists: undecided: no two transactions"), "{said:#?}");
+}

@@ -34,7 +34,7 @@ pub(super) fn check(words: &Words<'_>, keys: &[Key<'_>], findings: &mut Findings
     let of_total = |count: usize| format!("{count} of {total} acknowledged appends");
     if !history.operations.iter().any(|one| one.is_final) {
         let unseen = of_total(acknowledged().filter(|append| !append.is_seen).count());
-        let remark = format!("not covered: lost writes, because there are no final reads. No read has {unseen}");
+        let remark = format!("not covered: lost writes, because there are no final reads. {unseen} were never read");
         return Ending { remarks: vec![remark], ..Ending::default() };
     }
     let mut survey = Survey::default();

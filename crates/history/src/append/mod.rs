@@ -5,6 +5,7 @@
 //! precede which, and [`cycles`] finds the contradictions in that. [`evidence`] puts them into words.
 
 mod anomaly;
+pub(crate) mod contention;
 mod cycles;
 mod evidence;
 mod final_reads;
@@ -18,7 +19,7 @@ use self::graph::Graph;
 use self::keys::Key;
 use crate::entry::Kind;
 use crate::level::Level;
-use crate::verdict::{Conclusion, Verdict, Words};
+use crate::verdict::{Conclusion, Verdict, Words, strongest_sentence};
 
 pub(crate) fn judge(words: &Words<'_>, level: Level) -> Verdict {
     let history = words.history;
@@ -51,7 +52,7 @@ pub(crate) fn judge(words: &Words<'_>, level: Level) -> Verdict {
             can_show(words, *level) && findings.iter().all(|(anomaly, _)| anomaly.is_allowed_at(*level))
         });
         verdict.evidence.push(match verdict.strongest_level {
-            Some(level) => format!("the strongest level that the history keeps is {level}"),
+            Some(level) => strongest_sentence(level),
             None => "the history keeps no level".to_owned(),
         });
     }
@@ -85,5 +86,9 @@ fn lack_of_proof(words: &Words<'_>, level: Level, keys: &[Key<'_>], graph: &Grap
 fn pass(words: &Words<'_>, level: Level) -> Verdict {
     let count = words.history.operations.iter().filter(|one| one.outcome == Kind::Ok).count();
     let sentence = format!("no anomaly that {level} forbids was seen in {count} acknowledged transactions");
-    Verdict::new(Conclusion::Right, sentence)
+    let mut verdict = Verdict::new(Conclusion::Right, sentence);
+    if words.history.has_invocations && !words.history.has_contention() {
+        verdict.evidence.push(format!("not covered: {}", contention::NO_CONTENTION));
+    }
+    verdict
 }

@@ -146,7 +146,7 @@ fn outcomes_without_invocations_have_no_order_in_real_time() {
 #[test]
 fn an_append_is_lost_only_if_no_replica_may_still_have_it() {
     for (ending, conclusion, words) in [
-        ("x=1", Right, "not covered: lost writes, because there are no final reads. No read has 2 of 3"),
+        ("x=1", Right, "not covered: lost writes, because there are no final reads. 2 of 3"),
         ("final x=12; final y=3", Right, "the final reads have all 3"),
         ("final x=1 y=; final x=12 y=3", Right, "have all 3"),
         ("final x=12 y=3; @1 final fail x= y=", Right, "no final read has succeeded for process 1"),
@@ -192,4 +192,36 @@ fn models_and_levels_are_parsed_by_name() {
         assert_eq!(level.to_string().parse(), Ok(level));
         assert_eq!(json!(level), level.as_str());
     }
+}
+
+#[test]
+fn a_pass_says_if_no_transactions_have_met() {
+    for (text, overlaps, has_met) in
+        [("x+1; @1 x=", true, true), ("x+1; @1 x=", false, false), ("x+1 y=; @1 y=", true, false)]
+    {
+        let mut entries = entries(&format!("{text}; x=1"));
+        if overlaps {
+            entries.swap(1, 2);
+        }
+        let found = verdict(&entries, Serializable);
+        assert_eq!(
+            (found.conclusion, found.evidence.concat().contains(history::NO_CONTENTION)),
+            (Right, !has_met),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn a_history_in_which_only_single_steps_succeed_is_undecided() {
+    let failures: String = ('a'..='t').map(|key| format!("; fail {key}= {key}+1")).collect();
+    let found = verdict(&entries(&format!("x+1; x=1{failures}")), Serializable);
+    assert_eq!((found.conclusion, found.strongest_level), (Undecided, None));
+}
+
+#[test]
+fn a_withdrawn_verdict_names_no_level() {
+    let mut found = verdict(&entries("x+1; x=1"), Serializable);
+    found.withdraw("the run broke off");
+    assert!(found.strongest_level.is_none() && !found.evidence.concat().contains("strongest"), "{found:?}");
 }

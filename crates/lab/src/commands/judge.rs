@@ -36,8 +36,12 @@ pub struct Judge {
     #[arg(long, requires = "history")]
     level: Option<Level>,
     /// The first value of each register, as JSON, such as `0`. By default a register begins empty.
-    #[arg(long, value_name = "VALUE", requires = "history", allow_negative_numbers = true, value_parser = str::parse::<Value>)]
+    #[arg(long, value_name = "VALUE", requires = "history", allow_negative_numbers = true, value_parser = parse_json)]
     initial: Option<Value>,
+}
+
+fn parse_json(text: &str) -> Result<Value, &'static str> {
+    text.parse().map_err(|_| r#"expected JSON, such as 0 or '"a"'"#)
 }
 
 impl Judge {

@@ -21,7 +21,7 @@ const GLOSSARY: &str = "<p class=aside>Holdfast runs programs as Kubernetes does
     their <b>leader</b>. When a node falls silent, nobody knows whether its pods still write. Holdfast then <b>holds</b> them: they count as \
     alive until the node is back or has restarted, or somebody declares the pod or the node dead. Kubernetes likewise \
     replaces no pod of a StatefulSet then, but has no condition <code>Held</code>. <b>Clients</b> are programs that write and read \
-    meanwhile. Times count from the end of the setup.</p>";
+    meanwhile. Times count from the beginning of the steps; the clients start earlier.</p>";
 
 pub(crate) fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;").replace('\'', "&#39;")

@@ -34,6 +34,9 @@ use super::process_group::ProcessGroup;
 
 pub(super) const LOADS_MAX: usize = 16;
 const CLIENTS_MAX: u32 = 64;
+/// Transactions must meet, also if only the clients of one pod reach a primary.
+const APPEND_CLIENTS_DEFAULT: u32 = 4;
+const APPEND_EVERY_MS_DEFAULT: u64 = 20;
 const EVERY_MS_MIN: u64 = 10;
 const EVERY_MS_MAX: u64 = 3_600_000;
 const EVERY_MS_DEFAULT: u64 = 100;
@@ -122,11 +125,15 @@ impl FileLoad {
         if RESERVED.contains(&self.name.as_str()) || former.iter().any(|load| load.name == self.name) {
             return Err(format!("name: {:?} is taken", self.name));
         }
-        let clients = self.clients.as_ref().map_or(Some(1), |text| reader.fill(text).parse().ok());
+        let is_append =
+            self.model.as_ref().is_some_and(|model| reader.fill(model).parse() == Ok(history::Model::Append));
+        let default = if is_append { APPEND_CLIENTS_DEFAULT } else { 1 };
+        let clients = self.clients.as_ref().map_or(Some(default), |text| reader.fill(text).parse().ok());
         let clients = clients
             .filter(|count| (1..=CLIENTS_MAX).contains(count))
             .ok_or(format!("clients: expected 1 to {CLIENTS_MAX}"))?;
-        let every_ms = reader.time("every", self.every.as_ref())?.unwrap_or(EVERY_MS_DEFAULT);
+        let default_ms = if is_append { APPEND_EVERY_MS_DEFAULT } else { EVERY_MS_DEFAULT };
+        let every_ms = reader.time("every", self.every.as_ref())?.unwrap_or(default_ms);
         let least_ms = if self.model.is_some() { 1 } else { EVERY_MS_MIN };
         if !(least_ms..=EVERY_MS_MAX).contains(&every_ms) {
             return Err("every: expected 10ms to 1h, or from 1ms for a load with a model".to_owned());

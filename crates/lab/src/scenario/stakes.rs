@@ -54,8 +54,8 @@ pub(super) fn qualify(mut verdict: Verdict, history: &LoadHistory, scenario: &Sc
         return verdict;
     }
     if let Some(reason) = lack(history, scenario, trace) {
-        verdict.conclusion = Conclusion::Undecided;
-        verdict.evidence.insert(0, std::mem::replace(&mut verdict.sentence, format!("undecided: {reason}")));
+        let former = verdict.withdraw(&reason);
+        verdict.evidence.insert(0, former);
         return verdict;
     }
     verdict.evidence.extend(not_covered(history, &trace.facts).iter().map(|part| format!("not covered: {part}")));

@@ -98,6 +98,7 @@ To run it again, with Holdfast installed on Linux, type in this directory:
     {}
 
 If the scenario has Secrets, they have new values. In all other files, {} stands for a value of a Secret or a ConfigMap.
+The scenario has its ConfigMaps in full, and the report shows the scripts among them. Volumes are not in this archive.
 ",
         redaction.text(&outcome.headline),
         files.scenario,

@@ -13,6 +13,8 @@ use super::recorder::{Answer, Request};
 use super::{ModelLoad, Way, database};
 use crate::scenario::containers::{Container, Output, Running, read_errors, read_more};
 
+/// How long a ready-made client may take to start.
+const START_WITHIN: Duration = Duration::from_secs(30);
 /// How much of an answer that cannot be understood is quoted.
 const QUOTED_CHARS_MAX: usize = 200;
 
@@ -74,8 +76,17 @@ impl<'a> Adapter<'a> {
         Self::within(timeout, performing).await
     }
 
+    /// Starts a ready-made client unless it runs. If that took the time of an operation, then on a busy machine each time-out would
+    /// cause the next one. After a failure, the operation tries again and records the reason.
+    pub(super) async fn warm_up(&mut self) {
+        if self.settings.is_some() && self.program.is_none() {
+            Self::within(START_WITHIN, self.ask(json!({"f": "ping"}).to_string(), |_| Ok(Value::Null))).await;
+        }
+    }
+
     /// Calls a function of a ready-made client that is no operation of the history.
     pub(super) async fn call(&mut self, function: &str) -> Result<Value, String> {
+        self.warm_up().await;
         match Self::within(self.timeout, self.ask(json!({"f": function}).to_string(), |value| Ok(value.clone()))).await
         {
             Answer::Done(value) => Ok(value),

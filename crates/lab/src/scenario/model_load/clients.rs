@@ -190,8 +190,12 @@ impl Shared {
     /// Records the version and the role of the server that the ready-made clients of a container reach.
     async fn watch_server(self: Arc<Self>, name: String, container: Container) {
         let Some(Settings { target, .. }) = &self.settings else { return };
-        let server = if target.is_localhost() { name } else { format!("{} from {name}", target.host()) };
-        servers::watch(&self.servers, &self.load.name, &server, &container, self.adapter(&container)).await;
+        let server = |address: &str| match lock(&self.members).pods.iter().find(|(_, pod)| pod.address == address) {
+            _ if target.is_localhost() => name.clone(),
+            Some((pod, _)) => pod.clone(),
+            None => format!("{} at {address}", target.host()),
+        };
+        servers::watch(&self.servers, &self.load.name, server, &container, self.adapter(&container)).await;
     }
 
     /// The containers of the load that run, each with the name of its clients.
@@ -291,6 +295,7 @@ impl Shared {
 
     /// Returns the answer if it was acknowledged.
     async fn perform(&self, caller: &mut Caller, adapter: &mut Adapter<'_>, request: Request) -> Option<Value> {
+        adapter.warm_up().await;
         let began = lock(&self.recorder).begin(caller, &request);
         let answer = adapter.perform(&request).await;
         let value = if let Answer::Done(value) = &answer { Some(value.clone()) } else { None };

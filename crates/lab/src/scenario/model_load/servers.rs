@@ -23,20 +23,26 @@ pub(super) struct Servers {
     pub(super) primaries: roles::Record,
 }
 
-/// Asks as long as the container runs. `server` is the name for the lane of the one that its clients reach.
+/// Asks as long as the container runs. `name_of` gives the name of the server at an address.
 pub(super) async fn watch(
     servers: &Mutex<Servers>,
     load: &str,
-    server: &str,
+    name_of: impl Fn(&str) -> String,
     container: &Container,
     mut adapter: Adapter<'_>,
 ) {
-    let record =
-        |is_primary| lock(servers).primaries.add(format!("primary for {load}"), server, is_primary, duration::now_ms());
+    let mut former: Option<String> = None;
+    let mut record = |primary: Option<String>| {
+        for server in former.iter().chain(&primary) {
+            let is_primary = primary.as_ref() == Some(server);
+            lock(servers).primaries.add(format!("primary for {load}"), server, is_primary, duration::now_ms());
+        }
+        former = primary;
+    };
     while container.is_alive() {
         // A server that does not answer is no primary for its clients, and their operations record the error.
         let status = adapter.call("status").await.unwrap_or_default();
-        record(status["primary"] == true);
+        record(status["address"].as_str().filter(|_| status["primary"] == true).map(&name_of));
         if let Some(version) = status["version"].as_str() {
             let versions = &mut lock(servers).versions;
             if versions.len() < VERSIONS_MAX {
@@ -45,5 +51,5 @@ pub(super) async fn watch(
         }
         tokio::time::sleep(PAUSE).await;
     }
-    record(false);
+    record(None);
 }
