@@ -16,6 +16,8 @@ const OPERATIONS_MAX: usize = 2_000_000;
 const EXACT_MAX: f64 = (1_u64 << 53) as f64;
 /// A longer value is cut off in sentences.
 const SHOWN_CHARS_MAX: usize = 60;
+/// The same for the name of a client. The pods of a set differ only at the ends of their names, so these must fit whole.
+const NAME_CHARS_MAX: usize = 400;
 
 /// The number of a JSON value in its history.
 pub(crate) type Symbol = u32;
@@ -158,7 +160,7 @@ impl History {
     }
 
     pub(crate) fn client_name(&self, client: Symbol) -> String {
-        self.text(client).trim_matches('"').to_owned()
+        shorten(self.texts[client as usize].trim_matches('"'), NAME_CHARS_MAX)
     }
 
     /// Where the entry with a number stands: `line 7`, or `line 1, entry 7` if it is not the first of its line.

@@ -225,3 +225,12 @@ fn a_withdrawn_verdict_names_no_level() {
     found.withdraw("the run broke off");
     assert!(found.strongest_level.is_none() && !found.evidence.concat().contains("strongest"), "{found:?}");
 }
+
+#[test]
+fn a_client_keeps_the_end_of_a_long_name() {
+    let name = format!("new {}-2 on n3 #2", "a".repeat(61));
+    let mut entries = entries("x+1");
+    entries[0].client = json!(name);
+    let history = History::of(Model::Append, &entries).unwrap();
+    assert_eq!(history.client(&history.operations[0]), name);
+}
