@@ -38,6 +38,8 @@ def draw(template, rng, chance, odd):
         value = draw(part, rng, max(chance, 0.4) if name.endswith("?") else chance, odd)
         if name.endswith("?") and rng.random() < odd:
             value = rng.choice([None, None, type(value)(), type(value)(), -1 if type(value) is int else value])
+            if name == "ttlSecondsAfterFinished?" and value == 0:
+                continue
         elif value == {} and part != {} and not isinstance(part, One):
             continue
         drawn[name.rstrip("?")] = value
