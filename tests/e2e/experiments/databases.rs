@@ -98,8 +98,9 @@ fn each_level_of_postgresql_shows_the_anomalies_that_it_allows_and_no_others() {
 fn a_commit_whose_answer_is_cut_off_is_unknown() {
     let place = Cluster::prepared(&[]);
     let text = alone(&place, "experiment scenarios postgresql-isolation").stdout;
+    // With SCRAM, nine logins of an unoptimised program outlast their time-out on a busy machine.
     let server = text[text.find("apply:").unwrap()..text.find("load:").unwrap()]
-        .replace("rm -f pg/", "echo host all app all scram-sha-256 >>pg/pg_hba.conf; rm -f pg/")
+        .replace("rm -f pg/", "echo host all app all password >>pg/pg_hba.conf; rm -f pg/")
         .replace("-D pg", "-D pg -h 0.0.0.0");
     let rest = r#"
 - {apiVersion: v1, kind: Service, metadata: {name: pg}, spec: {selector: {app: pg}, ports: [{port: 5432}]}}
