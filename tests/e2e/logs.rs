@@ -201,7 +201,8 @@ fn a_slow_reader_gets_every_line_also_when_the_agent_starts_again() {
     let mut said = String::new();
     client.stderr.take().expect("stderr is a pipe").read_to_string(&mut said).expect("stderr is text");
     client.wait_in_time().expect("a child can be waited for");
-    assert_eq!(said, "", "nothing is missing");
+    // If the restart takes long, the client says that it waits.
+    assert!(said.lines().all(|line| line.ends_with("; still trying")), "nothing is missing: {said}");
 
     // Without a reader, only the end was kept.
     let said = cluster.run(&["logs", "flood-0", "--tail=290000"]);
