@@ -8,24 +8,29 @@ from subject import Subject
 from templates import DEFINITION, GROUP
 
 
-def first_difference(a, b, path=""):
+def differences(a, b, path=""):
     if isinstance(a, dict) and isinstance(b, dict):
         names = sorted(
             {*a, *b}, key=lambda name: (name == "managedFields", name == "metadata", name == "generation", name)
         )
-        return next(
-            filter(
-                None,
-                (
-                    first_difference(a.get(name, "(absent)"), b.get(name, "(absent)"), f"{path}.{name}")
-                    for name in names
-                ),
-            ),
-            None,
-        )
-    if isinstance(a, list) and isinstance(b, list) and len(a) == len(b):
-        return next(filter(None, (first_difference(*pair, path + "[]") for pair in zip(a, b, strict=False))), None)
-    return None if a == b else (path, a, b)
+        for name in names:
+            yield from differences(a.get(name, "(absent)"), b.get(name, "(absent)"), f"{path}.{name}")
+    elif isinstance(a, list) and isinstance(b, list) and len(a) == len(b):
+        for pair in zip(a, b, strict=True):
+            yield from differences(*pair, path + "[]")
+    elif a != b:
+        yield path, a, b
+
+
+def first_difference(a, b):
+    return next(differences(a, b), None)
+
+
+def with_cause(difference, before, after):
+    """A difference in the generation gets the changes of the spec that the write has made on the reference."""
+    if difference[0] != ".metadata.generation":
+        return difference
+    return *difference, list(differences((before or {}).get("spec"), after.get("spec")))
 
 
 def class_of(what, path):
@@ -65,6 +70,7 @@ class Pair:
         self.count += 1
         a, b = subjects = [Subject(server, kind, server.namespace, f"o{self.count}") for server in self.servers]
         made, found = [], []
+        before = last_change = None
         for step in steps(lambda: a.live):
             made.append(step)
             (code_a, answer_a), (code_b, answer_b) = [subject.write(step) for subject in subjects]
@@ -82,15 +88,17 @@ class Pair:
                 found.append(
                     (
                         f"code {code_a}/{code_b} {verb} " + re.sub(r"\[.*?\]", "[]", causes[0] if causes else "")[:60],
-                        messages,
+                        messages + ([step["body"]] if verb in ("json", "strategic") else []),
                     )
                 )
             elif stored:
-                found.append((class_of("object", stored[0]), stored))
+                found.append((class_of("object", stored[0]), with_cause(stored, before, object_a)))
             elif answered := first_difference(a.comparable(answer_a), b.comparable(answer_b)):
-                found.append((class_of(f"answer of {verb}", answered[0]), answered))
+                details = with_cause(answered, before, a.comparable(answer_a))
+                found.append((class_of(f"answer of {verb}", answered[0]), details))
             elif is_new_a != is_new_b and not kind.is_run:
-                found.append((f"new version {is_new_a}/{is_new_b} {verb}", []))
+                found.append((f"new version {is_new_a}/{is_new_b} {verb}", {"after": last_change}))
+            before, last_change = object_a, step["body"] if is_new_a else last_change
             if stored:
                 break
         for subject in subjects:

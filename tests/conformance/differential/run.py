@@ -62,9 +62,10 @@ def main():
             continue
         counted += 1
         equal += not found
-        for difference, details in dict(found).items():
+        for difference, details in found:
             if name := known_name(kind, difference, details):
                 known[name] += 1
+                print(f"seed {seed}: {name}: {kind} {difference} {json.dumps(details)[:500]}")
             else:
                 unknown[difference].append((seed, kind, steps, details))
     print(f"{pair.writes} writes, of which kube-apiserver has refused {pair.refused}")
