@@ -56,10 +56,29 @@ fn a_write_that_a_matching_webhook_does_not_see_gets_a_warning() {
 }
 
 #[test]
+fn a_pod_is_applied_with_a_warning_if_its_class_or_its_account_is_missing() {
+    let cluster = Cluster::up_with(&SMALL);
+    let pod = |name: &str, field: &str| {
+        format!(
+            "{{apiVersion: v1, kind: Pod, metadata: {{name: {name}}}, spec: {{containers: [{{name: a, image: pause}}], {field}}}}}"
+        )
+    };
+    for (name, field) in [("a", "priorityClassName"), ("b", "runtimeClassName"), ("c", "serviceAccountName")] {
+        assert_has(
+            &apply(&cluster, &pod(name, &format!("{field}: absent"))),
+            &["Kubernetes would refuse", "\"absent\""],
+        );
+    }
+    assert!(!apply(&cluster, &pod("d", "")).contains("would refuse"));
+}
+
+#[test]
 fn each_verb_warns_of_the_webhooks_for_its_operation() {
     let cluster = Cluster::up_with(&SMALL);
     apply(&cluster, &DEPLOYMENT.replace("Deployment", "StatefulSet").replace("replicas:", "serviceName: a, replicas:"));
+    apply(&cluster, DEPLOYMENT);
     let verbs = [
+        ("scale deployment/a --replicas=1", "UPDATE", "deployments/scale"),
         ("scale statefulset/a --replicas=1", "UPDATE", "statefulsets/scale"),
         ("rollout restart statefulset/a", "UPDATE", "statefulsets"),
         ("cordon n1", "UPDATE", "nodes"),

@@ -22,6 +22,7 @@ mod identity;
 mod incoming;
 mod job;
 mod node;
+mod pod_references;
 mod refusal;
 mod size;
 mod status;
@@ -36,9 +37,10 @@ use crate::objects;
 use crate::resource::{Item, Resource};
 use api::patch::PatchKind;
 pub use deletion::Deletion;
-use domain::id::{Key, Name, Revision};
+use domain::id::{Key, Revision};
 use domain::record::{Record, Store, Value as Typed};
-use domain::{Command, DEFAULT_ACCOUNT, ObjectKind, State, StoredKind};
+use domain::{Command, ObjectKind, State, StoredKind};
+pub use pod_references::missing_for_template;
 pub use refusal::{Class, Refusal, Subject};
 pub use schema::validation::Cause;
 use serde_json::Value;
@@ -46,9 +48,6 @@ use std::sync::Arc;
 
 /// The size of the text of an object or a patch in a request.
 pub const JSON_BYTES_MAX: u32 = 3 << 20;
-
-/// The classes that every Kubernetes has.
-const SYSTEM_PRIORITIES: [&str; 2] = ["system-cluster-critical", "system-node-critical"];
 
 /// A request to change one object.
 #[derive(Clone, Debug)]
@@ -356,7 +355,7 @@ impl Planning<'_> {
             return Ok(None);
         }
         if self.live.is_none() {
-            self.check_creation(&object)?;
+            self.check_creation(&object, warnings)?;
         }
         self.validate(&object, warnings)?;
         let json_bytes = self.check_size(&object)?;
@@ -403,7 +402,7 @@ impl Planning<'_> {
     }
 
     /// Refuses a new object that cannot exist now, for example because its namespace or its account is missing.
-    fn check_creation(&self, object: &Value) -> Result<(), Refusal> {
+    fn check_creation(&self, object: &Value, warnings: &mut Vec<String>) -> Result<(), Refusal> {
         let resource = &self.write.resource;
         let namespace = &self.key.namespace;
         if self.kind == ObjectKind::Node {
@@ -430,38 +429,23 @@ impl Planning<'_> {
         if self.state.is_ending(namespace) {
             return Err(Refusal::ending(resource, &self.key));
         }
-        if !self.write.is_of_kubernetes() || !resource.is_namespaced() {
-            return Ok(());
-        }
-        if !self.state.namespaces.contains_key(namespace) {
+        if self.write.is_of_kubernetes() && resource.is_namespaced() && !self.state.namespaces.contains_key(namespace) {
             let namespaces = Resource::find("v1", "namespaces").expect("invariant: namespaces are built in");
             return Err(Refusal::not_found(namespaces, namespace));
         }
+        let spec = &object["spec"];
         if self.kind == ObjectKind::Pod
-            && let Some(why) = self.missing_for_pod(&object["spec"])
+            && let Some(why) =
+                pod_references::missing(self.state, namespace, text(&spec["serviceAccountName"]), |field| {
+                    text(&spec[field])
+                })
         {
-            return Err(Refusal::forbidden(resource, &self.key, &why));
+            if self.write.is_of_kubernetes() {
+                return Err(Refusal::forbidden(resource, &self.key, &why));
+            }
+            warnings.push(format!("Kubernetes would refuse this: {why}"));
         }
         Ok(())
-    }
-
-    /// A sentence about the account or the class that a new pod names, if that does not exist.
-    fn missing_for_pod(&self, spec: &Value) -> Option<String> {
-        let exists = |kind, key: &Key| self.state.meta(ObjectKind::Stored(kind), key).is_some();
-        let account = Key { namespace: self.key.namespace.clone(), name: Name::new(text(&spec["serviceAccountName"])) };
-        if account.name.as_str() != DEFAULT_ACCOUNT && !exists(StoredKind::ServiceAccount, &account) {
-            return Some(format!(
-                "error looking up service account {account}: serviceaccount {:?} not found",
-                account.name
-            ));
-        }
-        let lacks = |kind, name: &str| !name.is_empty() && !exists(kind, &Key::cluster_wide(name));
-        let priority = text(&spec["priorityClassName"]);
-        if lacks(StoredKind::PriorityClass, priority) && !SYSTEM_PRIORITIES.contains(&priority) {
-            return Some(format!("there is no PriorityClass {priority:?}"));
-        }
-        let runtime = text(&spec["runtimeClassName"]);
-        lacks(StoredKind::RuntimeClass, runtime).then(|| format!("there is no RuntimeClass {runtime:?}"))
     }
 }
 

@@ -461,9 +461,9 @@ fn the_name_of_an_account_overrides_its_alias_in_both_apis() {
     let (mut cluster, set) = (Cluster::new(), set());
     cluster.put(&set).unwrap();
     let mut export = cluster.get(&set);
-    export["spec"]["template"]["spec"]["serviceAccountName"] = DEFAULT_ACCOUNT.into();
+    export["spec"]["template"]["spec"]["serviceAccountName"] = domain::DEFAULT_ACCOUNT.into();
     cluster.apply_typed(&export);
-    assert_eq!(cluster.state().sets[&Key::new("default", "db")].spec.template.account(), DEFAULT_ACCOUNT);
+    assert_eq!(cluster.state().sets[&Key::new("default", "db")].spec.template.account(), domain::DEFAULT_ACCOUNT);
 }
 
 #[test]

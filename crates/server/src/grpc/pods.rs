@@ -28,6 +28,7 @@ impl v1::pods_server::Pods for Pods {
         let outcome = self.0.execute(request, requests::apply_pod).await?;
         let mut reply = applied::<v1::PodReply>(&outcome)?;
         reply.get_mut().warnings.extend(self.0.registry.template_warnings(&outcome));
+        reply.get_mut().warnings.extend(outcome.reference_warning());
         Ok(reply)
     }
 

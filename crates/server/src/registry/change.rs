@@ -95,6 +95,14 @@ impl Outcome {
     pub(crate) fn record(&self) -> Option<Record> {
         self.kind.store.find(&self.committed.state, &self.key)
     }
+
+    /// The warning for an applied pod whose account or class does not exist.
+    pub(crate) fn reference_warning(&self) -> Option<String> {
+        let record = self.record()?;
+        let template = super::template_warnings::template_of(&record)?;
+        let why = resources::write::missing_for_template(&self.committed.state, &self.key.namespace, template)?;
+        Some(format!("Kubernetes would refuse this: {why}"))
+    }
 }
 
 impl Registry {

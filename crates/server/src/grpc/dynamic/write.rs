@@ -16,6 +16,7 @@ use resources::write::{Content, Deletion, JSON_BYTES_MAX, Part, UnknownFields, W
 use resources::{Item, Resource};
 use schema::size::{ReadError, parse_json};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(super) async fn apply(
@@ -106,7 +107,7 @@ async fn execute(
     is_dry_run: bool,
 ) -> Result<Written, ApiError> {
     let resource = Arc::clone(&write.resource);
-    let subresource = if write.part == Part::Status { "status" } else { "" };
+    let subresources = subresources_of(&write);
     let is_deletion = matches!(write.content, Content::Delete(_));
     let mut written = registry.write(context, write, request_id, is_dry_run).await?;
     // Clients take the warnings of a deletion's dry run for those about its storage.
@@ -118,16 +119,32 @@ async fn execute(
             Some(_) => "UPDATE",
             None => "CREATE",
         };
-        let unseen = Unseen {
-            resource: &resource,
-            subresource,
-            operation,
-            namespace: &record.key.namespace,
-            labels: &record.meta().labels,
-        };
-        written.warnings.extend(registry.webhooks().warn_of(&registry.forward().core().state(), unseen));
+        let state = registry.forward().core().state();
+        let (namespace, labels) = (&record.key.namespace, &record.meta().labels);
+        let warnings = subresources.iter().flat_map(|subresource| {
+            registry
+                .webhooks()
+                .warn_of(&state, Unseen { resource: &resource, subresource, operation, namespace, labels })
+        });
+        written.warnings.extend(warnings.collect::<BTreeSet<_>>());
     }
     Ok(written)
+}
+
+/// The subresources to which a client of Kubernetes might send this write. The empty name stands for the object itself.
+fn subresources_of(write: &Write) -> &'static [&'static str] {
+    let is_of_replicas = match &write.content {
+        Content::Patch(_, Value::Array(operations)) => operations.iter().all(|one| one["path"] == "/spec/replicas"),
+        Content::Patch(_, patch) => *patch == json!({"spec": {"replicas": patch["spec"]["replicas"]}}),
+        _ => false,
+    };
+    if write.part == Part::Status {
+        &["status"]
+    } else if is_of_replicas && write.resource.subresources().contains(&"scale") {
+        &["", "scale"]
+    } else {
+        &[""]
+    }
 }
 
 fn write_of(resource: &Arc<Resource>, key: Key, content: Content, expected: Option<u64>) -> Write {
