@@ -43,6 +43,9 @@ pub struct Verdict {
     /// For transactions: the strongest level that the history keeps. `None` if it keeps none, or is undecided.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub strongest_level: Option<Level>,
+    /// For transactions that pass: whether they ran one after the other, so that any single server would have passed.
+    #[serde(skip)]
+    pub lacks_contention: bool,
 }
 
 /// A transaction of a cycle, and the reason why it precedes the next one. The last one precedes the first.
@@ -95,6 +98,7 @@ impl Verdict {
             cycle: Vec::new(),
             anomalies: Vec::new(),
             strongest_level: None,
+            lacks_contention: false,
         }
     }
 

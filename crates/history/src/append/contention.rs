@@ -18,8 +18,7 @@ struct Ends {
 
 impl History {
     /// Whether two acknowledged transactions have overlapped on a key to which one of them appends.
-    #[must_use]
-    pub fn has_contention(&self) -> bool {
+    pub(super) fn has_contention(&self) -> bool {
         let mut acknowledged: Vec<_> = self.operations.iter().filter(|one| one.outcome == Kind::Ok).collect();
         acknowledged.sort_by_key(|one| one.began);
         let mut ends = HashMap::<Symbol, Ends>::default();

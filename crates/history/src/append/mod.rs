@@ -87,7 +87,8 @@ fn pass(words: &Words<'_>, level: Level) -> Verdict {
     let count = words.history.operations.iter().filter(|one| one.outcome == Kind::Ok).count();
     let sentence = format!("no anomaly that {level} forbids was seen in {count} acknowledged transactions");
     let mut verdict = Verdict::new(Conclusion::Right, sentence);
-    if words.history.has_invocations && !words.history.has_contention() {
+    verdict.lacks_contention = words.history.has_invocations && !words.history.has_contention();
+    if verdict.lacks_contention {
         verdict.evidence.push(format!("not covered: {}", contention::NO_CONTENTION));
     }
     verdict

@@ -53,6 +53,13 @@ fn all_forms_of_a_history_get_the_same_verdict() {
 }
 
 #[test]
+fn the_invocation_of_a_read_may_leave_out_its_nil() {
+    let short = TRANSACTIONS.replace(r#"["r", "x", null]"#, r#"["r", "x"]"#).replacen("[:r :y nil]", "[:r :y]", 1);
+    assert_ne!(short, TRANSACTIONS);
+    assert_eq!(verdict(Model::Append, &short), verdict(Model::Append, TRANSACTIONS));
+}
+
+#[test]
 fn entries_that_share_a_line_stay_distinct() {
     let found = verdict(Model::Register, &STALE_READ.replacen('\n', " ", 2));
     assert_eq!(found.blamed, [3]);

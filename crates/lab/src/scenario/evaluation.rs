@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use cli::past::spans::Span;
 use cli::past::trace::{StepDone, Trace, is_of_config, seconds};
 use domain::{Event, State};
-use history::{Conclusion, History, Level, Model, NO_CONTENTION, Verdict};
+use history::{Conclusion, History, Level, Verdict};
 use serde::Serialize;
 
 use super::checks::Checked;
@@ -168,14 +168,7 @@ impl Evaluator<'_> {
         let origin_ns = self.trace.facts.began_ms.saturating_sub(recorded.began_ms) * 1_000_000;
         let verdict = match History::of(recorded.model, &recorded.entries) {
             Ok(history) => {
-                let mut verdict = history::judge(&history, origin_ns, level);
-                if recorded.model == Model::Append
-                    && verdict.conclusion == Conclusion::Right
-                    && !history.has_contention()
-                {
-                    verdict.withdraw(&format!("{NO_CONTENTION}: give the load more `clients`, or a shorter `every`"));
-                }
-                stakes::qualify(verdict, recorded, self.scenario, self.trace)
+                stakes::qualify(history::judge(&history, origin_ns, level), recorded, self.scenario, self.trace)
             }
             Err(error) => Verdict::new(Conclusion::Undecided, format!("undecided: {}: {error}", recorded.file())),
         };

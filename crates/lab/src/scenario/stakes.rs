@@ -6,13 +6,15 @@ use cli::commands::fault::injection::Injection;
 use cli::output::print::some_names;
 use cli::past::spans::{is_of_user, short};
 use cli::past::trace::{Facts, LoadHistory, Process, Trace};
-use history::{Conclusion, Verdict};
+use history::{Conclusion, Kind, NO_CONTENTION, Verdict};
 use local_cluster::{Endpoint, Fault};
 
 use super::{Scenario, Step};
 
 /// A fault that takes no time is recorded when its processes have ended, which may be so much later.
 const RECORDED_WITHIN_MS: u64 = 5_000;
+/// Fewer acknowledged operations rarely show an anomaly, even in a program that is full of them.
+const ACKNOWLEDGED_MIN: usize = 20;
 
 /// `NAMESPACE/NAME` of the pods that ran under a fault, or were killed by it.
 pub(crate) fn touched_pods<'a>(fault: &Fault, facts: &'a Facts) -> BTreeSet<&'a str> {
@@ -53,7 +55,7 @@ pub(super) fn qualify(mut verdict: Verdict, history: &LoadHistory, scenario: &Sc
     if verdict.conclusion != Conclusion::Right {
         return verdict;
     }
-    if let Some(reason) = lack(history, scenario, trace) {
+    if let Some(reason) = lack(&verdict, history, scenario, trace).or_else(|| starvation(history)) {
         let former = verdict.withdraw(&reason);
         verdict.evidence.insert(0, former);
         return verdict;
@@ -66,8 +68,24 @@ fn has_write_since(history: &LoadHistory, facts: &Facts, since_ms: u64) -> bool 
     facts.changes.iter().any(|change| change.load == history.load && change.is_done && change.at_ms >= since_ms)
 }
 
-fn lack(history: &LoadHistory, scenario: &Scenario, trace: &Trace) -> Option<String> {
+/// A load may be small on purpose. It is starved if it is small because its operations got no response.
+fn starvation(history: &LoadHistory) -> Option<String> {
+    let before_final_reads = || history.entries.iter().take_while(|entry| !entry.is_final);
+    let count = |kind| before_final_reads().filter(|entry| entry.kind == kind).count();
+    let (acknowledged, unknown) = (count(Kind::Ok), count(Kind::Info));
+    (acknowledged < ACKNOWLEDGED_MIN && acknowledged < unknown).then(|| {
+        format!(
+            "only {acknowledged} operations were acknowledged, and {unknown} have an unknown outcome: give the load more \
+             time, or a longer `timeout`"
+        )
+    })
+}
+
+fn lack(verdict: &Verdict, history: &LoadHistory, scenario: &Scenario, trace: &Trace) -> Option<String> {
     let facts = &trace.facts;
+    if verdict.lacks_contention {
+        return Some(format!("{NO_CONTENTION}: give the load more `clients`, or a shorter `every`"));
+    }
     if let Some(step) = failed_faults(scenario, facts).first() {
         return Some(format!("the fault of line {} did not take effect", step.place.line));
     }
@@ -154,7 +172,7 @@ mod tests {
         }
     }
 
-    fn verdict(facts: Facts) -> (Conclusion, String) {
+    fn verdict(facts: Facts, entries: &[history::Entry]) -> (Conclusion, String) {
         let pods = ["default/db-0", "default/db-1"].map(str::to_owned).into();
         let history = LoadHistory {
             load: "w".into(),
@@ -162,7 +180,7 @@ mod tests {
             began_ms: 0,
             pods,
             versions: [].into(),
-            entries: [].into(),
+            entries: entries.into(),
         };
         let scenario = crate::scenario::parse("steps: [{do: fault crash pod/db-0, mayFail: true}]", "data").unwrap();
         let right = Verdict::new(Conclusion::Right, "kept".into());
@@ -187,15 +205,36 @@ mod tests {
             (cut(pod("db-0"), &[]), PodLinks::All, 150, Right, "after the faults had ended"),
             (cut(pod("db-0"), &[]), PodLinks::All, 99, Undecided, "from the first fault on, at +0.1s; kept"),
         ] {
-            let found = verdict(facts(kind.clone(), links, write_ms));
+            let found = verdict(facts(kind.clone(), links, write_ms), &[]);
             assert!(found.0 == conclusion && found.1.ends_with(end), "{kind}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn a_handful_of_operations_among_more_of_unknown_outcome_is_no_pass() {
+        use Conclusion::{Right, Undecided};
+        let entries = |kind: &str, is_final: bool, count: usize| {
+            let entry = serde_json::json!({"type": kind, "process": 0, "f": "read", "final": is_final});
+            vec![serde_json::from_value::<history::Entry>(entry).unwrap(); count]
+        };
+        for (acknowledged, unknown, expected) in
+            [(8, 48, Undecided), (19, 20, Undecided), (20, 99, Right), (8, 8, Right)]
+        {
+            let all = [
+                entries("ok", false, acknowledged),
+                entries("info", false, unknown),
+                entries("invoke", true, 1),
+                entries("ok", false, 1),
+            ];
+            let (conclusion, text) = verdict(facts(cut(N1.into(), &[]), PodLinks::All, 300), &all.concat());
+            assert_eq!(conclusion, expected, "{acknowledged} and {unknown}: {text}");
         }
     }
 
     #[test]
     fn a_fault_that_may_fail_and_has_failed_leaves_a_history_undecided() {
         let steps = vec![StepDone { error: Some("no running container".into()), ..StepDone::default() }];
-        let (conclusion, text) = verdict(Facts { steps, ..Facts::default() });
+        let (conclusion, text) = verdict(Facts { steps, ..Facts::default() }, &[]);
         assert!(conclusion == Conclusion::Undecided && text.contains("line 1 did not take effect"), "{text}");
     }
 }
