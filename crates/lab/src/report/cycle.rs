@@ -4,6 +4,7 @@
 use history::CycleStep;
 
 use super::html::escape;
+use super::proof::period;
 
 /// The part that the ids of a transaction's box and of its mark share. Names of loads need no escapes.
 pub(super) fn id(load: &str, step: &CycleStep) -> String {
@@ -14,16 +15,14 @@ pub(super) fn draw(load: &str, cycle: &[CycleStep]) -> String {
     if cycle.is_empty() {
         return String::new();
     }
-    let seconds = |at_ns: i64| format!("{:+.3}s", at_ns as f64 / 1e9);
     let step = |step: &CycleStep| {
         let id = id(load, step);
         let [name, client, sentence] = [&step.name, &step.client, &step.sentence].map(|text| escape(text));
-        let began = seconds(step.began_ns);
-        let ended = step.ended_ns.map_or_else(|| "unknown".to_owned(), seconds);
+        let times = period(step.began_ns, step.ended_ns);
         let operations: String = step.operations.iter().map(|one| format!("<code>{}</code> ", escape(one))).collect();
         format!(
-            "<div class=transaction id='box-{id}'><a href='#mark-{id}'><b>{name}</b></a> <span class=aside>{client}, {began} to \
-             {ended}</span><div>{operations}</div></div><div class=dependency><b>{}</b> {sentence}</div>",
+            "<div class=transaction id='box-{id}'><a href='#mark-{id}'><b>{name}</b></a> <span class=aside>{client}, \
+             {times}</span><div>{operations}</div></div><div class=dependency><b>{}</b> {sentence}</div>",
             step.dependency
         )
     };

@@ -313,9 +313,9 @@ fn comparisons(outcome: &Outcome) -> String {
     let more = more.map(|more| format!(" result.json has {more} more.")).unwrap_or_default();
     let tables: String = outcome.others.iter().take(COMPARISONS_MAX).map(one).collect();
     format!(
-        "{tables}<p class=aside>Worked out from the default timeouts of each scheduler; none of them was run. The rules \
-         hold only while nobody intervenes: a force-delete starts a second copy on Kubernetes, too. “Away” is the time \
-         without a copy on a node that the servers could reach.{more}</p>"
+        "{tables}<p class=aside>The first row was observed. The others are worked out from the default timeouts of each \
+         scheduler, and hold only while no person and no operator intervenes: a force-delete starts a second copy on \
+         Kubernetes, too. “Away” is the time without a copy on a node that the servers could reach.{more}</p>"
     )
 }
 

@@ -103,7 +103,7 @@ impl Decision {
     /// The cells for [`COLUMNS`].
     pub(crate) fn cells(&self) -> Vec<String> {
         let about = if self.source.is_some() { "about " } else { "" };
-        let never = if self.source.is_some() { "never" } else { "evidence, or a person's word" };
+        let never = if self.source.is_some() { "never" } else { "a restart, removal or force-delete" };
         vec![
             self.rule.clone(),
             self.replaces_after_ms.map_or_else(|| never.to_owned(), duration::format_ms),
@@ -124,7 +124,7 @@ impl Comparison {
             "went on running there".to_owned()
         };
         format!(
-            "{node} was silent for {} from {:+.1}s on; {pod} {ran}",
+            "{node} was silent for {} after its last heartbeat at {:+.1}s; {pod} {ran}",
             seconds(self.silent_ms),
             self.since_ms as f64 / 1_000.0
         )

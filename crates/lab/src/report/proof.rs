@@ -5,6 +5,12 @@ use history::{Function, ProofStep};
 use super::html::escape;
 use super::time_line::lane_name;
 
+/// `+1.250s to +1.300s`. An operation of unknown outcome has no end.
+pub(super) fn period(began_ns: i64, ended_ns: Option<i64>) -> String {
+    let seconds = |at_ns: i64| format!("{:+.3}s", at_ns as f64 / 1e9);
+    format!("{} to {}", seconds(began_ns), ended_ns.map_or_else(|| "unknown".to_owned(), seconds))
+}
+
 pub(super) fn draw(proof: &[ProofStep]) -> String {
     if proof.is_empty() {
         return String::new();
@@ -24,9 +30,7 @@ pub(super) fn draw(proof: &[ProofStep]) -> String {
             Function::Read => "seen",
             Function::Add | Function::Write | Function::Cas | Function::Txn => "leader",
         };
-        let seconds = |at_ns: i64| format!("{:+.3}s", at_ns as f64 / 1e9);
-        let times =
-            format!("{} to {}", seconds(step.began_ns), step.ended_ns.map_or_else(|| "unknown".to_owned(), seconds));
+        let times = period(step.began_ns, step.ended_ns);
         let left = percent(step.began_ns).abs();
         let width = step.ended_ns.map_or(100.0, percent) - left;
         let text = escape(&step.text);
