@@ -38,6 +38,26 @@ fn sentinel_loses_writes_and_the_report_has_its_version_and_both_primaries() {
 }
 
 #[test]
+#[ignore = "needs redis-server and user namespaces"]
+fn the_lane_of_the_primary_behind_a_headless_service_follows_a_failover() {
+    let place = Cluster::prepared(&[]);
+    let scenario = r#"
+cluster: {servers: 1, nodes: 1}
+apply: ['example:redis']
+load: [{name: writes, model: set, in: pods -l app=redis, client: 'redis://redis?target_session_attrs=primary'}]
+steps:
+- {at: 3s, do: "exec redis-0 -- sh -c 'redis-cli -h $POD_IP failover'", prints: OK}
+- {do: "exec redis-0 -- sh -c 'redis-cli -h $POD_IP role'", prints: connected, retry: 60s}
+"#;
+    place.file("mine.yaml", scenario);
+    let said = alone(&place, "experiment run mine.yaml");
+    assert!(said.code == Some(0) && said.stdout.contains(KEPT), "{said:#?}");
+    let page = read(&place, "holdfast-runs/mine-1/report.html");
+    let was_primary = |ordinal| page.contains(&format!("title='primary for writes: redis-{ordinal}"));
+    assert!(was_primary(0) && (was_primary(1) || was_primary(2)));
+}
+
+#[test]
 #[ignore = "needs redis-server, root and loop devices"]
 fn redis_outlasts_a_power_loss_only_if_it_syncs() {
     has_verdicts_with(

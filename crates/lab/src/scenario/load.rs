@@ -26,7 +26,6 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::beside;
 use super::containers::Containers;
-use super::database::SecretKey;
 use super::expectation::RESERVED;
 use super::file::Reader;
 use super::model_load::{ModelClients, ModelLoad, remove_client_pods};
@@ -38,6 +37,8 @@ const CLIENTS_MAX: u32 = 64;
 const APPEND_CLIENTS_DEFAULT: u32 = 4;
 const APPEND_EVERY_MS_DEFAULT: u64 = 20;
 const EVERY_MS_MIN: u64 = 10;
+/// A ready-made client needs only a few milliseconds for an operation.
+const MODEL_EVERY_MS_MIN: u64 = 1;
 const EVERY_MS_MAX: u64 = 3_600_000;
 const EVERY_MS_DEFAULT: u64 = 100;
 /// When so many changes are recorded, the clients stop.
@@ -113,9 +114,9 @@ pub(super) struct FileLoad {
     pub(super) cas: Option<String>,
     pub(super) fails_with: Option<Vec<u8>>,
     pub(super) client: Option<String>,
-    pub(super) password: Option<SecretKey>,
+    pub(super) password: Option<serde_json::Value>,
     pub(super) isolation: Option<String>,
-    pub(super) before: Option<Vec<String>>,
+    pub(super) before: Option<serde_json::Value>,
     pub(super) operations: Option<Vec<history::Function>>,
 }
 
@@ -125,8 +126,13 @@ impl FileLoad {
         if RESERVED.contains(&self.name.as_str()) || former.iter().any(|load| load.name == self.name) {
             return Err(format!("name: {:?} is taken", self.name));
         }
-        let is_append =
-            self.model.as_ref().is_some_and(|model| reader.fill(model).parse() == Ok(history::Model::Append));
+        let program =
+            self.run.as_ref().map(|text| reader.words(text)).transpose().map_err(|error| format!("run: {error}"))?;
+        if program.as_ref().is_some_and(Vec::is_empty) {
+            return Err("run: expected a program".to_owned());
+        }
+        let model = ModelLoad::read(&self, program.as_ref(), reader)?;
+        let is_append = model.as_ref().is_some_and(|load| load.model == history::Model::Append);
         let default = if is_append { APPEND_CLIENTS_DEFAULT } else { 1 };
         let clients = self.clients.as_ref().map_or(Some(default), |text| reader.fill(text).parse().ok());
         let clients = clients
@@ -134,16 +140,10 @@ impl FileLoad {
             .ok_or(format!("clients: expected 1 to {CLIENTS_MAX}"))?;
         let default_ms = if is_append { APPEND_EVERY_MS_DEFAULT } else { EVERY_MS_DEFAULT };
         let every_ms = reader.time("every", self.every.as_ref())?.unwrap_or(default_ms);
-        let least_ms = if self.model.is_some() { 1 } else { EVERY_MS_MIN };
+        let least_ms = if model.is_some() { MODEL_EVERY_MS_MIN } else { EVERY_MS_MIN };
         if !(least_ms..=EVERY_MS_MAX).contains(&every_ms) {
             return Err("every: expected 10ms to 1h, or from 1ms for a load with a model".to_owned());
         }
-        let program =
-            self.run.as_ref().map(|text| reader.words(text)).transpose().map_err(|error| format!("run: {error}"))?;
-        if program.as_ref().is_some_and(Vec::is_empty) {
-            return Err("run: expected a program".to_owned());
-        }
-        let model = ModelLoad::read(&self, program.as_ref(), reader)?;
         let at = self
             .at
             .map(|text| Selector::parse(&reader.fill(&text), "default"))

@@ -37,7 +37,7 @@ pub fn run(_arguments: Vec<OsString>) -> ExitCode {
 /// A key of a Secret in the namespace of the load's pods.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(in crate::scenario) struct SecretKey {
+struct SecretKey {
     secret: String,
     key: String,
 }
@@ -60,18 +60,24 @@ impl Database {
         if isolation.is_some() && matches!(target.protocol(), Protocol::Resp) {
             return Err("isolation: RESP has no levels to choose from".to_owned());
         }
+        // The parser's own message would quote a password.
+        let password = given.password.as_ref().map(SecretKey::deserialize).transpose();
+        let password =
+            password.map_err(|_| "password: expected the key of a Secret, as in {secret: NAME, key: KEY}")?;
+        let before = given.before.as_ref().map(Vec::<String>::deserialize).transpose();
+        let before = before.map_err(|_| "before: expected a list of statements, as in ['set a = 1']")?;
         let fill =
             |SecretKey { secret, key }: &SecretKey| SecretKey { secret: reader.fill(secret), key: reader.fill(key) };
         Ok(Self {
             target,
-            password: given.password.as_ref().map(fill),
+            password: password.as_ref().map(fill),
             data: match model {
                 Model::Set => Data::Set,
                 Model::Register => Data::Register,
                 Model::Append => Data::Lists,
             },
             isolation,
-            before: given.before.iter().flatten().map(|statement| reader.fill(statement)).collect(),
+            before: before.iter().flatten().map(|statement| reader.fill(statement)).collect(),
         })
     }
 

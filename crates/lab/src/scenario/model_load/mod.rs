@@ -208,6 +208,8 @@ mod tests {
             ("model: set, in: pods, client: 'redis://a', add: a", "takes the place of the commands"),
             ("model: set, in: pods, client: 'redis://a', isolation: serializable", "RESP has no levels"),
             ("model: set, in: pods, client: 'mysql://u@a/d', isolation: high", "isolation: "),
+            ("model: set, in: pods, client: 'redis://a', password: hunter2", "{secret: NAME, key: KEY}"),
+            ("model: set, in: pods, client: 'redis://a', before: select 1", "before: expected a list"),
             ("model: set, in: pods, client: 'http://a'", "client: "),
             ("model: set, in: pods, add: a", "a set needs `add` and `read`"),
             ("model: set, in: pods, add: a, read: r, write: w", "a set needs `add` and `read`"),
