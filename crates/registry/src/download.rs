@@ -61,7 +61,8 @@ impl Download {
             };
             let mut reported = None;
             while !try_lock(&lock)? {
-                let progress = progress_in(&dir).unwrap_or(Progress::WaitingForOther);
+                // The other one removes its files before it unlocks.
+                let progress = progress_in(&dir).or(reported).unwrap_or(Progress::WaitingForOther);
                 if reported.replace(progress) != Some(progress) {
                     report(progress);
                 }
