@@ -1,18 +1,22 @@
 //! Selectors: words that stand for servers, nodes or pods, such as `leader` or `node of pod/web-1`. They are resolved when
 //! their command is carried out, in the same way for real and simulated clusters.
 
+mod pods;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use local_cluster::{Endpoint, ProcessName};
 use sim::chance::{Chance, Stream};
 
+pub use self::pods::SomePods;
 use crate::error::CliError;
 
 const EXPECTED: &str = "expected a server (s1), a node (n1), a pod (pod/NAME), leader, followers, servers, nodes, all, \
-                        stopped, any server, any 2 nodes, node of pod/NAME or zone/NAME";
+                        stopped, any server, any 2 nodes, node of pod/NAME, zone/NAME, pods, any pod, or \
+                        minority or majority of pods with LABEL=VALUE";
 
-/// A name, or a description of some servers or nodes.
+/// A name, or a description of some servers, nodes or pods.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Selector {
     Named(Endpoint),
@@ -31,6 +35,7 @@ pub enum Selector {
     NodeOf(Endpoint),
     /// The nodes with this label `topology.kubernetes.io/zone`.
     Zone(String),
+    Pods(SomePods),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,7 +97,7 @@ impl Selector {
             [word] => pod(word).or_else(|| process(word).map(Endpoint::Process)).map(Self::Named),
             _ => None,
         };
-        selector.ok_or_else(|| {
+        selector.or_else(|| SomePods::parse(text, namespace).map(Self::Pods)).ok_or_else(|| {
             CliError::usage(format!("invalid name {text:?}: {EXPECTED}")).inspect_with("holdfast status")
         })
     }
@@ -121,6 +126,7 @@ impl fmt::Display for Selector {
             Self::Any { count: 1, sort } => write!(f, "any {}", word(sort)),
             Self::Any { count, sort } => write!(f, "any {count} {}s", word(sort)),
             Self::NodeOf(pod) => write!(f, "node of {pod}"),
+            Self::Pods(pods) => pods.fmt(f),
             Self::Zone(zone) => write!(f, "zone/{zone}"),
         }
     }
@@ -131,13 +137,15 @@ pub fn join_words(words: Vec<String>) -> Vec<String> {
     let Some(verb) = words.iter().take_while(|word| *word != "--").position(|word| word == "fault") else {
         return words;
     };
+    let is_of_pods = |text: &str| text.split([' ', ',', '=']).any(|word| word == "pod" || word == "pods");
     let mut joined: Vec<String> = Vec::new();
     for (index, word) in words.into_iter().enumerate() {
         let last = joined.last().filter(|_| verb < index).and_then(|last| last.rsplit([',', '=']).next());
         let goes_on = match last.unwrap_or_default().split(' ').collect::<Vec<_>>()[..] {
-            ["any"] | ["node", "of"] => true,
+            _ if word == "with" || word == "and" => joined.last().is_some_and(|last| verb < index && is_of_pods(last)),
+            ["any"] | ["node" | "minority" | "majority", "of"] | [_, .., "with" | "and"] => true,
             ["any", count] => count.parse::<usize>().is_ok(),
-            ["node"] => word == "of",
+            ["node" | "minority" | "majority"] => word == "of",
             _ => false,
         };
         match joined.last_mut() {
@@ -158,6 +166,8 @@ pub struct Sight {
     pub homes: BTreeMap<Endpoint, ProcessName>,
     /// The zones of the nodes, if a selector names one.
     pub zones: BTreeMap<ProcessName, String>,
+    /// The pods from which each selector of pods chooses.
+    pub pods: BTreeMap<SomePods, Vec<Endpoint>>,
     /// Decides `any`.
     pub seed: u64,
     /// Each selector that was resolved, with its result: `leader (s1)`.
@@ -172,8 +182,16 @@ impl Sight {
         };
         let running = |sort| of_sort(Some(sort)).filter(|name| !self.stopped.contains(name));
         let leader = || self.leader.ok_or_else(|| none("no server leads"));
-        let mut found: Vec<ProcessName> = match selector {
+        let found: Vec<ProcessName> = match selector {
             Selector::Named(name) => return Ok(vec![name.clone()]),
+            Selector::Pods(some) => {
+                let all = self.pods.get(some).ok_or_else(|| none("the simulator takes pods only by their names"))?;
+                let count = some.count(all.len());
+                if !(1..=all.len()).contains(&count) {
+                    return Err(none(&format!("the number of such pods on nodes is {}", all.len())));
+                }
+                return Ok(self.note(selector, self.draw(all.clone(), count)));
+            }
             Selector::Leader => vec![leader()?],
             Selector::Followers => {
                 leader().map(|leader| running(Sort::Server).filter(|name| *name != leader).collect())?
@@ -188,21 +206,30 @@ impl Sight {
             }
             Selector::Zone(zone) => self.zones.iter().filter(|(_, own)| *own == zone).map(|(node, _)| *node).collect(),
             Selector::Any { count, sort } => {
-                let mut left: Vec<ProcessName> = running(*sort).collect();
+                let left: Vec<ProcessName> = running(*sort).collect();
                 if left.len() < *count {
                     return Err(none(&format!("only {} run", left.len())));
                 }
-                let mut chance = Chance::new(self.seed.wrapping_add(self.resolved.len() as u64), Stream::Processes);
-                (0..*count).map(|_| left.remove(chance.below(left.len() as u64) as usize)).collect()
+                self.draw(left, *count)
             }
         };
         if found.is_empty() {
             return Err(none("there is none"));
         }
+        Ok(self.note(selector, found.into_iter().map(Endpoint::Process).collect()))
+    }
+
+    fn draw<T>(&self, mut left: Vec<T>, count: usize) -> Vec<T> {
+        let mut chance = Chance::new(self.seed.wrapping_add(self.resolved.len() as u64), Stream::Processes);
+        (0..count).map(|_| left.remove(chance.below(left.len() as u64) as usize)).collect()
+    }
+
+    /// Sorts and records the result of a selector.
+    fn note(&mut self, selector: &Selector, mut found: Vec<Endpoint>) -> Vec<Endpoint> {
         found.sort_unstable();
         let names: Vec<String> = found.iter().map(ToString::to_string).collect();
         self.resolved.push(format!("{selector} ({})", names.join(", ")));
-        Ok(found.into_iter().map(Endpoint::Process).collect())
+        found
     }
 }
 
@@ -219,6 +246,7 @@ mod tests {
             leader: Some(name("s2")),
             homes: [(pod, name("n3"))].into(),
             zones: [("n1", "a"), ("n2", "b"), ("n3", "a")].map(|(node, zone)| (name(node), zone.to_owned())).into(),
+            pods: BTreeMap::new(),
             seed,
             resolved: Vec::new(),
         }
@@ -261,11 +289,36 @@ mod tests {
     }
 
     #[test]
+    fn a_share_of_pods_has_its_size_or_is_refused() {
+        for (text, total, expected) in [
+            ("pods with a=b and c", 3, Some(3)),
+            ("any pod", 3, Some(1)),
+            ("any 4 pods", 3, None),
+            ("minority of pods", 4, Some(1)),
+            ("minority of pods", 5, Some(2)),
+            ("minority of pods", 2, None),
+            ("majority of pods", 4, Some(3)),
+            ("majority of pods", 0, None),
+        ] {
+            let some = SomePods::parse(text, "default").unwrap();
+            assert_eq!(some.to_string(), text);
+            let pods = (0..total).map(|n| Endpoint::Pod { namespace: "default".into(), name: n.to_string() });
+            let mut sight = Sight { pods: [(some.clone(), pods.collect())].into(), ..Sight::default() };
+            let found = sight.resolve(&Selector::Pods(some)).ok();
+            assert_eq!(found.map(|pods| BTreeSet::from_iter(pods).len()), expected, "{text} of {total}");
+        }
+        assert_eq!(SomePods::parse("pods with ", "default"), None);
+    }
+
+    #[test]
     fn the_words_of_a_selector_need_no_quotes() {
         for (line, expected) in [
             ("fault kill any 2 nodes --for 1s", "fault|kill|any 2 nodes|--for|1s"),
             ("fault delay any server 5ms --from=node of pod/a", "fault|delay|any server|5ms|--from=node of pod/a"),
             ("fault split leader,node of pod/a,any node", "fault|split|leader,node of pod/a,any node"),
+            ("fault delay any pod with a=b and c 5ms", "fault|delay|any pod with a=b and c|5ms"),
+            ("fault split minority of pods --from=pods with a=b", "fault|split|minority of pods|--from=pods with a=b"),
+            ("fault damage pod/a with bit", "fault|damage|pod/a|with|bit"),
             ("fault kill any --for 1s", "fault|kill|any|--for|1s"),
             ("exec a -- fault any node", "exec|a|--|fault|any|node"),
             ("get node of", "get|node|of"),

@@ -17,11 +17,14 @@ use crate::commands::list;
 use crate::commands::page::{self, Page};
 use crate::commands::share::{self, Share};
 use crate::scenario::{built_in, random, run};
+use crate::search::{self, Search};
 use crate::sim::{self, Simulate};
 
 const SELECTORS: &str = "\
 Wherever a server or a node can be named, so can: leader, followers, servers,
-nodes, all, stopped, any server, any 2 nodes, node of pod/web-1.";
+nodes, all, stopped, any server, any 2 nodes, node of pod/web-1.
+For pods: pods, any pod, any 2 pods, minority of pods, majority of pods; each
+may go on with labels, as in: any pod with app=db and role=replica.";
 
 /// The verbs `fault` and `experiment`. The hidden ones are released names of verbs of `experiment`.
 #[derive(Debug, Subcommand)]
@@ -77,6 +80,11 @@ pub enum Experiment {
     /// with --for last as long as they should, and then all others end, except for those from before the run. After a pause,
     /// the checkers of the simulator check the logs of the servers. The exit code is 1 if anything was not as expected.
     Run(run::Run),
+    /// Look for faults under which a scenario fails, and shrink them.
+    ///
+    /// The scenario needs no steps. It runs once without faults, and then with drawn faults of the pods of its load, each time on a
+    /// new cluster. The exit code is 1 if a run has failed, 0 if none has, and 3 if most runs were undecided.
+    Search(Search),
     /// Run a scenario in the simulator, where pods run no programs.
     ///
     /// A single run is kept with its report. With --seeds or --minutes, the steps run in many orders of events, and each
@@ -148,7 +156,7 @@ async fn run_experiment(verb: &Experiment, globals: &Globals) -> Result<(), CliE
     let address = match verb {
         // These need no cluster, so an unusable one must not stop them.
         Experiment::Scenarios(_) | Experiment::Simulate(_) | Experiment::List => globals.exact_cluster()?,
-        Experiment::Share(_) => client::ClusterAddress::parse(None),
+        Experiment::Share(_) | Experiment::Search(_) => client::ClusterAddress::parse(None),
         Experiment::Run(_) | Experiment::Random(_) => globals.find_cluster()?,
         _ => globals.find_cluster_unless_past()?,
     };
@@ -160,6 +168,7 @@ async fn run_experiment(verb: &Experiment, globals: &Globals) -> Result<(), CliE
     let done = match verb {
         Experiment::Scenarios(args) => built_in::run(args),
         Experiment::Run(args) => Box::pin(run::run(&address, args, is_named)).await,
+        Experiment::Search(args) => return Box::pin(search::run(args, globals.namespace(), is_named)).await,
         Experiment::Simulate(args) => tokio::task::block_in_place(|| sim::run_scenario(args)),
         Experiment::Random(args) => Box::pin(random::run(&address, args, is_named)).await,
         Experiment::List => list::run(),

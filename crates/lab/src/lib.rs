@@ -2,6 +2,7 @@
 //!
 //! * `experiment.rs` lists the verbs, and `commands/` has `list`, `page`, `judge`, `share` and `compare`.
 //! * `scenario/` reads scenarios, and runs them on a local cluster. Their steps are mostly verbs of the crate `cli`.
+//! * `search/` draws the steps of scenarios, and shrinks those that fail.
 //! * `sim/` is the front end of the simulator, which runs the same files.
 //! * `report/` writes the report of a run.
 
@@ -9,4 +10,5 @@ mod commands;
 pub mod experiment;
 mod report;
 pub mod scenario;
+mod search;
 pub mod sim;

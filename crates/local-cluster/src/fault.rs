@@ -155,9 +155,16 @@ pub enum FaultKind {
     /// The links between two groups are cut.
     Split {
         /// One group.
-        side: Vec<ProcessName>,
+        side: Vec<Endpoint>,
         /// The other one.
-        others: Vec<ProcessName>,
+        others: Vec<Endpoint>,
+    },
+    /// A fault of the links of a pod applies only to the packets to or from one port.
+    OfPort {
+        /// The port of TCP or UDP.
+        port: u16,
+        /// The fault.
+        fault: Box<FaultKind>,
     },
     /// The disk with the log of a server, or with the ledger of an agent, has a fault.
     Disk {
@@ -191,6 +198,11 @@ pub enum FaultKind {
     Reset {
         /// The process.
         target: ProcessName,
+    },
+    /// The TCP connections of a pod break. This takes no time.
+    PodReset {
+        /// The pod.
+        target: Endpoint,
     },
     /// The containers of a pod are killed. This takes no time.
     Crash {
@@ -273,11 +285,13 @@ impl FaultKind {
             | Self::Cpu { target, .. }
             | Self::Memory { target, .. }
             | Self::PodPause { target }
+            | Self::PodReset { target }
             | Self::PodClock { target, .. }
             | Self::Volume { target, .. }
             | Self::Damage { target, .. }
             | Self::Crash { target, .. } => vec![target.clone()],
-            Self::Split { side, .. } => side.iter().map(|&name| name.into()).collect(),
+            Self::Split { side, .. } => side.clone(),
+            Self::OfPort { fault, .. } => fault.targets(),
             Self::Disk { target, .. }
             | Self::Clock { target, .. }
             | Self::Reset { target }
@@ -299,16 +313,19 @@ impl FaultKind {
     pub fn on_links(&self) -> Vec<faults::Fault<Endpoint>> {
         let (others, direction, harm) = match self.clone() {
             Self::Partition { from, direction, .. } => (from, direction, Harm::Cut),
-            Self::Split { others, .. } => (others.into_iter().map(Into::into).collect(), Direction::Both, Harm::Cut),
+            Self::Split { others, .. } => (others, Direction::Both, Harm::Cut),
             Self::Delay { from, direction, delay_ms, jitter_ms, .. } => {
                 (from, direction, Harm::Delay { delay_ms, jitter_ms })
             }
             Self::Loss { from, direction, permille, .. } => (from, direction, Harm::Loss { permille }),
             Self::Bandwidth { from, direction, bytes_per_s, .. } => (from, direction, Harm::Narrow { bytes_per_s }),
+            Self::OfPort { port, fault } => {
+                return fault.on_links().into_iter().map(|links| faults::Fault { port: Some(port), ..links }).collect();
+            }
             _ => return Vec::new(),
         };
         let (is_in, is_out) = (direction != Direction::Out, direction != Direction::In);
-        let of_target = |target| faults::Fault { target, others: others.clone(), is_in, is_out, harm };
+        let of_target = |target| faults::Fault { target, others: others.clone(), is_in, is_out, harm, port: None };
         self.targets().into_iter().map(of_target).collect()
     }
 
@@ -389,6 +406,9 @@ impl FaultKind {
                 let has_direction = *direction == Direction::Both || direction == old_direction;
                 target == old_target && has_direction && includes(from, old_from)
             }
+            (Self::OfPort { port, fault }, Self::OfPort { port: old_port, fault: old }) => {
+                port == old_port && fault.replaces(old)
+            }
             (Self::Split { .. }, _) => self == older,
             (Self::Volume { target, volume, .. }, Self::Volume { target: old_target, volume: old_volume, .. }) => {
                 target == old_target && (volume.is_none() || volume == old_volume)
@@ -419,7 +439,14 @@ impl FaultKind {
 
     /// Whether the fault is over as soon as it has happened.
     pub const fn is_momentary(&self) -> bool {
-        matches!(self, Self::Reset { .. } | Self::Crash { .. } | Self::Restart { .. } | Self::Damage { .. })
+        matches!(
+            self,
+            Self::Reset { .. }
+                | Self::PodReset { .. }
+                | Self::Crash { .. }
+                | Self::Restart { .. }
+                | Self::Damage { .. }
+        )
     }
 
     /// Whether the fault ends only when its process is started.
@@ -490,6 +517,10 @@ impl FaultKind {
                 return write!(f, "{target} {is} limited to {} of memory", format_bytes(*bytes));
             }
             Self::Reset { target } => return write!(f, "the connections of {target} are broken"),
+            Self::PodReset { target } => return write!(f, "the connections of {target} are broken"),
+            Self::OfPort { port, fault } => {
+                return fault.describe(f, is).and_then(|()| write!(f, " (only port {port})"));
+            }
             Self::Crash { target, container: None } => return write!(f, "the containers of {target} are killed"),
             Self::Crash { target, container: Some(name) } => {
                 return write!(f, "container {name} of {target} {is} killed");

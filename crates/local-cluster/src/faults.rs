@@ -234,7 +234,7 @@ mod tests {
     #[test]
     fn a_split_is_one_fault_that_cuts_only_between_its_groups() {
         let mut faults = Faults::default();
-        let split = FaultKind::Split { side: vec![S1, N1], others: vec![S2, N2] };
+        let split = FaultKind::Split { side: vec![S1.into(), N1.into()], others: vec![S2.into(), N2.into()] };
         assert!(split.cuts_from_servers(N1) && split.cuts_from_servers(N2));
         faults.add(split, 0, None);
         for (from, to, is_cut) in [(N1, S1, false), (N2, S2, false), (N1, S2, true), (N2, S1, true), (S2, S1, true)] {

@@ -87,6 +87,7 @@ pub(crate) enum Request {
     ReadFaults,
     ReadPod(PodKey),
     ListForwards(Ipv4Addr),
+    Reset { pod: String, process: Identity },
 }
 
 /// The node and the uid of a pod.
@@ -162,6 +163,11 @@ impl Directory {
     /// How the machine reaches the pod with this address.
     pub fn forwards(&self, pod: Ipv4Addr) -> io::Result<Vec<Forward>> {
         self.ask(&Request::ListForwards(pod))
+    }
+
+    /// Resets the connections of the pod `NAMESPACE/NAME`, in which this process runs.
+    pub fn reset(&self, pod: String, process: Identity) -> io::Result<()> {
+        self.ask(&Request::Reset { pod, process }).map(drop)
     }
 
     /// Records that this process keeps these namespaces open.

@@ -40,14 +40,17 @@ pub struct Fault<P = Party> {
     /// Whether it applies to traffic that the target sends.
     pub is_out: bool,
     pub harm: Harm,
+    /// Only the packets of TCP and UDP to or from this port.
+    #[serde(default)]
+    pub port: Option<u16>,
 }
 
 impl<P> Fault<P> {
     /// The part of the fault between those parties that `convert` knows, if there is such a part.
     pub fn among<Q>(self, convert: impl Fn(&P) -> Option<Q>) -> Option<Fault<Q>> {
         let (target, others): (Q, Vec<Q>) = (convert(&self.target)?, self.others.iter().filter_map(convert).collect());
-        let Self { is_in, is_out, harm, .. } = self;
-        (others.is_empty() == self.others.is_empty()).then_some(Fault { target, others, is_in, is_out, harm })
+        let Self { is_in, is_out, harm, port, .. } = self;
+        (others.is_empty() == self.others.is_empty()).then_some(Fault { target, others, is_in, is_out, harm, port })
     }
 }
 
@@ -70,8 +73,19 @@ impl Effect {
     /// Combines faults, which are given oldest first. Of the delays or losses of one end the newest counts, and of those of both
     /// ends the greater one. Traffic within a target is not affected.
     pub fn of<P>(faults: &[Fault<P>], is_sender: impl Fn(&P) -> bool, is_receiver: impl Fn(&P) -> bool) -> Self {
+        Self::of_ports(faults, &[], is_sender, is_receiver)
+    }
+
+    /// The same for packets with these ports, to which the faults of a port apply as well.
+    pub(crate) fn of_ports<P>(
+        faults: &[Fault<P>],
+        ports: &[u16],
+        is_sender: impl Fn(&P) -> bool,
+        is_receiver: impl Fn(&P) -> bool,
+    ) -> Self {
+        let faults = faults.iter().filter(|fault| fault.port.is_none_or(|port| ports.contains(&port)));
         let [mut sent, mut received] = [Self::default(); 2];
-        for Fault { target, others, is_in, is_out, harm } in faults {
+        for Fault { target, others, is_in, is_out, harm, .. } in faults {
             let effect = match (is_sender(target), is_receiver(target)) {
                 (true, false) if *is_out && (others.is_empty() || others.iter().any(&is_receiver)) => &mut sent,
                 (false, true) if *is_in && (others.is_empty() || others.iter().any(&is_sender)) => &mut received,
@@ -132,7 +146,8 @@ mod tests {
             ('a', "2", false, [false, true, false, false, false]),
             ('b', "a", true, [true, false, false, false, false]),
         ] {
-            let faults = [Fault { target, others: others.chars().collect(), is_in, is_out: true, harm: Harm::Cut }];
+            let faults =
+                [Fault { target, others: others.chars().collect(), is_in, is_out: true, harm: Harm::Cut, port: None }];
             let cuts = ways.map(|(from, to)| Effect::of(&faults, |p| from.contains(*p), |p| to.contains(*p)).is_cut);
             assert_eq!(cuts, expected, "{faults:?}");
         }

@@ -3,6 +3,7 @@
 pub(crate) mod conntrack;
 pub(crate) mod nftables;
 mod routing;
+pub(crate) mod sockets;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -11,8 +12,8 @@ use std::os::fd::{AsRawFd as _, BorrowedFd, OwnedFd};
 use std::sync::Mutex;
 
 use netlink_packet_core::{
-    NLM_F_ACK, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload,
-    NetlinkSerializable,
+    NLM_F_ACK, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NLM_F_REQUEST, NetlinkDeserializable, NetlinkMessage,
+    NetlinkPayload, NetlinkSerializable,
 };
 use netlink_packet_route::address::{AddressAttribute, AddressMessage, AddressScope};
 use netlink_packet_route::link::{InfoData, InfoKind, InfoVeth, LinkAttribute, LinkFlags, LinkInfo, LinkMessage};
@@ -29,6 +30,8 @@ pub(crate) use routing::{Rule, TABLE_MAIN, Way};
 
 /// The size of the buffer for an answer, which is a copy of the request after an error number.
 const ANSWER_BYTES_MAX: usize = 8 * 1024;
+/// The kernel sends a list in parts of at most this size.
+const PART_BYTES_MAX: usize = 32 << 10;
 /// The routing table for the local addresses of a namespace.
 pub(crate) const TABLE_LOCAL: u8 = 255;
 /// The loopback device of every namespace.
@@ -249,6 +252,29 @@ fn request<T: NetlinkSerializable + Into<NetlinkPayload<T>>>(content: T, flags: 
     let mut bytes = vec![0; message.buffer_len()];
     message.serialize(&mut bytes);
     bytes
+}
+
+/// Sends a request, and passes on each message of the response.
+fn exchange<T>(socket: &OwnedFd, message: T, flags: u16, mut on_found: impl FnMut(T)) -> io::Result<()>
+where
+    T: NetlinkSerializable + NetlinkDeserializable + Into<NetlinkPayload<T>>,
+{
+    rustix::net::send(socket, &request(message, flags), SendFlags::empty())?;
+    let mut part = [0; PART_BYTES_MAX];
+    loop {
+        let (length, _) = rustix::net::recv(socket, &mut part, RecvFlags::DONTWAIT)?;
+        let mut rest = &part[..length];
+        while !rest.is_empty() {
+            let message = NetlinkMessage::<T>::deserialize(rest).map_err(io::Error::other)?;
+            rest = rest.get((message.header.length as usize).next_multiple_of(4)..).unwrap_or_default();
+            match message.payload {
+                NetlinkPayload::InnerMessage(found) => on_found(found),
+                NetlinkPayload::Error(said) if said.code.is_some() => return Err(said.to_io()),
+                NetlinkPayload::Done(done) if done.code < 0 => return Err(io::Error::from_raw_os_error(-done.code)),
+                _ => return Ok(()),
+            }
+        }
+    }
 }
 
 fn link(index: u32, attributes: Vec<LinkAttribute>) -> LinkMessage {

@@ -13,6 +13,7 @@ mod pod_faults;
 mod power_loss;
 mod programs;
 mod runs;
+mod search;
 mod sharing;
 mod verdicts;
 mod volume_faults;

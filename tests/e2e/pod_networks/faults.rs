@@ -99,3 +99,62 @@ rest: 1s
     }
     assert_eq!(fault(&cluster, "list"), "");
 }
+
+#[test]
+#[ignore = "needs root, user namespaces and python3"]
+fn groups_of_pods_are_split_and_bridged() {
+    with_peers(|cluster| {
+        for (words, cut) in [
+            ("split pod/web-0,pod/web-1", [false, true, true]),
+            ("split pod/web-0 --from pod/web-1", [true, false, false]),
+            ("bridge pods with app=web", [false, true, false]),
+        ] {
+            fault(cluster, words);
+            for ((from, to), is_cut) in
+                [("web-0", "web-1"), ("web-0", "web-2"), ("web-2", "web-1")].into_iter().zip(cut)
+            {
+                let (seconds, expected) = if is_cut { ("0.3", "silence") } else { ("30", to) };
+                assert_eq!(
+                    peer(cluster, from, &format!("ask {to}.web 80 {seconds}")),
+                    expected,
+                    "{words}: from {from}"
+                );
+            }
+            fault(cluster, "heal");
+        }
+        assert!(cluster.refused(&["fault", "ring", "pods"]).contains("at least 4"));
+        assert!(cluster.refused(&["fault", "split", "pods"]).contains("no pod is left"));
+    });
+}
+
+#[test]
+#[ignore = "needs root, user namespaces and python3"]
+fn a_fault_of_one_port_leaves_the_others_alone() {
+    with_peers(|cluster| {
+        assert_eq!(fault(cluster, "partition pod/web-1 --port 79"), "pod/web-1 is partitioned (only port 79)\n");
+        assert_eq!(peer(cluster, "web-0", "ask web-1.web 79 0.3"), "silence");
+        assert_eq!(peer(cluster, "web-0", "ask second"), "web-1");
+        fault(cluster, "partition pod/web-1 --port 80 --one-way out");
+        assert!(is_silent(cluster, "web-0", "second") && is_silent(cluster, "web-1", "web-0.web"));
+        assert_eq!(peer(cluster, "web-0", "ask web-1.web 78"), "Connection refused");
+        assert_eq!(fault(cluster, "heal pod/web-1"), "ended 2 faults\n");
+    });
+}
+
+#[test]
+#[ignore = "needs root, user namespaces, python3, and a kernel with CONFIG_INET_DIAG_DESTROY"]
+fn a_reset_of_a_pod_reaches_both_ends_and_spares_localhost() {
+    with_peers(|cluster| {
+        for (pod, target, error) in
+            [("web-0", "web-1", "Connection reset by peer"), ("web-2", "web-2", "Software caused connection abort")]
+        {
+            std::thread::scope(|scope| {
+                let holder = scope.spawn(|| peer(cluster, pod, "outlast web-1.web"));
+                cluster.wait("it has connected", || cluster.ok(&["logs", pod]).contains("connected"));
+                fault(cluster, &format!("reset pod/{target}"));
+                assert_eq!(holder.join().unwrap(), format!("{pod}\n{error}\n{pod}"));
+            });
+            assert_eq!(peer(cluster, pod, "ask web-1.web"), "web-1");
+        }
+    });
+}

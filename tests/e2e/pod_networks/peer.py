@@ -57,6 +57,18 @@ def ask(host, port="80", seconds="30", datagram=None, word="?"):
         print(error.strerror or "silence")
 
 
+def outlast(host):
+    """Holds a connection to a host and one to localhost. When the first ends, prints how, and the answer on the second."""
+    far, near = [socket.create_connection((name, 80), 120) for name in [host, "localhost"]]
+    ask("localhost", datagram="connected")
+    try:
+        far.recv(9)
+    except OSError as error:
+        print(error.strerror)
+    near.send(b"?")
+    print(near.recv(99).decode())
+
+
 def say(word, host, port="80"):
     """Sends "who", which is answered with the address of the caller, or "reset"."""
     ask(host, port, word=word)

@@ -89,6 +89,18 @@ fn kubectl() {
 }
 
 #[test]
+#[ignore = "needs bash, helm-4, redis-server and user namespaces"]
+fn search() {
+    let mut terminal = terminal(&["helm-4", "redis-server"]);
+    terminal.ok(r#"ln -s "$(command -v helm-4)" bin/helm; helm create my-chart; rm -r my-chart/templates/*"#);
+    terminal.ok(
+        "holdfast example redis | sed 's/replicas: 3/replicas: 1/; s/--appendonly yes//' > my-chart/templates/all.yaml",
+    );
+    terminal.follow_guide("search", &[("--for 10m", "--longest 3s --faults 1 --jobs 3 --seed 1")]);
+    terminal.ok("tar tf found-*.tar.gz | grep my-chart/templates/all.yaml");
+}
+
+#[test]
 #[ignore = "needs bash"]
 fn monitoring() {
     terminal(&[]).ok(UP_SMALL).follow_guide("monitoring", &[]);

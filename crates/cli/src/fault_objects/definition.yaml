@@ -54,6 +54,11 @@ spec:
                   description: Only the traffic to the target (in) or from it (out).
                   type: string
                   enum: [in, out]
+                port:
+                  description: Only the packets of a pod to or from this port.
+                  type: integer
+                  minimum: 1
+                  maximum: 65535
                 jitter:
                   description: The time by which each delay may be shorter or longer.
                   type: string

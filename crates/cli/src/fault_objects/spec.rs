@@ -19,6 +19,7 @@ pub(super) struct FaultSpec {
     pub(super) namespace: String,
     from: Vec<String>,
     one_way: String,
+    port: Option<u16>,
     jitter: String,
     container: String,
     volume: String,
@@ -61,6 +62,7 @@ impl FaultSpec {
                 words.push(format!("--{flag}={value}"));
             }
         }
+        words.extend(self.port.map(|port| format!("--port={port}")));
         if self.new_boot {
             words.push("--new-boot".to_owned());
         }
@@ -75,6 +77,7 @@ impl FaultSpec {
                 Selector::Named(_)
                 | Selector::NodeOf(_)
                 | Selector::Zone(_)
+                | Selector::Pods(_)
                 | Selector::Every(Some(Sort::Node))
                 | Selector::Any { sort: Sort::Node, .. } => {}
                 _ => return Ok(true),
@@ -109,6 +112,9 @@ mod tests {
             ("{action: partition, target: n1, from: [s1, n2], oneWay: out}", "Partition"),
             ("{action: disk, target: leader, value: slow 50ms, duration: 5s}", "Disk"),
             ("{action: clock, target: n1, value: -30s}", "Clock"),
+            ("{action: partition, target: majority of pods with app=db, port: 80}", "port: Some(80)"),
+            ("{action: ring, target: pods}", "Ring"),
+            ("{action: bridge, target: servers}", "needs a duration"),
             ("{action: restart, target: s1}", "Restart"),
             ("{action: power-loss, target: nodes}", "PowerLoss"),
             ("{action: volume, target: pod/db-0, value: full, volume: wal}", "volume: Some(\"wal\")"),

@@ -21,6 +21,7 @@ use super::trace::{Facts, Trace, longest};
 pub(super) const RUNS_DIR: &str = "holdfast-runs";
 const DATA_DIR: &str = "data";
 const RUN_FILE: &str = "run.json";
+const NOTE_FILE: &str = "note.txt";
 const FORMAT: u32 = 1;
 
 /// A run that is over.
@@ -40,6 +41,9 @@ pub struct Run {
     pub never_began: bool,
     #[serde(default)]
     pub inputs: Inputs,
+    /// A sentence for its report that became known after it was kept. It has a file of its own.
+    #[serde(skip)]
+    pub note: Option<String>,
     /// The log of each server, for the time of the run.
     #[serde(skip)]
     pub logs: Vec<(u64, Recording)>,
@@ -139,6 +143,11 @@ pub fn run_file(dir: &Path) -> PathBuf {
     dir.join(DATA_DIR).join(RUN_FILE)
 }
 
+/// Adds [`Run::note`] to a kept run.
+pub fn write_note(dir: &Path, note: &str) -> io::Result<()> {
+    fs::write(dir.join(DATA_DIR).join(NOTE_FILE), note)
+}
+
 /// Reads the run in a directory, if it is one.
 pub fn read(dir: &Path) -> anyhow::Result<Option<Run>> {
     let (data, path) = (dir.join(DATA_DIR), run_file(dir));
@@ -171,6 +180,8 @@ pub fn read(dir: &Path) -> anyhow::Result<Option<Run>> {
         let entries = serde_json::Deserializer::from_reader(file).into_iter();
         history.entries = entries.collect::<Result<_, _>>().with_context(|| failed(&path))?;
     }
+    let path = data.join(NOTE_FILE);
+    run.note = path.exists().then(|| fs::read_to_string(&path)).transpose().with_context(|| failed(&path))?;
     let is_whole = longest(&run.logs).batches.len() == run.facts.commits.len();
     anyhow::ensure!(is_whole, "the logs in {} do not have the batches that {RUN_FILE} counts", data.display());
     Ok(Some(run))

@@ -173,6 +173,9 @@ pub struct StepDone {
     /// The end of what it has printed.
     #[serde(default)]
     pub output: String,
+    /// The values of all picks, if it or an earlier step has resolved one again.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub picked: BTreeMap<String, String>,
 }
 
 impl Trace {

@@ -75,6 +75,16 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         "experiment random --seed 7 --for 1m --save found.yaml",
         "Run a minute of faults, and save them as a scenario",
     ),
+    (
+        "experiment search",
+        "experiment search mine.yaml --for 10m --save found.yaml",
+        "Look for faults that break a program",
+    ),
+    (
+        "experiment search",
+        "experiment search mine.yaml --limit power-loss=1 --jobs 2",
+        "With at most one power loss, in two clusters",
+    ),
     ("experiment share", "experiment share last", "Pack the latest run into an archive without its secrets"),
     ("experiment judge", "experiment judge --run last", "Check the latest run again"),
     (

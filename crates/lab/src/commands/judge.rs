@@ -106,7 +106,7 @@ pub(crate) fn run(dir: &Path) -> Result<(), CliError> {
 }
 
 /// The scenario of a kept run, and the result of the checkers on its log.
-pub(super) fn check(run: &kept::Run) -> Result<(Scenario, Checked), CliError> {
+pub(crate) fn check(run: &kept::Run) -> Result<(Scenario, Checked), CliError> {
     let scenario = Scenario::parse(&run.source, "", &run.picked).map_err(|error| run.source.refusal(error))?;
     let checked =
         Checks::of_logs(&run.logs, &Expectation::excused(&scenario.expectations), run.trace().log.start.revision);

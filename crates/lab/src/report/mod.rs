@@ -17,7 +17,7 @@ mod summary;
 mod time_line;
 mod writes;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use cli::error::CliError;
@@ -33,7 +33,8 @@ use self::changes::Change;
 use self::lanes::Lane;
 use self::others::Comparison;
 use self::secrets::Secrets;
-use self::summary::{Conclusion, Summary, Verdict};
+pub(crate) use self::summary::Conclusion;
+use self::summary::{Summary, Verdict};
 use crate::scenario::Scenario;
 use crate::scenario::checks::Checked;
 use crate::scenario::evaluation::{Finding, evaluate};
@@ -48,7 +49,7 @@ pub(crate) struct Outcome {
     name: String,
     about: String,
     verdict: Verdict,
-    conclusion: Conclusion,
+    pub(crate) conclusion: Conclusion,
     /// The finding in one sentence.
     pub(crate) headline: String,
     /// What else the reader must know to trust it.
@@ -161,7 +162,7 @@ impl Outcome {
         let failure = run.failure.as_deref().map(|failure| secrets.hide(failure));
         let Summary { verdict, conclusion, headline } =
             Summary::of(&expectations, &checkers, failure.as_deref(), run.never_began);
-        let steps = steps(&trace, scenario, &secrets);
+        let steps = steps(run, &trace, scenario, &secrets);
         let activity = writes::of(&trace, &of_secrets);
         let endings = endings::of(&trace, &secrets);
         let changes = changes::of(&trace, &expectations);
@@ -170,6 +171,7 @@ impl Outcome {
         let mut notes: Vec<_> =
             summary::notes(&trace, scenario, run.never_began).iter().map(|note| secrets.hide(note)).collect();
         notes.extend(images::note(&images));
+        notes.extend(run.note.clone());
         let has_program = scenario.loads.iter().any(|load| load.model.is_some())
             || !activity.statuses.is_empty()
             || activity.writes.iter().any(|write| write.account().is_some());
@@ -217,6 +219,11 @@ impl Outcome {
             machine: if run.inputs.machine.is_empty() { machine() } else { run.inputs.machine.clone() },
             secret_values,
         }
+    }
+
+    /// Those of the expectations, and that of the checkers.
+    pub(crate) fn findings(&self) -> impl Iterator<Item = &Finding> {
+        self.expectations.iter().chain([&self.checkers])
     }
 
     /// Whether the run has got as far as its steady state.
@@ -327,9 +334,13 @@ pub(crate) fn machine() -> String {
     )
 }
 
-fn steps(trace: &Trace, scenario: &Scenario, secrets: &Secrets) -> Vec<Step> {
+fn steps(run: &Run, trace: &Trace, scenario: &Scenario, secrets: &Secrets) -> Vec<Step> {
+    let later_picks: BTreeSet<_> =
+        trace.facts.steps.iter().map(|done| &done.picked).filter(|all| !all.is_empty()).collect();
+    let filled_in = |picked| Some((picked, Scenario::parse(&run.source, "", picked).ok()?.steps));
+    let with_later_picks: BTreeMap<_, _> = later_picks.into_iter().filter_map(filled_in).collect();
     let step = |(planned, done): (&Vec<crate::scenario::Step>, &StepDone)| {
-        let step = planned.get(done.index)?;
+        let step = with_later_picks.get(&done.picked).unwrap_or(planned).get(done.index)?;
         let time = cli::past::trace::seconds;
         let mut planned: Vec<String> = step.at_ms.map(|at_ms| format!("at +{}", time(at_ms))).into_iter().collect();
         planned.extend((step.after_ms != 0).then(|| format!("{} after the step before", time(step.after_ms))));
@@ -353,15 +364,20 @@ fn steps(trace: &Trace, scenario: &Scenario, secrets: &Secrets) -> Vec<Step> {
     steps
 }
 
+/// Writes the report into the directory of its run.
+pub(crate) fn write(outcome: &Outcome, dir: &Path) -> std::io::Result<()> {
+    std::fs::write(dir.join(PAGE_FILE), html::page(outcome))?;
+    std::fs::write(dir.join(RESULT_FILE), serde_json::to_vec(outcome)?)
+}
+
 /// Keeps a run with its report, and says where. The verdict does not depend on that, so a failure is a warning.
 pub(crate) fn keep(run: &Run, outcome: &Outcome, below: Option<&Path>, logs: Option<&Path>) -> Option<PathBuf> {
-    let write = || -> std::io::Result<_> {
+    let write_all = || -> std::io::Result<_> {
         let dir = kept::create_dir(below, &outcome.name)?;
-        std::fs::write(dir.join(PAGE_FILE), html::page(outcome))?;
-        std::fs::write(dir.join(RESULT_FILE), serde_json::to_vec(outcome)?)?;
+        write(outcome, &dir)?;
         run.write(&dir, logs).map(|()| dir)
     };
-    let written = write();
+    let written = write_all();
     match &written {
         Ok(dir) => print::command(format!("report: {}", dir.join(PAGE_FILE).display())),
         Err(error) => print::note(format!(

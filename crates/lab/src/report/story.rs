@@ -117,7 +117,7 @@ fn of_facts(trace: &Trace) -> Vec<Line> {
             _ if fault.kind.spares_pods(trace.facts.pod_links) => {
                 ". Pods have no networks of their own here, so their traffic goes on"
             }
-            Some(links) if links.harm == pod_network::faults::Harm::Cut => {
+            Some(links) if links.harm == pod_network::faults::Harm::Cut && links.port.is_none() => {
                 ". No packet passes, and every process keeps running"
             }
             _ => "",

@@ -24,7 +24,7 @@ pub(super) enum Verdict {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Conclusion {
+pub(crate) enum Conclusion {
     Passed,
     /// An expectation is refuted, or Holdfast has broken a promise.
     Wrong,

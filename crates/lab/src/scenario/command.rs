@@ -112,7 +112,11 @@ impl StepCommand {
             StepVerb::Lab(verb) => !matches!(
                 verb,
                 LabVerb::Experiment(
-                    Experiment::Page(_) | Experiment::Run(_) | Experiment::Simulate(_) | Experiment::Random(_)
+                    Experiment::Page(_)
+                        | Experiment::Run(_)
+                        | Experiment::Simulate(_)
+                        | Experiment::Random(_)
+                        | Experiment::Search(_)
                 )
             ),
             StepVerb::Kubectl

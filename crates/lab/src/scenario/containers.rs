@@ -122,8 +122,12 @@ impl Container {
         !self.processes.shim.is_alive()
     }
 
+    pub(super) fn is_paused(&self) -> bool {
+        self.processes.container.is_paused()
+    }
+
     pub(super) async fn wait_while_paused(&self) {
-        while self.processes.container.is_paused() {
+        while self.is_paused() {
             tokio::time::sleep(PAUSED_LOOK_EVERY).await;
         }
     }

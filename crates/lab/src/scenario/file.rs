@@ -189,6 +189,7 @@ impl Scenario {
             loads.push(load.value.read(&place, &reader, &loads).map_err(|error| format!("{place}: {error}"))?);
         }
         let steps = read_steps("steps", file.steps, &mut reader)?;
+        picks.check_named(&steps)?;
         let mut expectations = Vec::new();
         for (index, line) in file.steady.into_iter().enumerate() {
             let place = placed("steady", index, line.referenced.line());
@@ -322,6 +323,7 @@ rest: 3s
             ("{steps: [], expect: [{succeeds: a}]}", "succeeds: no step is called \"a\""),
             ("{steps: [], load: [{name: a}], expect: [{always: a, is: linearizable}]}", "with `model: register`"),
             ("{steps: [], pick: {a: {pod: {in: pods}}}}", "pick: a: `in` needs `where`"),
+            ("steps: [{pick: a, do: fault clear}]", "steps[0]: pick: the scenario has no pick \"a\""),
             ("{steps: [], ready: soon}", "ready: invalid duration"),
             ("{steps: [], steady: [rollout status job/a]}", "a deployment or a daemonset, not \"job\""),
             ("{steps: [], steady: [wait --for=delete events --all]}", "events are none"),

@@ -54,6 +54,11 @@ pub(super) fn gather(source: &Source, scenario: &Scenario, applied: &Applied) ->
     })
 }
 
+/// The files and directories that a scenario names, without links.
+pub(crate) fn real_paths(source: &Source, scenario: &Scenario) -> BTreeSet<PathBuf> {
+    named_paths(source, scenario).into_iter().filter_map(|(_, path, _)| path.canonicalize().ok()).collect()
+}
+
 /// Each path as the scenario has it, and as this process finds it. Only those that exist.
 fn named_paths(source: &Source, scenario: &Scenario) -> BTreeSet<(String, PathBuf, Keep)> {
     let beside = |named: &str, keep| (named.to_owned(), source.dir().join(named), keep);

@@ -12,8 +12,11 @@ use local_cluster::{Endpoint, FaultKind, PodLinks, ProcessName, Request};
 use super::condition::{Awaited, Condition};
 use super::{Scenario, Step};
 
+/// So many pods are enough for every shape of a partition.
+const EXAMPLE_PODS: usize = 5;
+
 /// Refuses a scenario for which something is missing.
-pub(super) fn check(scenario: &Scenario) -> Result<(), String> {
+pub(crate) fn check(scenario: &Scenario) -> Result<(), String> {
     let missing: Vec<_> = scenario.needs.iter().filter(|(program, _)| !is_installed(program)).collect();
     if !missing.is_empty() {
         let (programs, packages): (Vec<&str>, Vec<&str>) =
@@ -55,8 +58,9 @@ pub(super) fn check_faults(
     for step in &scenario.steps {
         for kind in faults_of(step, processes) {
             let names_pod = kind.endpoints().iter().any(|end| end.process().is_none());
+            let cannot_reset = matches!(kind, FaultKind::PodReset { .. }) && links != PodLinks::All;
             let reason = match kind {
-                _ if kind.spares_pods(links) && names_pod && !step.may_fail => {
+                _ if (kind.spares_pods(links) || cannot_reset) && names_pod && !step.may_fail => {
                     "pods have no networks of their own here, so this fault of a pod cannot work"
                 }
                 _ if kind.spares_pods(links) && !names_pod && is_about_traffic => {
@@ -97,6 +101,10 @@ fn faults_of(step: &Step, processes: &[ProcessName]) -> Vec<FaultKind> {
     let mut resolve = |selector: &Selector| {
         Ok(match selector {
             Selector::Named(name) => vec![name.clone()],
+            Selector::Pods(some) => {
+                let pod = |number: usize| Endpoint::Pod { namespace: String::new(), name: number.to_string() };
+                (0..EXAMPLE_PODS).take(some.count(EXAMPLE_PODS)).map(pod).collect()
+            }
             Selector::Every(sort) => of_sort(*sort).collect(),
             Selector::Any { count, sort } => of_sort(Some(*sort)).take(*count).collect(),
             Selector::NodeOf(_) | Selector::Zone(_) => of_sort(Some(Sort::Node)).take(1).collect(),
@@ -132,6 +140,9 @@ mod tests {
             ("partition n1", &held, PodLinks::None, false),
             ("partition node of pod/db-0", MODEL, PodLinks::None, true),
             ("partition any node", MODEL, PodLinks::CutsOfNodes, false),
+            ("reset any pod", "", PodLinks::None, true),
+            ("ring pods", "", PodLinks::CutsOfNodes, true),
+            ("split minority of pods", "", PodLinks::None, true),
             ("split n1", MODEL, PodLinks::None, true),
             ("delay n1 5ms", MODEL, PodLinks::CutsOfNodes, true),
             ("partition n1 --from servers", MODEL, PodLinks::None, false),

@@ -106,11 +106,14 @@ impl Experiment<'_> {
             client,
             dir: self.dir.clone(),
             source: self.source.clone(),
+            containers: Arc::clone(&containers),
+            picked: BTreeMap::new(),
+            has_picked_again: false,
             seed: self.seed,
             began: Instant::now(),
             done: Arc::default(),
         };
-        let preparation = Preparation { experiment: self, plan, steps: &steps, containers: &containers };
+        let preparation = Preparation { experiment: self, plan, steps: &steps };
         let before = match unless_interrupted(interrupt, async { Ok(preparation.check().await) }).await {
             Ok(checked) => checked?,
             Err(interrupted) => return self.conclude(Course { abort: Some(interrupted), ..course }, None).await,
@@ -153,6 +156,7 @@ impl Experiment<'_> {
         interrupt: &mut Interrupt<'_>,
     ) -> Result<(), CliError> {
         let client = steps.client.clone();
+        steps.picked.clone_from(&course.picked);
         let scenario = self.parse(&course.picked)?;
         course.known = Some(block_in_place(|| newest_state(&self.dir))?);
         let prepared_ms = duration::now_ms();

@@ -20,6 +20,8 @@ use super::command::reason;
 /// Options of `up` that a run sets itself, or has another field for.
 const RESERVED: [&str; 5] = ["agents", "data-dir", "detach", "filename", "new-cluster"];
 
+/// Begins the warning about a cluster that could not be removed. A hint follows it.
+pub(crate) const LEFT_BEHIND: &str = "warning: the cluster in";
 /// How often the removal of a cluster is tried. Beside other clusters, its mounts can be busy for a moment.
 const REMOVALS_MAX: u32 = 5;
 const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
@@ -134,7 +136,7 @@ impl OwnCluster {
         }
         if let Err(error) = outcome {
             let dir = self.dir.display();
-            print::note(format!("warning: the cluster in {dir} could not be removed: {error:#}"));
+            print::note(format!("{LEFT_BEHIND} {dir} could not be removed: {error:#}"));
             print::note(format!("hint: holdfast down --purge --data-dir {dir}"));
         }
         if let Err(error) = self.guard.kill().await {

@@ -1,4 +1,4 @@
-//! The parameters of a scenario that are resolved once, before the first step.
+//! The parameters of a scenario that are resolved before the first step, and again at each step that asks for it.
 
 use std::collections::BTreeMap;
 
@@ -6,6 +6,7 @@ use cli::selectors::{Selector, Sight, Sort};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::Step;
 use super::pod_pick::PodPick;
 use super::pods::UNKNOWN_POD;
 use super::source::Values;
@@ -56,8 +57,27 @@ impl Picks {
 
     /// Whether a text has one of them as a parameter.
     pub(super) fn are_in(&self, text: &str) -> bool {
-        let mut names = self.pods.iter().map(|(name, _)| name).chain(self.selectors.iter().map(|(name, _)| name));
-        names.any(|name| text.contains(&format!("{{{name}}}")))
+        self.names().any(|name| text.contains(&format!("{{{name}}}")))
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &String> {
+        self.pods.iter().map(|(name, _)| name).chain(self.selectors.iter().map(|(name, _)| name))
+    }
+
+    /// Refuses a step that names a pick which does not exist.
+    pub(super) fn check_named(&self, steps: &[Step]) -> Result<(), String> {
+        for step in steps {
+            if let Some(name) = step.picks.iter().find(|name| self.names().all(|known| known != *name)) {
+                return Err(format!("{}: pick: the scenario has no pick {name:?}", step.place));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn only(mut self, names: &[String]) -> Self {
+        self.pods.retain(|(name, _)| names.contains(name));
+        self.selectors.retain(|(name, _)| names.contains(name));
+        self
     }
 
     pub(crate) fn selectors(&self) -> Vec<Selector> {
@@ -77,6 +97,7 @@ impl Picks {
 fn example_of(selector: &Selector) -> String {
     match selector {
         Selector::Named(name) => name.to_string(),
+        Selector::Pods(_) => format!("pod/{UNKNOWN_POD}"),
         Selector::NodeOf(_)
         | Selector::Zone(_)
         | Selector::Every(Some(Sort::Node))

@@ -9,6 +9,7 @@ use cli::error::CliError;
 use cli::output::duration;
 use cli::past::spans::short;
 use client::Client;
+use futures_util::future::join_all;
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -101,8 +102,16 @@ impl PodPick {
         loop {
             let mut fitting = Vec::new();
             let mut reasons = Vec::new();
-            for candidate in self.candidates(&self.list(client).await?, containers)? {
-                match self.ask(&candidate).await {
+            let candidates = self.candidates(&self.list(client).await?, containers)?;
+            let ask = async |candidate: &Candidate| {
+                let is_paused = self.command.is_some() && candidate.asker.as_ref().is_some_and(Container::is_paused);
+                anyhow::ensure!(!is_paused, "the pod in which the command runs is paused");
+                tokio::time::timeout(Duration::from_millis(within_ms), self.ask(candidate))
+                    .await
+                    .context("the command does not end")?
+            };
+            for (candidate, answer) in candidates.iter().zip(join_all(candidates.iter().map(ask)).await) {
+                match answer {
                     Ok(()) => fitting.push(candidate.name().to_owned()),
                     Err(error) => reasons.push(format!("{}: {error:#}", short(&candidate.pod))),
                 }

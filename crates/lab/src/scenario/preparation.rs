@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cli::commands::apply::{Report, apply_all, wait_for_deployments};
-use cli::commands::fault::sight;
 use cli::commands::pulls::until_all_pulled;
 use cli::commands::readiness::wait_ready;
 use cli::commands::up::SETS_READY_MS_MAX;
@@ -19,7 +18,6 @@ use local_cluster::{ClusterFile, Control};
 use tokio::task::block_in_place;
 use tokio::time::Instant;
 
-use super::containers::Containers;
 use super::one_run::Experiment;
 use super::requirements::{check_drivers, check_requirements};
 use super::steps::{Before, Steps};
@@ -34,7 +32,6 @@ pub(super) struct Preparation<'a> {
     /// The scenario before its picks are known.
     pub(super) plan: &'a Scenario,
     pub(super) steps: &'a Steps,
-    pub(super) containers: &'a Containers,
 }
 
 impl Preparation<'_> {
@@ -56,13 +53,15 @@ impl Preparation<'_> {
 
     /// Applies the manifests, carries out `setup`, and resolves `pick` into `picked`.
     pub(super) async fn run(&self, picked: &mut BTreeMap<String, String>) -> Result<(), CliError> {
-        let Self { experiment, plan, steps, .. } = *self;
+        let Self { experiment, plan, steps } = *self;
         self.apply().await?;
         // A pick may depend on the setup, so it is resolved as late as possible.
         let early = plan.setup.iter().take_while(|step| !plan.picks.are_in(&step.template)).count();
         let first = experiment.parse(picked)?.setup.drain(..early).collect();
         steps.run(first).await.map_err(|error| experiment.in_file(error))?;
-        let found = self.pick().await?;
+        let names: Vec<String> = plan.picks.names().cloned().collect();
+        let found = steps.pick(&names, BTreeMap::new(), experiment.seed, plan.ready_ms).await;
+        let found = found.map_err(|error| experiment.in_file(error))?;
         let last = experiment.parse(&found)?.setup.split_off(early);
         *picked = found;
         steps.run(last).await.map_err(|error| experiment.in_file(error))?;
@@ -114,24 +113,5 @@ impl Preparation<'_> {
         }
         let (names, within) = (print::some_names(unready), duration::format_ms(within_ms));
         Err(self.experiment.source.refusal(format!("ready: these Deployments are not ready within {within}: {names}")))
-    }
-
-    async fn pick(&self) -> Result<BTreeMap<String, String>, CliError> {
-        let Self { experiment, plan, .. } = *self;
-        let client = &self.steps.client;
-        let mut picked = BTreeMap::new();
-        for (name, pick) in &plan.picks.pods {
-            let refusal = |error: CliError| CliError { message: format!("pick: {name}: {}", error.message), ..error };
-            let pod = pick.resolve(client, self.containers, experiment.seed, plan.ready_ms).await;
-            picked.insert(name.clone(), pod.map_err(|error| experiment.in_file(refusal(error)))?);
-        }
-        let picks = experiment.parse(&picked)?.picks;
-        let status = Control::connect(&experiment.dir).await?.status().await?;
-        let mut sight = sight::look(client, &status, &picks.selectors(), experiment.seed).await?;
-        picked.extend(picks.resolve(&mut sight).map_err(|error| experiment.source.refusal(error))?);
-        for (name, value) in &picked {
-            print::note(format!("{name} is {value}"));
-        }
-        Ok(picked)
     }
 }

@@ -18,6 +18,7 @@ use super::one_run::{Experiment, Interrupt};
 use super::own_cluster::OwnCluster;
 use super::{Parameters, Scenario, inputs, needs, open_source};
 use crate::report::junit::{self, Suite};
+use crate::search::{self, Shrinking};
 
 /// How long a condition of the steady state or of the end is waited for, unless it has a timeout.
 pub(crate) const TIMEOUT_MS_DEFAULT: u64 = 30_000;
@@ -38,6 +39,14 @@ pub struct Run {
     seed: Option<u64>,
     #[command(flatten)]
     results: Results,
+    /// If it fails, look for a shorter scenario that fails in the same way, and run that five times.
+    #[arg(long, conflicts_with_all = ["times", "junit", "keep_volumes"])]
+    shrink: bool,
+    #[command(flatten)]
+    shrinking: Shrinking,
+    /// Run it as if it were this file. A search runs its drafts so.
+    #[arg(long, value_name = "FILE", hide = true)]
+    named: Option<PathBuf>,
 }
 
 #[derive(Debug, Default, Args)]
@@ -70,8 +79,18 @@ pub(super) struct Options<'a> {
 
 pub(crate) async fn run(address: &ClusterAddress, args: &Run, is_named: bool) -> Result<(), CliError> {
     let options = Options { times: args.times, seed: args.seed, results: &args.results, is_named };
-    match open_source(&args.file, &args.parameters) {
-        Ok(source) => run_source(address, &source, options).await,
+    if !args.shrink && args.shrinking != Shrinking::default() {
+        return Err(CliError::usage("--save, --shrink-for and --jobs need --shrink"));
+    }
+    let source = open_source(&args.file, &args.parameters);
+    if args.shrink {
+        return Box::pin(search::shrink(source, &args.shrinking, args.seed, args.results.out.out.as_deref(), is_named))
+            .await;
+    }
+    match source {
+        Ok(source) => {
+            run_source(address, &Source { path: args.named.clone().unwrap_or(source.path), ..source }, options).await
+        }
         Err(error) => {
             let name = Source { path: args.file.clone(), ..Source::default() }.name();
             write_junit(&args.results, &[Suite::unreadable(&name)])?;

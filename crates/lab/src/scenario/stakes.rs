@@ -15,6 +15,7 @@ use super::{Scenario, Step};
 const RECORDED_WITHIN_MS: u64 = 5_000;
 /// Fewer acknowledged operations rarely show an anomaly, even in a program that is full of them.
 const ACKNOWLEDGED_MIN: usize = 20;
+pub(crate) const NO_RECOVERY: &str = "no write was acknowledged after the faults had ended";
 
 /// `NAMESPACE/NAME` of the pods that ran under a fault, or were killed by it.
 pub(crate) fn touched_pods<'a>(fault: &Fault, facts: &'a Facts) -> BTreeSet<&'a str> {
@@ -68,6 +69,12 @@ fn has_write_since(history: &LoadHistory, facts: &Facts, since_ms: u64) -> bool 
     facts.changes.iter().any(|change| change.load == history.load && change.is_done && change.at_ms >= since_ms)
 }
 
+/// Whether a write was acknowledged after the last fault, if there was one.
+pub(crate) fn has_recovered(history: &LoadHistory, facts: &Facts) -> bool {
+    let last_ms = facts.faults.iter().filter_map(|fault| fault.until_ms).max();
+    last_ms.is_none_or(|last_ms| has_write_since(history, facts, last_ms))
+}
+
 /// A load may be small on purpose. It is starved if it is small because its operations got no response.
 fn starvation(history: &LoadHistory) -> Option<String> {
     let before_final_reads = || history.entries.iter().take_while(|entry| !entry.is_final);
@@ -117,9 +124,8 @@ fn not_covered(history: &LoadHistory, facts: &Facts) -> Vec<String> {
     } else if !history.pods.is_empty() && history.pods.iter().all(|pod| !touched.contains(pod.as_str())) {
         parts.push(format!("no fault touched a pod of the load, only {}", some_names(touched.into_iter().map(short))));
     }
-    let last_ms = facts.faults.iter().filter_map(|fault| fault.until_ms).max();
-    if last_ms.is_some_and(|last_ms| !has_write_since(history, facts, last_ms)) {
-        parts.push("no write was acknowledged after the faults had ended".to_owned());
+    if !has_recovered(history, facts) {
+        parts.push(NO_RECOVERY.to_owned());
     }
     parts
 }

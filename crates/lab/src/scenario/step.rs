@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
+use cli::past::source::Source;
 use local_cluster::shell_word;
 use serde::Deserialize;
 use serde_saphyr::Spanned;
@@ -27,6 +28,8 @@ pub(crate) struct Step {
     pub(crate) at_ms: Option<u64>,
     /// The time since the end of the step before.
     pub(crate) after_ms: u64,
+    /// The picks that are resolved again when it is due, each within `within_ms`.
+    pub(crate) picks: Vec<String>,
     /// Conditions that are waited for one after another, all within `within_ms`.
     pub(crate) when: Vec<Asked>,
     pub(crate) within_ms: u64,
@@ -67,6 +70,13 @@ pub(crate) struct Place {
     pub(crate) line: u64,
 }
 
+impl Place {
+    /// The name under which the launcher records the faults of this step.
+    pub(crate) fn as_caller(self, source: &Source) -> String {
+        format!("{}, line {}", source.name(), self.line)
+    }
+}
+
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "line {}: {}[{}]", self.line, self.field, self.index)
@@ -79,6 +89,8 @@ pub(super) struct FileStep {
     name: Option<String>,
     at: Option<String>,
     after: Option<String>,
+    /// The name of a pick, or a list of them.
+    pick: Option<Words>,
     /// One condition, or a list of them.
     when: Option<Words>,
     within: Option<String>,
@@ -137,7 +149,9 @@ impl FileStep {
         let texts = self.when.iter().chain([&self.words]).flat_map(Words::texts).chain(&self.prints);
         let template = texts.map(String::as_str).collect();
         let when = match self.when {
-            None if self.within.is_some() => return Err("`within` needs `when`".to_owned()),
+            None if self.within.is_some() && self.pick.is_none() => {
+                return Err("`within` needs `when` or `pick`".to_owned());
+            }
             None => Vec::new(),
             Some(Words::Text(line)) => vec![line],
             Some(Words::List(lines)) => lines,
@@ -164,7 +178,11 @@ impl FileStep {
         if place.field == SETUP && (command.injection().is_some() || at_ms.is_some()) {
             return Err("faults and `at` belong into `steps`".to_owned());
         }
+        if place.field == SETUP && self.pick.is_some() {
+            return Err("`pick` belongs into `steps`".to_owned());
+        }
         Ok(Step {
+            picks: self.pick.iter().flat_map(Words::texts).cloned().collect(),
             prints,
             retry_ms,
             timeout_ms,

@@ -1,13 +1,13 @@
 //! Executes the steps of a scenario on a local cluster, and ends their faults.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use clap::CommandFactory as _;
 use cli::commands::fault::injection::Injection;
-use cli::commands::fault::{Injector, end_request};
+use cli::commands::fault::{Injector, end_request, sight};
 use cli::error::CliError;
 use cli::output::{duration, print};
 use cli::past::source::Source;
@@ -18,9 +18,10 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::command::StepCommand;
+use super::containers::Containers;
 use super::explanation::Explained;
 use super::step::SETUP;
-use super::{Place, Step};
+use super::{Place, Scenario, Step};
 
 /// A step that begins so much later than planned says when it was planned.
 const LATE_MS: u64 = 1_000;
@@ -37,6 +38,10 @@ pub(super) struct Steps {
     pub(super) client: Client,
     pub(super) dir: PathBuf,
     pub(super) source: Source,
+    pub(super) containers: Arc<Containers>,
+    /// The values of the picks, and whether a step has resolved one again.
+    pub(super) picked: BTreeMap<String, String>,
+    pub(super) has_picked_again: bool,
     pub(super) seed: u64,
     pub(super) began: Instant,
     pub(super) done: Arc<Mutex<Vec<StepDone>>>,
@@ -50,8 +55,12 @@ impl Steps {
 
     /// Runs each step when it is due. Ends with the first that fails, unless it may fail.
     pub(super) async fn run(&self, steps: Vec<Step>) -> Result<(), CliError> {
+        self.clone().run_in_turn(steps.into()).await
+    }
+
+    async fn run_in_turn(mut self, mut steps: VecDeque<Step>) -> Result<(), CliError> {
         let mut repetitions = JoinSet::new();
-        for step in steps {
+        while let Some(mut step) = steps.pop_front() {
             while let Some(outcome) = repetitions.try_join_next() {
                 outcome.map_err(anyhow::Error::from)??;
             }
@@ -60,11 +69,62 @@ impl Steps {
                 after(self.began, step.at_ms.unwrap_or(0)).max(after(Instant::now(), step.after_ms)),
             )
             .await;
+            if !step.picks.is_empty() {
+                if !self.pick_again(&step).await? {
+                    continue;
+                }
+                steps = self.parse(&self.picked)?.steps.split_off(step.place.index).into();
+                step = steps.pop_front().expect("invariant: picks do not change the number of steps");
+            }
             if self.wait_for_conditions(&step, after(Instant::now(), step.within_ms)).await? {
                 self.run_one(step, &mut repetitions).await?;
             }
         }
         repetitions.join_all().await.into_iter().collect()
+    }
+
+    fn parse(&self, picked: &BTreeMap<String, String>) -> Result<Scenario, CliError> {
+        Scenario::parse(&self.source, &self.dir.display().to_string(), picked).map_err(CliError::refused)
+    }
+
+    /// Resolves the picks with these names, and returns `picked` with their values.
+    pub(super) async fn pick(
+        &self,
+        names: &[String],
+        mut picked: BTreeMap<String, String>,
+        seed: u64,
+        within_ms: Option<u64>,
+    ) -> Result<BTreeMap<String, String>, CliError> {
+        for (name, pick) in self.parse(&picked)?.picks.only(names).pods {
+            let refusal = |error: CliError| CliError { message: format!("pick: {name}: {}", error.message), ..error };
+            let pod = pick.resolve(&self.client, &self.containers, seed, within_ms).await.map_err(refusal)?;
+            picked.insert(name, pod);
+        }
+        // A selector may name a picked pod.
+        let picks = self.parse(&picked)?.picks.only(names);
+        let status = Control::connect(&self.dir).await?.status().await?;
+        let mut sight = sight::look(&self.client, &status, &picks.selectors(), seed).await?;
+        picked.extend(picks.resolve(&mut sight).map_err(CliError::refused)?);
+        for (name, value) in picked.iter().filter(|(name, _)| names.contains(name)) {
+            print::note(format!("{name} is {value}"));
+        }
+        Ok(picked)
+    }
+
+    /// Returns whether the step is to be executed.
+    async fn pick_again(&mut self, step: &Step) -> Result<bool, CliError> {
+        let seed = Step::seed(step.place.index, 0, self.seed);
+        match Box::pin(self.pick(&step.picks, self.picked.clone(), seed, Some(step.within_ms))).await {
+            Ok(picked) => {
+                self.picked = picked;
+                self.has_picked_again = true;
+                Ok(true)
+            }
+            Err(error) => {
+                self.note(step.place, duration::now_ms(), Vec::new(), String::new(), Some(&error));
+                self.fail(step.place, step.may_fail, error, None).await.map(|()| false)
+            }
+        }
     }
 
     /// Returns whether the step is to be executed.
@@ -143,7 +203,7 @@ impl Steps {
     }
 
     async fn inject(&self, injection: &Injection, namespace: &str, place: Place, round: u32) -> Result<(), CliError> {
-        let (by, at_ms) = (format!("{}, line {}", self.source.name(), place.line), duration::now_ms());
+        let (by, at_ms) = (place.as_caller(&self.source), duration::now_ms());
         let injector = Injector { dir: &self.dir, namespace, by: &by };
         let outcome = injector.inject(injection, Step::seed(place.index, round, self.seed)).await;
         let resolved = outcome.as_ref().map(|injected| injected.resolved.clone()).unwrap_or_default();
@@ -178,7 +238,8 @@ impl Steps {
 
     fn note(&self, place: Place, at_ms: u64, resolved: Vec<String>, output: String, error: Option<&CliError>) {
         let (took_ms, error) = (duration::now_ms().saturating_sub(at_ms), error.map(ToString::to_string));
-        let done = StepDone { index: place.index, at_ms, took_ms, resolved, error, output };
+        let picked = if self.has_picked_again { self.picked.clone() } else { BTreeMap::new() };
+        let done = StepDone { index: place.index, at_ms, took_ms, resolved, error, output, picked };
         self.done.lock().unwrap_or_else(PoisonError::into_inner).push(done);
     }
 

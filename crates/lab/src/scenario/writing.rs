@@ -65,7 +65,10 @@ pub(crate) fn time(ms: u64) -> String {
 
 fn ordered(fields: &Map<String, Value>) -> Vec<(&String, &Value)> {
     let mut fields: Vec<_> = fields.iter().collect();
-    fields.sort_by_key(|(name, _)| ORDER.iter().position(|known| known == name).unwrap_or(ORDER.len()));
+    // The `pick` of a step has the place of its `when`.
+    let is_step = fields.iter().any(|(name, _)| *name == "do");
+    let place = |name: &str| ORDER.iter().position(|known| *known == name).unwrap_or(ORDER.len());
+    fields.sort_by_key(|(name, _)| place(if is_step && *name == "pick" { "when" } else { name }));
     fields
 }
 

@@ -192,7 +192,7 @@ impl Player {
             took_ms: now_ms - at_ms,
             resolved,
             error: error.clone(),
-            output: String::new(),
+            ..StepDone::default()
         });
         error
             .filter(|_| !step.may_fail)

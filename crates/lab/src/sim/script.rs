@@ -113,6 +113,9 @@ impl Plan {
         if let Some(step) = scenario.setup.first() {
             return Err(format!("{}: the simulator has no setup", step.place));
         }
+        if let Some(step) = scenario.steps.iter().find(|step| !step.picks.is_empty()) {
+            return Err(format!("{}: the simulator resolves picks only before the first step", step.place));
+        }
         if let Some(step) =
             scenario.steps.iter().find(|step| step.prints.is_some() || step.retry_ms.or(step.timeout_ms).is_some())
         {
@@ -261,6 +264,12 @@ fn check_fault(fault: &Injection) -> Result<(), String> {
     }
     if let Injection::PowerLoss { .. } = fault {
         return Err("simulated volumes have no data to lose; `fault restart NODE --new-boot` reboots a node".to_owned());
+    }
+    if let Injection::Bridge(_) | Injection::Ring(_) = fault {
+        return Err("the simulator has no bridge and no ring; `fault partition --from` cuts single links".to_owned());
+    }
+    if fault.selectors(NAMESPACE).is_ok_and(|all| all.iter().any(|one| matches!(one, Selector::Pods(_)))) {
+        return Err("the simulator takes pods only by their names".to_owned());
     }
     // A selector stands for a node here, which can have every fault.
     let example = |selector: &Selector| match selector {

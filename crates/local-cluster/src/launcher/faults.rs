@@ -12,6 +12,7 @@ impl Launcher {
             | FaultKind::Delay { .. }
             | FaultKind::Loss { .. }
             | FaultKind::Bandwidth { .. }
+            | FaultKind::OfPort { .. }
             | FaultKind::Split { .. } => self.check_links(&kind)?,
             FaultKind::Disk { target, .. } | FaultKind::Clock { target, .. } => self.check_follows(*target)?,
             FaultKind::Cpu { target, .. } => {
@@ -20,6 +21,7 @@ impl Launcher {
             FaultKind::Memory { target, .. } => self.check_has_groups(target)?,
             FaultKind::Crash { target, container } => self.crash(target, container.as_deref())?,
             FaultKind::Reset { target } => self.slot(*target).map(|_| self.reset_links(*target))?,
+            FaultKind::PodReset { target } => self.reset_pod(target)?,
             FaultKind::Pause { target } => self.pause(*target)?,
             FaultKind::Kill { target } => {
                 self.running(*target)?;

@@ -14,10 +14,7 @@ impl Launcher {
             match endpoint.process() {
                 Some(name) => drop(self.slot(name)?),
                 None if self.parts.pod_networks.is_some() => {}
-                None => {
-                    let refused = Refused::new(format!("{endpoint} has no network of its own"));
-                    return Err(refused.hint("holdfast down; holdfast up --network=pods").into());
-                }
+                None => return Err(without_network(endpoint).into()),
             }
         }
         // A split cuts those links that there are.
@@ -53,6 +50,18 @@ impl Launcher {
         self.links.iter().filter(|((from, to), _)| *from == target || *to == target).for_each(|(_, link)| link.reset());
     }
 
+    pub(super) fn reset_pod(&self, pod: &Endpoint) -> anyhow::Result<()> {
+        let (Some(networks), Endpoint::Pod { namespace, name }) = (&self.parts.pod_networks, pod) else {
+            return Err(without_network(pod).into());
+        };
+        // Two copies of a pod have a network each.
+        for container in self.running_containers(pod, None)? {
+            let reset = networks.directory.reset(format!("{namespace}/{name}"), container.process);
+            reset.with_context(|| format!("breaking the connections of {pod}"))?;
+        }
+        Ok(())
+    }
+
     pub(super) fn impose_on_links(&mut self) -> anyhow::Result<()> {
         for (&(from, to), link) in &self.links {
             link.set(self.faults.effects_on_link(from, to));
@@ -66,4 +75,8 @@ impl Launcher {
         let cut = ways.filter(|(from, to)| self.faults.is_cut(*from, *to)).collect();
         network.set_cuts(&cut).context("changing the network of the nodes")
     }
+}
+
+fn without_network(pod: &Endpoint) -> Refused {
+    Refused::new(format!("{pod} has no network of its own")).hint("holdfast down; holdfast up --network=pods")
 }

@@ -16,6 +16,7 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
 use std::sync::Arc;
 
+use container_runtime::processes::Identity;
 use tokio::runtime::Runtime;
 
 use crate::addresses::{Addresses, RESOLVERS, forms};
@@ -24,7 +25,7 @@ use crate::directory::{
 };
 use crate::faults::Fault;
 use crate::namespace::Namespace;
-use crate::netlink::{TABLE_LOCAL, TABLE_MAIN, Way};
+use crate::netlink::{TABLE_LOCAL, TABLE_MAIN, Way, sockets};
 use crate::refusal::Step;
 use crate::wiring::{self, Role, Wire};
 use crate::{relay, users};
@@ -148,10 +149,24 @@ impl Daemon {
                 let pods = self.pods.values().filter(|(record, _)| record.address == address);
                 return Ok(pods.flat_map(|(_, forwards)| forwards.list()).collect());
             }
+            Request::Reset { ref pod, process } => return self.reset(pod, process).map(|()| Vec::new()),
             Request::ReadFaults => self.faults = self.directory.faults()?,
             Request::ReadPod(key) => self.read_pod(key).and_then(|()| self.redirect_host_ports())?,
         }
         self.impose_faults().map(|()| Vec::new())
+    }
+
+    fn reset(&self, pod: &str, process: Identity) -> io::Result<()> {
+        if self.pods.values().any(|(record, _)| record.name == pod && record.is_on_node) {
+            return Err(io::Error::other("it shares the network of its node"));
+        }
+        let namespace = Namespace::find(Path::new(&format!("/proc/{}/ns/net", process.pid)))?;
+        // Another process may have got its number meanwhile.
+        let namespace =
+            namespace.filter(|_| process.is_alive()).ok_or_else(|| io::Error::other("it has no network"))?;
+        namespace
+            .within(sockets::reset_all)
+            .map_err(|error| io::Error::other(format!("{error}; the kernel needs the option CONFIG_INET_DIAG_DESTROY")))
     }
 
     fn read_pod(&mut self, key: PodKey) -> io::Result<()> {

@@ -48,8 +48,9 @@ impl NodeRules {
         let callers = [(own.first, Prefix::ALL)].into_iter().chain(named.map(|pod| (pod, Prefix::one(pod))));
         let mut rules = Vec::new();
         for (caller, from) in callers {
-            let is_cut =
-                |node: &Ipv4Addr| faults.effect([caller, *node]).is_cut || faults.effect([*node, caller]).is_cut;
+            let is_cut = |node: &Ipv4Addr| {
+                faults.effect([caller, *node], &[]).is_cut || faults.effect([*node, caller], &[]).is_cut
+            };
             let cut = nodes.iter().map(|node| self.addresses.node(*node)).filter(is_cut);
             for to in cut.flat_map(|node| [node, private(node)]) {
                 rules.extend(Protocol::ALL.map(|protocol| {

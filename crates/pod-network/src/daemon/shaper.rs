@@ -58,7 +58,7 @@ impl FaultTable {
         Self { addresses, faults: faults.to_vec(), pods: named }
     }
 
-    pub(super) fn effect(&self, [from, to]: [Ipv4Addr; 2]) -> Effect {
+    pub(super) fn effect(&self, [from, to]: [Ipv4Addr; 2], ports: &[u16]) -> Effect {
         // This is the address of probes, and of a pod that calls itself through a service.
         if from == self.addresses.agent() {
             return Effect::default();
@@ -67,7 +67,7 @@ impl FaultTable {
             Party::Node(node) => self.addresses.node_of(address) == Some(*node),
             Party::Pod(_) => self.addresses_of(party).any(|own| self.addresses.first_form(address) == Some(own)),
         };
-        Effect::of(&self.faults, |party| has(party, from), |party| has(party, to))
+        Effect::of_ports(&self.faults, ports, |party| has(party, from), |party| has(party, to))
     }
 
     /// The addresses of the pods of a node that faults name.
@@ -187,9 +187,13 @@ impl Queues {
     }
 }
 
-/// The addresses of the sender and the receiver. An answer through a service or a port of a node has the address that was called,
-/// and only the node that has translated it knows the pod.
-fn true_ends(packet: &Packet, addresses: Addresses, conntrack: Option<&mut Conntrack>) -> [Ipv4Addr; 2] {
+/// The addresses and the ports of the sender and the receiver. An answer through a service or a port of a node has the address that
+/// was called, and only the node that has translated it knows the pod.
+fn true_ends(
+    packet: &Packet,
+    addresses: Addresses,
+    conntrack: Option<&mut Conntrack>,
+) -> ([Ipv4Addr; 2], Option<[u16; 2]>) {
     let [from, to] = packet.addresses();
     let may_be_translated =
         addresses.services().range().contains(&from) || addresses.nodes().iter().any(|nodes| nodes.contains(&from));
@@ -198,7 +202,9 @@ fn true_ends(packet: &Packet, addresses: Addresses, conntrack: Option<&mut Connt
         let call = Flow { protocol: Protocol::of_number(packet.protocol())?, from: caller, to: called };
         conntrack?.callee(call).inspect_err(|error| tracing::warn!(%error, "looking up a connection")).ok()?
     };
-    [pod().map_or(from, |pod| *pod.ip()), to]
+    let pod = pod();
+    let ends = packet.ends().filter(|_| Protocol::of_number(packet.protocol()).is_some());
+    ([pod.map_or(from, |pod| *pod.ip()), to], ends.map(|(from, to)| [pod.unwrap_or(from).port(), to.port()]))
 }
 
 fn shape(tap: &Tap, mut conntrack: Option<Conntrack>, table: &watch::Receiver<Arc<FaultTable>>) {
@@ -213,8 +219,8 @@ fn shape(tap: &Tap, mut conntrack: Option<Conntrack>, table: &watch::Receiver<Ar
         match tap.receive(&mut buffer) {
             Ok(Some(packet)) => {
                 let addresses = table.borrow().addresses;
-                let ends = true_ends(&packet, addresses, conntrack.as_mut());
-                let effect = table.borrow().effect(ends);
+                let (ends, ports) = true_ends(&packet, addresses, conntrack.as_mut());
+                let effect = table.borrow().effect(ends, ports.as_slice().as_flattened());
                 let delay = effect
                     .on_packet()
                     .and_then(|delay| Some(delay + queues.enter(ends, effect.time_for(packet.len()), Instant::now())?));

@@ -4,17 +4,13 @@ use std::io;
 use std::net::{IpAddr, SocketAddrV4};
 use std::os::fd::OwnedFd;
 
-use netlink_packet_core::{NLM_F_ACK, NLM_F_DUMP, NetlinkMessage, NetlinkPayload};
+use netlink_packet_core::{NLM_F_ACK, NLM_F_DUMP};
 use netlink_packet_netfilter::conntrack::{ConntrackAttribute, ConntrackMessage, IPTuple, ProtoTuple, Tuple};
 use netlink_packet_netfilter::{NetfilterHeader, NetfilterMessage, NetfilterMessageInner, NetfilterProtoFamily};
 use rustix::io::Errno;
-use rustix::net::{RecvFlags, SendFlags};
 
-use super::{request, socket, unless};
+use super::{exchange, socket, unless};
 use crate::listeners::Protocol;
-
-/// The kernel sends a list in parts of at most this size.
-const PART_BYTES_MAX: usize = 32 << 10;
 
 /// One direction of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,21 +57,7 @@ impl Conntrack {
 
     fn ask(&mut self, content: ConntrackMessage, flags: u16, mut on_found: impl FnMut(Connection)) -> io::Result<()> {
         let message = NetfilterMessage::new(NetfilterHeader::new(NetfilterProtoFamily::IPv4, 0, 0), content);
-        rustix::net::send(&self.0, &request(message, flags), SendFlags::empty())?;
-        let mut part = [0; PART_BYTES_MAX];
-        loop {
-            let (length, _) = rustix::net::recv(&self.0, &mut part, RecvFlags::DONTWAIT)?;
-            let mut rest = &part[..length];
-            while !rest.is_empty() {
-                let message = NetlinkMessage::<NetfilterMessage>::deserialize(rest).map_err(io::Error::other)?;
-                rest = rest.get((message.header.length as usize).next_multiple_of(4)..).unwrap_or_default();
-                match message.payload {
-                    NetlinkPayload::InnerMessage(found) => connection(&found).into_iter().for_each(&mut on_found),
-                    NetlinkPayload::Error(said) if said.code.is_some() => return Err(said.to_io()),
-                    _ => return Ok(()),
-                }
-            }
-        }
+        exchange(&self.0, message, flags, |found| connection(&found).into_iter().for_each(&mut on_found))
     }
 }
 

@@ -4,8 +4,10 @@ use std::path::{Component, Path, PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
 use instruments::DiskFault;
-use local_cluster::{Damage, Direction, Endpoint, FaultKind, ProcessName, Request, VolumeFault};
+use local_cluster::{Damage, Endpoint, FaultKind, Request, VolumeFault};
 
+use super::names::Names;
+use super::shapes;
 use crate::error::CliError;
 use crate::output::{duration, parse_size};
 use crate::selectors::Selector;
@@ -19,14 +21,21 @@ const EVERY_MS: std::ops::RangeInclusive<u64> = 10..=86_400_000;
 pub enum Injection {
     /// Cut the links of a server, a node or a pod: fault partition n1.
     Partition(Links),
-    /// Cut these servers and nodes off from all others, but not from each other: fault split s3,n1,n2.
+    /// Cut these servers and nodes, or these pods, off from all others, but not from each other: fault split s3,n1,n2.
     Split {
-        /// The servers and nodes of one side.
+        /// The servers and nodes of one side, or its pods.
         #[arg(value_name = "NAMES")]
         side: String,
+        /// The other side [default: all other servers and nodes, or all other pods of the namespace].
+        #[arg(long, value_delimiter = ',', value_name = "NAMES")]
+        from: Vec<String>,
         #[command(flatten)]
         timing: Timing,
     },
+    /// Cut a group in halves that both reach its middle member: fault bridge pods with app=db.
+    Bridge(Group),
+    /// Let each member of a group reach another majority of it: fault ring pods with app=db.
+    Ring(Group),
     /// Delay the links of a server, a node or a pod: fault delay n1 200ms. It replaces an earlier delay of the same links.
     Delay {
         #[command(flatten)]
@@ -54,9 +63,9 @@ pub enum Injection {
         #[arg(value_name = "SIZE", value_parser = parse_positive_size)]
         bytes_per_s: u64,
     },
-    /// Break all connections of a server or an agent; new ones work at once.
+    /// Break all connections of a server, an agent or a pod; new ones work at once.
     Reset {
-        /// A server (s1) or a node (n1).
+        /// A server (s1), the agent of a node (n1), or a pod (pod/web-0).
         target: String,
         #[command(flatten)]
         repetition: Repetition,
@@ -202,13 +211,25 @@ pub enum Injection {
 #[derive(Clone, Debug, Args)]
 pub struct Links {
     /// A server (s1), a node with its pods (n1), or a pod (pod/web-0, pod/NAMESPACE/web-0).
-    target: String,
+    pub(super) target: String,
     /// Only the links to these servers, nodes and pods.
     #[arg(long, value_delimiter = ',', value_name = "NAMES")]
     pub from: Vec<String>,
     /// Only one direction: the traffic to the target (in) or from it (out).
     #[arg(long, value_name = "DIRECTION", value_enum)]
-    one_way: Option<OneWay>,
+    pub(super) one_way: Option<OneWay>,
+    /// Only the packets of a pod to or from this port of TCP or UDP.
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    pub(super) port: Option<u16>,
+    #[command(flatten)]
+    timing: Timing,
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct Group {
+    /// The pods, servers or nodes of the group, in their order.
+    #[arg(value_name = "NAMES")]
+    members: String,
     #[command(flatten)]
     timing: Timing,
 }
@@ -287,82 +308,6 @@ enum Schedule {
 /// Finds what a selector stands for.
 pub type Resolve<'a> = dyn FnMut(&Selector) -> Result<Vec<Endpoint>, CliError> + 'a;
 
-/// Resolves the words of one command.
-struct Names<'a, 'r> {
-    namespace: &'a str,
-    resolve: &'a mut Resolve<'r>,
-}
-
-impl Names<'_, '_> {
-    /// The selectors in a text, which has commas between them.
-    fn any(&mut self, text: &str) -> Result<Vec<Endpoint>, CliError> {
-        let mut found = Vec::new();
-        for part in text.split(',') {
-            for name in (self.resolve)(&Selector::parse(part, self.namespace)?)? {
-                if !found.contains(&name) {
-                    found.push(name);
-                }
-            }
-        }
-        Ok(found)
-    }
-
-    fn processes(&mut self, text: &str) -> Result<Vec<ProcessName>, CliError> {
-        let wrong = |name: &Endpoint| {
-            let error = format!(
-                "invalid name \"{name}\": expected a server or a node; `fault crash` kills the containers of a pod"
-            );
-            CliError::usage(error)
-        };
-        self.any(text)?.iter().map(|name| name.process().ok_or_else(|| wrong(name))).collect()
-    }
-
-    fn pods(&mut self, text: &str) -> Result<Vec<Endpoint>, CliError> {
-        for part in text.split(',') {
-            if !matches!(Selector::parse(part, self.namespace), Ok(Selector::Named(Endpoint::Pod { .. }))) {
-                return Err(CliError::usage(format!("invalid name {part:?}: expected a pod, such as pod/web-0")));
-            }
-        }
-        self.any(text)
-    }
-
-    fn links(
-        &mut self,
-        links: &Links,
-        kind: impl Fn(Endpoint, Vec<Endpoint>, Direction) -> FaultKind,
-    ) -> Result<Vec<FaultKind>, CliError> {
-        let targets = self.any(&links.target)?;
-        let from = if links.from.is_empty() { Vec::new() } else { self.any(&links.from.join(","))? };
-        let direction = match links.one_way {
-            None => Direction::Both,
-            Some(OneWay::In) => Direction::In,
-            Some(OneWay::Out) => Direction::Out,
-        };
-        // A selector such as `servers` may include the target.
-        let others =
-            |target: &Endpoint| from.iter().filter(|other| from.len() == 1 || *other != target).cloned().collect();
-        Ok(targets.iter().map(|target| kind(target.clone(), others(target), direction)).collect())
-    }
-
-    fn each_pod(&mut self, text: &str, kind: impl Fn(Endpoint) -> FaultKind) -> Result<Vec<FaultKind>, CliError> {
-        Ok(self.pods(text)?.into_iter().map(kind).collect())
-    }
-
-    /// One value for each process and each pod in a text.
-    fn either<T>(
-        &mut self,
-        text: &str,
-        of_process: impl Fn(ProcessName) -> T,
-        of_pod: impl Fn(Endpoint) -> T,
-    ) -> Result<Vec<T>, CliError> {
-        Ok(self.any(text)?.into_iter().map(|name| name.process().map_or_else(|| of_pod(name), &of_process)).collect())
-    }
-
-    fn each(&mut self, text: &str, kind: impl Fn(ProcessName) -> FaultKind) -> Result<Vec<FaultKind>, CliError> {
-        Ok(self.processes(text)?.into_iter().map(kind).collect())
-    }
-}
-
 impl Injection {
     /// The names of the verbs that begin a fault.
     pub(crate) fn verbs_that_inject() -> Vec<String> {
@@ -383,6 +328,8 @@ impl Injection {
             | Self::Loss { links: Links { timing, .. }, .. }
             | Self::Bandwidth { links: Links { timing, .. }, .. }
             | Self::Split { timing, .. }
+            | Self::Bridge(Group { timing, .. })
+            | Self::Ring(Group { timing, .. })
             | Self::PowerLoss { timing, .. }
             | Self::Cpu { timing, .. }
             | Self::Memory { timing, .. }
@@ -441,6 +388,16 @@ impl Injection {
         Ok(selectors)
     }
 
+    /// Refuses a command whose group has turned out so small that its requests cut nothing.
+    pub(super) fn check_cuts(&self, requests: &[Request]) -> Result<(), CliError> {
+        match self {
+            Self::Bridge(_) if requests.is_empty() => Err(CliError::refused("a bridge needs at least 3 members")),
+            Self::Ring(_) if requests.is_empty() => Err(CliError::refused("a ring needs at least 4 members")),
+            Self::Split { .. } if requests.is_empty() => Err(CliError::refused("no pod is left for the other side")),
+            _ => Ok(()),
+        }
+    }
+
     /// The requests to the launcher that the command stands for.
     pub fn requests(&self, namespace: &str, resolve: &mut Resolve<'_>) -> Result<Vec<Request>, CliError> {
         let mut names = Names { namespace, resolve };
@@ -482,15 +439,9 @@ impl Injection {
             }
             Self::Bandwidth { ref links, bytes_per_s } => names
                 .links(links, |target, from, direction| FaultKind::Bandwidth { target, from, direction, bytes_per_s }),
-            Self::Split { ref side, .. } => {
-                let (mut side, all) = (names.processes(side)?, names.processes("all")?);
-                side.sort_unstable();
-                let others: Vec<ProcessName> = all.iter().copied().filter(|name| !side.contains(name)).collect();
-                if others.is_empty() && !all.is_empty() {
-                    return Err(CliError::refused("no server and no node is left for the other side"));
-                }
-                Ok(vec![FaultKind::Split { side, others }])
-            }
+            Self::Split { ref side, ref from, .. } => names.split(side, from),
+            Self::Bridge(ref group) => Ok(shapes::bridge(&names.any(&group.members)?)),
+            Self::Ring(ref group) => Ok(shapes::ring(&names.any(&group.members)?)),
             Self::Disk { ref process, state, sync_ms } => {
                 let fault = match (state, sync_ms) {
                     (DiskState::Slow, sync_ms) => DiskFault::Slow { sync_ms: sync_ms.unwrap_or(0) },
@@ -511,7 +462,9 @@ impl Injection {
             Self::Volume { .. } | Self::Damage { .. } | Self::Memory { .. } | Self::Crash { .. } => {
                 self.faults_of_pods(names)
             }
-            Self::Reset { ref target, .. } => names.each(target, |target| FaultKind::Reset { target }),
+            Self::Reset { ref target, .. } => {
+                names.either(target, |target| FaultKind::Reset { target }, |target| FaultKind::PodReset { target })
+            }
             Self::Kill(ref process) => names.each(&process.target, |target| FaultKind::Kill { target }),
             Self::Shutdown(ref process) => names.each(&process.target, |target| FaultKind::Shutdown { target }),
             Self::Pause(ref process) => names.either(

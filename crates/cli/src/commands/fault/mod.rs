@@ -2,7 +2,9 @@
 
 pub mod injection;
 mod list;
+mod names;
 mod restart;
+mod shapes;
 pub mod sight;
 
 use std::path::Path;
@@ -116,6 +118,7 @@ impl Injector<'_> {
             targets.extend(found.iter().filter(|name| !targets.contains(*name)).cloned().collect::<Vec<_>>());
             Ok(found)
         })?;
+        injection.check_cuts(&requests)?;
         if injection.restarts_all() {
             // Starts come first, so that the answer to the last request is that all faults are ended.
             requests.splice(..0, restarts(&control.status().await?.faults));

@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::error::CliError;
-use crate::selectors::{Selector, Sight};
+use crate::selectors::{Selector, Sight, SomePods};
 
 /// How long an election is waited for.
 const LEADER_WITHIN: Duration = Duration::from_secs(10);
@@ -43,6 +43,9 @@ pub fn look<'a>(
             tokio::time::sleep(LEADER_PAUSE).await;
         }
         for selector in selectors {
+            if let Selector::Pods(some) = selector {
+                sight.pods.insert(some.clone(), pods_on_nodes(client, some).await?);
+            }
             if let Selector::NodeOf(pod @ Endpoint::Pod { namespace, name }) = selector
                 && let (_, Object::Pod(found)) = objects::get(client, Resource::Pod, namespace, name).await?
                 && let Ok(node) = found.spec.unwrap_or_default().node_name.parse()
@@ -56,6 +59,22 @@ pub fn look<'a>(
         }
         Ok(sight)
     })
+}
+
+/// The pods with the labels of a selector that have a node, and have not finished.
+async fn pods_on_nodes(client: &Client, some: &SomePods) -> Result<Vec<Endpoint>, CliError> {
+    let endpoint = |object: &Object| {
+        let Object::Pod(pod) = object else { return None };
+        let has_finished = matches!(pod.status.as_ref()?.phase.as_str(), "Succeeded" | "Failed");
+        (!has_finished && !pod.spec.as_ref()?.node_name.is_empty())
+            .then(|| Endpoint::Pod { namespace: some.namespace.clone(), name: object.name().to_owned() })
+    };
+    Ok(objects::list(client, Resource::Pod, &some.namespace, &some.labels)
+        .await?
+        .1
+        .iter()
+        .filter_map(endpoint)
+        .collect())
 }
 
 /// The leader and its term. Every server is asked, because one that is cut off may still believe that it leads.

@@ -189,7 +189,7 @@ impl Shown {
                 text: fault.kind.to_string(),
                 by: fault.by.clone(),
                 targets: fault.kind.targets().iter().map(ToString::to_string).collect(),
-                is_cut: links.as_ref().is_some_and(|links| links.harm == Harm::Cut),
+                is_cut: links.as_ref().is_some_and(|links| links.harm == Harm::Cut && links.port.is_none()),
                 others: links.iter().flat_map(|links| &links.others).map(ToString::to_string).collect(),
                 is_in: links.as_ref().is_some_and(|links| links.is_in),
                 is_out: links.as_ref().is_some_and(|links| links.is_out),

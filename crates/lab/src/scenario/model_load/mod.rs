@@ -112,6 +112,11 @@ impl ModelLoad {
         }))
     }
 
+    /// The namespace and the labels of the pods in which its clients run, unless they have pods of their own.
+    pub(crate) fn host_pods(&self) -> Option<(&str, &str)> {
+        self.image.is_none().then_some((&self.pods.namespace, &self.pods.selector))
+    }
+
     /// The model, and where its clients run.
     pub(super) fn describe(&self) -> String {
         let model = match self.model {

@@ -1,0 +1,150 @@
+//! The user's scenario with other steps. The rest of its text stays as it is, comments included.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use api::manifest::settings::parse_as;
+use cli::error::CliError;
+use cli::past::source::Source;
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use super::runner::Plan;
+use crate::scenario::{Scenario, inputs, manifests, needs, writing};
+
+#[derive(Debug)]
+pub(super) struct Draft {
+    /// It has the path under which a finding is saved, and the values of `--with` in its text.
+    source: Source,
+    original: PathBuf,
+    steps: Vec<Value>,
+    pub(super) seed: Option<u64>,
+}
+
+/// The values of parameters are texts, even if they look like numbers.
+#[derive(Deserialize)]
+struct Declared {
+    #[serde(default)]
+    with: BTreeMap<String, String>,
+}
+
+impl Draft {
+    /// Refuses a scenario that could not run, or could not be saved there. `is_named`: whether the user has named a cluster.
+    pub(super) fn new(given: &Source, save: Option<&Path>, is_named: bool) -> Result<Self, CliError> {
+        let mut with = parse_as::<Declared>(&given.text).map_err(|error| given.refusal(error))?.with;
+        let steps = fields(&given.text).map_err(|error| given.refusal(error))?.remove("steps").unwrap_or_default();
+        let mut source = given.clone();
+        if steps.is_null() {
+            source.text = with_field(&source.text, "steps", Some(json!([])))?;
+        }
+        let scenario = Scenario::parse(&source, "", &BTreeMap::new()).map_err(|error| given.refusal(error))?;
+        if scenario.own_cluster.is_none() || is_named {
+            return Err(given.refusal(
+                "each run needs a new cluster: expected `cluster`, and neither --cluster nor HOLDFAST_CLUSTER",
+            ));
+        }
+        manifests::read(given, &scenario)?;
+        source.path = save.map_or_else(|| unused_path(given), Path::to_owned);
+        check_place(given, &source, &scenario)?;
+        if !given.with.is_empty() {
+            with.append(&mut source.with);
+            source.text = with_field(&source.text, "with", Some(json!(with)))?;
+        }
+        source.text = with_field(&source.text, "repeat", None)?;
+        Ok(Self {
+            source,
+            original: given.path.clone(),
+            steps: steps.as_array().cloned().unwrap_or_default(),
+            seed: scenario.seed,
+        })
+    }
+
+    pub(super) fn steps(&self) -> &[Value] {
+        &self.steps
+    }
+
+    pub(super) fn without_steps(&self) -> Result<Scenario, CliError> {
+        self.parse(&Plan { steps: Vec::new(), seed: 0 })
+    }
+
+    pub(super) fn parse(&self, plan: &Plan) -> Result<Scenario, CliError> {
+        let source = Source { path: self.original.clone(), ..self.source_for(plan)? };
+        let scenario = Scenario::parse(&source, "", &BTreeMap::new());
+        scenario.and_then(|scenario| needs::check(&scenario).map(|()| scenario)).map_err(|error| source.refusal(error))
+    }
+
+    pub(super) fn source_for(&self, plan: &Plan) -> Result<Source, CliError> {
+        let text = with_field(&self.source.text, "steps", Some(json!(plan.steps)))?;
+        Ok(Source { text: with_field(&text, "seed", Some(json!(plan.seed)))?, ..self.source.clone() })
+    }
+}
+
+fn unused_path(given: &Source) -> PathBuf {
+    let path = |ending: String| given.path.with_file_name(format!("{}-found{ending}.yaml", given.name()));
+    let endings = std::iter::once(String::new()).chain((2_u64..).map(|number| format!("-{number}")));
+    endings.map(path).find(|path| !path.exists()).expect("invariant: the numbers do not end")
+}
+
+/// A finding must not get lost for want of a place, so that is checked first.
+fn check_place(given: &Source, saved: &Source, scenario: &Scenario) -> Result<(), CliError> {
+    let refusal = |reason: &str| Err(saved.refusal(reason).hint("--save names another file"));
+    let written = if saved.path.exists() { &saved.path } else { saved.dir() };
+    if let Err(error) = rustix::fs::access(written, rustix::fs::Access::WRITE_OK) {
+        return refusal(&format!("it cannot be written: {error}"));
+    }
+    if saved.path.is_dir() {
+        return refusal("it is a directory");
+    }
+    if saved.path.exists() && saved.path.canonicalize().ok() == given.path.canonicalize().ok() {
+        return refusal("it is the scenario itself");
+    }
+    if inputs::real_paths(given, scenario) != inputs::real_paths(saved, scenario) {
+        return refusal("it must be beside the scenario, which names files by relative paths");
+    }
+    Ok(())
+}
+
+fn fields(text: &str) -> Result<Map<String, Value>, String> {
+    match api::manifest::parse_value("scenario", text) {
+        Ok(Value::Object(fields)) => Ok(fields),
+        Ok(_) => Err("expected the fields of a scenario".to_owned()),
+        Err(errors) => Err(errors.iter().take(1).map(ToString::to_string).collect()),
+    }
+}
+
+/// Sets or removes a field at the top. A text in which that field has no lines of its own is written anew.
+fn with_field(text: &str, name: &str, value: Option<Value>) -> Result<String, CliError> {
+    let mut wanted = fields(text).map_err(CliError::refused)?;
+    let field = Map::from_iter(value.map(|value| (name.to_owned(), value)));
+    wanted.remove(name);
+    wanted.extend(field.clone());
+
+    let lines: Vec<String> = text.lines().map(|line| format!("{line}\n")).collect();
+    let start = lines.iter().position(|line| line.starts_with(&format!("{name}:"))).unwrap_or(lines.len());
+    let next = (start + 1..lines.len()).find(|index| lines[*index].starts_with(char::is_alphabetic));
+    // The comment above the next field stays.
+    let last = (start..next.unwrap_or(lines.len())).rfind(|index| !lines[*index].starts_with(['#', '\n']));
+    let edited = lines[..start].concat()
+        + &writing::to_text(&[], &field)
+        + &lines[last.map_or(start, |last| last + 1)..].concat();
+    Ok(if fields(&edited).is_ok_and(|found| found == wanted) { edited } else { writing::to_text(&[], &wanted) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_lines_of_the_field_change() {
+        for (text, expected) in [
+            (
+                "a: 1.10 # x\nsteps:\n- b\n# y\n- c\n\n# z\nrest: 1s",
+                "a: 1.10 # x\nsteps:\n- {do: d}\n\n# z\nrest: 1s\n",
+            ),
+            ("a: |\n  steps: b\n", "a: |\n  steps: b\nsteps:\n- {do: d}\n"),
+            ("{rest: 1s,\nsteps: []}", "steps:\n- {do: d}\nrest: 1s\n"),
+        ] {
+            assert_eq!(with_field(text, "steps", Some(json!([{"do": "d"}]))).unwrap(), expected);
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! Shrinks a scenario that has failed, runs the result several times, and keeps it with its report.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt as _;
+
+use anyhow::Context as _;
+use cli::error::CliError;
+use cli::output::print;
+use cli::past::kept;
+use serde_json::{Map, json};
+
+use super::runner::{Plan, Runner};
+use super::shrinker::{Origin, Shrinker};
+use super::trial::Trial;
+use crate::commands::judge;
+use crate::report::{self, Conclusion, Outcome};
+use crate::scenario::writing;
+
+const SHRINK_MS_DEFAULT: u64 = 600_000;
+const REPEATS: usize = 5;
+
+/// The shortest scenario so far. Its file is written at once, so that no end of this process can lose it.
+struct Finding<'a> {
+    runner: &'a mut Runner,
+    best: Trial,
+    /// The run that failed first, once another one is the best.
+    first: Option<Trial>,
+    /// The way in which that has failed.
+    failure: String,
+    /// The other ways in which runs have failed. The first run of each is kept.
+    other_failures: BTreeSet<String>,
+    /// The runs of the final scenario.
+    repeats: usize,
+    failed: usize,
+}
+
+/// `first` has failed. The finding is kept also after a signal, or if a further run cannot be made.
+pub(super) async fn report(
+    runner: &mut Runner,
+    first: Trial,
+    origin: Origin,
+    shrink_ms: Option<u64>,
+) -> Result<(), CliError> {
+    let failure = first.failures.first().cloned().expect("invariant: a wrong run has a finding");
+    let mut finding =
+        Finding { runner, best: first, first: None, failure, other_failures: BTreeSet::new(), repeats: 0, failed: 0 };
+    let improving = async {
+        finding.save()?;
+        finding.shrink(origin, shrink_ms.unwrap_or(SHRINK_MS_DEFAULT)).await?;
+        finding.repeat().await
+    };
+    if let Err(error) = improving.await {
+        print::error(&error);
+    }
+    finding.keep()
+}
+
+impl Finding<'_> {
+    fn save(&mut self) -> Result<(), CliError> {
+        let source = &self.best.run.source;
+        self.runner.best = format!("{} fails, with {}", source.path.display(), steps_text(self.best.plan.steps.len()));
+        // It may have Secrets, also from `--with`.
+        let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&source.path);
+        file.and_then(|mut file| file.write_all(source.text.as_bytes())).map_err(|error| source.refusal(error))
+    }
+
+    /// Takes a run as the best one if it has failed in the same way. Returns whether it has.
+    fn consider(&mut self, trial: Trial) -> Result<bool, CliError> {
+        if trial.conclusion != Conclusion::Wrong || !trial.failures.contains(&self.failure) {
+            if trial.is_grave && self.other_failures.insert(trial.failures[0].clone()) {
+                print::note(format!("note: run {} has failed in another way", trial.number));
+                self.runner.keep(&trial)?;
+            }
+            trial.remove()?;
+            return Ok(false);
+        }
+        let former = std::mem::replace(&mut self.best, trial);
+        self.save()?;
+        match self.first {
+            Some(_) => former.remove()?,
+            None => self.first = Some(former),
+        }
+        Ok(true)
+    }
+
+    /// An expectation that something happens is also missed if nothing is done. Then each shorter scenario would seem to fail.
+    async fn fails_without_steps(&mut self) -> Result<bool, CliError> {
+        let plan = Plan { steps: Vec::new(), seed: self.best.plan.seed };
+        if self.best.is_grave || !self.runner.can_start() || self.runner.draft.parse(&plan).is_err() {
+            return Ok(false);
+        }
+        self.runner.start(plan)?;
+        // It may be refused, because an expectation names a pod that a step makes.
+        Ok(matches!(self.runner.next().await, Ok(Some(trial)) if trial.failures.contains(&self.failure)))
+    }
+
+    async fn shrink(&mut self, origin: Origin, for_ms: u64) -> Result<(), CliError> {
+        print::sentence(&self.runner.best);
+        self.runner.cancel().await?;
+        self.runner.begin("shrinking", Some(for_ms));
+        if origin == Origin::Written && self.fails_without_steps().await? {
+            print::note("note: the expectation is also missed without any step, so the scenario is not shrunk");
+            return Ok(());
+        }
+        let mut shrinker = Shrinker::new(&self.best.plan.steps, origin);
+        let mut cuts = BTreeMap::new();
+        loop {
+            while self.runner.can_start()
+                && let Some((cut, steps)) = shrinker.propose()
+            {
+                // The choice of `any` depends on the position of its step, so each further try gets another seed.
+                let plan = Plan { steps, seed: self.best.plan.seed.wrapping_add(u64::from(shrinker.tries(&cut) - 1)) };
+                // An expectation may name a step that the cut has removed.
+                if self.runner.draft.parse(&plan).is_ok() {
+                    cuts.insert(self.runner.start(plan)?, cut);
+                }
+            }
+            let trial = match self.runner.next().await {
+                Ok(Some(trial)) => trial,
+                Ok(None) => break,
+                // A step may name a pod that a removed step would have made.
+                Err(refusal) if origin == Origin::Written => {
+                    print::note(format!("note: {}: {}", refusal.message, refusal.details.join("; ")));
+                    continue;
+                }
+                Err(error) => return Err(error),
+            };
+            let cut = cuts.remove(&trial.number).expect("invariant: each run has a cut");
+            if self.consider(trial)? {
+                print::sentence(&self.runner.best);
+                self.runner.cancel().await?;
+                shrinker.accept(&cut, std::mem::take(&mut cuts).into_values());
+            }
+        }
+        if for_ms > 0 && (!cuts.is_empty() && self.runner.is_interrupted || shrinker.propose().is_some()) {
+            print::note(
+                "note: not all shorter scenarios were tried; `experiment run --shrink` goes on from the saved one",
+            );
+        }
+        Ok(())
+    }
+
+    async fn repeat(&mut self) -> Result<(), CliError> {
+        self.runner.begin("repeating", None);
+        self.runner.keeps_volumes = true;
+        let mut plans = std::iter::repeat_n(self.best.plan.clone(), REPEATS);
+        loop {
+            while self.runner.can_start()
+                && let Some(plan) = plans.next()
+            {
+                self.runner.start(plan)?;
+            }
+            let Some(trial) = self.runner.next().await? else { return Ok(()) };
+            self.repeats += 1;
+            self.failed += usize::from(self.consider(trial)?);
+        }
+    }
+
+    /// Adds the count of the repeats to the report, keeps the run, and prints the result.
+    fn keep(mut self) -> Result<(), CliError> {
+        if let Some(first) = self.first.take().filter(|_| self.repeats == REPEATS && self.failed == 0) {
+            print::note(format!(
+                "note: the shorter scenario has failed in 0 of {REPEATS} further runs, so the first one is kept"
+            ));
+            self.best = first;
+            self.repeats = 0;
+            self.save()?;
+        }
+        let Self { runner, best, repeats, failed, .. } = self;
+        let note = match repeats {
+            0 => "this scenario has failed once, and was not run again".to_owned(),
+            _ => format!("this scenario was run again, and has failed in this way in {failed} of {repeats} runs"),
+        };
+        let dir = runner.keep(&best)?;
+        kept::write_note(&dir, &note).context("writing the report")?;
+        let run = kept::read(&dir)?.context("the kept run is gone")?;
+        let (scenario, checked) = judge::check(&run)?;
+        let outcome = Outcome::of(&run, &scenario, &checked, "");
+        report::write(&outcome, &dir).context("writing the report")?;
+        outcome.print_findings();
+        print::line(format!("{}:", runner.best));
+        let steps = writing::to_text(&[], &Map::from_iter([("steps".to_owned(), json!(best.plan.steps))]));
+        steps.lines().skip(1).for_each(print::line);
+        print::command(format!("to send it: holdfast experiment share {}", local_cluster::shell_word(&dir)));
+        Ok(())
+    }
+}
+
+fn steps_text(count: usize) -> String {
+    if count == 1 { "1 step".to_owned() } else { format!("{count} steps") }
+}

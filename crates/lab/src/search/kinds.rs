@@ -1,0 +1,90 @@
+//! The kinds of faults that a search can draw, and the flags that narrow them.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use clap::{Args, ValueEnum};
+use cli::error::CliError;
+use cli::output::{duration, print};
+
+use super::targets::Targets;
+
+/// Each is named like its verb of `holdfast fault`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub(super) enum Kind {
+    Crash,
+    Pause,
+    Partition,
+    Split,
+    Bridge,
+    Ring,
+    Delay,
+    Reset,
+    PowerLoss,
+    Clock,
+    Damage,
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.to_possible_value().expect("invariant: no kind is hidden").get_name())
+    }
+}
+
+/// The kinds of a search, each with the number of pods that it may hit in one schedule.
+pub(super) type Kinds = BTreeMap<Kind, usize>;
+
+#[derive(Debug, Args)]
+pub(super) struct Choice {
+    /// Draw only these kinds of faults [default: all that can work, except for damage].
+    #[arg(long, value_name = "KINDS", value_enum, value_delimiter = ',')]
+    kinds: Vec<Kind>,
+    /// Let a kind hit at most so many pods in one schedule: power-loss=1. With 0 it is left out.
+    #[arg(long, value_name = "KIND=COUNT", value_delimiter = ',', value_parser = parse_limit)]
+    limit: Vec<(Kind, usize)>,
+    /// The most faults in one schedule.
+    #[arg(long, value_name = "COUNT", default_value_t = 6, value_parser = clap::value_parser!(u64).range(1..=50))]
+    pub(super) faults: u64,
+    /// The longest time of one fault. It should be well above the time that a fail-over takes.
+    #[arg(long = "longest", value_name = "TIME", default_value = "30s", value_parser = parse_longest)]
+    pub(super) longest_s: u64,
+}
+
+impl Choice {
+    /// The kinds that are wanted and can work. It prints them, and the reasons for the others.
+    pub(super) fn kinds(&self, targets: &Targets) -> Result<Kinds, CliError> {
+        let limits = BTreeMap::from_iter(self.limit.iter().copied());
+        let mut kinds = Kinds::new();
+        let mut left_out = BTreeMap::<&str, Vec<String>>::new();
+        for &kind in Kind::value_variants() {
+            let limit = limits.get(&kind).copied().unwrap_or(usize::MAX);
+            let is_named = self.kinds.contains(&kind);
+            let is_wanted = limit > 0 && (is_named || self.kinds.is_empty() && kind != Kind::Damage);
+            match if is_wanted { targets.obstacle(kind) } else { Some("not asked for") } {
+                Some(reason) if is_named && is_wanted => {
+                    return Err(CliError::usage(format!("--kinds {kind}: {reason}")));
+                }
+                Some(reason) => left_out.entry(reason).or_default().push(kind.to_string()),
+                None => drop(kinds.insert(kind, limit)),
+            }
+        }
+        for (reason, names) in left_out {
+            print::sentence(&format!("left out: {} ({reason})", names.join(", ")));
+        }
+        if kinds.is_empty() {
+            return Err(CliError::usage("no kind of fault is left"));
+        }
+        print::sentence(&format!("faults: {}", kinds.keys().map(Kind::to_string).collect::<Vec<_>>().join(", ")));
+        Ok(kinds)
+    }
+}
+
+fn parse_limit(text: &str) -> Result<(Kind, usize), String> {
+    let limit = text.split_once('=').and_then(|(kind, count)| Kind::from_str(kind, false).ok().zip(count.parse().ok()));
+    limit.ok_or_else(|| "expected a kind of --kinds and a number, such as power-loss=1".to_owned())
+}
+
+fn parse_longest(text: &str) -> Result<u64, String> {
+    let seconds = duration::parse_ms(text)? / 1_000;
+    if (1..=3_600).contains(&seconds) { Ok(seconds) } else { Err("expected 1s to 1h".to_owned()) }
+}

@@ -1,0 +1,174 @@
+//! Runs scenarios side by side, each in a process of `experiment run`, and shows the progress.
+
+use std::fs::{self, File};
+use std::io::IsTerminal as _;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use cli::error::CliError;
+use cli::output::{duration, print};
+use cli::past::kept;
+use futures_util::future::LocalBoxFuture;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+use tokio::process::{Child, Command};
+use tokio::time::Instant;
+
+use super::Shrinking;
+use super::draft::Draft;
+use super::trial::{OUTPUT_FILE, Trial, read_output};
+use crate::report::PAGE_FILE;
+
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+/// The part of a scenario that differs from run to run.
+#[derive(Clone, Debug)]
+pub(super) struct Plan {
+    pub(super) steps: Vec<Value>,
+    pub(super) seed: u64,
+}
+
+struct Running {
+    number: usize,
+    plan: Plan,
+    dir: PathBuf,
+    child: Child,
+}
+
+pub(super) struct Runner {
+    pub(super) draft: Draft,
+    /// The best result so far, for the status line.
+    pub(super) best: String,
+    pub(super) keeps_volumes: bool,
+    pub(super) is_interrupted: bool,
+    program: PathBuf,
+    out: Option<PathBuf>,
+    /// Has the runs that are not kept. It lies beside the kept ones, so that a run can be moved there.
+    scratch: PathBuf,
+    jobs: usize,
+    started: usize,
+    running: Vec<Running>,
+    phase: &'static str,
+    until: Option<Instant>,
+    signal: LocalBoxFuture<'static, u8>,
+}
+
+impl Runner {
+    /// From here on, a signal does not end this process: [`Self::finish`] must be called.
+    pub(super) fn new(draft: Draft, flags: &Shrinking, out: Option<&Path>) -> Result<Self, CliError> {
+        Ok(Self {
+            draft,
+            best: "nothing found".to_owned(),
+            keeps_volumes: false,
+            is_interrupted: false,
+            signal: Box::pin(cli::terminal::wait_for_signal()),
+            program: std::env::current_exe().context("finding this program")?,
+            out: out.map(Path::to_owned),
+            scratch: kept::create_dir(out, ".trials")
+                .context("making a directory for the runs; --out names another")?,
+            jobs: flags.jobs.map_or(1, usize::from),
+            started: 0,
+            running: Vec::new(),
+            phase: "",
+            until: None,
+        })
+    }
+
+    /// Runs of this phase may start for so long. They then go on to their end: those that take longest are the likeliest to fail.
+    pub(super) fn begin(&mut self, phase: &'static str, for_ms: Option<u64>) {
+        self.phase = phase;
+        self.until = for_ms.and_then(|ms| Instant::now().checked_add(Duration::from_millis(ms)));
+    }
+
+    pub(super) fn can_start(&self) -> bool {
+        !self.is_interrupted && self.running.len() < self.jobs && self.until.is_none_or(|until| Instant::now() < until)
+    }
+
+    /// Returns the number of the run.
+    pub(super) fn start(&mut self, plan: Plan) -> Result<usize, CliError> {
+        self.started += 1;
+        let source = self.draft.source_for(&plan)?;
+        let dir = self.scratch.join(self.started.to_string());
+        let spawn = || {
+            // The text may have Secrets.
+            fs::DirBuilder::new().mode(0o700).create(&dir)?;
+            let text_file = dir.join("scenario.yaml");
+            fs::write(&text_file, &source.text)?;
+            let mut command = Command::new(&self.program);
+            command.args(["experiment", "run", "--keep-volumes", if self.keeps_volumes { "failed" } else { "never" }]);
+            command.arg("--out").arg(&dir).arg("--named").arg(&source.path).arg(text_file);
+            command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(dir.join(OUTPUT_FILE))?);
+            // Ctrl-C must reach only this process, or the end of a run would be taken for its result.
+            command.process_group(0).spawn()
+        };
+        let child = spawn().with_context(|| format!("starting a run in {}", dir.display()))?;
+        self.running.push(Running { number: self.started, plan, dir, child });
+        Ok(self.started)
+    }
+
+    /// Waits for the next run that ends, and prints its line. `None` if none runs, or after a signal.
+    pub(super) async fn next(&mut self) -> Result<Option<Trial>, CliError> {
+        let ended = self.wait().await;
+        show_status("");
+        let Some(Running { number, plan, dir, .. }) = ended.context("waiting for a run")? else { return Ok(None) };
+        let trial = Trial::read(number, plan, dir)?;
+        print::sentence(&format!("run {number} ({}): {}", self.progress(), trial.summary));
+        Ok(Some(trial))
+    }
+
+    async fn wait(&mut self) -> std::io::Result<Option<Running>> {
+        while !self.is_interrupted && !self.running.is_empty() {
+            for index in 0..self.running.len() {
+                if self.running[index].child.try_wait()?.is_some() {
+                    return Ok(Some(self.running.remove(index)));
+                }
+            }
+            show_status(&format!("{}; {} running; so far: {}", self.progress(), self.running.len(), self.best));
+            self.is_interrupted = tokio::time::timeout(LOOK_EVERY, &mut self.signal).await.is_ok();
+        }
+        Ok(None)
+    }
+
+    fn progress(&self) -> String {
+        let Some(until) = self.until else { return self.phase.to_owned() };
+        let left_ms = until.saturating_duration_since(Instant::now()).as_secs().saturating_mul(1_000);
+        format!("{}, {} left", self.phase, duration::format_ms(left_ms))
+    }
+
+    /// Ends the present runs without a result. Each removes its cluster.
+    pub(super) async fn cancel(&mut self) -> anyhow::Result<()> {
+        for pid in self.running.iter().filter_map(|run| Pid::from_raw(run.child.id()?.cast_signed())) {
+            kill_process(pid, Signal::TERM).context("ending a run")?;
+        }
+        while let Some(mut run) = self.running.pop() {
+            run.child.wait().await.context("waiting for a run")?;
+            read_output(&run.dir)
+                .and_then(|_| fs::remove_dir_all(&run.dir))
+                .with_context(|| format!("removing {}", run.dir.display()))?;
+        }
+        Ok(())
+    }
+
+    /// Moves a run to the kept ones, and returns its directory.
+    pub(super) fn keep(&self, trial: &Trial) -> Result<PathBuf, CliError> {
+        let dir = kept::create_dir(self.out.as_deref(), &trial.run.source.name()).context("keeping a run")?;
+        fs::rename(&trial.run_dir, &dir).context("keeping a run")?;
+        print::command(format!("report: {}", dir.join(PAGE_FILE).display()));
+        Ok(dir)
+    }
+
+    pub(super) async fn finish(mut self) {
+        if let Err(error) = self.cancel().await.and_then(|()| Ok(fs::remove_dir_all(&self.scratch)?)) {
+            print::note(format!("warning: {} is left behind: {error:#}", self.scratch.display()));
+        }
+    }
+}
+
+fn show_status(text: &str) {
+    if std::io::stderr().is_terminal() {
+        print::status_line(text);
+    }
+}

@@ -1,0 +1,256 @@
+//! Proposes shorter lists of steps: first fewer steps, then fewer targets, then shorter times. It runs nothing.
+
+use std::collections::BTreeMap;
+
+use cli::output::duration::parse_ms;
+use cli::selectors::join_words;
+use serde_json::Value;
+
+use crate::scenario::writing::time;
+
+/// A failure depends on chance, so a step or a target counts as needed only after so many runs without it.
+pub(super) const TRIES: u32 = 3;
+/// A shorter time is not halved.
+const HALVED_MS_MIN: u64 = 4_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// By a search, whose first step needs no precautions against earlier faults.
+    Drawn,
+    Written,
+}
+
+/// One way to make the steps shorter. Steps are named by their first positions.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Cut {
+    /// Leaves out half of the units.
+    Half(Vec<usize>),
+    /// Leaves out a unit: a step, and the step that ends its fault.
+    Unit(Vec<usize>),
+    /// Leaves out one name among the targets of a unit.
+    Target(Vec<usize>, String),
+    /// Halves the time of `--for`.
+    Length(usize),
+    /// Halves the time of `after`.
+    Pause(usize),
+    /// Brings the `at` of a step and of all later ones forward.
+    Earlier(usize),
+}
+
+impl Cut {
+    /// Its place in the order, and how often it is tried. A time that fails only now and then would spoil the result.
+    const fn stage_and_tries(&self) -> (u8, u32) {
+        match self {
+            Self::Half(_) => (0, 1),
+            Self::Unit(_) => (1, TRIES),
+            Self::Target(..) => (2, TRIES),
+            Self::Length(_) | Self::Pause(_) | Self::Earlier(_) => (3, 1),
+        }
+    }
+}
+
+type Steps = BTreeMap<usize, Value>;
+
+pub(super) struct Shrinker {
+    steps: Steps,
+    origin: Origin,
+    tries: BTreeMap<Cut, u32>,
+}
+
+impl Shrinker {
+    pub(super) fn new(steps: &[Value], origin: Origin) -> Self {
+        Self { steps: steps.iter().cloned().enumerate().collect(), origin, tries: BTreeMap::new() }
+    }
+
+    pub(super) fn tries(&self, cut: &Cut) -> u32 {
+        self.tries.get(cut).copied().unwrap_or(0)
+    }
+
+    /// The next cut with its steps. It counts as tried.
+    pub(super) fn propose(&mut self) -> Option<(Cut, Vec<Value>)> {
+        let mut open = self.cuts();
+        open.retain(|cut| self.tries(cut) < cut.stage_and_tries().1);
+        open.sort_by_key(|cut| (cut.stage_and_tries().0, self.tries(cut)));
+        let (steps, cut) = open.into_iter().find_map(|cut| Some((self.after(&cut)?, cut)))?;
+        *self.tries.entry(cut.clone()).or_default() += 1;
+        Some((cut, steps.into_values().collect()))
+    }
+
+    /// Goes on from the steps of a cut, which have failed. The `cancelled` tries have had no result.
+    pub(super) fn accept(&mut self, cut: &Cut, cancelled: impl Iterator<Item = Cut>) {
+        self.steps = self.after(cut).expect("invariant: it was proposed for these steps");
+        for other in cancelled {
+            self.tries.entry(other).and_modify(|tries| *tries -= 1);
+        }
+        self.tries.remove(cut);
+    }
+
+    fn cuts(&self) -> Vec<Cut> {
+        let units = self.units();
+        let halves = units.chunks(units.len().div_ceil(2).max(1)).filter(|half| half.len() > 1);
+        let mut cuts: Vec<Cut> = halves.rev().map(|half| Cut::Half(half.concat())).collect();
+        for unit in units.iter().rev() {
+            cuts.push(Cut::Unit(unit.clone()));
+            if let [verb, targets, ..] = &fault_words(&self.steps[&unit[0]])[..]
+                && targets.contains(',')
+                && !["bridge", "ring"].contains(&verb.as_str())
+            {
+                cuts.extend(targets.split(',').map(|name| Cut::Target(unit.clone(), name.to_owned())));
+            }
+        }
+        for cut in [Cut::Earlier, Cut::Length, Cut::Pause] {
+            cuts.extend(self.steps.keys().copied().map(cut));
+        }
+        cuts
+    }
+
+    fn units(&self) -> Vec<Vec<usize>> {
+        let mut units: Vec<Vec<usize>> = Vec::new();
+        for (&id, step) in &self.steps {
+            match units.iter_mut().rfind(|unit| unit.len() == 1 && ends(step, &self.steps[&unit[0]])) {
+                Some(unit) => unit.push(id),
+                None => units.push(vec![id]),
+            }
+        }
+        units
+    }
+
+    /// The steps after a cut, if it can be made.
+    fn after(&self, cut: &Cut) -> Option<Steps> {
+        let mut steps = self.steps.clone();
+        let half = |ms: u64| (ms >= HALVED_MS_MIN).then(|| time(ms.div_ceil(2_000) * 1_000));
+        match cut {
+            Cut::Half(ids) | Cut::Unit(ids) => ids.iter().for_each(|id| remove(&mut steps, *id)),
+            Cut::Target(ids, name) => {
+                let all = fault_words(&steps[&ids[0]]).swap_remove(1);
+                let fewer = all.split(',').filter(|other| other != name).collect::<Vec<_>>().join(",");
+                ids.iter().try_for_each(|id| replace(steps.get_mut(id)?, &all, &fewer))?;
+            }
+            Cut::Length(id) => {
+                let (flag, length) = flag_for(&steps[id])?;
+                replace(
+                    steps.get_mut(id)?,
+                    &format!("{flag}{length}"),
+                    &format!("{flag}{}", half(parse_ms(&length).ok()?)?),
+                )?;
+            }
+            Cut::Pause(id) => steps.get_mut(id)?["after"] = half(time_of(&self.steps[id], "after")?)?.into(),
+            Cut::Earlier(id) => {
+                let before_ms = steps.range(..id).rev().find_map(|(_, step)| time_of(step, "at"));
+                let gap_ms =
+                    time_of(&steps[id], "at")?.checked_sub(before_ms.unwrap_or(0)).filter(|ms| *ms >= HALVED_MS_MIN)?;
+                // Before the first step, the load only has to begin.
+                let by_ms = if before_ms.is_some() { gap_ms / 2_000 * 1_000 } else { gap_ms - HALVED_MS_MIN / 2 };
+                for (_, step) in steps.range_mut(id..).filter(|(_, step)| !step["at"].is_null()) {
+                    step["at"] = time(time_of(step, "at")?.saturating_sub(by_ms)).into();
+                }
+            }
+        }
+        if self.origin == Origin::Drawn {
+            // Without any step, it has passed already.
+            steps.values_mut().next()?.as_object_mut()?.retain(|field, _| field == "at" || field == "do");
+        }
+        Some(steps)
+    }
+}
+
+/// Removes a step. The next one takes over its times, so that it comes no earlier.
+fn remove(steps: &mut Steps, id: usize) {
+    let gone = steps.remove(&id).unwrap_or_default();
+    let Some((_, next)) = steps.range_mut(id..).next().filter(|(_, next)| next["at"].is_null()) else { return };
+    let Some(after_ms) = time_of(next, "after").or(next["after"].is_null().then_some(0)) else { return };
+    for field in ["at", "after"] {
+        if let Some(ms) = time_of(&gone, field) {
+            next[field] = time(ms.saturating_add(after_ms)).into();
+        }
+    }
+}
+
+/// `None` also for a time that is a parameter.
+fn time_of(step: &Value, field: &str) -> Option<u64> {
+    parse_ms(&step[field].as_str().map_or_else(|| step[field].to_string(), str::to_owned)).ok()
+}
+
+/// The words after `fault`; none for another command.
+fn fault_words(step: &Value) -> Vec<String> {
+    let words = match &step["do"] {
+        Value::String(line) => shlex::split(line),
+        list => serde_json::from_value(list.clone()).ok(),
+    };
+    let words = words.filter(|words| words.first().is_some_and(|first| first == "fault"));
+    words.map(|words| join_words(words).split_off(1)).unwrap_or_default()
+}
+
+/// The flag `--for` as a fault has it, and its value.
+fn flag_for(step: &Value) -> Option<(&'static str, String)> {
+    let line = fault_words(step).join(" ");
+    ["--for ", "--for="]
+        .into_iter()
+        .find_map(|flag| Some((flag, line.split_once(flag)?.1.split(' ').next()?.to_owned())))
+}
+
+/// Whether a step ends the fault that an earlier one has begun.
+fn ends(step: &Value, earlier: &Value) -> bool {
+    let ([end, target, ..], [verb, begun, ..]) = (&fault_words(step)[..], &fault_words(earlier)[..]) else {
+        return false;
+    };
+    let expected = match verb.as_str() {
+        "pause" => "resume",
+        "kill" | "shutdown" => "restart",
+        "crash" | "reset" | "damage" | "restart" | "power-loss" | "heal" | "resume" => return false,
+        _ => "heal",
+    };
+    end == expected && target == begun && flag_for(earlier).is_none()
+}
+
+/// Changes the command line of a step, if that has the old text.
+fn replace(step: &mut Value, old: &str, new: &str) -> Option<()> {
+    step["do"] = step["do"].as_str().filter(|line| line.contains(old))?.replacen(old, new, 1).into();
+    Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn steps(text: &str) -> Vec<Value> {
+        serde_saphyr::from_str(text).unwrap()
+    }
+
+    /// Steps fail if they have all of `needed`, but only in every `nth` run of the same steps.
+    fn shrunk(text: &str, origin: Origin, needed: &[&str], nth: u32) -> Vec<Value> {
+        let mut shrinker = Shrinker::new(&steps(text), origin);
+        let mut runs = BTreeMap::<String, u32>::new();
+        while let Some((cut, steps)) = shrinker.propose() {
+            let text = Value::from(steps).to_string();
+            let count = runs.entry(text.clone()).or_default();
+            *count += 1;
+            if needed.iter().all(|part| text.contains(part)) && count.is_multiple_of(nth) {
+                shrinker.accept(&cut, std::iter::empty());
+            }
+        }
+        shrinker.steps.into_values().collect()
+    }
+
+    #[test]
+    fn steps_targets_and_times_get_fewer() {
+        let drawn = "
+- {at: 2s, do: fault delay pod/a 1s --for 9s}
+- {at: 10s, do: 'fault pause pod/{p} --for 30s', pick: p, within: 2s, mayFail: true}
+- {at: 11s, do: fault reset pod/a, mayFail: true}
+- {at: 22s, do: 'fault power-loss node of pod/a,node of pod/b,node of pod/c', mayFail: true}";
+        let expected = "[{at: 2s, do: 'fault pause pod/{p} --for 2s'}, {at: 5s, do: fault power-loss node of pod/b, mayFail: true}]";
+        assert_eq!(shrunk(drawn, Origin::Drawn, &["pause", "pod/b"], 1), steps(expected));
+    }
+
+    #[test]
+    fn a_fault_goes_with_its_end_and_the_others_keep_their_times() {
+        let written = "
+- {at: 3s, do: fault partition pod/a}
+- {do: fault pause pod/a}
+- {after: 1s, do: fault heal pod/a}
+- {after: 2s, do: fault resume pod/a}";
+        let expected = "[{at: 3s, do: fault pause pod/a}, {after: 3s, do: fault resume pod/a}]";
+        assert_eq!(shrunk(written, Origin::Written, &["pause"], TRIES), steps(expected));
+    }
+}

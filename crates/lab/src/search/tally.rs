@@ -1,0 +1,67 @@
+//! What a search that has found nothing has covered.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cli::output::print::{self, Table};
+
+use super::kinds::Kind;
+use super::trial::Trial;
+use crate::report::Conclusion;
+
+pub(super) struct Tally {
+    judged: usize,
+    pub(super) undecided: usize,
+    kinds: Vec<Kind>,
+    /// All that a pod has had, also those that no fault has hit.
+    roles: BTreeSet<String>,
+    /// By verb and role, in the judged runs.
+    hits: BTreeMap<(String, Option<String>), usize>,
+}
+
+impl Tally {
+    pub(super) fn new(kinds: impl Iterator<Item = Kind>) -> Self {
+        Self { judged: 0, undecided: 0, kinds: kinds.collect(), roles: BTreeSet::new(), hits: BTreeMap::new() }
+    }
+
+    pub(super) fn add(&mut self, trial: &Trial) {
+        self.roles.extend(trial.run.facts.roles.iter().map(|role| role.pick.clone()));
+        if trial.conclusion != Conclusion::Passed {
+            self.undecided += 1;
+            return;
+        }
+        self.judged += 1;
+        for hit in &trial.hits {
+            for role in &hit.roles {
+                *self.hits.entry((hit.verb.clone(), role.clone())).or_default() += 1;
+            }
+        }
+    }
+
+    /// The reason why the search proves too little.
+    pub(super) const fn doubt(&self) -> Option<&'static str> {
+        if self.undecided > self.judged {
+            Some("most of its runs were undecided")
+        } else if self.judged == 0 {
+            Some("its time was over before the first run with faults")
+        } else {
+            None
+        }
+    }
+
+    pub(super) fn print(&self) {
+        let Self { judged, undecided, .. } = self;
+        print::sentence(&format!(
+            "nothing found. Runs with faults: {judged} judged, {undecided} undecided. The faults of the judged runs have hit:"
+        ));
+        let roles: Vec<Option<String>> = self.roles.iter().cloned().map(Some).chain([None]).collect();
+        let rest = if self.roles.is_empty() { "pods" } else { "other pods" };
+        let columns = std::iter::once("fault").chain(roles.iter().map(|role| role.as_deref().unwrap_or(rest)));
+        let mut table = Table::new(columns.map(str::to_uppercase));
+        for kind in self.kinds.iter().map(Kind::to_string) {
+            let counts =
+                roles.iter().map(|role| self.hits.get(&(kind.clone(), role.clone())).unwrap_or(&0).to_string());
+            table.row(std::iter::once(kind.clone()).chain(counts).collect());
+        }
+        table.print();
+    }
+}

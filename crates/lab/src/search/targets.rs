@@ -1,0 +1,109 @@
+//! The pods that get the faults of a search, and which faults can work on them.
+
+use std::collections::BTreeSet;
+
+use api::selector::Selector;
+use cli::error::CliError;
+use cli::output::print;
+use cli::past::trace::Trace;
+use domain::driver::DRIVER_LOOP;
+use domain::object::Pod;
+use local_cluster::PodLinks;
+
+use super::kinds::Kind;
+use crate::scenario::Scenario;
+
+/// Every pod of a StatefulSet has this label.
+const OF_SETS: &str = "statefulset.kubernetes.io/pod-name";
+
+const NAMING: &str = "-l and -n name the pods that get the faults";
+
+#[derive(Debug, Default)]
+pub(super) struct Targets {
+    pub(super) namespace: String,
+    pub(super) labels: String,
+    /// The names of the pods in the run without faults.
+    pub(super) names: Vec<String>,
+    /// Whether they have these names in every run.
+    pub(super) have_fixed_names: bool,
+    /// The picks that have stood for one of them.
+    pub(super) picks: Vec<String>,
+    have_networks: bool,
+    /// Whether the cluster has more than one pod.
+    have_peers: bool,
+    /// The numbers of their claims.
+    claims: BTreeSet<usize>,
+    have_loop_volumes: bool,
+    have_fake_clocks: bool,
+}
+
+impl Targets {
+    /// `labels` are those that the user has given, for pods of `namespace`.
+    pub(super) fn new(scenario: &Scenario, labels: Option<&str>, namespace: &str) -> Result<Self, CliError> {
+        let load = scenario.loads.iter().find_map(|load| load.model.as_ref());
+        let load =
+            load.ok_or_else(|| CliError::usage("a search needs a load with a `model`, whose history it judges"))?;
+        let (namespace, labels) =
+            labels.map(|labels| (namespace, labels)).or(load.host_pods()).unwrap_or((namespace, OF_SETS));
+        Selector::parse(labels).map_err(CliError::usage)?;
+        let picks = scenario.picks.pods.iter().map(|(name, _)| name.clone()).collect();
+        Ok(Self { namespace: namespace.to_owned(), labels: labels.to_owned(), picks, ..Self::default() })
+    }
+
+    /// Finds the pods in a run without faults. `are_named`: whether the user has given their labels.
+    pub(super) fn learn(&mut self, trace: &Trace, are_named: bool) -> Result<(), CliError> {
+        let Self { namespace, labels, .. } = &*self;
+        let state = trace.state_at(trace.facts.began_ms);
+        let selector = Selector::parse(labels).map_err(CliError::usage)?;
+        let running = || state.pods.iter().filter(|(_, pod)| !pod.has_finished());
+        let (keys, pods): (Vec<_>, Vec<_>) = running()
+            .filter(|(key, pod)| key.namespace.as_str() == namespace && selector.selects(&pod.meta.labels))
+            .unzip();
+        if pods.is_empty() {
+            let reason = format!("no pod in the namespace {namespace} has the labels {labels}");
+            return Err(CliError::usage(reason).hint(NAMING));
+        }
+        let of_targets = || trace.facts.roles.iter().filter(|role| keys.iter().any(|key| key.to_string() == role.pod));
+        self.picks.retain(|pick| of_targets().any(|role| role.pick == *pick));
+        self.names = keys.iter().map(|key| key.name.to_string()).collect();
+        self.have_fixed_names = pods.iter().all(|pod| pod.meta.labels.get(&OF_SETS.into()).is_some());
+        let is_stateful = |pod: &Pod| !pod.claims.is_empty() || pod.meta.labels.get(&OF_SETS.into()).is_some();
+        let spared: Vec<_> = running().filter(|(key, _)| !keys.contains(key)).collect();
+        let names = print::some_names(spared.iter().map(|(key, _)| key.name.as_str()));
+        // The pods of the load may only be those of its clients.
+        if !are_named && !pods.iter().any(|pod| is_stateful(pod)) && spared.iter().any(|(_, pod)| is_stateful(pod)) {
+            return Err(CliError::usage(format!("the pods of the load have no state, and no fault would hit {names}"))
+                .hint(NAMING));
+        }
+        if !spared.is_empty() {
+            print::sentence(&format!("pods that get no faults: {names}"));
+        }
+        self.have_networks = trace.facts.pod_links == PodLinks::All;
+        self.have_peers = running().count() > 1;
+        self.claims = pods.iter().map(|pod| pod.claims.len()).collect();
+        self.have_loop_volumes = state.volumes.values().all(|volume| volume.spec.driver.as_str() == DRIVER_LOOP);
+        let annotation = agent::fake_clock::ANNOTATION.into();
+        self.have_fake_clocks = agent::fake_clock::find_library().is_some()
+            && pods.iter().all(|pod| pod.meta.annotations.get(&annotation).is_some_and(|on| on.as_str() == "true"));
+        Ok(())
+    }
+
+    /// The reason why a kind of fault cannot work, or could have no effect.
+    pub(super) fn obstacle(&self, kind: Kind) -> Option<&'static str> {
+        let is_of_network =
+            matches!(kind, Kind::Partition | Kind::Split | Kind::Bridge | Kind::Ring | Kind::Delay | Kind::Reset);
+        Some(match kind {
+            _ if is_of_network && !self.have_networks => "pods have no networks of their own",
+            _ if is_of_network && !self.have_peers => "the clients run in the only pod",
+            Kind::Split if self.names.len() < 2 => "too few pods",
+            Kind::Bridge if self.names.len() < 3 => "too few pods",
+            Kind::Ring if self.names.len() < 4 => "too few pods",
+            Kind::PowerLoss if self.claims.contains(&0) || !self.have_loop_volumes => {
+                "needs root, and only volumes of the class loop"
+            }
+            Kind::Clock if !self.have_fake_clocks => "needs libfaketime, and the annotation holdfast.dev/fake-clock",
+            Kind::Damage if self.claims != [1].into() => "needs one claim in each pod",
+            _ => return None,
+        })
+    }
+}

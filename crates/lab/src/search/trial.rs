@@ -1,0 +1,170 @@
+//! One run of a search or of a shrinking, when it is over.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use cli::error::CliError;
+use cli::output::print;
+use cli::past::kept;
+use cli::past::spans::short;
+use cli::past::trace::Facts;
+use local_cluster::{Endpoint, Fault, FaultKind};
+
+use super::runner::Plan;
+use crate::commands::judge;
+use crate::report::{Conclusion, Outcome};
+use crate::scenario::evaluation::Finding;
+use crate::scenario::stakes::{NO_RECOVERY, has_recovered, touched_pods};
+use crate::scenario::{LEFT_BEHIND, Scenario, Step};
+
+/// Has the standard error of the run.
+pub(super) const OUTPUT_FILE: &str = "output";
+/// Pods are asked for their roles every few seconds, so an answer counts for so long.
+const ROLE_LASTS_MS: u64 = 5_000;
+const HEADLINE_CHARS_MAX: usize = 200;
+
+pub(super) struct Trial {
+    pub(super) number: usize,
+    pub(super) plan: Plan,
+    pub(super) run: kept::Run,
+    pub(super) run_dir: PathBuf,
+    dir: PathBuf,
+    /// It is about the faults that took effect, if any did.
+    pub(super) conclusion: Conclusion,
+    pub(super) has_refused_faults: bool,
+    /// Whether it has run to its end, and all client histories are right.
+    pub(super) has_judged_loads: bool,
+    /// The ways in which it has failed, those of client histories first.
+    pub(super) failures: Vec<String>,
+    /// Whether a client history is wrong, or Holdfast has broken a promise.
+    pub(super) is_grave: bool,
+    pub(super) hits: Vec<Hit>,
+    /// Its faults and its result in one line.
+    pub(super) summary: String,
+}
+
+/// A step whose fault took effect.
+pub(super) struct Hit {
+    pub(super) verb: String,
+    /// The roles of its pods at that time. `None` stands for pods without one.
+    pub(super) roles: BTreeSet<Option<String>>,
+}
+
+impl Trial {
+    /// `dir` has the kept run, unless the scenario was refused.
+    pub(super) fn read(number: usize, plan: Plan, dir: PathBuf) -> Result<Self, CliError> {
+        let failed = || format!("reading {}", dir.display());
+        let output = read_output(&dir).with_context(failed)?;
+        let mut entries = fs::read_dir(&dir).with_context(failed)?.flatten().map(|entry| entry.path());
+        let run_dir = entries.find(|path| path.is_dir()).unwrap_or_else(|| dir.clone());
+        let Some(mut run) = kept::read(&run_dir)? else {
+            let details = output.lines().map(str::to_owned).collect();
+            return Err(CliError { details, ..CliError::refused(format!("run {number} has left no result")) });
+        };
+        let (scenario, checked) = judge::check(&run)?;
+        let hits: Vec<Hit> = scenario.steps.iter().filter_map(|step| Hit::of(step, &run)).collect();
+        let has_refused_faults = !hits.is_empty() && forget_refused_faults(&mut run.facts, &scenario);
+        let outcome = Outcome::of(&run, &scenario, &checked, "");
+        let mut wrong: Vec<_> = outcome.findings().filter(|one| !one.is_met && !one.is_undecided).collect();
+        wrong.sort_by_key(|one| one.history.is_none());
+        let verbs = if hits.is_empty() {
+            "no fault".to_owned()
+        } else {
+            hits.iter().map(|hit| &*hit.verb).collect::<Vec<_>>().join(", ")
+        };
+        let (conclusion, headline) = match lack(&run.facts, &hits) {
+            Some(reason) if outcome.conclusion == Conclusion::Passed => {
+                (Conclusion::Undecided, format!("Undecided: {reason}"))
+            }
+            _ => (outcome.conclusion, history::shorten(&outcome.headline, HEADLINE_CHARS_MAX)),
+        };
+        Ok(Self {
+            is_grave: checked.is_err() || wrong.iter().any(|one| one.history.is_some()),
+            number,
+            plan,
+            run_dir,
+            dir,
+            conclusion,
+            has_refused_faults,
+            has_judged_loads: run.failure.is_none()
+                && outcome.conclusion != Conclusion::NotStarted
+                && outcome.findings().all(|one| one.history.is_none() || one.is_met),
+            failures: wrong.into_iter().map(way_of_failure).collect(),
+            summary: format!("{verbs}. {headline}"),
+            hits,
+            run,
+        })
+    }
+
+    /// Removes its files, unless they have been moved to the kept runs.
+    pub(super) fn remove(self) -> anyhow::Result<()> {
+        fs::remove_dir_all(&self.dir).with_context(|| format!("removing {}", self.dir.display()))
+    }
+}
+
+/// The standard error of a run. Its lines about a cluster that could not be removed are passed on.
+pub(super) fn read_output(dir: &Path) -> std::io::Result<String> {
+    let output = String::from_utf8_lossy(&fs::read(dir.join(OUTPUT_FILE))?).into_owned();
+    output.lines().skip_while(|line| !line.starts_with(LEFT_BEHIND)).take(2).for_each(print::note);
+    Ok(output)
+}
+
+/// A drawn fault may be impossible at its time, such as the crash of a pod that is down. The run still judges the others.
+/// Returns whether there was such a fault.
+fn forget_refused_faults(facts: &mut Facts, scenario: &Scenario) -> bool {
+    let count = facts.steps.len();
+    let is_optional = |step: &Step| step.may_fail && step.name.is_none() && step.command.injection().is_some();
+    facts.steps.retain(|done| done.error.is_none() || !is_optional(&scenario.steps[done.index]));
+    facts.steps.len() < count
+}
+
+/// A single run passes with such a remark. Nobody reads the remarks of the runs of a search, so here it is undecided.
+fn lack(facts: &Facts, hits: &[Hit]) -> Option<&'static str> {
+    if facts.histories.iter().any(|history| !has_recovered(history, facts)) {
+        return Some(NO_RECOVERY);
+    }
+    let is_harmless = !facts.histories.is_empty() && !hits.is_empty() && hits.iter().all(|hit| hit.roles.is_empty());
+    is_harmless.then_some("no fault touched a pod")
+}
+
+/// The pods that a fault has touched. Of a split, only the side that is cut off.
+fn victims<'a>(fault: &Fault, facts: &'a Facts) -> BTreeSet<&'a str> {
+    let mut pods = touched_pods(fault, facts);
+    if let FaultKind::Split { others, .. } = &fault.kind {
+        for other in others {
+            if let Endpoint::Pod { namespace, name } = other {
+                pods.remove(&*format!("{namespace}/{name}"));
+            }
+        }
+    }
+    pods
+}
+
+/// The part of a finding that stays the same from run to run.
+fn way_of_failure(finding: &Finding) -> String {
+    let detail = match &finding.history {
+        Some(judged) => judged.verdict.anomalies.first().cloned().unwrap_or_default(),
+        None => finding.seen.split(' ').filter(|word| !word.contains(char::is_numeric)).collect(),
+    };
+    format!("{}: {detail}", finding.text)
+}
+
+impl Hit {
+    fn of(step: &Step, run: &kept::Run) -> Option<Self> {
+        let facts = &run.facts;
+        let by = step.place.as_caller(&run.source);
+        let faults: Vec<&Fault> = facts.faults.iter().filter(|fault| fault.by == by).collect();
+        let at_ms = faults.first()?.since_ms;
+        let present =
+            || facts.roles.iter().filter(|role| (role.since_ms..=role.until_ms + ROLE_LASTS_MS).contains(&at_ms));
+        let mut roles = BTreeSet::new();
+        for pod in faults.iter().flat_map(|fault| victims(fault, facts)) {
+            let own: Vec<_> =
+                present().filter(|role| short(&role.pod) == short(pod)).map(|role| Some(role.pick.clone())).collect();
+            roles.extend(if own.is_empty() { vec![None] } else { own });
+        }
+        Some(Self { verb: step.words.iter().skip_while(|word| *word != "fault").nth(1)?.clone(), roles })
+    }
+}

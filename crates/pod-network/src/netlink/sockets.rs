@@ -1,0 +1,78 @@
+//! Resets the TCP connections of a namespace, as `ss --kill` does. The formats are those of sock_diag(7).
+
+use std::convert::Infallible;
+use std::io;
+use std::ops::Range;
+
+use netlink_packet_core::{
+    NLM_F_ACK, NLM_F_DUMP, NetlinkDeserializable, NetlinkHeader, NetlinkPayload, NetlinkSerializable,
+};
+use rustix::io::Errno;
+
+use super::{exchange, socket, unless};
+use crate::listeners::Protocol;
+
+const SOCK_DIAG_BY_FAMILY: u16 = 20;
+const SOCK_DESTROY: u16 = 21;
+/// IPv4 and IPv6. A socket of IPv6 can have a connection of IPv4.
+const FAMILIES: [u8; 2] = [2, 10];
+/// `ESTABLISHED`, `FIN_WAIT1`, `FIN_WAIT2` and `CLOSE_WAIT`, in which data can still pass.
+const STATES: u32 = 1 << 1 | 1 << 4 | 1 << 5 | 1 << 8;
+/// The place of the id of a socket in a response, and those of both addresses in the id.
+const ID: Range<usize> = 4..52;
+const OWN_ADDRESS: Range<usize> = 4..20;
+const PEER_ADDRESS: Range<usize> = 20..36;
+
+/// Resets the connections of the calling thread's namespace, except for those from an address to itself.
+pub(crate) fn reset_all() -> io::Result<()> {
+    let socket = socket(Some(rustix::net::netlink::SOCK_DIAG))?;
+    for family in FAMILIES {
+        let mut ids = Vec::new();
+        let list = Message::request(SOCK_DIAG_BY_FAMILY, family, &[0; ID.end - ID.start]);
+        exchange(&socket, list, NLM_F_DUMP, |found| ids.extend(found.bytes.get(ID).map(<[u8]>::to_vec)))?;
+        for id in ids.iter().filter(|id| id[OWN_ADDRESS] != id[PEER_ADDRESS]) {
+            // It may have been closed meanwhile.
+            unless(Errno::NOENT, exchange(&socket, Message::request(SOCK_DESTROY, family, id), NLM_F_ACK, drop))?;
+        }
+    }
+    Ok(())
+}
+
+struct Message {
+    kind: u16,
+    bytes: Vec<u8>,
+}
+
+impl Message {
+    fn request(kind: u16, family: u8, id: &[u8]) -> Self {
+        Self { kind, bytes: [&[family, Protocol::Tcp.number(), 0, 0], &STATES.to_ne_bytes(), id].concat() }
+    }
+}
+
+impl NetlinkSerializable for Message {
+    fn message_type(&self) -> u16 {
+        self.kind
+    }
+
+    fn buffer_len(&self) -> usize {
+        self.bytes.len()
+    }
+
+    fn serialize(&self, buffer: &mut [u8]) {
+        buffer.copy_from_slice(&self.bytes);
+    }
+}
+
+impl NetlinkDeserializable for Message {
+    type Error = Infallible;
+
+    fn deserialize(header: &NetlinkHeader, payload: &[u8]) -> Result<Self, Infallible> {
+        Ok(Self { kind: header.message_type, bytes: payload.to_vec() })
+    }
+}
+
+impl From<Message> for NetlinkPayload<Message> {
+    fn from(message: Message) -> Self {
+        Self::InnerMessage(message)
+    }
+}

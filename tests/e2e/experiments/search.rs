@@ -1,0 +1,177 @@
+//! The search for faults, shrinking, and picks that are resolved again.
+
+use std::process::Stdio;
+
+use rustix::process::{Pid, Signal, kill_process};
+use time_limit::ChildInTime as _;
+
+use super::*;
+use crate::harness::{PATIENCE, eventually};
+
+const STORE: &str = include_str!("search.yaml");
+/// Only its crash refutes its expectation.
+const PADDED: &str = "
+cluster: {servers: 1, nodes: 1}
+sets: {web: 1}
+steps:
+- {do: fault delay n1 1ms}
+- {do: fault crash pod/web-0}
+- {do: fault heal n1}
+expect: [{never: 'wait --for=jsonpath={.status.containerStatuses[0].restartCount}=1 pod/web-0'}]
+rest: 5s
+";
+
+fn place_with(scenario: &str) -> Cluster {
+    let place = Cluster::prepared(&[]);
+    place.file("mine.yaml", scenario);
+    place
+}
+
+fn kept_runs(place: &Cluster) -> Vec<String> {
+    let entries = std::fs::read_dir(place.working_dir().join("holdfast-runs")).expect("it is there").flatten();
+    entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).filter(|name| name != ".gitignore").collect()
+}
+
+/// The verbs of the faults in a file, by the alphabet.
+fn faults_in(place: &Cluster, file: &str) -> Vec<String> {
+    let text = read(place, file);
+    let mut verbs: Vec<_> =
+        text.split("fault ").skip(1).filter_map(|rest| rest.split(' ').next()).map(str::to_owned).collect();
+    verbs.sort();
+    verbs
+}
+
+#[test]
+#[ignore = "needs user namespaces and flock"]
+fn a_loss_that_needs_two_overlapping_faults_is_found_and_shrunk_to_them() {
+    let place = place_with(STORE);
+    // With this seed the first schedule has the overlap, which keeps the test short.
+    let said = alone(
+        &place,
+        "experiment search mine.yaml --kinds crash,pause --faults 3 --longest 20s --seed 408 --jobs 2 --shrink-for 1m --save found.yaml",
+    );
+    assert_eq!(said.code, Some(1), "{said:#?}");
+    assert_eq!(faults_in(&place, "found.yaml"), ["crash", "pause"], "{said:#?}");
+    assert!(read(&place, "found.yaml").starts_with(STORE));
+    assert_eq!(names_in(&place), ["found.yaml", "holdfast-runs", "mine.yaml"]);
+    let run = said.stderr.trim_end().rsplit('/').next().unwrap();
+    assert!(read(&place, &format!("holdfast-runs/{run}/report.html")).contains(" of 5 runs"));
+    assert!(alone(&place, &format!("experiment judge --run {run}")).stderr.contains(" of 5 runs"));
+    assert!(result(&place, run)["again"].as_str().unwrap().starts_with("holdfast experiment run found.yaml --seed"));
+}
+
+#[test]
+#[ignore = "needs user namespaces and flock"]
+fn a_search_without_a_finding_says_what_it_has_covered_and_keeps_nothing() {
+    let place = place_with(STORE);
+    let said = alone(
+        &place,
+        "experiment search mine.yaml --with repair=true --for 1s --faults 1 --longest 2s --limit crash=0,reset=0 --seed 1",
+    );
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    for part in [
+        "left out: power-loss (needs root",
+        "left out: bridge, ring (too few",
+        "1 judged, 0 undecided",
+        "FIRST   OTHER PODS",
+    ] {
+        assert!(said.stdout.contains(part), "{part}: {said:#?}");
+    }
+    assert!(said.stdout.split("OTHER PODS").nth(1).unwrap().contains('1'), "{said:#?}");
+    assert_eq!((names_in(&place).len(), kept_runs(&place).len()), (2, 0));
+}
+
+#[test]
+#[ignore = "needs user namespaces and flock"]
+fn a_search_is_undecided_if_its_runs_are() {
+    // After a crash, the store takes no writes any more.
+    let broken = STORE
+        .replace("touch numbers", "[ -e $POD_NAME.lock ] && touch frozen; touch numbers")
+        .replace("add: echo", "add: test ! -e /data/frozen && echo")
+        .replace("replicas: 2", "replicas: 1");
+    for (scenario, reason) in
+        [(broken, "most of its runs were undecided"), (STORE.replace("add: echo", "add: false"), "must pass first")]
+    {
+        let place = place_with(&scenario);
+        let said = alone(&place, "experiment search mine.yaml --for 1s --kinds crash --faults 1");
+        assert!(said.code == Some(3) && said.stderr.contains(reason), "{said:#?}");
+        assert_eq!(kept_runs(&place), ["mine-found-1"]);
+    }
+}
+
+#[test]
+fn an_interrupted_shrinking_keeps_its_best_result_and_nothing_else() {
+    let place = place_with(PADDED);
+    let mut command = command_alone(&place, "experiment run mine.yaml --shrink --jobs 2");
+    let mut run = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let is_short =
+        || place.working_dir().join("mine-found.yaml").exists() && faults_in(&place, "mine-found.yaml") == ["crash"];
+    let has_shrunk = eventually(PATIENCE * 3, is_short);
+    kill_process(Pid::from_child(&run), Signal::INT).unwrap();
+    assert_eq!((run.wait_in_time().unwrap().code(), has_shrunk), (Some(1), true));
+    assert_eq!(names_in(&place), ["holdfast-runs", "mine-found.yaml", "mine.yaml"]);
+    assert_eq!(kept_runs(&place), ["mine-found-1"]);
+    assert_eq!(result(&place, "mine-found-1")["steps"][0]["command"], "fault crash pod/web-0");
+    assert!(!read(&place, "holdfast-runs/mine-found-1/report.html").contains(" of 5 runs"), "it has run to its end");
+}
+
+#[test]
+fn a_scenario_that_passes_or_fails_without_its_steps_is_not_shrunk() {
+    for (holds, code, words) in [(0, 0, "nothing to shrink"), (1, 1, "also missed without any step")] {
+        let steps = "steps: [{do: fault delay n1 1ms}]";
+        let place = place_with(&format!(
+            "cluster: {{servers: 1, nodes: 1}}\n{steps}\nexpect: [{{end: holds = {holds}}}]\nrest: 0s"
+        ));
+        let said = alone(&place, "experiment run mine.yaml --shrink");
+        assert!(said.code == Some(code) && format!("{}{}", said.stdout, said.stderr).contains(words), "{said:#?}");
+        assert_eq!(said.stdout.contains("fault delay"), code == 1, "{said:#?}");
+    }
+}
+
+#[test]
+fn a_search_that_cannot_work_is_refused_before_it_starts() {
+    let with_file = STORE.replace("apply:\n", "apply:\n- web.yaml\n");
+    for (scenario, flags, reason) in [
+        (PADDED, "", "needs a load with a `model`"),
+        (&STORE.replace("cluster:", "#"), "", "expected `cluster`"),
+        (STORE, "--save mine.yaml", "it is the scenario itself"),
+        (STORE, "--save absent/a.yaml", "cannot be written"),
+        (&with_file, "--save other/a.yaml", "must be beside the scenario"),
+        (STORE, "--with absent=1", "no such parameter"),
+        (STORE, "--limit crash", "such as power-loss=1"),
+    ] {
+        let place = place_with(scenario);
+        place.file("web.yaml", &alone(&place, "example web").stdout);
+        std::fs::create_dir(place.working_dir().join("other")).unwrap();
+        let said = alone(&place, &format!("experiment search mine.yaml {flags}"));
+        assert!(said.code == Some(2) && said.stderr.contains(reason), "{said:#?}");
+        assert_eq!(names_in(&place), ["mine.yaml", "other", "web.yaml"]);
+    }
+}
+
+#[test]
+fn a_step_can_resolve_a_pick_again_for_itself_and_the_later_steps() {
+    let place = place_with(
+        "
+cluster: {servers: 1, nodes: 1}
+sets: {web: 2}
+setup: [{do: label pod web-0 role=primary}]
+pick: {primary: {pod: {selector: role=primary}}}
+steps:
+- {do: label pod web-1 role=primary}
+- {do: 'label pod {primary} role-'}
+- {pick: primary, do: 'fault pause pod/{primary}'}
+- {do: 'fault resume pod/{primary}'}
+- {do: 'fault crash any pod with app=web and !role'}
+rest: 0s
+",
+    );
+    let said = alone(&place, "experiment run mine.yaml");
+    assert!(
+        said.code == Some(0) && said.stdout.contains("pod/web-1 is resumed\nthe containers of pod/web-0"),
+        "{said:#?}"
+    );
+    let steps = &result(&place, "mine-1")["steps"];
+    let commands = [2, 3, 4].map(|index| steps[index]["command"].as_str().unwrap());
+    assert_eq!(commands, ["label pod web-0 role-", "fault pause pod/web-1", "fault resume pod/web-1"]);
+}
