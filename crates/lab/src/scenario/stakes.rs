@@ -56,7 +56,9 @@ pub(super) fn qualify(mut verdict: Verdict, history: &LoadHistory, scenario: &Sc
     if verdict.conclusion != Conclusion::Right {
         return verdict;
     }
-    if let Some(reason) = lack(&verdict, history, scenario, trace).or_else(|| starvation(history)) {
+    if let Some(reason) =
+        lack(&verdict, history, scenario, trace).or_else(|| starvation(history, scenario, &trace.facts))
+    {
         let former = verdict.withdraw(&reason);
         verdict.evidence.insert(0, former);
         return verdict;
@@ -75,14 +77,16 @@ pub(crate) fn has_recovered(history: &LoadHistory, facts: &Facts) -> bool {
     last_ms.is_none_or(|last_ms| has_write_since(history, facts, last_ms))
 }
 
-/// A load may be small on purpose. It is starved if it is small because its operations got no response.
-fn starvation(history: &LoadHistory) -> Option<String> {
-    let before_final_reads = || history.entries.iter().take_while(|entry| !entry.is_final);
-    let count = |kind| before_final_reads().filter(|entry| entry.kind == kind).count();
-    let (acknowledged, unknown) = (count(Kind::Ok), count(Kind::Info));
-    (acknowledged < ACKNOWLEDGED_MIN && acknowledged < unknown).then(|| {
+/// A load may be small on purpose, or because replicas refuse its writes. It is starved if it is small because of time-outs.
+fn starvation(history: &LoadHistory, scenario: &Scenario, facts: &Facts) -> Option<String> {
+    let load = scenario.loads.iter().find(|load| load.name == history.load)?;
+    let before_final_reads = history.entries.iter().take_while(|entry| !entry.is_final);
+    let acknowledged = before_final_reads.filter(|entry| entry.kind == Kind::Ok).count();
+    let writes = facts.changes.iter().filter(|change| change.load == load.name);
+    let timed_out = writes.filter(|write| !write.is_done && write.took_ms >= load.timeout_ms).count();
+    (acknowledged < ACKNOWLEDGED_MIN && acknowledged < timed_out).then(|| {
         format!(
-            "only {acknowledged} operations were acknowledged, and {unknown} have an unknown outcome: give the load more \
+            "only {acknowledged} operations were acknowledged, and {timed_out} writes have timed out: give the load more \
              time, or a longer `timeout`"
         )
     })
@@ -188,7 +192,8 @@ mod tests {
             versions: [].into(),
             entries: entries.into(),
         };
-        let scenario = crate::scenario::parse("steps: [{do: fault crash pod/db-0, mayFail: true}]", "data").unwrap();
+        let text = "{load: [{name: w, timeout: 2s}], steps: [{do: fault crash pod/db-0, mayFail: true}]}";
+        let scenario = crate::scenario::parse(text, "data").unwrap();
         let right = Verdict::new(Conclusion::Right, "kept".into());
         let verdict = qualify(right, &history, &scenario, &Trace { facts, ..Trace::default() });
         (verdict.conclusion, [vec![verdict.sentence], verdict.evidence].concat().join("; "))
@@ -217,22 +222,23 @@ mod tests {
     }
 
     #[test]
-    fn a_handful_of_operations_among_more_of_unknown_outcome_is_no_pass() {
+    fn a_handful_of_operations_among_more_time_outs_is_no_pass() {
         use Conclusion::{Right, Undecided};
         let entries = |kind: &str, is_final: bool, count: usize| {
             let entry = serde_json::json!({"type": kind, "process": 0, "f": "read", "final": is_final});
             vec![serde_json::from_value::<history::Entry>(entry).unwrap(); count]
         };
-        for (acknowledged, unknown, expected) in
-            [(8, 48, Undecided), (19, 20, Undecided), (20, 99, Right), (8, 8, Right)]
-        {
-            let all = [
-                entries("ok", false, acknowledged),
-                entries("info", false, unknown),
-                entries("invoke", true, 1),
-                entries("ok", false, 1),
-            ];
-            let (conclusion, text) = verdict(facts(cut(N1.into(), &[]), PodLinks::All, 300), &all.concat());
+        for (acknowledged, unknown, took_ms, expected) in [
+            (8, 48, 2_000, Undecided),
+            (8, 48, 100, Right),
+            (19, 20, 2_000, Undecided),
+            (20, 99, 2_000, Right),
+            (8, 8, 2_000, Right),
+        ] {
+            let all = [entries("ok", false, acknowledged), entries("invoke", true, 1), entries("ok", false, 1)];
+            let mut facts = facts(cut(N1.into(), &[]), PodLinks::All, 300);
+            facts.changes.extend(vec![Change { took_ms, is_done: false, ..facts.changes[0].clone() }; unknown]);
+            let (conclusion, text) = verdict(facts, &all.concat());
             assert_eq!(conclusion, expected, "{acknowledged} and {unknown}: {text}");
         }
     }
