@@ -441,6 +441,9 @@ impl Client {
             let (mut is_first_round, mut is_any_running, mut may_be_done) = (true, false, false);
             let (mut last, mut distrusted) = (no_server(), None);
             let mut attempts = Attempts(servers.iter().map(|_| None).collect());
+            // The servers that have refused their last connection, or that this client has refused.
+            let mut are_absent = vec![false; servers.len()];
+            let mut is_hopeless = false;
             let health = self.inner.health.as_ref();
             let first = health.map_or_else(|| self.preferred(servers), HealthTracker::next_healthy);
             loop {
@@ -448,7 +451,11 @@ impl Client {
                 for index in (first..servers.len()).chain(0..first) {
                     let server = &servers[index];
                     let is_leaderless = is_change && !may_be_done && is_not_done(&last);
-                    if is_leaderless && deadline < Instant::now() + NO_LEADER_ANSWER_MAX {
+                    if is_hopeless {
+                        if attempts.are_answered() {
+                            break;
+                        }
+                    } else if is_leaderless && deadline < Instant::now() + NO_LEADER_ANSWER_MAX {
                         if attempts.are_answered() {
                             return Err(Unanswered::NotDone(last));
                         }
@@ -467,16 +474,18 @@ impl Client {
                             return Err(Unanswered::Status(status));
                         }
                         Some((asked, Err(status))) => {
-                            let (is_refused, why) = (is_refused_connection(&status), why_distrusted(&status));
-                            let is_sent = !is_refused && why.is_none();
-                            is_any_running |= is_sent;
+                            let why = why_distrusted(&status);
+                            are_absent[asked] = is_refused_connection(&status) || why.is_some();
+                            let is_sent = !are_absent[asked];
+                            let is_silent = matches!(DialError::behind(&status), Some(DialError::Silent { .. }));
+                            is_any_running |= is_sent && !is_silent;
                             may_be_done |= is_sent && !is_not_done(&status);
                             distrusted = why.or(distrusted);
                             other_count += usize::from(reason::of(&status) == reason::OTHER_CLUSTER);
                             servers[asked].named_in(&status)
                         }
                         None => {
-                            is_any_running = true;
+                            (are_absent[index], is_hopeless) = (false, false);
                             // The reason that another server gave says more than silence.
                             if reason::of(&last).is_empty() { server.silent() } else { last }
                         }
@@ -492,14 +501,15 @@ impl Client {
                 }
                 if servers.len() <= other_count {
                     // There are no servers, or all belong to another cluster.
-                    let is_not_done = !may_be_done && !servers.is_empty();
+                    let is_not_done = !may_be_done && attempts.are_answered() && !servers.is_empty();
                     return Err(if is_not_done { Unanswered::NotDone(last) } else { Unanswered::Status(last) });
                 }
-                if !is_any_running
+                // Waiting would not start a server. Attempts that are under way must still be answered.
+                is_hopeless = !is_any_running
+                    && !are_absent.contains(&false)
                     && starting_until <= Instant::now()
-                    && !health.is_some_and(HealthTracker::was_answered)
-                {
-                    // Every connection was refused: no server runs, and waiting would not start one.
+                    && !health.is_some_and(HealthTracker::was_answered);
+                if is_hopeless && attempts.are_answered() {
                     return Err(distrusted.map_or(Unanswered::NotRunning, Unanswered::Distrusted));
                 }
                 (is_first_round, patience) = (false, Duration::from_millis(ATTEMPT_MS_MAX));
@@ -605,6 +615,26 @@ mod tests {
         };
         assert!(matches!(client.once(late).await, Err(Error::Silent(_))));
         assert!(matches!(client.once_alone(late).await, Err(Error::Silent(_))));
+    }
+
+    #[tokio::test]
+    async fn a_slow_handshake_does_not_hide_why_the_servers_are_refused() {
+        let client = Client::of_servers(vec!["127.0.0.1:1".to_owned(); 3]).unwrap();
+        let other = DialError::OtherCluster { address: "a".to_owned() };
+        for late in [other.clone(), DialError::Silent { address: "a".to_owned() }] {
+            let mut first = Some((late, 2 * FIRST_ATTEMPT_MS_MAX));
+            let next = |_| {
+                let (error, after_ms) = first.take().unwrap_or_else(|| (other.clone(), 0));
+                async move {
+                    tokio::time::sleep(Duration::from_millis(after_ms)).await;
+                    let mut status = Status::unavailable("no connection");
+                    status.set_source(Arc::new(error));
+                    Err::<Response<()>, _>(status)
+                }
+            };
+            let error = client.change("r1", next).await.unwrap_err();
+            assert!(matches!(error, Error::Distrusted(_)), "{error:?}");
+        }
     }
 
     #[tokio::test]
