@@ -7,6 +7,7 @@
 //! | `faults` | the launcher | the active faults |
 //! | `launcher`, `daemon` | that process | the descriptors with which it keeps namespaces open |
 //! | `pods/NODE-UID` | the agent | name, address and ports of a pod |
+//! | `port-PORT` | the daemon | a time at which the latest faults of this port have hit a packet |
 //! | `socket` | the daemon | takes one request on each connection |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +18,7 @@ use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use container_runtime::files::{self, read_json_if_whole, write_json_of_boot};
 use container_runtime::processes::{self, Identity};
@@ -131,6 +132,15 @@ impl Directory {
 
     pub(crate) fn faults(&self) -> io::Result<Vec<Fault>> {
         Ok(files::read_json(&self.path("faults"))?.unwrap_or_default())
+    }
+
+    pub(crate) fn note_hit(&self, port: u16) -> io::Result<()> {
+        write_json_of_boot(&self.path(&format!("port-{port}")), &SystemTime::now())
+    }
+
+    /// Whether a fault of this port has hit a packet since a time at which the faults have changed.
+    pub fn has_hit(&self, port: u16, since: SystemTime) -> io::Result<bool> {
+        Ok(read_json_if_whole::<SystemTime>(&self.path(&format!("port-{port}")))?.is_some_and(|at| since <= at))
     }
 
     /// Replaces or removes the record of a pod.

@@ -44,6 +44,9 @@ pub struct Facts {
     pub container_logs: Vec<ContainerLog>,
     #[serde(default)]
     pub pod_links: PodLinks,
+    /// The ports whose faults have hit no packet.
+    #[serde(default)]
+    pub unused_ports: Vec<u16>,
     #[serde(default)]
     pub roles: Vec<Role>,
     /// Whether the servers had dropped the first batches of the period before they were read.

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
+use anyhow::Context as _;
 use cli::error::CliError;
 use cli::output::{duration, print};
 use cli::past::kept::{self, Inputs};
@@ -16,7 +17,8 @@ use client::{Client, ClusterAddress};
 use domain::State;
 use domain::id::Revision;
 use instruments::Observation;
-use local_cluster::Layout;
+use local_cluster::{FaultKind, Layout};
+use pod_network::directory::Directory;
 use sim::recording::Recording;
 use tokio::task::block_in_place;
 use tokio::time::Instant;
@@ -265,6 +267,10 @@ impl Experiment<'_> {
                 let Facts { commits, faults, leads, processes, pod_links, .. } = facts;
                 run.facts = Facts { commits, faults, leads, processes, pod_links, ..run.facts };
                 run.facts.end_at(run.facts.ended_ms);
+                match self.unused_ports(&run.facts) {
+                    Ok(ports) => run.facts.unused_ports = ports,
+                    Err(error) => drop(course.abort.get_or_insert(error.into())),
+                }
                 run.logs = logs_after(&logs, log.start.revision);
                 Checks::of_logs(
                     &logs,
@@ -280,6 +286,19 @@ impl Experiment<'_> {
         let failure = course.abort.as_ref().or(course.failure.as_ref());
         run.failure = failure.map(|error| [std::slice::from_ref(&error.message), &error.details].concat().join("; "));
         (run, checked)
+    }
+
+    /// The ports whose faults have hit no packet.
+    fn unused_ports(&self, facts: &Facts) -> anyhow::Result<Vec<u16>> {
+        let mut are_used = BTreeMap::<u16, bool>::new();
+        for fault in &facts.faults {
+            let FaultKind::OfPort { port, .. } = fault.kind else { continue };
+            let network = Directory::open(&Layout::open(&self.dir)?.network());
+            let has_hit =
+                network.and_then(|network| network.has_hit(port, UNIX_EPOCH + Duration::from_millis(fault.since_ms)));
+            *are_used.entry(port).or_default() |= has_hit.context("reading the network of the cluster")?;
+        }
+        Ok(are_used.into_iter().filter(|(_, is_used)| !is_used).map(|(port, _)| port).collect())
     }
 
     /// Judges a run, and keeps it. It has no containers if it has not got past the checks of its cluster.

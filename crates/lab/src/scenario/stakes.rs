@@ -7,7 +7,7 @@ use cli::output::print::some_names;
 use cli::past::spans::{is_of_user, short};
 use cli::past::trace::{Facts, LoadHistory, Process, Trace};
 use history::{Conclusion, Kind, NO_CONTENTION, Verdict};
-use local_cluster::{Endpoint, Fault};
+use local_cluster::{Endpoint, Fault, FaultKind};
 
 use super::{Scenario, Step};
 
@@ -19,7 +19,8 @@ pub(crate) const NO_RECOVERY: &str = "no write was acknowledged after the faults
 
 /// `NAMESPACE/NAME` of the pods that ran under a fault, or were killed by it.
 pub(crate) fn touched_pods<'a>(fault: &Fault, facts: &'a Facts) -> BTreeSet<&'a str> {
-    if fault.kind.spares_pods(facts.pod_links) {
+    let is_unused = matches!(fault.kind, FaultKind::OfPort { port, .. } if facts.unused_ports.contains(&port));
+    if is_unused || fault.kind.spares_pods(facts.pod_links) {
         return BTreeSet::new();
     }
     let ends = fault.kind.ends_with_pods();
@@ -100,6 +101,11 @@ fn lack(verdict: &Verdict, history: &LoadHistory, scenario: &Scenario, trace: &T
     if let Some(step) = failed_faults(scenario, facts).first() {
         return Some(format!("the fault of line {} did not take effect", step.place.line));
     }
+    if let Some(port) = facts.unused_ports.first() {
+        return Some(format!(
+            "the fault of port {port} has hit no packet; behind a service, the port of the pod counts"
+        ));
+    }
     // The clients of a single pod need no network to reach it.
     if history.pods.len() != 1
         && let Some(fault) = facts.faults.iter().find(|fault| fault.kind.spares_pods(facts.pod_links))
@@ -137,7 +143,7 @@ fn not_covered(history: &LoadHistory, facts: &Facts) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use cli::past::trace::{Change, StepDone};
-    use local_cluster::{Direction, FaultKind, PodLinks, ProcessName};
+    use local_cluster::{Direction, PodLinks, ProcessName};
 
     use super::*;
 

@@ -43,7 +43,7 @@ pub type Started = Result<Option<String>, String>;
 pub struct Daemon {
     /// Why the user namespace that this daemon has made has only the user's own ids.
     pub lack_of_ids: Option<String>,
-    directory: Directory,
+    directory: Arc<Directory>,
     requests: UnixListener,
     addresses: Addresses,
     user_namespace: File,
@@ -59,7 +59,7 @@ impl Daemon {
     /// Builds the network, with the namespaces that the launcher has kept. The process must have one thread. `port_on_machine`
     /// names the port that takes the place of one that this user may not bind.
     pub fn start(dir: &Path, port_on_machine: fn(u16) -> u16) -> io::Result<Self> {
-        let directory = Directory::open(dir)?;
+        let directory = Arc::new(Directory::open(dir)?);
         let Plan { addresses, nodes } = directory.plan()?;
         let mut kept = directory.namespaces(Holder::Launcher)?;
         let lack_of_ids = match kept.get(&USER_NAMESPACE) {
@@ -185,8 +185,8 @@ impl Daemon {
     }
 
     fn impose_faults(&mut self) -> io::Result<()> {
-        let table =
-            Arc::new(FaultTable::new(self.addresses, &self.faults, self.pods.values().map(|(record, _)| record)));
+        let pods = self.pods.values().map(|(record, _)| record);
+        let table = Arc::new(FaultTable::new(self.addresses, &self.faults, pods, Arc::clone(&self.directory)));
         let nodes: Vec<u8> = if self.faults.is_empty() { Vec::new() } else { self.nodes.keys().copied().collect() };
         for (router, rules) in self.nodes.values_mut() {
             router.impose(&table)?;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::Ipv4Addr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use super::packet::{self, Packet};
 use super::tap::Tap;
 use crate::addresses::{Addresses, forms};
-use crate::directory::PodRecord;
+use crate::directory::{Directory, PodRecord};
 use crate::faults::{Effect, Fault, Party};
 use crate::listeners::Protocol;
 use crate::namespace::Namespace;
@@ -43,10 +43,18 @@ pub(super) struct FaultTable {
     faults: Vec<Fault>,
     /// A pod in the network of its node is also listed with the address of the node.
     pods: Vec<(Ipv4Addr, Party)>,
+    directory: Arc<Directory>,
+    /// The ports whose faults have hit a packet.
+    hit_ports: Mutex<BTreeSet<u16>>,
 }
 
 impl FaultTable {
-    pub(super) fn new<'a>(addresses: Addresses, faults: &[Fault], pods: impl Iterator<Item = &'a PodRecord>) -> Self {
+    pub(super) fn new<'a>(
+        addresses: Addresses,
+        faults: &[Fault],
+        pods: impl Iterator<Item = &'a PodRecord>,
+        directory: Arc<Directory>,
+    ) -> Self {
         let mut named = Vec::new();
         for pod in pods {
             let mut parties = faults.iter().flat_map(|fault| fault.others.iter().chain([&fault.target]));
@@ -55,10 +63,27 @@ impl FaultTable {
                 named.extend(node.into_iter().chain([pod.address]).map(|address| (address, party.clone())));
             }
         }
-        Self { addresses, faults: faults.to_vec(), pods: named }
+        Self { addresses, faults: faults.to_vec(), pods: named, directory, hit_ports: Mutex::default() }
     }
 
-    pub(super) fn effect(&self, [from, to]: [Ipv4Addr; 2], ports: &[u16]) -> Effect {
+    pub(super) fn effect(&self, ends: [Ipv4Addr; 2], ports: &[u16]) -> Effect {
+        self.effect_of(&self.faults, ends, ports)
+    }
+
+    /// Records the first packet that the faults of a port hit, so that a run can tell a fault of an unused port.
+    fn note_hits(&self, ends: [Ipv4Addr; 2], ports: &[u16]) {
+        for fault in &self.faults {
+            if let Some(port) = fault.port
+                && self.effect_of(std::slice::from_ref(fault), ends, ports) != Effect::default()
+                && crate::lock(&self.hit_ports).insert(port)
+                && let Err(error) = self.directory.note_hit(port)
+            {
+                tracing::warn!(%error, port, "recording the effect of a fault");
+            }
+        }
+    }
+
+    fn effect_of(&self, faults: &[Fault], [from, to]: [Ipv4Addr; 2], ports: &[u16]) -> Effect {
         // This is the address of probes, and of a pod that calls itself through a service.
         if from == self.addresses.agent() {
             return Effect::default();
@@ -67,7 +92,7 @@ impl FaultTable {
             Party::Node(node) => self.addresses.node_of(address) == Some(*node),
             Party::Pod(_) => self.addresses_of(party).any(|own| self.addresses.first_form(address) == Some(own)),
         };
-        Effect::of_ports(&self.faults, ports, |party| has(party, from), |party| has(party, to))
+        Effect::of_ports(faults, ports, |party| has(party, from), |party| has(party, to))
     }
 
     /// The addresses of the pods of a node that faults name.
@@ -220,7 +245,9 @@ fn shape(tap: &Tap, mut conntrack: Option<Conntrack>, table: &watch::Receiver<Ar
             Ok(Some(packet)) => {
                 let addresses = table.borrow().addresses;
                 let (ends, ports) = true_ends(&packet, addresses, conntrack.as_mut());
-                let effect = table.borrow().effect(ends, ports.as_slice().as_flattened());
+                let ports = ports.as_slice().as_flattened();
+                let effect = table.borrow().effect(ends, ports);
+                table.borrow().note_hits(ends, ports);
                 let delay = effect
                     .on_packet()
                     .and_then(|delay| Some(delay + queues.enter(ends, effect.time_for(packet.len()), Instant::now())?));
