@@ -14,7 +14,7 @@ use crate::error::CliError;
 
 const EXPECTED: &str = "expected a server (s1), a node (n1), a pod (pod/NAME), leader, followers, servers, nodes, all, \
                         stopped, any server, any 2 nodes, node of pod/NAME, zone/NAME, pods, any pod, or \
-                        minority or majority of pods with LABEL=VALUE";
+                        minority or majority of pods with LABEL=VALUE and LABEL=VALUE";
 
 /// A name, or a description of some servers, nodes or pods.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -172,6 +172,8 @@ pub struct Sight {
     pub seed: u64,
     /// Each selector that was resolved, with its result: `leader (s1)`.
     pub resolved: Vec<String>,
+    /// The results so far. Pods are drawn among the others, so that the sides of a split do not overlap.
+    pub found: BTreeSet<Endpoint>,
 }
 
 impl Sight {
@@ -183,14 +185,22 @@ impl Sight {
         let running = |sort| of_sort(Some(sort)).filter(|name| !self.stopped.contains(name));
         let leader = || self.leader.ok_or_else(|| none("no server leads"));
         let found: Vec<ProcessName> = match selector {
-            Selector::Named(name) => return Ok(vec![name.clone()]),
+            Selector::Named(name) => {
+                self.found.insert(name.clone());
+                return Ok(vec![name.clone()]);
+            }
             Selector::Pods(some) => {
                 let all = self.pods.get(some).ok_or_else(|| none("the simulator takes pods only by their names"))?;
                 let count = some.count(all.len());
                 if !(1..=all.len()).contains(&count) {
                     return Err(none(&format!("the number of such pods on nodes is {}", all.len())));
                 }
-                return Ok(self.note(selector, self.draw(all.clone(), count)));
+                let left: Vec<_> =
+                    all.iter().filter(|pod| count == all.len() || !self.found.contains(pod)).cloned().collect();
+                if left.len() < count {
+                    return Err(none(&format!("the earlier selectors leave only {} of such pods", left.len())));
+                }
+                return Ok(self.note(selector, self.draw(left, count)));
             }
             Selector::Leader => vec![leader()?],
             Selector::Followers => {
@@ -227,6 +237,7 @@ impl Sight {
     /// Sorts and records the result of a selector.
     fn note(&mut self, selector: &Selector, mut found: Vec<Endpoint>) -> Vec<Endpoint> {
         found.sort_unstable();
+        self.found.extend(found.iter().cloned());
         let names: Vec<String> = found.iter().map(ToString::to_string).collect();
         self.resolved.push(format!("{selector} ({})", names.join(", ")));
         found
@@ -246,9 +257,8 @@ mod tests {
             leader: Some(name("s2")),
             homes: [(pod, name("n3"))].into(),
             zones: [("n1", "a"), ("n2", "b"), ("n3", "a")].map(|(node, zone)| (name(node), zone.to_owned())).into(),
-            pods: BTreeMap::new(),
             seed,
-            resolved: Vec::new(),
+            ..Sight::default()
         }
     }
 
@@ -257,6 +267,20 @@ mod tests {
         assert_eq!(selector.to_string(), text);
         let names = sight(seed).resolve(&selector).map_err(|error| error.message)?;
         Ok(names.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))
+    }
+
+    #[test]
+    fn pods_are_drawn_among_those_that_earlier_selectors_have_left() {
+        let pods: Vec<_> = (0..5).map(|n| Endpoint::Pod { namespace: "a".into(), name: format!("p-{n}") }).collect();
+        let shares =
+            ["minority of pods", "majority of pods", "any pod"].map(|text| SomePods::parse(text, "a").unwrap());
+        for seed in 0..20 {
+            let mut sight =
+                Sight { pods: shares.clone().map(|some| (some, pods.clone())).into(), seed, ..Sight::default() };
+            let [minority, majority, further] = shares.clone().map(|some| sight.resolve(&Selector::Pods(some)));
+            assert_eq!(BTreeSet::from_iter([minority.unwrap(), majority.unwrap()].concat()).len(), 5);
+            assert!(further.unwrap_err().message.contains("leave only 0"));
+        }
     }
 
     #[test]

@@ -159,6 +159,16 @@ pub enum FaultKind {
         /// The other one.
         others: Vec<Endpoint>,
     },
+    /// The halves of a group are cut from each other, and both reach its middle member.
+    Bridge {
+        /// The group, in its order.
+        members: Vec<Endpoint>,
+    },
+    /// Each member of a group reaches only its nearest neighbours.
+    Ring {
+        /// The group, in its order.
+        members: Vec<Endpoint>,
+    },
     /// A fault of the links of a pod applies only to the packets to or from one port.
     OfPort {
         /// The port of TCP or UDP.
@@ -291,6 +301,7 @@ impl FaultKind {
             | Self::Damage { target, .. }
             | Self::Crash { target, .. } => vec![target.clone()],
             Self::Split { side, .. } => side.clone(),
+            Self::Bridge { members } | Self::Ring { members } => members.clone(),
             Self::OfPort { fault, .. } => fault.targets(),
             Self::Disk { target, .. }
             | Self::Clock { target, .. }
@@ -319,6 +330,8 @@ impl FaultKind {
             }
             Self::Loss { from, direction, permille, .. } => (from, direction, Harm::Loss { permille }),
             Self::Bandwidth { from, direction, bytes_per_s, .. } => (from, direction, Harm::Narrow { bytes_per_s }),
+            Self::Bridge { members } => return crate::shapes::bridge(&members),
+            Self::Ring { members } => return crate::shapes::ring(&members),
             Self::OfPort { port, fault } => {
                 return fault.on_links().into_iter().map(|links| faults::Fault { port: Some(port), ..links }).collect();
             }
@@ -409,7 +422,7 @@ impl FaultKind {
             (Self::OfPort { port, fault }, Self::OfPort { port: old_port, fault: old }) => {
                 port == old_port && fault.replaces(old)
             }
-            (Self::Split { .. }, _) => self == older,
+            (Self::Split { .. } | Self::Bridge { .. } | Self::Ring { .. }, _) => self == older,
             (Self::Volume { target, volume, .. }, Self::Volume { target: old_target, volume: old_volume, .. }) => {
                 target == old_target && (volume.is_none() || volume == old_volume)
             }
@@ -495,6 +508,10 @@ impl FaultKind {
             Self::Split { side, others } => {
                 return write!(f, "the cluster {is} split: {} | {}", joined(side), joined(others));
             }
+            Self::Bridge { members } => {
+                return write!(f, "the group {} {is} cut in halves that both reach its middle", joined(members));
+            }
+            Self::Ring { members } => return write!(f, "the group {} {is} cut to a ring", joined(members)),
             Self::Disk { target, fault } => return write!(f, "the disk of {target} {is} {fault}"),
             Self::Clock { target, ahead_ms } => {
                 return write!(f, "the clock of {target} {is} {}", offset_text(*ahead_ms));

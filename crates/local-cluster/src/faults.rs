@@ -232,6 +232,19 @@ mod tests {
     }
 
     #[test]
+    fn a_ring_outlasts_a_bridge_with_some_of_its_cuts_and_is_healed_by_any_member() {
+        let members: Vec<Endpoint> = (1..=5).map(|number| ProcessName::Server(number).into()).collect();
+        let mut faults = Faults::default();
+        faults.add(FaultKind::Ring { members: members.clone() }, 0, None);
+        let cuts = faults.on_links();
+        faults.add(FaultKind::Bridge { members: members.clone() }, 0, Some(1));
+        faults.end_due(1);
+        assert_eq!((cuts.len(), faults.on_links()), (3, cuts));
+        faults.heal(members.last()).unwrap();
+        assert_eq!(faults.list(), []);
+    }
+
+    #[test]
     fn a_split_is_one_fault_that_cuts_only_between_its_groups() {
         let mut faults = Faults::default();
         let split = FaultKind::Split { side: vec![S1.into(), N1.into()], others: vec![S2.into(), N2.into()] };

@@ -36,6 +36,7 @@ mod procfs;
 pub mod record;
 mod recovery;
 mod running;
+mod shapes;
 mod stop;
 mod subvolume_owner;
 #[cfg(test)]

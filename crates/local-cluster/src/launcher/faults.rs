@@ -13,6 +13,8 @@ impl Launcher {
             | FaultKind::Loss { .. }
             | FaultKind::Bandwidth { .. }
             | FaultKind::OfPort { .. }
+            | FaultKind::Bridge { .. }
+            | FaultKind::Ring { .. }
             | FaultKind::Split { .. } => self.check_links(&kind)?,
             FaultKind::Disk { target, .. } | FaultKind::Clock { target, .. } => self.check_follows(*target)?,
             FaultKind::Cpu { target, .. } => {

@@ -1,6 +1,7 @@
 //! Brings about the faults of links, in the proxies and in the networks of nodes and pods.
 
 use anyhow::Context as _;
+use pod_network::faults::Harm;
 
 use super::Launcher;
 use crate::network::End;
@@ -9,8 +10,7 @@ use crate::{Endpoint, FaultKind, ProcessName, Refused};
 impl Launcher {
     /// Refuses a fault that names something that does not exist, or has no links.
     pub(super) fn check_links(&self, kind: &FaultKind) -> anyhow::Result<()> {
-        let endpoints = kind.endpoints();
-        for endpoint in &endpoints {
+        for endpoint in &kind.endpoints() {
             match endpoint.process() {
                 Some(name) => drop(self.slot(name)?),
                 None if self.parts.pod_networks.is_some() => {}
@@ -18,8 +18,8 @@ impl Launcher {
             }
         }
         // A split cuts those links that there are.
-        for other in endpoints[1..].iter().filter(|_| !matches!(kind, FaultKind::Split { .. })) {
-            self.check_way(&endpoints[0], other, matches!(kind, FaultKind::Partition { .. }))?;
+        for links in kind.on_links().iter().filter(|_| !matches!(kind, FaultKind::Split { .. })) {
+            links.others.iter().try_for_each(|other| self.check_way(&links.target, other, links.harm == Harm::Cut))?;
         }
         Ok(())
     }

@@ -7,7 +7,6 @@ use instruments::DiskFault;
 use local_cluster::{Damage, Endpoint, FaultKind, Request, VolumeFault};
 
 use super::names::Names;
-use super::shapes;
 use crate::error::CliError;
 use crate::output::{duration, parse_size};
 use crate::selectors::Selector;
@@ -440,8 +439,8 @@ impl Injection {
             Self::Bandwidth { ref links, bytes_per_s } => names
                 .links(links, |target, from, direction| FaultKind::Bandwidth { target, from, direction, bytes_per_s }),
             Self::Split { ref side, ref from, .. } => names.split(side, from),
-            Self::Bridge(ref group) => Ok(shapes::bridge(&names.any(&group.members)?)),
-            Self::Ring(ref group) => Ok(shapes::ring(&names.any(&group.members)?)),
+            Self::Bridge(ref group) => names.group(&group.members, |members| FaultKind::Bridge { members }),
+            Self::Ring(ref group) => names.group(&group.members, |members| FaultKind::Ring { members }),
             Self::Disk { ref process, state, sync_ms } => {
                 let fault = match (state, sync_ms) {
                     (DiskState::Slow, sync_ms) => DiskFault::Slow { sync_ms: sync_ms.unwrap_or(0) },

@@ -4,7 +4,6 @@ pub mod injection;
 mod list;
 mod names;
 mod restart;
-mod shapes;
 pub mod sight;
 
 use std::path::Path;

@@ -64,7 +64,12 @@ impl Names<'_, '_> {
             Some(port) => FaultKind::OfPort { port, fault: Box::new(fault) },
             None => fault,
         };
-        Ok(targets.iter().map(|target| of_port(kind(target.clone(), others(target), direction))).collect())
+        let has_links = |target: &&Endpoint| targets.len() == 1 || from != std::slice::from_ref(*target);
+        Ok(targets
+            .iter()
+            .filter(has_links)
+            .map(|target| of_port(kind(target.clone(), others(target), direction)))
+            .collect())
     }
 
     /// The namespace of a selector that stands for pods.
@@ -99,6 +104,16 @@ impl Names<'_, '_> {
             }
             _ => Ok(vec![FaultKind::Split { side, others }]),
         }
+    }
+
+    /// There is no fault if the group is so small that it would cut nothing.
+    pub(super) fn group(
+        &mut self,
+        text: &str,
+        kind: fn(Vec<Endpoint>) -> FaultKind,
+    ) -> Result<Vec<FaultKind>, CliError> {
+        let fault = kind(self.any(text)?);
+        Ok(if fault.on_links().is_empty() { Vec::new() } else { vec![fault] })
     }
 
     pub(super) fn each_pod(

@@ -9,7 +9,7 @@ use cli::output::columns;
 use cli::past::spans::{Overlap, short};
 use cli::past::trace::{Trace, is_of_config};
 use domain::{ObjectKind, State};
-use local_cluster::{Fault, ProcessName};
+use local_cluster::{Fault, FaultKind, ProcessName};
 use pod_network::faults::Harm;
 use serde::Serialize;
 
@@ -183,7 +183,9 @@ impl Shown {
 
     pub(super) fn set_faults<'a>(&mut self, faults: impl Iterator<Item = &'a Fault>) {
         let shown = |fault: &Fault| {
-            let links = fault.kind.on_links().into_iter().next();
+            // The page draws only cuts with two sides, and shows other faults as text.
+            let has_two_sides = !matches!(fault.kind, FaultKind::Bridge { .. } | FaultKind::Ring { .. });
+            let links = fault.kind.on_links().into_iter().next().filter(|_| has_two_sides);
             ShownFault {
                 id: fault.id,
                 text: fault.kind.to_string(),
