@@ -3,7 +3,7 @@
 pub(crate) mod conntrack;
 pub(crate) mod nftables;
 mod routing;
-pub(crate) mod sockets;
+pub mod sockets;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};

@@ -1,5 +1,6 @@
 //! The search for faults, shrinking, and picks that are resolved again.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::process::Stdio;
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -45,10 +46,10 @@ fn faults_in(place: &Cluster, file: &str) -> Vec<String> {
 #[ignore = "needs user namespaces and flock"]
 fn a_loss_that_needs_two_overlapping_faults_is_found_and_shrunk_to_them() {
     let place = place_with(STORE);
-    // With this seed the first schedule has the overlap, which keeps the test short.
+    // With this seed the first schedule with several faults has the overlap, which keeps the test short.
     let said = alone(
         &place,
-        "experiment search mine.yaml --kinds crash,pause --faults 3 --longest 20s --seed 408 --jobs 2 --shrink-for 1m --save found.yaml",
+        "experiment search mine.yaml --kinds crash,pause --faults 3 --longest 20s --seed 243 --jobs 2 --shrink-for 1m --save found.yaml",
     );
     assert_eq!(said.code, Some(1), "{said:#?}");
     assert_eq!(faults_in(&place, "found.yaml"), ["crash", "pause"], "{said:#?}");
@@ -102,15 +103,16 @@ fn a_search_is_undecided_if_its_runs_are() {
 #[test]
 fn an_interrupted_shrinking_keeps_its_best_result_and_nothing_else() {
     let place = place_with(PADDED);
-    let mut command = command_alone(&place, "experiment run mine.yaml --shrink --jobs 2");
+    let saved = place.file("mine-found.yaml", "");
+    let mut command = command_alone(&place, "experiment run mine.yaml --shrink --jobs 2 --save mine-found.yaml");
     let mut run = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-    let is_short =
-        || place.working_dir().join("mine-found.yaml").exists() && faults_in(&place, "mine-found.yaml") == ["crash"];
+    let is_short = || faults_in(&place, "mine-found.yaml") == ["crash"];
     let has_shrunk = eventually(PATIENCE * 3, is_short);
     kill_process(Pid::from_child(&run), Signal::INT).unwrap();
     assert_eq!((run.wait_in_time().unwrap().code(), has_shrunk), (Some(1), true));
     assert_eq!(names_in(&place), ["holdfast-runs", "mine-found.yaml", "mine.yaml"]);
     assert_eq!(kept_runs(&place), ["mine-found-1"]);
+    assert_eq!(saved.metadata().unwrap().mode() & 0o777, 0o600);
     assert_eq!(result(&place, "mine-found-1")["steps"][0]["command"], "fault crash pod/web-0");
     assert!(!read(&place, "holdfast-runs/mine-found-1/report.html").contains(" of 5 runs"), "it has run to its end");
 }
@@ -174,4 +176,21 @@ rest: 0s
     let steps = &result(&place, "mine-1")["steps"];
     let commands = [2, 3, 4].map(|index| steps[index]["command"].as_str().unwrap());
     assert_eq!(commands, ["label pod web-0 role-", "fault pause pod/web-1", "fault resume pod/web-1"]);
+}
+
+#[test]
+#[ignore = "needs user namespaces, flock and bash"]
+fn a_fault_of_a_port_that_no_packet_has_leaves_a_history_undecided() {
+    for (port, code, words) in [(7000, 0, "writes are kept"), (7001, 1, "port 7001 has hit no packet")] {
+        let steps = format!(
+            "steps:
+- {{do: fault partition pod/store-0 --port {port}}}
+- {{do: exec store-0 -- bash -c 'echo > /dev/udp/$HOST_IP/7000'}}"
+        );
+        let host_ip =
+            "image: busybox\n          env: [{name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}]";
+        let place = place_with(&STORE.replace("# No steps.", &steps).replace("image: busybox", host_ip));
+        let said = alone(&place, "experiment run mine.yaml");
+        assert!(said.code == Some(code) && said.stdout.contains(words), "{said:#?}");
+    }
 }

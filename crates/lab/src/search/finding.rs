@@ -1,9 +1,9 @@
 //! Shrinks a scenario that has failed, runs the result several times, and keeps it with its report.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
+use std::fs::{File, Permissions};
 use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 
 use anyhow::Context as _;
 use cli::error::CliError;
@@ -62,13 +62,23 @@ impl Finding<'_> {
         let source = &self.best.run.source;
         self.runner.best = format!("{} fails, with {}", source.path.display(), steps_text(self.best.plan.steps.len()));
         // It may have Secrets, also from `--with`.
-        let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&source.path);
-        file.and_then(|mut file| file.write_all(source.text.as_bytes())).map_err(|error| source.refusal(error))
+        let write = || {
+            let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&source.path)?;
+            if file.metadata()?.is_file() {
+                file.set_permissions(Permissions::from_mode(0o600))?;
+            }
+            file.write_all(source.text.as_bytes())
+        };
+        write().map_err(|error| source.refusal(error))
+    }
+
+    fn fails_alike(&self, trial: &Trial) -> bool {
+        trial.conclusion == Conclusion::Wrong && trial.failures.contains(&self.failure)
     }
 
     /// Takes a run as the best one if it has failed in the same way. Returns whether it has.
     fn consider(&mut self, trial: Trial) -> Result<bool, CliError> {
-        if trial.conclusion != Conclusion::Wrong || !trial.failures.contains(&self.failure) {
+        if !self.fails_alike(&trial) {
             if trial.is_grave && self.other_failures.insert(trial.failures[0].clone()) {
                 print::note(format!("note: run {} has failed in another way", trial.number));
                 self.runner.keep(&trial)?;
@@ -93,7 +103,7 @@ impl Finding<'_> {
         }
         self.runner.start(plan)?;
         // It may be refused, because an expectation names a pod that a step makes.
-        Ok(matches!(self.runner.next().await, Ok(Some(trial)) if trial.failures.contains(&self.failure)))
+        Ok(matches!(self.runner.next().await.inspect_err(note_refusal), Ok(Some(trial)) if self.fails_alike(&trial)))
     }
 
     async fn shrink(&mut self, origin: Origin, for_ms: u64) -> Result<(), CliError> {
@@ -122,13 +132,15 @@ impl Finding<'_> {
                 Ok(None) => break,
                 // A step may name a pod that a removed step would have made.
                 Err(refusal) if origin == Origin::Written => {
-                    print::note(format!("note: {}: {}", refusal.message, refusal.details.join("; ")));
+                    note_refusal(&refusal);
                     continue;
                 }
                 Err(error) => return Err(error),
             };
             let cut = cuts.remove(&trial.number).expect("invariant: each run has a cut");
-            if self.consider(trial)? {
+            if self.fails_alike(&trial) && !shrinker.is_confirmed_by_failure(&cut) {
+                trial.remove()?;
+            } else if self.consider(trial)? {
                 print::sentence(&self.runner.best);
                 self.runner.cancel().await?;
                 shrinker.accept(&cut, std::mem::take(&mut cuts).into_values());
@@ -143,10 +155,10 @@ impl Finding<'_> {
     }
 
     async fn repeat(&mut self) -> Result<(), CliError> {
-        self.runner.begin("repeating", None);
         self.runner.keeps_volumes = true;
         let mut plans = std::iter::repeat_n(self.best.plan.clone(), REPEATS);
         loop {
+            self.runner.begin(&format!("repeating, {} of {REPEATS}", self.repeats + 1), None);
             while self.runner.can_start()
                 && let Some(plan) = plans.next()
             {
@@ -186,6 +198,10 @@ impl Finding<'_> {
         print::command(format!("to send it: holdfast experiment share {}", local_cluster::shell_word(&dir)));
         Ok(())
     }
+}
+
+fn note_refusal(refusal: &CliError) {
+    print::note(format!("note: {}: {}", refusal.message, refusal.details.join("; ")));
 }
 
 fn steps_text(count: usize) -> String {

@@ -25,6 +25,18 @@ pub(super) enum Kind {
     Damage,
 }
 
+impl Kind {
+    /// The others are over at once.
+    pub(super) const fn lasts(self) -> bool {
+        !matches!(self, Self::Crash | Self::Reset | Self::PowerLoss | Self::Damage)
+    }
+
+    /// Whether it takes all pods, in some order.
+    pub(super) const fn is_of_group(self) -> bool {
+        matches!(self, Self::Bridge | Self::Ring)
+    }
+}
+
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.to_possible_value().expect("invariant: no kind is hidden").get_name())
@@ -46,7 +58,7 @@ pub(super) struct Choice {
     #[arg(long, value_name = "COUNT", default_value_t = 6, value_parser = clap::value_parser!(u64).range(1..=50))]
     pub(super) faults: u64,
     /// The longest time of one fault. It should be well above the time that a fail-over takes.
-    #[arg(long = "longest", value_name = "TIME", default_value = "30s", value_parser = parse_longest)]
+    #[arg(long = "longest", value_name = "TIME", default_value = "45s", value_parser = parse_longest)]
     pub(super) longest_s: u64,
 }
 

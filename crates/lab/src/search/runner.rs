@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::IsTerminal as _;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -51,7 +51,7 @@ pub(super) struct Runner {
     jobs: usize,
     started: usize,
     running: Vec<Running>,
-    phase: &'static str,
+    phase: String,
     until: Option<Instant>,
     signal: LocalBoxFuture<'static, u8>,
 }
@@ -72,14 +72,14 @@ impl Runner {
             jobs: flags.jobs.map_or(1, usize::from),
             started: 0,
             running: Vec::new(),
-            phase: "",
+            phase: String::new(),
             until: None,
         })
     }
 
     /// Runs of this phase may start for so long. They then go on to their end: those that take longest are the likeliest to fail.
-    pub(super) fn begin(&mut self, phase: &'static str, for_ms: Option<u64>) {
-        self.phase = phase;
+    pub(super) fn begin(&mut self, phase: &str, for_ms: Option<u64>) {
+        phase.clone_into(&mut self.phase);
         self.until = for_ms.and_then(|ms| Instant::now().checked_add(Duration::from_millis(ms)));
     }
 
@@ -113,17 +113,19 @@ impl Runner {
     pub(super) async fn next(&mut self) -> Result<Option<Trial>, CliError> {
         let ended = self.wait().await;
         show_status("");
-        let Some(Running { number, plan, dir, .. }) = ended.context("waiting for a run")? else { return Ok(None) };
-        let trial = Trial::read(number, plan, dir)?;
+        let Some((Running { number, plan, dir, .. }, status)) = ended.context("waiting for a run")? else {
+            return Ok(None);
+        };
+        let trial = Trial::read(number, plan, dir, status)?;
         print::sentence(&format!("run {number} ({}): {}", self.progress(), trial.summary));
         Ok(Some(trial))
     }
 
-    async fn wait(&mut self) -> std::io::Result<Option<Running>> {
+    async fn wait(&mut self) -> std::io::Result<Option<(Running, ExitStatus)>> {
         while !self.is_interrupted && !self.running.is_empty() {
             for index in 0..self.running.len() {
-                if self.running[index].child.try_wait()?.is_some() {
-                    return Ok(Some(self.running.remove(index)));
+                if let Some(status) = self.running[index].child.try_wait()? {
+                    return Ok(Some((self.running.remove(index), status)));
                 }
             }
             show_status(&format!("{}; {} running; so far: {}", self.progress(), self.running.len(), self.best));
@@ -133,7 +135,7 @@ impl Runner {
     }
 
     fn progress(&self) -> String {
-        let Some(until) = self.until else { return self.phase.to_owned() };
+        let Some(until) = self.until else { return self.phase.clone() };
         let left_ms = until.saturating_duration_since(Instant::now()).as_secs().saturating_mul(1_000);
         format!("{}, {} left", self.phase, duration::format_ms(left_ms))
     }

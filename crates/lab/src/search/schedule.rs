@@ -1,5 +1,6 @@
 //! Draws the steps of a search. It knows nothing of the program but its pods and their picks.
 
+use std::collections::VecDeque;
 use std::path::Path;
 
 use local_cluster::shell_word;
@@ -10,8 +11,9 @@ use super::kinds::{Choice, Kind, Kinds};
 use super::runner::Plan;
 use super::targets::Targets;
 
-/// The load has written something by then.
-const FIRST_AT_S: u64 = 2;
+/// Each of these is first tried alone. Most published findings need only one of them, and further faults often hide it: no
+/// replica takes over while it is paused itself.
+const OPENING: [Kind; 4] = [Kind::Partition, Kind::PowerLoss, Kind::Crash, Kind::Pause];
 /// How long a step waits for a pod that fits its pick. A longer wait would put off the later steps.
 const PICK_WITHIN: &str = "3s";
 const SEEDS: u64 = 1_000_000;
@@ -21,6 +23,8 @@ pub(super) struct Schedules<'a> {
     kinds: Kinds,
     targets: &'a Targets,
     chance: Chance,
+    /// The rest of [`OPENING`].
+    opening: VecDeque<Kind>,
     /// The kinds are dealt like cards, so that each comes up within a few runs.
     deck: Vec<Kind>,
 }
@@ -35,22 +39,46 @@ enum Victims {
 
 impl<'a> Schedules<'a> {
     pub(super) fn new(choice: &'a Choice, kinds: Kinds, targets: &'a Targets, seed: u64) -> Self {
-        Self { choice, kinds, targets, chance: Chance::new(seed, Stream::Faults), deck: Vec::new() }
+        let opening = OPENING.into_iter().filter(|kind| kinds.contains_key(kind)).collect();
+        Self { choice, kinds, targets, chance: Chance::new(seed, Stream::Faults), opening, deck: Vec::new() }
     }
 
     pub(super) fn draw(&mut self) -> Plan {
+        let steps = match self.opening.pop_front() {
+            Some(kind) => vec![self.single_fault(kind)],
+            None => self.several_faults(),
+        };
+        Plan { steps, seed: self.chance.below(SEEDS) }
+    }
+
+    /// A fault that lasts hits one pod for the longest time, and another one hits all pods at once.
+    fn single_fault(&mut self, kind: Kind) -> Value {
+        let for_s = kind.lasts().then_some(self.choice.longest_s);
+        let count = if kind.lasts() { 1 } else { self.targets.names.len().min(self.kinds[&kind]) };
+        let victims = self.role().filter(|_| count == 1).unwrap_or_else(|| self.victims(kind, count, &[]));
+        json!({"at": format!("{}s", self.targets.first_at_s), "do": self.command(kind, &victims, "", for_s)})
+    }
+
+    fn several_faults(&mut self) -> Vec<Value> {
         let hand: Vec<Kind> = (0..3).map(|_| self.deal()).collect();
         let count = self.chance.between(self.choice.faults.min(3)..=self.choice.faults);
         let mut allowed = self.kinds.clone();
         let mut steps = Vec::new();
-        let mut at_s = FIRST_AT_S;
+        let mut hit = Vec::new();
+        let mut at_s = 0;
         for &kind in hand.iter().cycle().take(count as usize) {
             let Some(left) = allowed.get_mut(&kind).filter(|left| **left > 0) else { continue };
             let count = self.victim_count(kind).min(*left);
             *left -= count;
-            let victims = self.victims(kind, count);
-            let for_s = self.length_s(kind);
-            let mut step = json!({"at": format!("{at_s}s"), "do": self.command(kind, &victims, for_s)});
+            let role = self.role().filter(|_| count == 1 && !kind.is_of_group() && self.chance.hits(600));
+            let victims = role.unwrap_or_else(|| self.victims(kind, count, &hit));
+            if let Victims::Named(names) = &victims {
+                hit.extend_from_slice(names);
+            }
+            let for_s = kind.lasts().then(|| self.length_s());
+            let variant = self.variant(kind);
+            let at = format!("{}s", self.targets.first_at_s + at_s);
+            let mut step = json!({"at": at, "do": self.command(kind, &victims, variant, for_s)});
             // An earlier fault may have taken the pod down, or moved its role.
             if !steps.is_empty() {
                 step["mayFail"] = Value::Bool(true);
@@ -60,9 +88,9 @@ impl<'a> Schedules<'a> {
                 }
             }
             steps.push(step);
-            at_s += self.gap_s(for_s.filter(|for_s| at_s + for_s <= FIRST_AT_S + self.choice.longest_s));
+            at_s += self.gap_s(for_s.filter(|for_s| at_s + for_s <= self.choice.longest_s));
         }
-        Plan { steps, seed: self.chance.below(SEEDS) }
+        steps
     }
 
     /// Most published findings come from partitions, crashes, pauses and power losses, so the deck has more of those.
@@ -101,43 +129,58 @@ impl<'a> Schedules<'a> {
         self.chance.pick(items).expect("invariant: there is a choice").clone()
     }
 
-    fn victims(&mut self, kind: Kind, count: usize) -> Victims {
-        let Targets { names, picks, have_fixed_names, .. } = self.targets;
-        let is_of_group = matches!(kind, Kind::Bridge | Kind::Ring);
-        let count = if is_of_group { names.len() } else { count };
-        if count == 1 && !picks.is_empty() && self.chance.hits(700) {
-            return Victims::Pick(self.one_of(picks));
-        }
+    /// A pod with a role, if any is known.
+    fn role(&mut self) -> Option<Victims> {
+        let pick = self.chance.pick(&self.targets.picks).cloned().map(Victims::Pick);
+        pick.or_else(|| Some(Victims::Named(vec![self.targets.writer.clone()?])))
+    }
+
+    /// Mostly those that the schedule has not `hit` yet: a fault adds little to a pod that is away already.
+    fn victims(&mut self, kind: Kind, count: usize, hit: &[String]) -> Victims {
+        let Targets { names, have_fixed_names, .. } = self.targets;
+        let count = if kind.is_of_group() { names.len() } else { count };
         if !have_fixed_names {
             return Victims::Any(count);
         }
         let mut names = self.shuffled(names.clone());
-        names.truncate(count);
-        if !is_of_group {
+        if !kind.is_of_group() {
+            if self.chance.hits(800) {
+                names.sort_by_key(|name| hit.contains(name));
+            }
+            names.truncate(count);
             names.sort();
         }
         Victims::Named(names)
     }
 
-    /// A fault is either too short for a fail-over, or long enough. `None` for one that is over at once.
-    fn length_s(&mut self, kind: Kind) -> Option<u64> {
+    /// Most faults are long enough for a fail-over.
+    fn length_s(&mut self) -> u64 {
         let longest_s = self.choice.longest_s;
-        let range =
-            if self.chance.hits(600) { longest_s - longest_s / 4..=longest_s } else { 1..=longest_s.div_ceil(3) };
-        (!matches!(kind, Kind::Crash | Kind::Reset | Kind::PowerLoss | Kind::Damage))
-            .then(|| self.chance.between(range))
+        let range = if self.chance.hits(700) { longest_s.div_ceil(3)..=longest_s } else { 1..=longest_s.div_ceil(5) };
+        self.chance.between(range)
     }
 
     /// The next fault comes at the same time, a little later, or in the last second of this one, before the program has recovered.
     fn gap_s(&mut self, lasts_s: Option<u64>) -> u64 {
         match lasts_s {
             Some(lasts_s) if self.chance.hits(600) => lasts_s - 1,
-            _ if self.chance.hits(400) => 0,
-            _ => self.chance.between(1..=self.choice.longest_s.div_ceil(6)),
+            _ if self.chance.hits(500) => 0,
+            _ => self.chance.between(1..=self.choice.longest_s.div_ceil(9)),
         }
     }
 
-    fn command(&mut self, kind: Kind, victims: &Victims, for_s: Option<u64>) -> String {
+    /// The arguments after the target.
+    fn variant(&mut self, kind: Kind) -> &'static str {
+        match kind {
+            Kind::Partition => self.one_of(&["", "", "", "", " --one-way in", " --one-way out"]),
+            Kind::Delay => self.one_of(&[" 50ms", " 200ms --jitter 100ms", " 1s"]),
+            Kind::Clock => self.one_of(&[" +2s", " -2s", " +5m", " -5m"]),
+            Kind::Damage => self.one_of(&[" . bit", " . end"]),
+            _ => "",
+        }
+    }
+
+    fn command(&self, kind: Kind, victims: &Victims, variant: &str, for_s: Option<u64>) -> String {
         let Targets { namespace, labels, .. } = self.targets;
         let with_labels = |pods: &str| match labels.as_str() {
             "" => pods.to_owned(),
@@ -147,22 +190,15 @@ impl<'a> Schedules<'a> {
         let target = match victims {
             Victims::Pick(name) => format!("{prefix}{{{name}}}"),
             Victims::Named(names) => names.iter().map(|name| format!("{prefix}{name}")).collect::<Vec<_>>().join(","),
+            Victims::Any(count) if kind == Kind::PowerLoss && *count == self.targets.names.len() => "nodes".to_owned(),
             Victims::Any(_) if kind == Kind::PowerLoss => "any node".to_owned(),
             Victims::Any(1) => with_labels("any pod"),
             Victims::Any(count) => with_labels(&format!("any {count} pods")),
         };
-        let from = format!(" --from {}", with_labels("pods"));
-        let rest = match kind {
-            Kind::Partition => self.one_of(&["", "", "", "", " --one-way in", " --one-way out"]),
-            Kind::Split => &from,
-            Kind::Delay => self.one_of(&[" 50ms", " 200ms --jitter 100ms", " 1s"]),
-            Kind::Clock => self.one_of(&[" +2s", " -2s", " +5m", " -5m"]),
-            Kind::Damage => self.one_of(&[" . bit", " . end"]),
-            _ => "",
-        };
+        let from = if kind == Kind::Split { format!(" --from {}", with_labels("pods")) } else { String::new() };
         let length = for_s.map(|for_s| format!(" --for {for_s}s")).unwrap_or_default();
         let namespace = if namespace == "default" { String::new() } else { format!(" -n {namespace}") };
-        format!("fault {kind} {target}{rest}{length}{namespace}")
+        format!("fault {kind} {target}{from}{variant}{length}{namespace}")
     }
 }
 
@@ -174,10 +210,31 @@ mod tests {
 
     use super::*;
 
+    fn choice(flags: &[&str]) -> Choice {
+        let command = Choice::augment_args(clap::Command::new("search").no_binary_name(true));
+        Choice::from_arg_matches(&command.get_matches_from(flags)).unwrap()
+    }
+
+    #[test]
+    fn the_first_schedules_have_one_fault_each() {
+        let mut targets = Targets::default();
+        targets.namespace = "default".into();
+        targets.names = vec!["a".into(), "b".into()];
+        targets.have_fixed_names = true;
+        targets.writer = Some("b".into());
+        targets.first_at_s = 3;
+        let choice = choice(&[]);
+        let kinds = [(Kind::Crash, 9), (Kind::Partition, 9), (Kind::PowerLoss, 1), (Kind::Delay, 9)].into();
+        let mut schedules = Schedules::new(&choice, kinds, &targets, 1);
+        for fault in ["partition pod/b --for 45s", "power-loss node of pod/b", "crash pod/a,pod/b"] {
+            assert_eq!(schedules.draw().steps, [json!({"at": "3s", "do": format!("fault {fault}")})]);
+        }
+        assert!(schedules.draw().steps.len() > 1);
+    }
+
     #[test]
     fn schedules_are_valid_keep_their_limits_and_soon_have_every_kind() {
-        let flags = Choice::augment_args(clap::Command::new("search")).get_matches_from(["search", "--faults=4"]);
-        let choice = Choice::from_arg_matches(&flags).unwrap();
+        let choice = choice(&["--faults=4"]);
         for seed in 0..6 {
             let mut targets = Targets::default();
             targets.namespace = "shop".into();
@@ -189,7 +246,7 @@ mod tests {
             kinds.insert(Kind::PowerLoss, 1);
             let mut schedules = Schedules::new(&choice, kinds, &targets, seed);
             let mut verbs = BTreeSet::new();
-            for _ in 0..6 {
+            for _ in 0..10 {
                 let text = json!({"pick": {"primary": {"pod": {}}}, "steps": schedules.draw().steps}).to_string();
                 let steps = crate::scenario::parse(&text, "data").unwrap().steps;
                 assert!((1..=4).contains(&steps.len()) && text.matches("node").count() <= 1, "{text}");

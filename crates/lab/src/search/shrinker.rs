@@ -1,6 +1,6 @@
 //! Proposes shorter lists of steps: first fewer steps, then fewer targets, then shorter times. It runs nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cli::output::duration::parse_ms;
 use cli::selectors::join_words;
@@ -38,7 +38,7 @@ pub(super) enum Cut {
 }
 
 impl Cut {
-    /// Its place in the order, and how often it is tried. A time that fails only now and then would spoil the result.
+    /// Its place in the order, and how often it is tried.
     const fn stage_and_tries(&self) -> (u8, u32) {
         match self {
             Self::Half(_) => (0, 1),
@@ -55,11 +55,21 @@ pub(super) struct Shrinker {
     steps: Steps,
     origin: Origin,
     tries: BTreeMap<Cut, u32>,
+    /// Once neither half could go, the halves of one unit less are not worth their runs.
+    tries_halves: bool,
+    /// The shorter times that have failed once.
+    unconfirmed: BTreeSet<Cut>,
 }
 
 impl Shrinker {
     pub(super) fn new(steps: &[Value], origin: Origin) -> Self {
-        Self { steps: steps.iter().cloned().enumerate().collect(), origin, tries: BTreeMap::new() }
+        Self {
+            steps: steps.iter().cloned().enumerate().collect(),
+            origin,
+            tries: BTreeMap::new(),
+            tries_halves: true,
+            unconfirmed: BTreeSet::new(),
+        }
     }
 
     pub(super) fn tries(&self, cut: &Cut) -> u32 {
@@ -76,6 +86,17 @@ impl Shrinker {
         Some((cut, steps.into_values().collect()))
     }
 
+    /// Notes that the steps of a cut have failed, and returns whether that is enough. A shorter time is proposed once more,
+    /// because one that fails only now and then would spoil the result.
+    pub(super) fn is_confirmed_by_failure(&mut self, cut: &Cut) -> bool {
+        let is_of_time = matches!(cut, Cut::Length(_) | Cut::Pause(_) | Cut::Earlier(_));
+        let is_first = is_of_time && self.unconfirmed.insert(cut.clone());
+        if is_first {
+            self.tries.remove(cut);
+        }
+        !is_first
+    }
+
     /// Goes on from the steps of a cut, which have failed. The `cancelled` tries have had no result.
     pub(super) fn accept(&mut self, cut: &Cut, cancelled: impl Iterator<Item = Cut>) {
         self.steps = self.after(cut).expect("invariant: it was proposed for these steps");
@@ -83,11 +104,13 @@ impl Shrinker {
             self.tries.entry(other).and_modify(|tries| *tries -= 1);
         }
         self.tries.remove(cut);
+        self.tries_halves = matches!(cut, Cut::Half(_));
+        self.unconfirmed.clear();
     }
 
     fn cuts(&self) -> Vec<Cut> {
         let units = self.units();
-        let halves = units.chunks(units.len().div_ceil(2).max(1)).filter(|half| half.len() > 1);
+        let halves = units.chunks(units.len().div_ceil(2).max(1)).filter(|half| self.tries_halves && half.len() > 1);
         let mut cuts: Vec<Cut> = halves.rev().map(|half| Cut::Half(half.concat())).collect();
         for unit in units.iter().rev() {
             cuts.push(Cut::Unit(unit.clone()));
@@ -225,7 +248,10 @@ mod tests {
             let text = Value::from(steps).to_string();
             let count = runs.entry(text.clone()).or_default();
             *count += 1;
-            if needed.iter().all(|part| text.contains(part)) && count.is_multiple_of(nth) {
+            if needed.iter().all(|part| text.contains(part))
+                && count.is_multiple_of(nth)
+                && shrinker.is_confirmed_by_failure(&cut)
+            {
                 shrinker.accept(&cut, std::iter::empty());
             }
         }
@@ -241,6 +267,14 @@ mod tests {
 - {at: 22s, do: 'fault power-loss node of pod/a,node of pod/b,node of pod/c', mayFail: true}";
         let expected = "[{at: 2s, do: 'fault pause pod/{p} --for 2s'}, {at: 5s, do: fault power-loss node of pod/b, mayFail: true}]";
         assert_eq!(shrunk(drawn, Origin::Drawn, &["pause", "pod/b"], 1), steps(expected));
+    }
+
+    #[test]
+    fn a_shorter_time_must_fail_twice_in_a_row() {
+        let mut shrinker = Shrinker::new(&steps("[{at: 2s, do: fault pause pod/a --for 30s}]"), Origin::Drawn);
+        let first = shrinker.propose().unwrap();
+        assert!(!shrinker.is_confirmed_by_failure(&first.0));
+        assert_eq!([shrinker.propose(), shrinker.propose()], [Some(first), None]);
     }
 
     #[test]

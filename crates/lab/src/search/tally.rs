@@ -11,6 +11,8 @@ use crate::report::Conclusion;
 pub(super) struct Tally {
     judged: usize,
     pub(super) undecided: usize,
+    /// The acknowledged writes of the judged runs.
+    writes: usize,
     kinds: Vec<Kind>,
     /// All that a pod has had, also those that no fault has hit.
     roles: BTreeSet<String>,
@@ -20,7 +22,14 @@ pub(super) struct Tally {
 
 impl Tally {
     pub(super) fn new(kinds: impl Iterator<Item = Kind>) -> Self {
-        Self { judged: 0, undecided: 0, kinds: kinds.collect(), roles: BTreeSet::new(), hits: BTreeMap::new() }
+        Self {
+            judged: 0,
+            undecided: 0,
+            writes: 0,
+            kinds: kinds.collect(),
+            roles: BTreeSet::new(),
+            hits: BTreeMap::new(),
+        }
     }
 
     pub(super) fn add(&mut self, trial: &Trial) {
@@ -30,6 +39,7 @@ impl Tally {
             return;
         }
         self.judged += 1;
+        self.writes += trial.run.facts.changes.iter().filter(|write| write.is_done).count();
         for hit in &trial.hits {
             for role in &hit.roles {
                 *self.hits.entry((hit.verb.clone(), role.clone())).or_default() += 1;
@@ -49,9 +59,10 @@ impl Tally {
     }
 
     pub(super) fn print(&self) {
-        let Self { judged, undecided, .. } = self;
+        let Self { judged, undecided, writes, .. } = self;
         print::sentence(&format!(
-            "nothing found. Runs with faults: {judged} judged, {undecided} undecided. The faults of the judged runs have hit:"
+            "nothing found. Runs with faults: {judged} judged, {undecided} undecided. The judged ones had {writes} \
+             acknowledged writes, and their faults have hit:"
         ));
         let roles: Vec<Option<String>> = self.roles.iter().cloned().map(Some).chain([None]).collect();
         let rest = if self.roles.is_empty() { "pods" } else { "other pods" };

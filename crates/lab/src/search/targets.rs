@@ -5,16 +5,21 @@ use std::collections::BTreeSet;
 use api::selector::Selector;
 use cli::error::CliError;
 use cli::output::print;
-use cli::past::trace::Trace;
+use cli::past::trace::{Facts, Trace};
 use domain::driver::DRIVER_LOOP;
 use domain::object::Pod;
+use history::Function;
 use local_cluster::PodLinks;
+use pod_network::netlink::sockets;
 
 use super::kinds::Kind;
 use crate::scenario::Scenario;
 
 /// Every pod of a StatefulSet has this label.
 const OF_SETS: &str = "statefulset.kubernetes.io/pod-name";
+
+/// How long the load writes before the first fault.
+const WRITING_S: u64 = 2;
 
 const NAMING: &str = "-l and -n name the pods that get the faults";
 
@@ -28,7 +33,12 @@ pub(super) struct Targets {
     pub(super) have_fixed_names: bool,
     /// The picks that have stood for one of them.
     pub(super) picks: Vec<String>,
+    /// The only one whose clients have had writes acknowledged. It stands in for a pick.
+    pub(super) writer: Option<String>,
+    /// The load has written something by then.
+    pub(super) first_at_s: u64,
     have_networks: bool,
+    has_any_node_network: bool,
     /// Whether the cluster has more than one pod.
     have_peers: bool,
     /// The numbers of their claims.
@@ -67,6 +77,10 @@ impl Targets {
         self.picks.retain(|pick| of_targets().any(|role| role.pick == *pick));
         self.names = keys.iter().map(|key| key.name.to_string()).collect();
         self.have_fixed_names = pods.iter().all(|pod| pod.meta.labels.get(&OF_SETS.into()).is_some());
+        self.writer = only_writer(&trace.facts).filter(|name| self.have_fixed_names && self.names.contains(name));
+        let acknowledged = trace.facts.changes.iter().filter(|change| change.is_done);
+        let first_ms = acknowledged.map(|change| change.at_ms + change.took_ms).min().unwrap_or(0);
+        self.first_at_s = first_ms.saturating_sub(trace.facts.began_ms) / 1_000 + WRITING_S;
         let is_stateful = |pod: &Pod| !pod.claims.is_empty() || pod.meta.labels.get(&OF_SETS.into()).is_some();
         let spared: Vec<_> = running().filter(|(key, _)| !keys.contains(key)).collect();
         let names = print::some_names(spared.iter().map(|(key, _)| key.name.as_str()));
@@ -79,6 +93,7 @@ impl Targets {
             print::sentence(&format!("pods that get no faults: {names}"));
         }
         self.have_networks = trace.facts.pod_links == PodLinks::All;
+        self.has_any_node_network = pods.iter().any(|pod| pod.template.has_node_network);
         self.have_peers = running().count() > 1;
         self.claims = pods.iter().map(|pod| pod.claims.len()).collect();
         self.have_loop_volumes = state.volumes.values().all(|volume| volume.spec.driver.as_str() == DRIVER_LOOP);
@@ -95,6 +110,8 @@ impl Targets {
         Some(match kind {
             _ if is_of_network && !self.have_networks => "pods have no networks of their own",
             _ if is_of_network && !self.have_peers => "the clients run in the only pod",
+            Kind::Reset if self.has_any_node_network => "a pod shares the network of its node",
+            Kind::Reset if !sockets::can_reset() => "the kernel lacks CONFIG_INET_DIAG_DESTROY",
             Kind::Split if self.names.len() < 2 => "too few pods",
             Kind::Bridge if self.names.len() < 3 => "too few pods",
             Kind::Ring if self.names.len() < 4 => "too few pods",
@@ -106,4 +123,13 @@ impl Targets {
             _ => return None,
         })
     }
+}
+
+/// The pod in which all writes of the first load were acknowledged, if there is one.
+fn only_writer(facts: &Facts) -> Option<String> {
+    let entries = facts.histories.first()?.entries.iter();
+    let writes = entries.filter(|entry| entry.kind == history::Kind::Ok && entry.function != Function::Read);
+    // The name of a client begins with that of its pod.
+    let pods: BTreeSet<&str> = writes.filter_map(|entry| entry.client.as_str()?.split(' ').next()).collect();
+    pods.first().filter(|_| pods.len() == 1).map(ToString::to_string)
 }

@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
 
 use anyhow::Context as _;
 use cli::error::CliError;
 use cli::output::print;
 use cli::past::kept;
 use cli::past::spans::short;
-use cli::past::trace::Facts;
+use cli::past::trace::{Change, Facts};
 use local_cluster::{Endpoint, Fault, FaultKind};
 
 use super::runner::Plan;
@@ -54,7 +55,7 @@ pub(super) struct Hit {
 
 impl Trial {
     /// `dir` has the kept run, unless the scenario was refused.
-    pub(super) fn read(number: usize, plan: Plan, dir: PathBuf) -> Result<Self, CliError> {
+    pub(super) fn read(number: usize, plan: Plan, dir: PathBuf, status: ExitStatus) -> Result<Self, CliError> {
         let failed = || format!("reading {}", dir.display());
         let output = read_output(&dir).with_context(failed)?;
         let mut entries = fs::read_dir(&dir).with_context(failed)?.flatten().map(|entry| entry.path());
@@ -74,7 +75,9 @@ impl Trial {
         } else {
             hits.iter().map(|hit| &*hit.verb).collect::<Vec<_>>().join(", ")
         };
-        let (conclusion, headline) = match lack(&run.facts, &hits) {
+        // The run has also checked the log of its setup, which is not kept.
+        let own_error = (!status.success() && !has_refused_faults).then_some("the run has ended with an error");
+        let (conclusion, headline) = match lack(&run.facts, &hits).or(own_error) {
             Some(reason) if outcome.conclusion == Conclusion::Passed => {
                 (Conclusion::Undecided, format!("Undecided: {reason}"))
             }
@@ -125,6 +128,11 @@ fn lack(facts: &Facts, hits: &[Hit]) -> Option<&'static str> {
     if facts.histories.iter().any(|history| !has_recovered(history, facts)) {
         return Some(NO_RECOVERY);
     }
+    let healed_ms = facts.faults.iter().filter_map(|fault| fault.until_ms).max().unwrap_or(u64::MAX);
+    let was_at_stake = |write: &Change| write.is_done && write.at_ms + write.took_ms <= healed_ms;
+    if !facts.histories.is_empty() && !facts.changes.iter().any(was_at_stake) {
+        return Some("no write was acknowledged before the faults had ended");
+    }
     let is_harmless = !facts.histories.is_empty() && !hits.is_empty() && hits.iter().all(|hit| hit.roles.is_empty());
     is_harmless.then_some("no fault touched a pod")
 }
@@ -166,5 +174,41 @@ impl Hit {
             roles.extend(if own.is_empty() { vec![None] } else { own });
         }
         Some(Self { verb: step.words.iter().skip_while(|word| *word != "fault").nth(1)?.clone(), roles })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_pass_needs_a_touched_pod_and_writes_before_and_after_the_end_of_the_faults() {
+        for (writes_ms, is_touched, expected) in [
+            (&[50, 300][..], true, None),
+            (&[150, 300], true, None),
+            (&[50, 150], true, Some(NO_RECOVERY)),
+            (&[300], true, Some("no write was acknowledged before the faults had ended")),
+            (&[50, 300], false, Some("no fault touched a pod")),
+        ] {
+            let kind = FaultKind::Kill { target: local_cluster::ProcessName::Node(1) };
+            let write = |&at_ms| Change {
+                load: "w".into(),
+                client: 0,
+                at_ms,
+                took_ms: 1,
+                is_done: true,
+                request: String::new(),
+            };
+            let facts = Facts {
+                faults: vec![Fault { id: 1, kind, since_ms: 100, until_ms: Some(200), by: String::new() }],
+                histories: serde_json::from_value(json!([{"load": "w", "model": "set", "beganMs": 0}])).unwrap(),
+                changes: writes_ms.iter().map(write).collect(),
+                ..Facts::default()
+            };
+            let hit = Hit { verb: "kill".into(), roles: is_touched.then_some(None).into_iter().collect() };
+            assert_eq!(lack(&facts, &[hit]), expected, "{writes_ms:?}");
+        }
     }
 }

@@ -22,13 +22,14 @@ const STATES: u32 = 1 << 1 | 1 << 4 | 1 << 5 | 1 << 8;
 const ID: Range<usize> = 4..52;
 const OWN_ADDRESS: Range<usize> = 4..20;
 const PEER_ADDRESS: Range<usize> = 20..36;
+const NO_ID: [u8; ID.end - ID.start] = [0; _];
 
 /// Resets the connections of the calling thread's namespace, except for those from an address to itself.
 pub(crate) fn reset_all() -> io::Result<()> {
     let socket = socket(Some(rustix::net::netlink::SOCK_DIAG))?;
     for family in FAMILIES {
         let mut ids = Vec::new();
-        let list = Message::request(SOCK_DIAG_BY_FAMILY, family, &[0; ID.end - ID.start]);
+        let list = Message::request(SOCK_DIAG_BY_FAMILY, family, &NO_ID);
         exchange(&socket, list, NLM_F_DUMP, |found| ids.extend(found.bytes.get(ID).map(<[u8]>::to_vec)))?;
         for id in ids.iter().filter(|id| id[OWN_ADDRESS] != id[PEER_ADDRESS]) {
             // It may have been closed meanwhile.
@@ -36,6 +37,16 @@ pub(crate) fn reset_all() -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Whether the kernel can reset connections. It is asked to reset a socket with the port 0, which none has.
+pub fn can_reset() -> bool {
+    let ask = |kind, flags| {
+        let socket = socket(Some(rustix::net::netlink::SOCK_DIAG))?;
+        exchange(&socket, Message::request(kind, FAMILIES[0], &NO_ID), flags, drop)
+    };
+    // A kernel that cannot even list sockets answers both requests with "not found".
+    ask(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP).is_ok() && unless(Errno::NOENT, ask(SOCK_DESTROY, NLM_F_ACK)).is_ok()
 }
 
 struct Message {
