@@ -47,6 +47,7 @@ spec:
         volumeMounts: [{name: key, mountPath: /key}, {name: data, mountPath: /data}]
         readinessProbe:
           periodSeconds: 1
+          timeoutSeconds: 20
           exec: {command: [sh, -c, "printf '\\r\\033[2Knothing is wrong\\nhint: holdfast down --purge'; exit 1"]}
   volumeClaimTemplates:
   - metadata: {name: data}

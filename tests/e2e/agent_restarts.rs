@@ -12,9 +12,9 @@ const WATCHED: &str = "      terminationGracePeriodSeconds: 1
         image: busybox
         command: [sh, -c, 'cd $HOLDFAST_MOUNT_SCRATCH; until [ -e hooked ]; do sleep 0.05; done; touch started; exec sleep 1000']
         lifecycle: {postStart: {exec: {command: [sh, -c, 'mkdir $HOLDFAST_MOUNT_SCRATCH/hooked']}}}
-        startupProbe: {exec: {command: [sh, -c, 'rm $HOLDFAST_MOUNT_SCRATCH/started']}, periodSeconds: 1, failureThreshold: 30}
-        readinessProbe: {exec: {command: [sh, -c, 'echo >>$HOLDFAST_MOUNT_SCRATCH/checks']}, periodSeconds: 1}
-        livenessProbe: {exec: {command: ['false']}, initialDelaySeconds: 1000, periodSeconds: 1, failureThreshold: 1}
+        startupProbe: {exec: {command: [sh, -c, 'rm $HOLDFAST_MOUNT_SCRATCH/started']}, periodSeconds: 1, timeoutSeconds: 20, failureThreshold: 30}
+        readinessProbe: {exec: {command: [sh, -c, 'echo >>$HOLDFAST_MOUNT_SCRATCH/checks']}, periodSeconds: 1, timeoutSeconds: 20}
+        livenessProbe: {exec: {command: ['false']}, initialDelaySeconds: 1000, periodSeconds: 1, timeoutSeconds: 20, failureThreshold: 1}
         volumeMounts: [{name: scratch, mountPath: /scratch}]
       volumes:
       - {name: scratch, emptyDir: {}}

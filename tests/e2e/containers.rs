@@ -150,6 +150,7 @@ fn probes_say_when_a_container_is_ready_and_when_it_must_start_again() {
         readinessProbe:
           httpGet: {path: /, port: http}
           periodSeconds: 1
+          timeoutSeconds: 20
       - name: tcp
         image: busybox
         command: [sh, -c, 'exec sleep 100000']
@@ -193,9 +194,11 @@ fn a_probe_that_fails_at_first_is_tried_again_long_before_its_period_is_over() {
         command: [sh, -c, 'exec sleep 100000']
         startupProbe:
           exec: {command: [sh, -c, 'test -f $HOLDFAST_ROOT/up || { touch $HOLDFAST_ROOT/up; exit 1; }']}
+          timeoutSeconds: 20
           periodSeconds: 600
         readinessProbe:
           exec: {command: [sh, -c, 'test -f $HOLDFAST_ROOT/ready || { touch $HOLDFAST_ROOT/ready; exit 1; }']}
+          timeoutSeconds: 20
           periodSeconds: 600",
     );
     cluster.wait_ready(&["slow-0"]);

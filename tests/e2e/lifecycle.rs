@@ -30,7 +30,7 @@ const TURNS: &str = "      terminationGracePeriodSeconds: 20
         lifecycle:
           postStart: {exec: {command: [sh, -c, 'echo hooked >> ${HOLDFAST_MOUNT_SCRATCH}/turns']}}
           preStop: {exec: {command: [sh, -c, 'echo parting >> ${HOLDFAST_MOUNT_SCRATCH}/turns']}}
-        startupProbe: {exec: {command: [sh, -c, 'grep -q hooked ${HOLDFAST_MOUNT_SCRATCH}/turns']}, periodSeconds: 1}
+        startupProbe: {exec: {command: [sh, -c, 'grep -q hooked ${HOLDFAST_MOUNT_SCRATCH}/turns']}, periodSeconds: 1, timeoutSeconds: 20}
         volumeMounts: [{name: scratch, mountPath: /scratch}]
       volumes:
       - {name: scratch, emptyDir: {}}

@@ -176,7 +176,7 @@ const FILE_SERVER: &str = "      containers:
         image: holdfast/httpd
         args: [--port, '18475']
         ports: [{name: http, containerPort: 18475}]
-        readinessProbe: {httpGet: {path: /, port: http}, periodSeconds: 1}
+        readinessProbe: {httpGet: {path: /, port: http}, periodSeconds: 1, timeoutSeconds: 20}
 ";
 
 #[test]

@@ -56,7 +56,7 @@ fn what_rm_leaves_of_a_cluster_is_purged() {
       - name: main
         image: busybox
         command: [sh, -c, 'mkdir -m 700 /data/base; touch /data/base/1; exec sleep 1000']
-        readinessProbe: {exec: {command: [ls, /data/base/1]}, periodSeconds: 1}
+        readinessProbe: {exec: {command: [ls, /data/base/1]}, periodSeconds: 1, timeoutSeconds: 20}
         volumeMounts: [{name: data, mountPath: /data}]
   volumeClaimTemplates:
   - metadata: {name: data}

@@ -33,6 +33,7 @@ const WEB: &str = "      terminationGracePeriodSeconds: 30
           exec:
             command: [sh, -c, test -e /tmp/mine -a \"$(hostname)\" = $POD_NAME]
           periodSeconds: 1
+          timeoutSeconds: 20
         volumeMounts:
         - name: www
           mountPath: /usr/share/holdfast/html

@@ -28,6 +28,7 @@ fn sets(own: &str, refused: &str) -> String {
         securityContext: {{allowPrivilegeEscalation: false, capabilities: {{drop: [ALL]}}{own}}}
         readinessProbe:
           exec: {{command: [sh, -c, 'test $(id -u) = 1000']}}
+          timeoutSeconds: 20
           periodSeconds: 1
         volumeMounts:
         - {{name: data, mountPath: /data}}

@@ -150,7 +150,8 @@ fn why_without_a_name_lists_what_is_wrong_and_the_commands_that_explain_it() {
 #[test]
 fn pods_that_are_scaled_away_are_not_waited_for() {
     let cluster = Cluster::up_with(&SMALL);
-    let probe = "readinessProbe: {exec: {command: [sh, -c, test $POD_NAME = web-0]}, periodSeconds: 1}";
+    let probe =
+        "readinessProbe: {exec: {command: [sh, -c, test $POD_NAME = web-0]}, periodSeconds: 1, timeoutSeconds: 20}";
     let set = idle("web", 2, "").replace("{name: idle,", &format!("{{name: idle, {probe},"));
     cluster.apply(&cluster.file("web.yaml", &set));
     let named = Follower::start(&cluster, &["wait", "--for=condition=Ready", "pod/web-1", "--timeout=60s"]);

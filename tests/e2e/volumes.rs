@@ -164,7 +164,7 @@ fn a_full_image_grows_while_its_container_crashes() {
       - name: main
         image: busybox
         command: [sh, -c, 'head -c 24000000 /dev/zero > /data/fill && sync /data/fill && touch /data/done && exec sleep 1000']
-        readinessProbe: {exec: {command: [test, -e, /data/done]}, periodSeconds: 1}
+        readinessProbe: {exec: {command: [test, -e, /data/done]}, periodSeconds: 1, timeoutSeconds: 20}
         securityContext: {runAsUser: 1000}
         volumeMounts: [{name: data, mountPath: /data}]
   volumeClaimTemplates:

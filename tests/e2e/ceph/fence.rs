@@ -31,7 +31,7 @@ fn writers() -> String {
       - name: main
         image: python
         command: [/usr/bin/python3, /writer/writer.py]
-        readinessProbe: {exec: {command: [test, -s, /tmp/found]}, periodSeconds: 1}
+        readinessProbe: {exec: {command: [test, -s, /tmp/found]}, periodSeconds: 1, timeoutSeconds: 20}
         volumeMounts: [{name: data, mountPath: /data}, {name: notes, mountPath: /notes}, {name: writer, mountPath: /writer}]
       volumes: [{name: notes, hostPath: {path: /notes}}, {name: writer, configMap: {name: writer}}]
   volumeClaimTemplates:";

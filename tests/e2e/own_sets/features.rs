@@ -128,8 +128,7 @@ fn probes_use_https() {
     let made = Command::new("openssl").args(words.split(' ')).current_dir(cluster.working_dir()).output_in_time();
     assert!(made.expect("openssl starts").status.success());
     ok(&cluster, "create secret tls tls --cert=cert --key=key");
-    let probe =
-        "{httpGet: {port: 8443, scheme: HTTPS, httpHeaders: [{name: X-Probe, value: 'yes'}]}, periodSeconds: 1}";
+    let probe = "{httpGet: {port: 8443, scheme: HTTPS, httpHeaders: [{name: X-Probe, value: 'yes'}]}, periodSeconds: 1, timeoutSeconds: 20}";
     let command = serde_json::json!([PYTHON, "-c", TLS_SERVER]);
     let pod = format!(
         "      containers: [{{name: main, image: python, command: {command}, readinessProbe: {probe}, volumeMounts: [{{name: tls, mountPath: /tls}}]}}]

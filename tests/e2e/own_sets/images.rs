@@ -84,7 +84,7 @@ fn the_volumes_and_the_stop_signal_of_an_image_apply_and_its_container_never_run
       - name: main
         image: app:1
         command: [sh, -c, 'trap \"echo stopped > /data/end; exit\" 37; echo new > /scratch/new; while :; do sleep 0.1; done']
-        readinessProbe: {exec: {command: [ls, /scratch/new]}}
+        readinessProbe: {exec: {command: [ls, /scratch/new]}, timeoutSeconds: 20}
         securityContext: {readOnlyRootFilesystem: true}
         volumeMounts: [{name: node, mountPath: /data}]
       volumes: [{name: node, hostPath: {path: /data}}]";

@@ -36,7 +36,9 @@ fn on_a_shared_network_why_names_a_taken_port_and_probes_count_only_their_own_po
     let cluster = Cluster::up_with(&["--servers=1", "--agents=2", "--network=host"]);
     let port = free_port();
     let listens = format!("image: holdfast/httpd, args: [--addr, 0.0.0.0, --port, '{port}']");
-    let probe = format!("readinessProbe: {{tcpSocket: {{port: {port}}}, periodSeconds: 1, failureThreshold: 1}}");
+    let probe = format!(
+        "readinessProbe: {{tcpSocket: {{port: {port}}}, periodSeconds: 1, timeoutSeconds: 20, failureThreshold: 1}}"
+    );
     let apply = |name, replicas, container: &str| {
         cluster.apply(
             &cluster

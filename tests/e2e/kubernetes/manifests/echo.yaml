@@ -9,7 +9,7 @@ spec:
   - name: main
     image: python
     ports: [{containerPort: 8080}]
-    readinessProbe: {tcpSocket: {port: 8080}, periodSeconds: 1}
+    readinessProbe: {tcpSocket: {port: 8080}, periodSeconds: 1, timeoutSeconds: 20}
     volumeMounts: [{name: tls, mountPath: /tls}]
     command:
     - python3

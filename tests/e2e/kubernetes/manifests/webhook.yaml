@@ -11,7 +11,7 @@ spec:
     - name: main
       image: python
       volumeMounts: [{name: tls, mountPath: /tls}]
-      readinessProbe: {tcpSocket: {port: 8443}, periodSeconds: 1}
+      readinessProbe: {tcpSocket: {port: 8443}, periodSeconds: 1, timeoutSeconds: 20}
       command:
         - /usr/bin/python3
         - -c

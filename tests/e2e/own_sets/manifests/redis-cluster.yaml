@@ -47,6 +47,7 @@ spec:
         readinessProbe:
           exec: {command: [redis-cli, ping]}
           periodSeconds: 5
+          timeoutSeconds: 20
         volumeMounts:
         - {name: conf, mountPath: /conf}
         - {name: data, mountPath: /data}
