@@ -131,7 +131,11 @@ load:
 - {name: rows, model: set, image: busybox, client: 'postgresql://app@pg/postgres', password: {secret: app, key: password}, clients: 8, timeout: 4s}
 steps:
 - {do: "exec pg-0 -- psql -Atc \"select count(*) from pg_stat_activity where usename = 'app' and query != ''\"", prints: '9', retry: 60s}
+# Commits wait for a standby until the cut. Otherwise it could meet all clients in a read.
+- {do: "exec pg-0 -- psql -c 'alter system set synchronous_standby_names = nobody' -c 'select pg_reload_conf()'"}
+- {do: "exec pg-0 -- psql -Atc 'select wait_event from pg_stat_activity'", prints: SyncRep, retry: 60s}
 - {do: fault partition pod/pg-0 --one-way out --for 8s}
+- {do: "exec pg-0 -- psql -c 'alter system reset synchronous_standby_names' -c 'select pg_reload_conf()'"}
 rest: 1s
 "#;
     place.file("mine.yaml", &(server + rest));
