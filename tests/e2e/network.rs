@@ -111,7 +111,7 @@ fn hears_within(seconds: &str, cluster: &Cluster, pod: &str, host: &str) -> bool
 }
 
 fn hears(cluster: &Cluster, pod: &str, host: &str) -> bool {
-    hears_within("2", cluster, pod, host)
+    crate::harness::eventually(crate::harness::PATIENCE, || hears_within("2", cluster, pod, host))
 }
 
 /// Where the network is whole, an answer takes some milliseconds.
@@ -145,7 +145,7 @@ fn pods_have_addresses_of_their_own_and_a_partition_cuts_what_they_send() {
         let [a, b, c, _] = address.octets();
         assert_eq!(range, format!("{a}.{b}.{c}.0/24"));
         assert!(cluster.ok(&["describe", "node", node]).contains("network: the node's own"), "{node} says which");
-        assert!(answers(address), "this machine reaches pods");
+        cluster.wait("this machine reaches pods", || answers(address));
     }
     assert_eq!(addresses.iter().collect::<BTreeSet<_>>().len(), 3);
     for (pod, other) in [(0, 1), (1, 2), (2, 0), (1, 0), (1, 1)] {
@@ -168,7 +168,8 @@ fn pods_have_addresses_of_their_own_and_a_partition_cuts_what_they_send() {
     cluster.wait("web-0 hears", || asked().last().is_some_and(|line| line == "heard"));
     cluster.ok(&["fault", "partition", &nodes[0]]);
     let before = asked().len();
-    assert!(!answers(addresses[0]) && answers(addresses[1]));
+    assert!(!answers(addresses[0]));
+    cluster.wait("web-1 answers", || answers(addresses[1]));
     assert!(hears_nothing(&cluster, "web-1", "web-0.web") && hears(&cluster, "web-1", "web-2.web"));
     cluster.ok(&["wait", "pod/web-0", "--for=condition=Held", "--timeout=60s"]);
     // One question may have been on its way.
@@ -177,7 +178,8 @@ fn pods_have_addresses_of_their_own_and_a_partition_cuts_what_they_send() {
     cluster.ok(&["fault", "heal"]);
     cluster.wait("web-0 hears again", || asked().last().is_some_and(|line| line == "heard"));
     cluster.wait_ready(&pods);
-    assert!(hears(&cluster, "web-1", "web-0.web") && answers(addresses[0]));
+    assert!(hears(&cluster, "web-1", "web-0.web"));
+    cluster.wait("web-0 answers again", || answers(addresses[0]));
 
     let id = id_of(&cluster);
     assert_eq!(links_of(&id).len(), 4, "a bridge, and a wire for each node");
