@@ -155,6 +155,8 @@ impl Inventory {
 
     /// Adds the object of a manifest that is applied.
     pub(crate) fn note_manifest(&mut self, given: &Manifest) {
+        // An operator makes sets and pods that no manifest has.
+        self.is_open |= given.is_custom() || given.kind() == "Deployment";
         given.object().into_iter().for_each(|object| self.note_object(object));
     }
 

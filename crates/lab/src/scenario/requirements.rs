@@ -37,8 +37,6 @@ pub(super) async fn check_requirements(
     }
     let mut inventory = take_inventory(client, status, scenario).await?;
     applied.iter().for_each(|given| inventory.note_manifest(given));
-    // An operator makes sets and pods that no manifest has.
-    inventory.is_open |= applied.iter().any(|given| given.is_custom() || given.kind() == "Deployment");
     inventory.check(scenario).map_err(|reason| CliError::refused(reason).inspect_with("holdfast status"))
 }
 
