@@ -1,11 +1,13 @@
 //! The connection between a process of a local cluster and experiments on it.
 //!
 //! The launcher gives each server and agent the variable [`VARIABLE`]. Such a process [records](observe) facts that the log of
-//! the cluster does not have, and follows the faults of disks and clocks that the launcher [injects](InjectedFaults). Without the
-//! variable, neither happens.
+//! the cluster does not have, and follows the faults of disks and clocks that the launcher [injects](InjectedFaults). A server also
+//! records the [requests](ApiRequest) of service accounts, and follows [their faults](AccountRules). Without the variable, none of this happens.
 
+mod account_faults;
 mod injected_faults;
 mod record;
+mod requests;
 
 use std::path::PathBuf;
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -13,8 +15,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
+pub use account_faults::{AccountFault, AccountRule, AccountRules, WritePattern};
 pub use injected_faults::{DiskFault, InjectedFaults};
 pub use record::{Record, lengths, read_all};
+pub use requests::ApiRequest;
 
 /// The path of the files of a process, without their extensions.
 pub const VARIABLE: &str = "HOLDFAST_INSTRUMENTS";

@@ -56,7 +56,11 @@ impl Record {
 pub fn read_all<T: DeserializeOwned>(dir: &Path, extension: &str) -> io::Result<Vec<T>> {
     let mut facts = Vec::new();
     for path in files(dir, extension)? {
-        let bytes = fs::read(path)?;
+        let bytes = match fs::read(path) {
+            // Its writer has just made it the older file.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            bytes => bytes?,
+        };
         facts.extend(bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()));
     }
     Ok(facts)

@@ -15,6 +15,7 @@ use crate::commands::compare::{self, Compare};
 use crate::commands::judge::{self, Judge};
 use crate::commands::list;
 use crate::commands::page::{self, Page};
+use crate::commands::requests::{self, Requests};
 use crate::commands::share::{self, Share};
 use crate::scenario::{built_in, random, run};
 use crate::search::{self, Search};
@@ -84,6 +85,9 @@ pub enum Experiment {
     ///
     /// The scenario needs no steps. It runs once without faults, and then with drawn faults of the pods of its load, each time on a
     /// new cluster. The exit code is 1 if a run has failed, 0 if none has, and 3 if most runs were undecided.
+    ///
+    /// With --account, it looks for the bugs of an operator. The steps then create and change its objects. Each run crashes it
+    /// after one of its writes, shows it a stale view, or lets its watch lag, and must end like the runs without faults.
     Search(Search),
     /// Run a scenario in the simulator, where pods run no programs.
     ///
@@ -103,6 +107,8 @@ pub enum Experiment {
     Share(Share),
     /// Show what has changed between two moments of the past.
     Changes(Changes),
+    /// List the requests of service accounts to the Kubernetes API.
+    Requests(Requests),
     /// Show when other schedulers would have started a second copy.
     Compare(Compare),
     /// Serve a live page of the cluster, with buttons for faults.
@@ -175,6 +181,7 @@ async fn run_experiment(verb: &Experiment, globals: &Globals) -> Result<(), CliE
         Experiment::Judge(args) => judge::run(&dir(args.dir.as_ref())?),
         Experiment::Share(args) => tokio::task::block_in_place(|| share::run(args, globals.past.as_deref())),
         Experiment::Changes(args) => changes::run(&dir(None)?, args),
+        Experiment::Requests(args) => requests::run(&dir(None)?, args, globals.namespace()),
         Experiment::Compare(args) => compare::run(&dir(args.dir.as_ref())?, args),
         Experiment::Page(args) => {
             let past = globals.past.as_deref().map(runs::find).transpose()?;

@@ -153,6 +153,11 @@ pub enum Request {
         /// The pod.
         target: Endpoint,
     },
+    /// Ends the faults of a service account.
+    HealAccount {
+        /// `NAMESPACE/NAME`.
+        account: String,
+    },
     /// Ends all faults, except that killed processes are not restarted.
     Clear,
     /// Starts a new server, which asks the others to add it.

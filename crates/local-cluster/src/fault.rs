@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use api::quantity::format_bytes;
-use instruments::DiskFault;
+use instruments::{AccountFault, DiskFault};
 use pod_network::faults::{self, Harm};
 use serde::{Deserialize, Serialize};
 
@@ -176,6 +176,13 @@ pub enum FaultKind {
         /// The fault.
         fault: Box<FaultKind>,
     },
+    /// The requests of a service account have a fault.
+    OfAccount {
+        /// `NAMESPACE/NAME`.
+        account: String,
+        /// The fault.
+        fault: AccountFault,
+    },
     /// The disk with the log of a server, or with the ledger of an agent, has a fault.
     Disk {
         /// The process.
@@ -303,6 +310,7 @@ impl FaultKind {
             Self::Split { side, .. } => side.clone(),
             Self::Bridge { members } | Self::Ring { members } => members.clone(),
             Self::OfPort { fault, .. } => fault.targets(),
+            Self::OfAccount { .. } => Vec::new(),
             Self::Disk { target, .. }
             | Self::Clock { target, .. }
             | Self::Reset { target }
@@ -312,6 +320,16 @@ impl FaultKind {
             | Self::Shutdown { target }
             | Self::PowerLoss { target } => vec![(*target).into()],
         }
+    }
+
+    /// `NAMESPACE/NAME` of the service account that has the fault.
+    pub fn account(&self) -> Option<&str> {
+        if let Self::OfAccount { account, .. } = self { Some(account) } else { None }
+    }
+
+    /// Its targets or its account, as commands name them.
+    pub fn target_names(&self) -> Vec<String> {
+        self.targets().iter().map(ToString::to_string).chain(self.account().map(account_name)).collect()
     }
 
     /// The targets, and the other ends of their links as far as they are named.
@@ -422,6 +440,10 @@ impl FaultKind {
             (Self::OfPort { port, fault }, Self::OfPort { port: old_port, fault: old }) => {
                 port == old_port && fault.replaces(old)
             }
+            (Self::OfAccount { account, fault }, Self::OfAccount { account: old_account, fault: old }) => {
+                let is_of_same_view = fault.held_resource().is_some() && fault.held_resource() == old.held_resource();
+                account == old_account && (is_of_same_view || fault == old)
+            }
             (Self::Split { .. } | Self::Bridge { .. } | Self::Ring { .. }, _) => self == older,
             (Self::Volume { target, volume, .. }, Self::Volume { target: old_target, volume: old_volume, .. }) => {
                 target == old_target && (volume.is_none() || volume == old_volume)
@@ -465,6 +487,20 @@ impl FaultKind {
     /// Whether the fault ends only when its process is started.
     pub const fn needs_restart(&self) -> bool {
         matches!(self, Self::Kill { .. } | Self::Shutdown { .. } | Self::PowerLoss { .. })
+    }
+}
+
+/// The name of the account `NAMESPACE/NAME` in commands.
+pub fn account_name(account: &str) -> String {
+    format!("account/{}", account.strip_prefix("default/").unwrap_or(account))
+}
+
+fn account_fault_text(fault: &AccountFault) -> String {
+    match fault {
+        AccountFault::Crash { after, nth: 1, .. } => format!("set to crash after '{after}'"),
+        AccountFault::Crash { after, nth, .. } => format!("set to crash after '{after}' number {nth}"),
+        AccountFault::Stale { resource, revision } => format!("shown the {resource} of revision {revision}"),
+        AccountFault::Lag { resource } => format!("missing the changes of {resource}"),
     }
 }
 
@@ -512,6 +548,9 @@ impl FaultKind {
                 return write!(f, "the group {} {is} cut in halves that both reach its middle", joined(members));
             }
             Self::Ring { members } => return write!(f, "the group {} {is} cut to a ring", joined(members)),
+            Self::OfAccount { account, fault } => {
+                return write!(f, "{} {is} {}", account_name(account), account_fault_text(fault));
+            }
             Self::Disk { target, fault } => return write!(f, "the disk of {target} {is} {fault}"),
             Self::Clock { target, ahead_ms } => {
                 return write!(f, "the clock of {target} {is} {}", offset_text(*ahead_ms));

@@ -1,6 +1,7 @@
 //! The running launcher: it owns the links, the processes and the faults of one cluster, and carries out requests.
 //! It does not restart a process that ended by itself, except for the network daemon.
 
+mod account_faults;
 mod faults;
 mod link_faults;
 mod pod_changes;
@@ -28,6 +29,7 @@ use rustix::process::Signal;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 
+use self::account_faults::AccountFaults;
 use self::pod_changes::PodChanges;
 use self::pod_faults::Scarcity;
 use crate::access::Access;
@@ -92,6 +94,7 @@ pub(crate) struct Launcher {
     record: FaultRecord,
     /// The faults that each process was last told of.
     injected: BTreeMap<ProcessName, InjectedFaults>,
+    accounts: AccountFaults,
     scarcity: Scarcity,
     pod_changes: PodChanges,
     clock: Clock,
@@ -164,6 +167,7 @@ impl Launcher {
         let mut launcher = Self {
             record,
             injected: BTreeMap::new(),
+            accounts: AccountFaults::open(&parts.layout).context("ending the faults of accounts")?,
             scarcity: Scarcity::default(),
             pod_changes: PodChanges::default(),
             parts,
@@ -292,6 +296,7 @@ impl Launcher {
                 () = needs_daemon(self.parts.pod_networks.as_mut()) => self.restart_daemon().await,
                 () = sleep_ms(until_next_end), if until_next_end.is_some() => self.end_due_faults().await,
                 () = self.scarcity.next_turn() => self.impose_scarcity(),
+                () = self.accounts.next_turn() => self.crash_victims(),
                 () = self.pod_changes.next_turn() => self.follow_pods(),
                 Some(Asked { request, by, answer }) = asked.recv() => {
                     self.faults.by = by;
@@ -348,6 +353,7 @@ impl Launcher {
             }
             Request::PowerLoss { targets, for_ms } => self.on_power_loss(&targets, for_ms).await?,
             Request::Heal { target } => self.on_heal(target.as_ref())?,
+            Request::HealAccount { account } => self.on_heal_account(&account)?,
             Request::End { id } => self.on_end(id)?,
             Request::Resume { target } => self.on_resume(target)?,
             Request::ResumePod { target } => self.on_resume_pod(&target)?,

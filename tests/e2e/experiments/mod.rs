@@ -1,11 +1,13 @@
 //! Experiments: faults, scenarios with expectations, their reports, the past, and the live page.
 
+mod accounts;
 mod built_in;
 mod databases;
 mod faults;
 mod findings;
 mod histories;
 mod kept;
+mod operator_search;
 mod operators;
 mod page;
 mod past;

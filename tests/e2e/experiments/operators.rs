@@ -31,7 +31,7 @@ fn texts<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
 }
 
 /// The mark of each expectation.
-fn marks(said: &Said) -> String {
+pub(super) fn marks(said: &Said) -> String {
     said.stdout.lines().filter_map(|line| line.chars().next()).filter(|mark| "✓✗?".contains(*mark)).collect()
 }
 
@@ -166,4 +166,16 @@ fn the_report_names_the_operator_that_has_force_deleted_a_held_pod() {
     let programs = texts(&result["logs"], "program");
     assert!(programs.iter().any(|path| path.starts_with("/usr/bin/python3")), "{programs:?}");
     has_verdict("hasty-operator --with force=no", 0, "✓ The database never runs twice.");
+}
+
+#[test]
+#[ignore = "needs python3 and user namespaces"]
+fn a_kept_run_has_the_requests_of_its_operator() {
+    let place = has_verdict("buggy-operator", 0, "");
+    let said = alone(&place, "experiment requests --run last");
+    let first: Vec<&str> = said.stdout.lines().nth(1).unwrap_or_default().split_whitespace().collect();
+    assert_eq!(
+        [&first[1..4], &first[5..]].concat(),
+        ["list", "stores.example.com", "200", "store-operator", "resourceVersion=0"]
+    );
 }

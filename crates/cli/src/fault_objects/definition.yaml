@@ -32,12 +32,12 @@ spec:
                   description: A verb of `holdfast fault`.
                   type: string
                 target:
-                  description: Names and selectors with commas between them, such as n1, pod/web-0, node of pod/web-0 or leader.
+                  description: Names and selectors with commas between them, such as n1, pod/web-0, node of pod/web-0, leader or account/operator.
                   type: string
                   minLength: 1
                   maxLength: 4096
                 value:
-                  description: What the verb takes after its target, such as 200ms, 10%, 64Ki, `slow 50ms` or `wal/1.log bit`.
+                  description: What the verb takes after its target, such as 200ms, 10%, 64Ki, `slow 50ms`, `wal/1.log bit` or a kind.
                   type: string
                   maxLength: 4096
                 namespace:
@@ -71,6 +71,19 @@ spec:
                   description: The only volume of the pod that is full, fails, or has the damaged file.
                   type: string
                   maxLength: 63
+                after:
+                  description: The write after which the pod of an account crashes, such as `create secrets/tls`.
+                  type: string
+                  maxLength: 1024
+                nth:
+                  description: How many such writes the crash waits for.
+                  type: integer
+                  minimum: 1
+                  maximum: 10000
+                at:
+                  description: The moment of a stale view, such as a resource version or -30s.
+                  type: string
+                  maxLength: 64
                 newBoot:
                   description: Whether a restart reboots the node, which kills its pods.
                   type: boolean
@@ -85,7 +98,7 @@ spec:
                 phase: {type: string, enum: [Starting, Active, Ended, Failed]}
                 message: {type: string}
                 observedGeneration: {type: integer}
-                targets: {type: array, items: {type: string}, description: 'The servers, nodes and pods that it has hit.'}
+                targets: {type: array, items: {type: string}, description: 'The servers, nodes, pods and accounts that it has hit.'}
                 conditions:
                   type: array
                   items:

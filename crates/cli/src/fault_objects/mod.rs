@@ -149,7 +149,7 @@ impl Controller {
         };
         let is_over = self.faults(|own| own == name).await?.is_empty();
         let mut status = status(if is_over { "Ended" } else { "Active" }, &injected.messages.join("; "));
-        status["targets"] = injected.targets.iter().map(ToString::to_string).collect();
+        status["targets"] = injected.targets.into();
         Ok(status)
     }
 

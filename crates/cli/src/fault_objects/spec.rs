@@ -23,6 +23,9 @@ pub(super) struct FaultSpec {
     jitter: String,
     container: String,
     volume: String,
+    after: String,
+    nth: Option<u32>,
+    at: String,
     new_boot: bool,
     duration: String,
 }
@@ -38,7 +41,7 @@ impl FaultSpec {
     /// The command that the spec stands for.
     pub(super) fn injection(&self) -> Result<Injection, CliError> {
         let Line { injection } = Line::try_parse_from(self.words()).map_err(|error| usage(&error))?;
-        if self.duration.is_empty() && injection.may_last() && self.may_hit_a_server()? {
+        if self.duration.is_empty() && injection.may_last() && !injection.is_of_account() && self.may_hit_a_server()? {
             return Err(CliError::usage(
                 "a fault of a server needs a duration: without a majority, nobody can delete it",
             ));
@@ -55,6 +58,8 @@ impl FaultSpec {
             ("jitter", &self.jitter),
             ("container", &self.container),
             ("volume", &self.volume),
+            ("after", &self.after),
+            ("at", &self.at),
             ("from", &self.from.join(",")),
         ];
         for (flag, value) in options {
@@ -63,6 +68,7 @@ impl FaultSpec {
             }
         }
         words.extend(self.port.map(|port| format!("--port={port}")));
+        words.extend(self.nth.map(|nth| format!("--nth={nth}")));
         if self.new_boot {
             words.push("--new-boot".to_owned());
         }
@@ -113,6 +119,9 @@ mod tests {
             ("{action: disk, target: leader, value: slow 50ms, duration: 5s}", "Disk"),
             ("{action: clock, target: n1, value: -30s}", "Clock"),
             ("{action: partition, target: majority of pods with app=db, port: 80}", "port: Some(80)"),
+            ("{action: crash, target: account/a, after: create secrets/b, nth: 2}", "nth: Some(2)"),
+            ("{action: stale, target: account/a, value: pods, at: -5s}", "at: \"-5s\""),
+            ("{action: lag, target: account/a, value: pods}", "Lag"),
             ("{action: ring, target: pods}", "Ring"),
             ("{action: bridge, target: servers}", "needs a duration"),
             ("{action: restart, target: s1}", "Restart"),

@@ -45,9 +45,18 @@ impl Renderer {
         View::new(resource, Form::Object, &state.cluster).single(&item, item.version(), state.at_ms)
     }
 
+    /// The resource in which the objects of a kind are written.
+    pub fn resource_of(&self, state: &State, kind: ObjectKind) -> Option<Arc<Resource>> {
+        self.all(state).into_iter().find(|resource| resource.kind == Some(kind))
+    }
+
+    pub fn all(&self, state: &State) -> Vec<Arc<Resource>> {
+        self.0.all(state)
+    }
+
     /// The object with this key, if it exists.
     pub fn object(&self, state: &State, kind: ObjectKind, key: &Key) -> Option<Value> {
-        let resource = self.0.all(state).into_iter().find(|resource| resource.kind == Some(kind))?;
+        let resource = self.resource_of(state, kind)?;
         Some(Self::render(state, &resource, resource.row.store.find(state, key)?))
     }
 }
@@ -89,11 +98,7 @@ impl fmt::Display for FieldChange {
 
 /// The fields that differ, in the order of their paths.
 pub fn changed_fields(before: &Value, after: &Value) -> Vec<FieldChange> {
-    let [before, after] = [before, after].map(|object| {
-        let mut fields = BTreeMap::new();
-        flatten(String::new(), object, &mut fields);
-        fields
-    });
+    let [before, after] = [before, after].map(fields_of);
     let text = |value: &&Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let change = |path: &String| {
         let [before, after] = [&before, &after].map(|fields| fields.get(path).map(text));
@@ -104,6 +109,13 @@ pub fn changed_fields(before: &Value, after: &Value) -> Vec<FieldChange> {
     };
     let paths: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     paths.into_iter().filter(|path| before.get(*path) != after.get(*path)).map(change).collect()
+}
+
+/// The values of an object by their paths, without its bookkeeping. A list of plain values is one value.
+pub fn fields_of(object: &Value) -> BTreeMap<String, &Value> {
+    let mut fields = BTreeMap::new();
+    flatten(String::new(), object, &mut fields);
+    fields
 }
 
 fn flatten<'a>(path: String, value: &'a Value, fields: &mut BTreeMap<String, &'a Value>) {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use domain::id::Revision;
 use domain::{Batch, Event, State};
-use instruments::{FACTS, Observation};
+use instruments::{ApiRequest, FACTS, Observation};
 use local_cluster::{ClusterFile, Fault, FaultKind, Identity, Layout, PodLinks};
 use serde::{Deserialize, Serialize};
 use sim::recording::Recording;
@@ -55,6 +55,12 @@ pub struct Facts {
     /// When the loads were stopped, if that was before the end.
     #[serde(default)]
     pub loads_ended_ms: Option<u64>,
+    /// Those of service accounts, also from the setup. Only a kept run has them here; [`requests_of`] reads those of a cluster.
+    #[serde(default)]
+    pub requests: Vec<ApiRequest>,
+    /// What the operator of the scenario was still doing when the run gave up waiting for it.
+    #[serde(default)]
+    pub operator_unrest: Option<String>,
 }
 
 /// A period in which a pod has fitted a pick, such as `primary`.
@@ -243,7 +249,7 @@ impl Trace {
     }
 
     /// The state after so many batches.
-    pub(crate) fn state_after(&self, count: usize) -> State {
+    pub fn state_after(&self, count: usize) -> State {
         let mut state = State::clone(&self.log.start);
         for batch in self.log.batches.iter().take(count) {
             state.apply_batch(batch);
@@ -284,6 +290,12 @@ impl Trace {
         let sign = if at_ms < self.facts.began_ms { '-' } else { '+' };
         format!("{sign}{}", seconds(at_ms.abs_diff(self.facts.began_ms)))
     }
+}
+
+/// The recorded requests of all service accounts of a local cluster.
+pub fn requests_of(dir: &Path) -> anyhow::Result<Vec<ApiRequest>> {
+    let records = Layout::open(dir)?.records();
+    ApiRequest::read_all(&records).with_context(|| format!("reading {}", records.display()))
 }
 
 pub const fn is_of_config(event: &Event) -> bool {

@@ -85,6 +85,12 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         "experiment search mine.yaml --limit power-loss=1 --jobs 2",
         "With at most one power loss, in two clusters",
     ),
+    (
+        "experiment search",
+        "experiment search mine.yaml --account default/my-operator",
+        "Look for the bugs of an operator",
+    ),
+    ("experiment requests", "experiment requests my-operator --changes", "List what an operator has changed"),
     ("experiment share", "experiment share last", "Pack the latest run into an archive without its secrets"),
     ("experiment judge", "experiment judge --run last", "Check the latest run again"),
     (

@@ -21,6 +21,7 @@ const USED: &[(&[&str], &[&str])] = &[
     (&[CLUSTER, TOKEN], &["status", "drain", "member", "backup", "token", "kubeconfig"]),
     (&[CLUSTER, TOKEN], &["experiment run", "experiment random", "bench commit", "bench schedule", "bench watch"]),
     (&[CLUSTER, TOKEN, RUN], &["experiment page"]),
+    (&[CLUSTER, NAMESPACE, RUN], &["experiment requests"]),
     (&[CLUSTER, RUN], &["experiment"]),
     (&[CLUSTER], &["down", "recover", "backup restore"]),
     (&[RUN], &["experiment share"]),

@@ -4,4 +4,5 @@ pub(crate) mod compare;
 pub(crate) mod judge;
 pub(crate) mod list;
 pub(crate) mod page;
+pub(crate) mod requests;
 pub(crate) mod share;

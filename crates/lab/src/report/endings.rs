@@ -93,7 +93,7 @@ fn deletion_of(pod: &Key, batch: &Batch, index: usize) -> String {
 }
 
 /// Whether a fault explains the end of a process at this time.
-fn has_killed(fault: &Fault, process: &Process, at_ms: u64) -> bool {
+pub(crate) fn has_killed(fault: &Fault, process: &Process, at_ms: u64) -> bool {
     let is_its_pod = |target: &Endpoint| matches!(target, Endpoint::Pod { namespace, name } if process.pod == format!("{namespace}/{name}"));
     let is_within = |before_ms: u64, until_ms: u64| {
         process.since_ms <= until_ms

@@ -8,7 +8,7 @@ use cli::past::trace::seconds;
 
 use super::faults::{Acknowledged, Counts, FaultEffect};
 use super::story::capitalised;
-use super::{Conclusion, Outcome, cycle, others, proof, time_line};
+use super::{Conclusion, Outcome, cycle, others, proof, requests, time_line};
 use crate::scenario::evaluation::Finding;
 
 /// A table, a list or a group of lanes shows at most so many rows; `result.json` has all.
@@ -105,6 +105,7 @@ pub(crate) fn page(outcome: &Outcome) -> String {
     let is_other =
         |one: &Finding| one.is_met && one.history.is_none() && (outcome.is_about_holdfast || !one.place.is_empty());
     let sections = sections([
+        ("Requests around the fault", around_faults(outcome)),
         ("Time line", time_line::draw(outcome) + GLOSSARY),
         ("Faults", faults(outcome)),
         ("Other expectations", findings(outcome, is_other)),
@@ -216,6 +217,28 @@ fn faults(outcome: &Outcome) -> String {
     let columns = ["Fault", "Time", "Pods touched", "Acknowledged before", "During", "After"];
     let shown = if outcome.changes.is_empty() { &columns[..3] } else { &columns[..] };
     format!("<div class=long>{}</div>", table(shown, outcome.faults.iter().map(row)))
+}
+
+fn around_faults(outcome: &Outcome) -> String {
+    if outcome.around_faults.is_empty() {
+        return String::new();
+    }
+    let row = |line: &requests::Line| {
+        vec![
+            time(line.at_ms),
+            code(&format!("{} {}", line.verb, line.object)),
+            line.code.map(|code| code.to_string()).unwrap_or_default(),
+            line.revision.to_string(),
+            if line.is_hit { format!("<b class=bad>{}</b>", line.remark) } else { line.remark.to_owned() },
+        ]
+    };
+    let one = |around: &requests::Around| {
+        let table = table(&["Time", "Request", "Code", "Resource version", "Note"], around.requests.iter().map(row));
+        format!("<p>{}. {}</p>{table}", escape(&around.fault), around.explanation)
+    };
+    outcome.around_faults.iter().map(one).collect::<String>()
+        + "<p class=aside>Leases, Events, watches and many requests that changed nothing are left out. \
+           <code>holdfast experiment requests</code> lists all.</p>"
 }
 
 fn logs(outcome: &Outcome) -> String {

@@ -10,6 +10,7 @@ pub(crate) mod junit;
 mod lanes;
 pub(crate) mod others;
 mod proof;
+pub(crate) mod requests;
 pub(crate) mod secrets;
 mod story;
 mod subject;
@@ -30,11 +31,13 @@ use local_cluster::shell_word;
 use serde::Serialize;
 
 use self::changes::Change;
+pub(crate) use self::endings::has_killed;
 use self::lanes::Lane;
 use self::others::Comparison;
 use self::secrets::Secrets;
 pub(crate) use self::summary::Conclusion;
 use self::summary::{Summary, Verdict};
+pub(crate) use self::writes::requested_object;
 use crate::scenario::Scenario;
 use crate::scenario::checks::Checked;
 use crate::scenario::evaluation::{Finding, evaluate};
@@ -72,6 +75,7 @@ pub(crate) struct Outcome {
     lanes: Vec<Lane>,
     changes: Vec<Change>,
     faults: Vec<faults::FaultEffect>,
+    around_faults: Vec<requests::Around>,
     writes: Vec<writes::Write>,
     endings: Vec<endings::Ending>,
     subject: subject::Subject,
@@ -200,6 +204,7 @@ impl Outcome {
             until_ms,
             story,
             lanes: lanes::of(&trace, &activity, since_ms),
+            around_faults: requests::of(&trace),
             writes: activity.writes,
             endings,
             subject: subject::of(run, &trace, scenario, &of_secrets),

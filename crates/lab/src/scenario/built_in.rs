@@ -60,6 +60,7 @@ const WITH_PROGRAMS: &[(&str, &str)] = scenarios![
     "nats-one-power-loss",
     "tickets-sold-twice",
     "hasty-operator",
+    "buggy-operator",
 ];
 
 /// The flags of `experiment scenarios`.

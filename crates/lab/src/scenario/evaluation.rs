@@ -1,7 +1,9 @@
 //! Decides the expectations of a scenario on the trace of a run, which is over by then.
 
 mod coverage;
+mod operators;
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use cli::past::spans::Span;
@@ -12,6 +14,7 @@ use serde::Serialize;
 
 use super::checks::Checked;
 use super::condition::{Condition, Waiting};
+use super::end_state::EndState;
 use super::expectation::{Claim, Expectation, Measure, Mode};
 use super::{Scenario, WARM_UP_MS, stakes};
 
@@ -93,7 +96,8 @@ pub(crate) struct Judged {
 /// Decides all expectations.
 pub(crate) fn evaluate(scenario: &Scenario, trace: &Trace, checked: &Checked) -> Vec<Finding> {
     let expectations = &scenario.expectations;
-    let run = Evaluator { scenario, trace, states: states_for(expectations, trace), checked };
+    let run =
+        Evaluator { scenario, trace, states: states_for(expectations, trace), end_state: OnceCell::new(), checked };
     let finding = |one: &Expectation| {
         let history = if let Claim::History(load, level) = &one.claim { run.judge(load, *level) } else { None };
         let (is_met, seen) = match &history {
@@ -138,6 +142,7 @@ fn states_for(expectations: &[Expectation], trace: &Trace) -> Vec<(u64, State)> 
 fn sentence(expectation: &Expectation, is_met: bool, seen: &str) -> String {
     match (&expectation.claim, is_met) {
         (Claim::History(load, _), _) => format!("{load}: {seen}"),
+        (Claim::Object(_) | Claim::OperatorRests | Claim::OperatorStaysUp, true) => expectation.text.clone(),
         (_, true) => format!("{} ({seen})", expectation.text),
         (Claim::State(_), false) if ["true", "false", "still"].iter().any(|word| seen.starts_with(word)) => {
             format!("the condition was {seen} (expected: {})", expectation.text)
@@ -150,6 +155,7 @@ struct Evaluator<'a> {
     scenario: &'a Scenario,
     trace: &'a Trace,
     states: Vec<(u64, State)>,
+    end_state: OnceCell<EndState>,
     checked: &'a Checked,
 }
 
@@ -207,6 +213,10 @@ impl Evaluator<'_> {
                 let (kept, done) = self.kept_of_done(load);
                 (kept == done && kept != 0, format!("{kept} of {done}"))
             }
+            Claim::Object(claim) => self.decide_object(claim),
+            Claim::OperatorRests => self.decide_rest(),
+            Claim::OperatorStaysUp => self.decide_stays_up(),
+            Claim::FaultHits(line) => self.hit_of(*line).map_or_else(|lack| (false, lack), |hit| (true, hit)),
             Claim::Checker { is_excused: true, .. } => (true, "excused".to_owned()),
             Claim::Checker { name, .. } => {
                 match self.checked.as_ref().err().filter(|violation| violation.checker == name) {
@@ -256,8 +266,8 @@ impl Evaluator<'_> {
                 kept < done
             }
             Claim::Succeeded(index) => self.trace.facts.steps.iter().any(|step| step.index == *index),
-            Claim::History(..) => false,
-            Claim::Checker { .. } => true,
+            Claim::History(..) | Claim::Object(_) | Claim::OperatorRests | Claim::FaultHits(_) => false,
+            Claim::Checker { .. } | Claim::OperatorStaysUp => true,
         }
     }
 

@@ -1,12 +1,18 @@
 //! The expectations of a scenario: what is claimed, and of which time. `evaluation.rs` decides them.
 
+use std::collections::BTreeMap;
+
+use cli::commands::fault::injection::Injection;
 use cli::output::duration;
 use cli::past::trace::seconds;
 use history::{Level, Model};
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::condition::Asked;
+use super::end_state::text_of;
 use super::file::Reader;
+use super::object_claim::ObjectClaim;
 use super::{Load, Step};
 
 const TWO_AT_ONCE: &str = "two-at-once";
@@ -43,6 +49,13 @@ pub(crate) enum Claim {
     History(String, Level),
     /// The step with this index has not failed.
     Succeeded(usize),
+    Object(ObjectClaim),
+    /// The operator of the scenario is at rest in the end.
+    OperatorRests,
+    /// None of its containers ends without a fault.
+    OperatorStaysUp,
+    /// The fault of an account that the step in this line begins has hit a request.
+    FaultHits(u64),
     /// A checker finds no violation, or is not asked.
     Checker {
         name: String,
@@ -117,7 +130,7 @@ impl Mode {
 }
 
 #[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct FileExpectation {
     about: Option<String>,
     after: Option<String>,
@@ -130,6 +143,12 @@ pub(super) struct FileExpectation {
     end: Option<String>,
     succeeds: Option<String>,
     is: Option<String>,
+    object: Option<String>,
+    count: Option<usize>,
+    min_creations: Option<usize>,
+    max_creations: Option<usize>,
+    #[serde(default)]
+    fields: BTreeMap<String, Value>,
 }
 
 impl Expectation {
@@ -167,6 +186,23 @@ impl Expectation {
         Ok(())
     }
 
+    /// A fault of an account may hit nothing, and a run must not pass for that reason.
+    pub(super) fn add_for_accounts(all: &mut Vec<Self>, has_operator: bool, steps: &[Step]) {
+        let mut add = |place: &str, text: &str, claim| {
+            all.push(Self { place: place.to_owned(), text: text.to_owned(), claim, mode: Mode::End, after: None });
+        };
+        if has_operator {
+            add("operator", "the operator does not crash by itself", Claim::OperatorStaysUp);
+            add("operator", "the operator comes to rest", Claim::OperatorRests);
+        }
+        for Step { place, command, .. } in steps.iter().filter(|step| !step.may_fail) {
+            if command.injection().is_some_and(Injection::is_of_account) {
+                let text = format!("the fault of line {} hits a request", place.line);
+                add(&place.to_string(), &text, Claim::FaultHits(place.line));
+            }
+        }
+    }
+
     /// The condition that a run waits for in this mode.
     pub(crate) fn awaited_in(&self, modes: &[Mode]) -> Option<&Asked> {
         match &self.claim {
@@ -201,6 +237,16 @@ impl FileExpectation {
         loads: &[Load],
         steps: &[Step],
     ) -> Result<Expectation, String> {
+        if let Some(claim) = self.object_claim(reader)? {
+            let text = self.about.map_or_else(|| claim.text(), |about| reader.fill(&about));
+            return Ok(Expectation {
+                place: place.to_owned(),
+                text,
+                claim: Claim::Object(claim),
+                mode: Mode::End,
+                after: None,
+            });
+        }
         let (mut mode, when, line) = self.mode(reader)?;
         let (line, mut text) = (line.clone(), format!("{when}: {}", reader.fill(line)));
         let model =
@@ -271,6 +317,31 @@ impl FileExpectation {
         })
     }
 
+    fn object_claim(&self, reader: &Reader<'_>) -> Result<Option<ObjectClaim>, String> {
+        let field =
+            |(path, value): (&String, &Value)| (path.clone(), (!value.is_null()).then(|| reader.fill(&text_of(value))));
+        let claim = ObjectClaim {
+            object: reader.fill(self.object.as_deref().unwrap_or_default()),
+            count: self.count,
+            min_creations: self.min_creations,
+            max_creations: self.max_creations,
+            fields: self.fields.iter().map(field).collect(),
+        };
+        let Self { after, by, during, that, always, never, ever, end, succeeds, is, .. } = self;
+        match self.object {
+            None if claim.is_empty() => Ok(None),
+            None => Err("`count`, `minCreations`, `maxCreations` and `fields` need `object`".to_owned()),
+            Some(_)
+                if [after, by, during, that, always, never, ever, end, succeeds, is]
+                    .iter()
+                    .any(|one| one.is_some()) =>
+            {
+                Err("`object` is about the whole run, and takes no time and no other claim".to_owned())
+            }
+            Some(_) => claim.check().map(|()| Some(claim)),
+        }
+    }
+
     /// The mode, its words, and the text of the claim.
     fn mode(&self, reader: &Reader<'_>) -> Result<(Mode, String, &String), String> {
         let that = || self.that.as_ref().ok_or("`by` and `during` need `that`");
@@ -304,7 +375,7 @@ impl FileExpectation {
         }
         match found.pop() {
             Some(one) if found.is_empty() && !has_unused_that => Ok(one),
-            _ => Err("expected one of `by` or `during` with `that`, `always`, `never`, `ever`, `end` or `succeeds`"
+            _ => Err("expected one of `by` or `during` with `that`, `always`, `never`, `ever`, `end`, `succeeds` or `object`"
                 .to_owned()),
         }
     }

@@ -15,6 +15,7 @@ use super::command::StepCommand;
 use super::condition::Asked;
 use super::expectation::{Expectation, FileExpectation};
 use super::load::{FileLoad, LOADS_MAX, Load};
+use super::operator::{FileOperator, Operator};
 use super::own_cluster::OwnOptions;
 use super::picks::{FilePick, Picks};
 use super::source::{FILE_BYTES_MAX, Values};
@@ -54,6 +55,7 @@ pub(crate) struct Scenario {
     pub(crate) setup: Vec<Step>,
     pub(crate) picks: Picks,
     pub(crate) loads: Vec<Load>,
+    pub(crate) operator: Option<Operator>,
     /// In the order in which they are executed.
     pub(crate) steps: Vec<Step>,
     /// With those of the steady state.
@@ -88,6 +90,7 @@ struct File {
     pick: BTreeMap<String, FilePick>,
     #[serde(default)]
     load: Vec<Spanned<FileLoad>>,
+    operator: Option<FileOperator>,
     #[serde(default)]
     steady: Vec<Spanned<String>>,
     steps: Vec<Spanned<FileStep>>,
@@ -205,6 +208,9 @@ impl Scenario {
             );
         }
         Expectation::add_for_models(&mut expectations, &loads)?;
+        let operator = file.operator.map(|given| given.read(&reader));
+        let operator = operator.transpose().map_err(|error| format!("operator: {error}"))?;
+        Expectation::add_for_accounts(&mut expectations, operator.is_some(), &steps);
         let size = own_cluster.as_ref().map_or((file.servers, file.nodes), OwnOptions::size);
         Ok(Self {
             about: reader.fill(file.about.trim()),
@@ -219,6 +225,7 @@ impl Scenario {
             setup,
             picks,
             loads,
+            operator,
             steps,
             expectations,
             rest_ms: reader.time("rest", file.rest.as_ref())?.unwrap_or(REST_MS_DEFAULT),
@@ -337,6 +344,13 @@ rest: 3s
             ("{steps: [], expect: [{never: two-at-once, ever: two-at-once}]}", "expected one of"),
             ("{steps: [], expect: [{after: cut, never: two-at-once}]}", "after: no step is called \"cut\""),
             ("{steps: [], expect: [{always: one-live-pot}]}", "\"one-live-pot\" is no checker"),
+            ("{steps: [], operator: {account: a/b/c}}", "operator: invalid account"),
+            ("{steps: [], operator: {account: a, ignore: [get pods]}}", "operator: ignore: expected one of the verbs"),
+            ("{steps: [], expect: [{object: secret/a}]}", "`object` needs `count`"),
+            ("{steps: [], expect: [{object: a, count: 1}]}", "expected KIND/NAME"),
+            ("{steps: [], expect: [{object: a/b, count: 1, by: 1s}]}", "is about the whole run"),
+            ("{steps: [], expect: [{never: two-at-once, count: 1}]}", "need `object`"),
+            ("steps: [{do: fault stale account/a pods --at b}, {name: b, do: get pods}]", "no earlier step"),
             (many.as_str(), "at most 10000 steps, not 10001"),
             (long.as_str(), "at most 1024 KiB"),
         ];

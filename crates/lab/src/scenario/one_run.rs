@@ -12,7 +12,7 @@ use cli::output::{duration, print};
 use cli::past::kept::{self, Inputs};
 use cli::past::logs::{newest_state, read_logs};
 use cli::past::source::Source;
-use cli::past::trace::{Facts, Trace};
+use cli::past::trace::{Facts, Trace, requests_of};
 use client::{Client, ClusterAddress};
 use domain::State;
 use domain::id::Revision;
@@ -30,6 +30,7 @@ use super::expectation::{Expectation, Mode};
 use super::kept_volumes::{self, KeepVolumes};
 use super::load::Clients;
 use super::manifests::Applied;
+use super::operator::Waiter;
 use super::own_cluster::OwnCluster;
 use super::preparation::Preparation;
 use super::roles::RoleWatcher;
@@ -65,6 +66,8 @@ pub(super) struct Ended {
 #[derive(Default)]
 struct Course {
     picked: BTreeMap<String, String>,
+    /// The beginning of the setup.
+    setup_ms: u64,
     /// The beginning of the time that is kept.
     since_ms: u64,
     /// The state at that time, once the setup is over.
@@ -95,6 +98,7 @@ impl Experiment<'_> {
         // From here on, signals are caught. A cluster is not left half started, so they are noticed afterwards.
         unless_interrupted(interrupt, async { Ok(()) }).await?;
         let mut course = Course { since_ms: duration::now_ms(), ..Course::default() };
+        course.setup_ms = course.since_ms;
         course.facts.began_ms = course.since_ms;
         if let Some(own) = self.own
             && let Err(error) = own.start(plan).await
@@ -113,6 +117,7 @@ impl Experiment<'_> {
             has_picked_again: false,
             seed: self.seed,
             began: Instant::now(),
+            operator: None,
             done: Arc::default(),
         };
         let preparation = Preparation { experiment: self, plan, steps: &steps };
@@ -160,6 +165,7 @@ impl Experiment<'_> {
         let client = steps.client.clone();
         steps.picked.clone_from(&course.picked);
         let scenario = self.parse(&course.picked)?;
+        steps.operator = scenario.operator.clone().map(|operator| Arc::new(Waiter::new(operator, &self.dir)));
         course.known = Some(block_in_place(|| newest_state(&self.dir))?);
         let prepared_ms = duration::now_ms();
         let mut clients = Clients::default();
@@ -174,12 +180,21 @@ impl Experiment<'_> {
             let done = if steady.is_ok() { steps.run(self.parse(&course.picked)?.steps).await } else { steady };
             if done.is_ok() {
                 before.wait_for_ends(&self.dir).await?;
+                // The write for which a crash waits may still come.
+                steps.let_operator_rest().await?;
             }
             Ok(done)
         })
         .await;
         let outcome = match before.end_others(&self.dir).await.and(outcome) {
-            Ok(Ok(())) => unless_interrupted(interrupt, self.rest(&client, &scenario, &clients)).await.map(Ok),
+            Ok(Ok(())) => {
+                let resting = async {
+                    self.rest(&client, &scenario, &clients).await?;
+                    course.facts.operator_unrest = steps.let_operator_rest().await?;
+                    Ok(())
+                };
+                unless_interrupted(interrupt, resting).await.map(Ok)
+            }
             outcome => outcome,
         };
         course.facts.loads_ended_ms = Some(duration::now_ms());
@@ -256,8 +271,11 @@ impl Experiment<'_> {
         run.inputs.directories.extend(std::fs::canonicalize(&self.dir));
         run.facts.ended_ms = run.facts.ended_ms.max(run.facts.began_ms);
         let read = read_logs(&self.dir, course.known.as_ref());
-        let checked = match read.and_then(|logs| Ok((Trace::of_cluster(&self.dir, &logs)?, logs))) {
-            Ok((mut trace, logs)) => {
+        let checked = match read
+            .and_then(|logs| Ok((Trace::of_cluster(&self.dir, &logs)?, logs, requests_of(&self.dir)?)))
+        {
+            Ok((mut trace, logs, requests)) => {
+                run.facts.requests = requests.into_iter().filter(|request| request.at_ms >= course.setup_ms).collect();
                 run.inputs.earlier_secrets = secrets::values_in_log(&trace).into_iter().collect();
                 if let Some(revision) = course.began_after {
                     run.facts.lacks_first_batches = trace.log.start.revision > revision;

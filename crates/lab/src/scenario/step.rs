@@ -3,6 +3,8 @@
 use std::fmt;
 use std::path::Path;
 
+use cli::commands::fault::accounts::is_moment;
+use cli::commands::fault::injection::Injection;
 use cli::past::source::Source;
 use local_cluster::shell_word;
 use serde::Deserialize;
@@ -36,6 +38,8 @@ pub(crate) struct Step {
     /// The words of the command line, without the name of the program.
     pub(crate) words: Vec<String>,
     pub(crate) command: StepCommand,
+    /// The index of the step that its `fault stale --at` names.
+    pub(crate) stale_at: Option<usize>,
     /// A text without which its output means that it has failed.
     pub(crate) prints: Option<String>,
     /// For so long it is tried again while it fails.
@@ -52,6 +56,11 @@ impl Step {
     /// The command line as it would be typed into a shell.
     pub(crate) fn text(&self) -> String {
         self.words.iter().map(|word| shell_word(Path::new(word))).collect::<Vec<_>>().join(" ")
+    }
+
+    /// Whether its command, or that of its tool, has this verb. Flags may come before it.
+    pub(crate) fn has_verb(&self, verb: &str) -> bool {
+        self.words.iter().take_while(|word| *word != "--").any(|word| word == verb)
     }
 
     /// The seed for its selectors in one of its repetitions.
@@ -129,12 +138,18 @@ pub(super) fn read_steps(
     for (index, step) in steps.into_iter().enumerate() {
         let place = Place { field, index, line: step.referenced.line() };
         let at = step.value.at.clone().unwrap_or_default();
-        let next = step.value.read(place, reader).map_err(|error| format!("{place}: {error}"))?;
+        let mut next = step.value.read(place, reader).map_err(|error| format!("{place}: {error}"))?;
         if next.at_ms.is_some_and(|at_ms| at_ms < std::mem::replace(&mut latest_ms, at_ms)) {
             return Err(format!("{place}: at: {at} is earlier than the previous step"));
         }
         if let Some(name) = next.name.as_ref().filter(|_| read.iter().any(|former| former.name == next.name)) {
             return Err(format!("{place}: name: another step is called {name:?}"));
+        }
+        if let Some(Injection::Stale { at, .. }) = next.command.injection() {
+            next.stale_at = read.iter().position(|former| former.name.as_ref() == Some(at));
+            if next.stale_at.is_none() && !is_moment(at) {
+                return Err(format!("{place}: do: --at: no earlier step is called {at:?}, and it is no moment"));
+            }
         }
         read.push(next);
     }
@@ -183,6 +198,7 @@ impl FileStep {
         }
         Ok(Step {
             picks: self.pick.iter().flat_map(Words::texts).cloned().collect(),
+            stale_at: None,
             prints,
             retry_ms,
             timeout_ms,

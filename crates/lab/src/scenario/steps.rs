@@ -20,8 +20,9 @@ use tokio::time::Instant;
 use super::command::StepCommand;
 use super::containers::Containers;
 use super::explanation::Explained;
+use super::operator::Waiter;
 use super::step::SETUP;
-use super::{Place, Scenario, Step};
+use super::{Place, Scenario, Step, step_writes};
 
 /// A step that begins so much later than planned says when it was planned.
 const LATE_MS: u64 = 1_000;
@@ -31,6 +32,8 @@ const OUTPUT_BYTES_MAX: usize = 32 * 1024;
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// The shortest pause between two looks at the faults that end by themselves.
 const FAULTS_PAUSE_MS: u64 = 20;
+/// Lets a deletion succeed whose first try has timed out. kubectl and Helm have this flag, too.
+const IGNORE_NOT_FOUND: &str = "--ignore-not-found";
 
 /// The steps of one run.
 #[derive(Clone, Debug)]
@@ -44,6 +47,7 @@ pub(super) struct Steps {
     pub(super) has_picked_again: bool,
     pub(super) seed: u64,
     pub(super) began: Instant,
+    pub(super) operator: Option<Arc<Waiter>>,
     pub(super) done: Arc<Mutex<Vec<StepDone>>>,
 }
 
@@ -64,23 +68,59 @@ impl Steps {
             while let Some(outcome) = repetitions.try_join_next() {
                 outcome.map_err(anyhow::Error::from)??;
             }
-            let after = |from: Instant, ms| from.checked_add(Duration::from_millis(ms)).unwrap_or(from);
+            // The steps keep their distances, however long the operator has been away.
+            let waited_ms = self.operator.as_ref().map_or(0, |operator| operator.waited_ms());
             tokio::time::sleep_until(
-                after(self.began, step.at_ms.unwrap_or(0)).max(after(Instant::now(), step.after_ms)),
+                after(after(self.began, waited_ms), step.at_ms.unwrap_or(0)).max(after(Instant::now(), step.after_ms)),
             )
             .await;
             if !step.picks.is_empty() {
+                self.let_operator_recover().await?;
                 if !self.pick_again(&step).await? {
                     continue;
                 }
                 steps = self.parse(&self.picked)?.steps.split_off(step.place.index).into();
                 step = steps.pop_front().expect("invariant: picks do not change the number of steps");
             }
-            if self.wait_for_conditions(&step, after(Instant::now(), step.within_ms)).await? {
+            if self.wait_for_conditions(&step).await? {
+                // It may wait for a state that is over when the operator is at rest.
+                if !step.has_verb("wait") && !step.has_verb("get") {
+                    self.let_operator_recover().await?;
+                }
+                if step.command.injection().is_some_and(changes_a_view) {
+                    self.let_operator_rest().await?;
+                }
                 self.run_one(step, &mut repetitions).await?;
             }
         }
         repetitions.join_all().await.into_iter().collect()
+    }
+
+    /// Waits for the operator of the scenario, if a fault has just disturbed it. Returns whether one has.
+    async fn let_operator_recover(&self) -> Result<bool, CliError> {
+        let Some(operator) = &self.operator else { return Ok(false) };
+        operator.recovery().await
+    }
+
+    /// Waits until the operator has done the work of all steps so far. If it does not come to rest, returns what it does.
+    pub(super) async fn let_operator_rest(&self) -> Result<Option<String>, CliError> {
+        let Some(operator) = &self.operator else { return Ok(None) };
+        operator.rest(self.last_done(|_| true).map_or_else(duration::now_ms, |step| step.at_ms + step.took_ms)).await
+    }
+
+    fn last_done(&self, fits: impl Fn(&&StepDone) -> bool) -> Option<StepDone> {
+        self.done.lock().unwrap_or_else(PoisonError::into_inner).iter().rfind(fits).cloned()
+    }
+
+    /// The fault of a step, with a revision in place of the name of an earlier step.
+    fn injection_of(&self, step: &Step) -> Result<Option<Injection>, CliError> {
+        let mut injection = step.command.injection().cloned();
+        if let Some(Injection::Stale { view, at }) = &mut injection
+            && let Some(earlier) = self.last_done(|done| Some(done.index) == step.stale_at)
+        {
+            *at = step_writes::revision_of(&cli::past::read(&self.dir)?, &earlier, &view.kind)?.to_string();
+        }
+        Ok(injection)
     }
 
     fn parse(&self, picked: &BTreeMap<String, String>) -> Result<Scenario, CliError> {
@@ -128,9 +168,15 @@ impl Steps {
     }
 
     /// Returns whether the step is to be executed.
-    async fn wait_for_conditions(&self, step: &Step, until: Instant) -> Result<bool, CliError> {
+    async fn wait_for_conditions(&self, step: &Step) -> Result<bool, CliError> {
+        let mut until = after(Instant::now(), step.within_ms);
         for asked in &step.when {
-            if let Err(error) = asked.wait(&self.client, until).await {
+            let mut waited = asked.wait(&self.client, until).await;
+            if waited.is_err() && self.let_operator_recover().await? {
+                until = after(Instant::now(), step.within_ms);
+                waited = asked.wait(&self.client, until).await;
+            }
+            if let Err(error) = waited {
                 self.note(step.place, duration::now_ms(), Vec::new(), String::new(), Some(&error));
                 return self
                     .fail(step.place, step.may_fail, error, Some(Explained::of(&asked.command)))
@@ -152,7 +198,7 @@ impl Steps {
         }
         // The refusal of a fault has its own reason and hint, and the state of its target adds nothing.
         let explained = step.command.injection().is_none().then(|| Explained::of(&step.command));
-        let outcome = if let Some(injection) = step.command.injection() {
+        let outcome = if let Some(injection) = &self.injection_of(&step)? {
             let namespace = step.command.globals.namespace().to_owned();
             let (steps, repeated, first, timing) =
                 (self.clone(), injection.clone(), Instant::now(), injection.timing());
@@ -178,8 +224,9 @@ impl Steps {
     }
 
     /// Carries out a step that is no fault, as often as it may be tried. Only the output of the last try is shown.
-    async fn run_command(&self, step: Step) -> Result<(), CliError> {
-        let (at_ms, began, mut command) = (duration::now_ms(), Instant::now(), step.command);
+    async fn run_command(&self, mut step: Step) -> Result<(), CliError> {
+        let is_deletion = step.has_verb("delete") || step.has_verb("uninstall");
+        let (at_ms, mut began, mut command) = (duration::now_ms(), Instant::now(), step.command);
         loop {
             let running = Box::pin(command.run(&step.words, (&self.dir, self.source.dir())));
             let running = within(step.timeout_ms.or(step.retry_ms), running);
@@ -191,7 +238,13 @@ impl Steps {
                 }
                 (0, _) => Ok(()),
             });
-            if outcome.is_ok() || Duration::from_millis(step.retry_ms.unwrap_or(0)) <= began.elapsed() {
+            if outcome.is_err() && self.let_operator_recover().await? {
+                print::note("the operator was away, so the step is tried again");
+                began = Instant::now();
+                if is_deletion && !step.words.iter().any(|word| word.starts_with(IGNORE_NOT_FOUND)) {
+                    step.words.push(IGNORE_NOT_FOUND.to_owned());
+                }
+            } else if outcome.is_ok() || Duration::from_millis(step.retry_ms.unwrap_or(0)) <= began.elapsed() {
                 step.retry_ms.iter().for_each(|_| print::data(output.as_bytes()));
                 self.note(step.place, at_ms, Vec::new(), output, outcome.as_ref().err());
                 return outcome;
@@ -246,6 +299,15 @@ impl Steps {
     fn elapsed_ms(&self) -> u64 {
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
+}
+
+fn after(from: Instant, ms: u64) -> Instant {
+    from.checked_add(Duration::from_millis(ms)).unwrap_or(from)
+}
+
+/// Whether a command begins or ends a stale view or a lag.
+fn changes_a_view(injection: &Injection) -> bool {
+    matches!(injection, Injection::Stale { .. } | Injection::Lag(_)) || injection.heals_account()
 }
 
 async fn within(limit_ms: Option<u64>, command: impl Future<Output = Result<u8, CliError>>) -> Result<u8, CliError> {

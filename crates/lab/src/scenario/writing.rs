@@ -6,7 +6,7 @@ use cli::error::CliError;
 use serde_json::{Map, Value};
 
 /// The order of the fields that scenarios have. Others follow by name.
-const ORDER: [&str; 30] = [
+const ORDER: [&str; 33] = [
     "apiVersion",
     "kind",
     "metadata",
@@ -20,12 +20,14 @@ const ORDER: [&str; 30] = [
     "with",
     "pick",
     "load",
+    "operator",
     "steady",
     "steps",
     "expect",
     "rest",
     "repeat",
     "name",
+    "account",
     "clients",
     "every",
     "at",
@@ -37,6 +39,7 @@ const ORDER: [&str; 30] = [
     "during",
     "that",
     "always",
+    "object",
 ];
 
 /// The text of a scenario, below a comment with these lines.

@@ -1,6 +1,7 @@
 //! The user's scenario with other steps. The rest of its text stays as it is, comments included.
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use api::manifest::settings::parse_as;
@@ -17,7 +18,10 @@ pub(super) struct Draft {
     /// It has the path under which a finding is saved, and the values of `--with` in its text.
     source: Source,
     original: PathBuf,
+    /// The path of the first finding, without a number.
+    first_path: PathBuf,
     steps: Vec<Value>,
+    expectations: Vec<Value>,
     pub(super) seed: Option<u64>,
 }
 
@@ -32,7 +36,8 @@ impl Draft {
     /// Refuses a scenario that could not run, or could not be saved there. `is_named`: whether the user has named a cluster.
     pub(super) fn new(given: &Source, save: Option<&Path>, is_named: bool) -> Result<Self, CliError> {
         let mut with = parse_as::<Declared>(&given.text).map_err(|error| given.refusal(error))?.with;
-        let steps = fields(&given.text).map_err(|error| given.refusal(error))?.remove("steps").unwrap_or_default();
+        let mut all = fields(&given.text).map_err(|error| given.refusal(error))?;
+        let [steps, expectations] = ["steps", "expect"].map(|field| all.remove(field).unwrap_or_default());
         let mut source = given.clone();
         if steps.is_null() {
             source.text = with_field(&source.text, "steps", Some(json!([])))?;
@@ -44,7 +49,8 @@ impl Draft {
             ));
         }
         manifests::read(given, &scenario)?;
-        source.path = save.map_or_else(|| unused_path(given), Path::to_owned);
+        let beside = given.path.with_file_name(format!("{}-found.yaml", given.name()));
+        source.path = save.map_or_else(|| unused_path(&beside), Path::to_owned);
         check_place(given, &source, &scenario)?;
         if !given.with.is_empty() {
             with.append(&mut source.with);
@@ -55,6 +61,8 @@ impl Draft {
             source,
             original: given.path.clone(),
             steps: steps.as_array().cloned().unwrap_or_default(),
+            first_path: save.map_or(beside, Path::to_owned),
+            expectations: expectations.as_array().cloned().unwrap_or_default(),
             seed: scenario.seed,
         })
     }
@@ -63,8 +71,17 @@ impl Draft {
         &self.steps
     }
 
+    pub(super) fn expectations(&self) -> &[Value] {
+        &self.expectations
+    }
+
+    /// After a finding is saved, makes room for the next one.
+    pub(super) fn take_next_path(&mut self) {
+        self.source.path = unused_path(&self.first_path);
+    }
+
     pub(super) fn without_steps(&self) -> Result<Scenario, CliError> {
-        self.parse(&Plan { steps: Vec::new(), seed: 0 })
+        self.parse(&Plan::new(Vec::new(), 0))
     }
 
     pub(super) fn parse(&self, plan: &Plan) -> Result<Scenario, CliError> {
@@ -74,13 +91,19 @@ impl Draft {
     }
 
     pub(super) fn source_for(&self, plan: &Plan) -> Result<Source, CliError> {
-        let text = with_field(&self.source.text, "steps", Some(json!(plan.steps)))?;
+        let mut text = with_field(&self.source.text, "steps", Some(json!(plan.steps)))?;
+        for (name, value) in &plan.fields {
+            text = with_field(&text, name, Some(value.clone()))?;
+        }
         Ok(Source { text: with_field(&text, "seed", Some(json!(plan.seed)))?, ..self.source.clone() })
     }
 }
 
-fn unused_path(given: &Source) -> PathBuf {
-    let path = |ending: String| given.path.with_file_name(format!("{}-found{ending}.yaml", given.name()));
+/// This path, with a number if it is taken.
+fn unused_path(first: &Path) -> PathBuf {
+    let stem = first.file_stem().unwrap_or_default().display();
+    let extension = first.extension().map(|extension| format!(".{}", extension.display())).unwrap_or_default();
+    let path = |ending: String| first.with_file_name(format!("{stem}{ending}{extension}"));
     let endings = std::iter::once(String::new()).chain((2_u64..).map(|number| format!("-{number}")));
     endings.map(path).find(|path| !path.exists()).expect("invariant: the numbers do not end")
 }
@@ -91,6 +114,10 @@ fn check_place(given: &Source, saved: &Source, scenario: &Scenario) -> Result<()
     let written = if saved.path.exists() { &saved.path } else { saved.dir() };
     if let Err(error) = rustix::fs::access(written, rustix::fs::Access::WRITE_OK) {
         return refusal(&format!("it cannot be written: {error}"));
+    }
+    let user = rustix::process::geteuid();
+    if saved.path.metadata().is_ok_and(|file| file.is_file() && file.uid() != user.as_raw() && !user.is_root()) {
+        return refusal("it belongs to another user, and a finding may have Secrets");
     }
     if saved.path.is_dir() {
         return refusal("it is a directory");

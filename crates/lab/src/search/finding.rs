@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, Permissions};
 use std::io::Write as _;
 use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use cli::error::CliError;
 use cli::output::print;
 use cli::past::kept;
+use cli::past::source::Source;
 use serde_json::{Map, json};
 
 use super::runner::{Plan, Runner};
@@ -61,15 +63,7 @@ impl Finding<'_> {
     fn save(&mut self) -> Result<(), CliError> {
         let source = &self.best.run.source;
         self.runner.best = format!("{} fails, with {}", source.path.display(), steps_text(self.best.plan.steps.len()));
-        // It may have Secrets, also from `--with`.
-        let write = || {
-            let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&source.path)?;
-            if file.metadata()?.is_file() {
-                file.set_permissions(Permissions::from_mode(0o600))?;
-            }
-            file.write_all(source.text.as_bytes())
-        };
-        write().map_err(|error| source.refusal(error))
+        save(source)
     }
 
     fn fails_alike(&self, trial: &Trial) -> bool {
@@ -97,7 +91,7 @@ impl Finding<'_> {
 
     /// An expectation that something happens is also missed if nothing is done. Then each shorter scenario would seem to fail.
     async fn fails_without_steps(&mut self) -> Result<bool, CliError> {
-        let plan = Plan { steps: Vec::new(), seed: self.best.plan.seed };
+        let plan = Plan::new(Vec::new(), self.best.plan.seed);
         if self.best.is_grave || !self.runner.can_start() || self.runner.draft.parse(&plan).is_err() {
             return Ok(false);
         }
@@ -121,7 +115,7 @@ impl Finding<'_> {
                 && let Some((cut, steps)) = shrinker.propose()
             {
                 // The choice of `any` depends on the position of its step, so each further try gets another seed.
-                let plan = Plan { steps, seed: self.best.plan.seed.wrapping_add(u64::from(shrinker.tries(&cut) - 1)) };
+                let plan = Plan::new(steps, self.best.plan.seed.wrapping_add(u64::from(shrinker.tries(&cut) - 1)));
                 // An expectation may name a step that the cut has removed.
                 if self.runner.draft.parse(&plan).is_ok() {
                     cuts.insert(self.runner.start(plan)?, cut);
@@ -185,19 +179,41 @@ impl Finding<'_> {
             0 => "this scenario has failed once, and was not run again".to_owned(),
             _ => format!("this scenario was run again, and has failed in this way in {failed} of {repeats} runs"),
         };
-        let dir = runner.keep(&best)?;
-        kept::write_note(&dir, &note).context("writing the report")?;
-        let run = kept::read(&dir)?.context("the kept run is gone")?;
-        let (scenario, checked) = judge::check(&run)?;
-        let outcome = Outcome::of(&run, &scenario, &checked, "");
-        report::write(&outcome, &dir).context("writing the report")?;
-        outcome.print_findings();
+        let dir = publish(runner, &best, &note)?;
         print::line(format!("{}:", runner.best));
         let steps = writing::to_text(&[], &Map::from_iter([("steps".to_owned(), json!(best.plan.steps))]));
         steps.lines().skip(1).for_each(print::line);
-        print::command(format!("to send it: holdfast experiment share {}", local_cluster::shell_word(&dir)));
+        print_sharing(&dir);
         Ok(())
     }
+}
+
+pub(super) fn save(source: &Source) -> Result<(), CliError> {
+    // It may have Secrets, also from `--with`.
+    let write = || {
+        let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&source.path)?;
+        if file.metadata()?.is_file() {
+            file.set_permissions(Permissions::from_mode(0o600))?;
+        }
+        file.write_all(source.text.as_bytes())
+    };
+    write().map_err(|error| source.refusal(error))
+}
+
+/// Keeps a run with a note in its report, and prints its findings. Returns its directory.
+pub(super) fn publish(runner: &Runner, trial: &Trial, note: &str) -> Result<PathBuf, CliError> {
+    let dir = runner.keep(trial)?;
+    kept::write_note(&dir, note).context("writing the report")?;
+    let run = kept::read(&dir)?.context("the kept run is gone")?;
+    let (scenario, checked) = judge::check(&run)?;
+    let outcome = Outcome::of(&run, &scenario, &checked, "");
+    report::write(&outcome, &dir).context("writing the report")?;
+    outcome.print_findings();
+    Ok(dir)
+}
+
+pub(super) fn print_sharing(dir: &Path) {
+    print::command(format!("to send it: holdfast experiment share {}", local_cluster::shell_word(dir)));
 }
 
 fn note_refusal(refusal: &CliError) {

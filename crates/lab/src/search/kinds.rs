@@ -23,9 +23,16 @@ pub(super) enum Kind {
     PowerLoss,
     Clock,
     Damage,
+    Stale,
+    Lag,
 }
 
 impl Kind {
+    /// Whether it is a fault of pods. The others are only for `--account`.
+    pub(super) const fn is_of_pods(self) -> bool {
+        !matches!(self, Self::Stale | Self::Lag)
+    }
+
     /// The others are over at once.
     pub(super) const fn lasts(self) -> bool {
         !matches!(self, Self::Crash | Self::Reset | Self::PowerLoss | Self::Damage)
@@ -48,7 +55,7 @@ pub(super) type Kinds = BTreeMap<Kind, usize>;
 
 #[derive(Debug, Args)]
 pub(super) struct Choice {
-    /// Draw only these kinds of faults [default: all that can work, except for damage].
+    /// Draw only these kinds of faults [default: all that can work, except for damage]. With --account: crash, stale and lag.
     #[arg(long, value_name = "KINDS", value_enum, value_delimiter = ',')]
     kinds: Vec<Kind>,
     /// Let a kind hit at most so many pods in one schedule: power-loss=1. With 0 it is left out.
@@ -63,6 +70,15 @@ pub(super) struct Choice {
 }
 
 impl Choice {
+    /// The kinds for the search of an account.
+    pub(super) fn of_account(&self) -> Result<Vec<Kind>, CliError> {
+        const ALL: [Kind; 3] = [Kind::Crash, Kind::Stale, Kind::Lag];
+        if let Some(other) = self.kinds.iter().find(|kind| !ALL.contains(kind)) {
+            return Err(CliError::usage(format!("--kinds {other}: with --account, expected crash, stale or lag")));
+        }
+        Ok(ALL.into_iter().filter(|kind| self.kinds.is_empty() || self.kinds.contains(kind)).collect())
+    }
+
     /// The kinds that are wanted and can work. It prints them, and the reasons for the others.
     pub(super) fn kinds(&self, targets: &Targets) -> Result<Kinds, CliError> {
         let limits = BTreeMap::from_iter(self.limit.iter().copied());
@@ -71,6 +87,9 @@ impl Choice {
         for &kind in Kind::value_variants() {
             let limit = limits.get(&kind).copied().unwrap_or(usize::MAX);
             let is_named = self.kinds.contains(&kind);
+            if !kind.is_of_pods() && !is_named {
+                continue;
+            }
             let is_wanted = limit > 0 && (is_named || self.kinds.is_empty() && kind != Kind::Damage);
             match if is_wanted { targets.obstacle(kind) } else { Some("not asked for") } {
                 Some(reason) if is_named && is_wanted => {

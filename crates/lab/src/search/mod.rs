@@ -4,7 +4,9 @@
 //! `draft.rs` puts steps into the user's file, `runner.rs` runs such files, and `trial.rs` reads their results. `targets.rs` learns
 //! from a run without faults which pods and `kinds.rs` there are, `schedule.rs` draws faults for them, and `tally.rs` counts what
 //! they have hit. `finding.rs` keeps a failure, and tries the shorter scenarios that `shrinker.rs` proposes.
+//! `account/` is the search for the bugs of an operator.
 
+mod account;
 mod draft;
 mod finding;
 mod kinds;
@@ -18,6 +20,7 @@ mod trial;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use clap::builder::ArgPredicate;
 use cli::commands::fault::draw_seed;
 use cli::error::{CliError, Failure};
 use cli::output::{duration, print};
@@ -44,13 +47,16 @@ const UNDECIDED_KEPT: usize = 3;
 /// The flags of `experiment search`.
 #[derive(Debug, Args)]
 pub struct Search {
-    /// File with a scenario that has `cluster` and a load with a model, or the name of a built-in one.
+    /// File with a scenario that has `cluster`, or the name of a built-in one. Without --account it needs a load with a model.
     #[arg(value_name = "SCENARIO")]
     file: PathBuf,
     #[command(flatten)]
     parameters: Parameters,
-    /// Begin schedules for this time, after the run without faults.
-    #[arg(long = "for", value_name = "TIME", default_value = "10m", value_parser = duration::parse_ms)]
+    /// Look for the bugs of the operator that has this service account.
+    #[arg(long, value_name = "NAMESPACE/NAME", conflicts_with_all = ["selector", "limit", "faults", "longest_s", "shrink_ms"])]
+    account: Option<String>,
+    /// Begin runs with faults for this time; with --account, the default is 30m.
+    #[arg(long = "for", value_name = "TIME", default_value = "10m", default_value_if("account", ArgPredicate::IsPresent, "30m"), value_parser = duration::parse_ms)]
     for_ms: u64,
     /// Seed of the schedules [default: a random one].
     #[arg(long)]
@@ -93,14 +99,23 @@ async fn conclude(runner: Runner, has_found: Result<bool, CliError>) -> Result<(
 
 /// `is_named`: whether the user has named a cluster.
 pub(crate) async fn run(args: &Search, namespace: &str, is_named: bool) -> Result<(), CliError> {
+    let open = || Draft::new(&open_source(&args.file, &args.parameters)?, args.shrinking.save.as_deref(), is_named);
+    let draft = open().map_err(with_code(Failure::Usage))?;
+    let runner_for =
+        |draft| Runner::new(draft, &args.shrinking, args.out.out.as_deref()).map_err(with_code(Failure::Usage));
+    if let Some(account) = &args.account {
+        let order = account::Order::new(args, account, namespace, &draft).map_err(with_code(Failure::Usage))?;
+        let mut runner = runner_for(draft)?;
+        let has_found = Box::pin(account::search(&order, &mut runner)).await;
+        return conclude(runner, has_found).await;
+    }
     let prepare = || {
-        let draft = Draft::new(&open_source(&args.file, &args.parameters)?, args.shrinking.save.as_deref(), is_named)?;
         let scenario = draft.without_steps()?;
         let targets = Targets::new(&scenario, args.selector.as_deref(), namespace)?;
         if !draft.steps().is_empty() {
             print::note("note: the search draws its own steps, and leaves out those of the scenario");
         }
-        Ok((Runner::new(draft, &args.shrinking, args.out.out.as_deref())?, targets))
+        Ok((runner_for(draft)?, targets))
     };
     let (mut runner, targets) = prepare().map_err(with_code(Failure::Usage))?;
     let has_found = search(args, &mut runner, targets).await;
@@ -110,7 +125,7 @@ pub(crate) async fn run(args: &Search, namespace: &str, is_named: bool) -> Resul
 async fn search(args: &Search, runner: &mut Runner, mut targets: Targets) -> Result<bool, CliError> {
     let seed = args.seed.map_or_else(draw_seed, Ok)?;
     runner.begin("checking the load", None);
-    runner.start(Plan { steps: vec![json!({"at": time(CONTROL_MS), "do": "get pods"})], seed })?;
+    runner.start(Plan::new(vec![json!({"at": time(CONTROL_MS), "do": "get pods"})], seed))?;
     let control = runner.next().await?.ok_or_else(|| CliError::refused("interrupted"))?;
     if control.is_grave {
         print::sentence("the scenario fails without any fault");
@@ -152,7 +167,7 @@ async fn search(args: &Search, runner: &mut Runner, mut targets: Targets) -> Res
     if runner.is_interrupted {
         return Err(CliError::refused("interrupted"));
     }
-    tally.doubt().map_or(Ok(false), |doubt| Err(CliError::refused(format!("the search is undecided: {doubt}"))))
+    tally::doubt(tally.judged, tally.undecided).map_or(Ok(false), Err)
 }
 
 /// `experiment run --shrink`.
@@ -165,7 +180,7 @@ pub(crate) async fn shrink(
 ) -> Result<(), CliError> {
     let prepare = || {
         let draft = Draft::new(&source?, shrinking.save.as_deref(), is_named)?;
-        let plan = Plan { steps: draft.steps().to_vec(), seed: seed.or(draft.seed).map_or_else(draw_seed, Ok)? };
+        let plan = Plan::new(draft.steps().to_vec(), seed.or(draft.seed).map_or_else(draw_seed, Ok)?);
         draft.parse(&plan)?;
         Ok((Runner::new(draft, shrinking, out)?, plan))
     };

@@ -13,7 +13,7 @@ use cli::output::{duration, print};
 use cli::past::kept;
 use futures_util::future::LocalBoxFuture;
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::Value;
+use serde_json::{Map, Value};
 use tokio::process::{Child, Command};
 use tokio::time::Instant;
 
@@ -29,6 +29,14 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 pub(super) struct Plan {
     pub(super) steps: Vec<Value>,
     pub(super) seed: u64,
+    /// Further fields that it replaces.
+    pub(super) fields: Map<String, Value>,
+}
+
+impl Plan {
+    pub(super) fn new(steps: Vec<Value>, seed: u64) -> Self {
+        Self { steps, seed, fields: Map::new() }
+    }
 }
 
 struct Running {
@@ -83,8 +91,13 @@ impl Runner {
         self.until = for_ms.and_then(|ms| Instant::now().checked_add(Duration::from_millis(ms)));
     }
 
+    /// Whether a further run may start, however late it is.
+    pub(super) fn has_room(&self) -> bool {
+        !self.is_interrupted && self.running.len() < self.jobs
+    }
+
     pub(super) fn can_start(&self) -> bool {
-        !self.is_interrupted && self.running.len() < self.jobs && self.until.is_none_or(|until| Instant::now() < until)
+        self.has_room() && self.until.is_none_or(|until| Instant::now() < until)
     }
 
     /// Returns the number of the run.
@@ -111,14 +124,21 @@ impl Runner {
 
     /// Waits for the next run that ends, and prints its line. `None` if none runs, or after a signal.
     pub(super) async fn next(&mut self) -> Result<Option<Trial>, CliError> {
+        Ok(self.next_silently().await?.inspect(|trial| self.tell(trial, &trial.summary())))
+    }
+
+    /// Prints the line of a run.
+    pub(super) fn tell(&self, trial: &Trial, text: &str) {
+        print::sentence(&format!("run {} ({}): {text}", trial.number, self.progress()));
+    }
+
+    pub(super) async fn next_silently(&mut self) -> Result<Option<Trial>, CliError> {
         let ended = self.wait().await;
         show_status("");
         let Some((Running { number, plan, dir, .. }, status)) = ended.context("waiting for a run")? else {
             return Ok(None);
         };
-        let trial = Trial::read(number, plan, dir, status)?;
-        print::sentence(&format!("run {number} ({}): {}", self.progress(), trial.summary));
-        Ok(Some(trial))
+        Trial::read(number, plan, dir, status).map(Some)
     }
 
     async fn wait(&mut self) -> std::io::Result<Option<(Running, ExitStatus)>> {

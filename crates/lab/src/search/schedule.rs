@@ -48,7 +48,7 @@ impl<'a> Schedules<'a> {
             Some(kind) => vec![self.single_fault(kind)],
             None => self.several_faults(),
         };
-        Plan { steps, seed: self.chance.below(SEEDS) }
+        Plan::new(steps, self.chance.below(SEEDS))
     }
 
     /// A fault that lasts hits one pod for the longest time, and another one hits all pods at once.
@@ -242,7 +242,11 @@ mod tests {
             targets.names = (0..5).map(|ordinal| format!("db-{ordinal}")).collect();
             targets.picks = vec!["primary".into()];
             targets.have_fixed_names = seed % 2 == 0;
-            let mut kinds: Kinds = Kind::value_variants().iter().map(|kind| (*kind, usize::MAX)).collect();
+            let mut kinds: Kinds = Kind::value_variants()
+                .iter()
+                .filter(|kind| kind.is_of_pods())
+                .map(|kind| (*kind, usize::MAX))
+                .collect();
             kinds.insert(Kind::PowerLoss, 1);
             let mut schedules = Schedules::new(&choice, kinds, &targets, seed);
             let mut verbs = BTreeSet::new();
@@ -255,7 +259,7 @@ mod tests {
                     verbs.insert(step.words[1].clone());
                 }
             }
-            assert_eq!(verbs.len(), Kind::value_variants().len());
+            assert_eq!(verbs.len(), Kind::value_variants().iter().filter(|kind| kind.is_of_pods()).count());
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cli::error::CliError;
 use cli::output::print::{self, Table};
 
 use super::kinds::Kind;
@@ -9,7 +10,7 @@ use super::trial::Trial;
 use crate::report::Conclusion;
 
 pub(super) struct Tally {
-    judged: usize,
+    pub(super) judged: usize,
     pub(super) undecided: usize,
     /// The acknowledged writes of the judged runs.
     writes: usize,
@@ -47,17 +48,6 @@ impl Tally {
         }
     }
 
-    /// The reason why the search proves too little.
-    pub(super) const fn doubt(&self) -> Option<&'static str> {
-        if self.undecided > self.judged {
-            Some("most of its runs were undecided")
-        } else if self.judged == 0 {
-            Some("its time was over before the first run with faults")
-        } else {
-            None
-        }
-    }
-
     pub(super) fn print(&self) {
         let Self { judged, undecided, writes, .. } = self;
         print::sentence(&format!(
@@ -75,4 +65,14 @@ impl Tally {
         }
         table.print();
     }
+}
+
+/// The error of a search that has found nothing, and proves too little with so many runs.
+pub(super) fn doubt(judged: usize, undecided: usize) -> Option<CliError> {
+    let reason = match judged {
+        _ if undecided > judged => "most of its runs were undecided",
+        0 => "its time was over before the first run with faults",
+        _ => return None,
+    };
+    Some(CliError::refused(format!("the search is undecided: {reason}")))
 }

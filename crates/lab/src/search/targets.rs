@@ -119,6 +119,7 @@ impl Targets {
                 "needs root, and only volumes of the class loop"
             }
             Kind::Clock if !self.have_fake_clocks => "needs libfaketime, and the annotation holdfast.dev/fake-clock",
+            Kind::Stale | Kind::Lag => "needs --account",
             Kind::Damage if self.claims != [1].into() => "needs one claim in each pod",
             _ => return None,
         })

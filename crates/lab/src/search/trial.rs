@@ -39,11 +39,13 @@ pub(super) struct Trial {
     pub(super) has_judged_loads: bool,
     /// The ways in which it has failed, those of client histories first.
     pub(super) failures: Vec<String>,
+    /// The texts of the expectations that it has refuted, in the same order.
+    pub(super) refuted: Vec<String>,
     /// Whether a client history is wrong, or Holdfast has broken a promise.
     pub(super) is_grave: bool,
     pub(super) hits: Vec<Hit>,
-    /// Its faults and its result in one line.
-    pub(super) summary: String,
+    /// Its result in one line.
+    pub(super) headline: String,
 }
 
 /// A step whose fault took effect.
@@ -70,11 +72,6 @@ impl Trial {
         let outcome = Outcome::of(&run, &scenario, &checked, "");
         let mut wrong: Vec<_> = outcome.findings().filter(|one| !one.is_met && !one.is_undecided).collect();
         wrong.sort_by_key(|one| one.history.is_none());
-        let verbs = if hits.is_empty() {
-            "no fault".to_owned()
-        } else {
-            hits.iter().map(|hit| &*hit.verb).collect::<Vec<_>>().join(", ")
-        };
         // The run has also checked the log of its setup, which is not kept.
         let own_error = (!status.success() && !has_refused_faults).then_some("the run has ended with an error");
         let (conclusion, headline) = match lack(&run.facts, &hits).or(own_error) {
@@ -94,11 +91,18 @@ impl Trial {
             has_judged_loads: run.failure.is_none()
                 && outcome.conclusion != Conclusion::NotStarted
                 && outcome.findings().all(|one| one.history.is_none() || one.is_met),
+            refuted: wrong.iter().map(|one| one.text.clone()).collect(),
             failures: wrong.into_iter().map(way_of_failure).collect(),
-            summary: format!("{verbs}. {headline}"),
+            headline,
             hits,
             run,
         })
+    }
+
+    /// Its faults and its result in one line.
+    pub(super) fn summary(&self) -> String {
+        let verbs: Vec<&str> = self.hits.iter().map(|hit| &*hit.verb).collect();
+        format!("{}. {}", if verbs.is_empty() { "no fault".to_owned() } else { verbs.join(", ") }, self.headline)
     }
 
     /// Removes its files, unless they have been moved to the kept runs.
@@ -134,7 +138,7 @@ fn lack(facts: &Facts, hits: &[Hit]) -> Option<&'static str> {
         return Some("no write was acknowledged before the faults had ended");
     }
     let is_harmless = !facts.histories.is_empty() && !hits.is_empty() && hits.iter().all(|hit| hit.roles.is_empty());
-    is_harmless.then_some("no fault touched a pod")
+    (is_harmless && facts.faults.iter().all(|fault| fault.kind.account().is_none())).then_some("no fault touched a pod")
 }
 
 /// The pods that a fault has touched. Of a split, only the side that is cut off.

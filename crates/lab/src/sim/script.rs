@@ -27,6 +27,7 @@ use sim::scenario::Operation;
 use crate::experiment::{Experiment, FaultVerb, LabVerb};
 use crate::scenario::command::{StepCommand, StepVerb};
 use crate::scenario::condition::{Awaited, Condition, Objects};
+use crate::scenario::expectation::Claim;
 use crate::scenario::{self, Inventory, Scenario};
 
 /// No time in a scenario may be longer.
@@ -109,6 +110,12 @@ impl Plan {
         }
         if let Some((name, _)) = scenario.picks.pods.first() {
             return Err(format!("pick: {name}: the simulator cannot pick pods"));
+        }
+        if scenario.operator.is_some() {
+            return Err("operator: simulated pods run no programs".to_owned());
+        }
+        if let Some(one) = scenario.expectations.iter().find(|one| matches!(one.claim, Claim::Object(_))) {
+            return Err(format!("{}: the simulator lacks most kinds and fields, so it takes no `object`", one.place));
         }
         if let Some(step) = scenario.setup.first() {
             return Err(format!("{}: the simulator has no setup", step.place));
@@ -261,6 +268,9 @@ fn check_fault(fault: &Injection) -> Result<(), String> {
     const NO_PROGRAMS: &str = "simulated pods run no programs that could be paused or read a clock";
     if let Injection::Bandwidth { .. } | Injection::Cpu { .. } | Injection::Memory { .. } = fault {
         return Err("the simulator has no sizes of messages, no processors and no memory".to_owned());
+    }
+    if fault.is_of_account() || fault.heals_account() {
+        return Err("simulated pods send no requests, so accounts have no faults".to_owned());
     }
     if let Injection::PowerLoss { .. } = fault {
         return Err("simulated volumes have no data to lose; `fault restart NODE --new-boot` reboots a node".to_owned());

@@ -1,5 +1,7 @@
 //! Begins and ends faults of all kinds, and records them.
 
+use instruments::AccountFault;
+
 use super::Launcher;
 use crate::damage::Damaged;
 use crate::faults::Begun;
@@ -41,6 +43,10 @@ impl Launcher {
                 let kind = FaultKind::Damage { target, volume, path, damage: *damage, seed: *seed };
                 return Ok(format!("{}: {place}", self.add_fault(kind, self.clock.now_ms(), None)?));
             }
+            FaultKind::OfAccount { account, fault: AccountFault::Stale { .. } } => {
+                return self.begin_stale(account, kind.clone(), for_ms);
+            }
+            FaultKind::OfAccount { .. } => {}
             FaultKind::PowerLoss { target } => return self.on_power_loss(&[*target], for_ms).await,
         }
         self.add_fault(kind, self.clock.now_ms(), for_ms)
@@ -136,6 +142,7 @@ impl Launcher {
 
     pub(super) fn impose_faults(&mut self) -> anyhow::Result<()> {
         self.impose_on_processes()?;
+        self.impose_on_accounts()?;
         self.impose_scarcity();
         self.impose_on_links()?;
         self.impose_on_pods()

@@ -63,6 +63,11 @@ pub(crate) struct Portion {
     pub(crate) revision: Revision,
 }
 
+/// In a local cluster, changes do not age, because a fault may show an account any earlier state. Their size is still limited.
+fn time_for_ages(now_ms: u64) -> u64 {
+    if instruments::is_observing() { 0 } else { now_ms }
+}
+
 impl SharedChanges {
     pub(super) fn new(revision: Revision) -> Self {
         let changes = Changes::new(revision, BYTES_MAX);
@@ -88,7 +93,7 @@ impl SharedChanges {
                     .for_each(|(_, waiting)| waiting.wake(change.revision));
             }
         }
-        locked.changes.push(changes, log_bytes, now_ms);
+        locked.changes.push(changes, log_bytes, time_for_ages(now_ms));
         locked.revision = revision;
     }
 
@@ -103,7 +108,7 @@ impl SharedChanges {
 
     /// Drops the changes that are too old.
     pub(super) fn expire(&self, now_ms: u64) {
-        self.lock().changes.expire(now_ms);
+        self.lock().changes.expire(time_for_ages(now_ms));
     }
 
     /// Follows the changes of a store. With a name, those of other objects may be left out.

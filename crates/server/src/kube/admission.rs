@@ -31,10 +31,18 @@ impl Call {
             return Err(WriteError::Refused(Refusal::new(Class::NotAllowed, why)));
         }
         let may_lack_rights = self.has_roles() && (grants(&write) || self.check_creation(&state, &write).is_err());
-        if may_lack_rights || !registry.webhooks().of(&state, &write).is_empty() {
-            return registry.write_admitted(context, write, is_dry_run, &Checks { call: self, is_dry_run }).await;
+        if let Some(observed) = &self.observed {
+            observed.note_attempt(&write);
         }
-        registry.write(context, write, "", is_dry_run).await
+        let written = if may_lack_rights || !registry.webhooks().of(&state, &write).is_empty() {
+            registry.write_admitted(context, write, is_dry_run, &Checks { call: self, is_dry_run }).await?
+        } else {
+            registry.write(context, write, "", is_dry_run).await?
+        };
+        if let Some(observed) = self.observed.as_ref().filter(|_| !is_dry_run) {
+            observed.note_result(&written);
+        }
+        Ok(written)
     }
 
     /// Whether a write is of one of Holdfast's own Events. After a 404 for those, kubectl would wait for ever until they are gone.

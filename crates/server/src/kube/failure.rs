@@ -101,6 +101,10 @@ impl Failure {
         self
     }
 
+    pub(super) const fn code(&self) -> StatusCode {
+        self.code
+    }
+
     pub(super) fn to_json(&self) -> Value {
         let mut status = json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure", "reason": self.reason,
             "code": self.code.as_u16(), "message": self.message});

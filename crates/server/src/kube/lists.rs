@@ -33,7 +33,7 @@ pub(super) async fn list(call: Call, target: &Target, form: Form) -> Result<Resp
     let limit = call.query.number("limit")?.and_then(|limit| usize::try_from(limit).ok()).filter(|limit| 0 < *limit);
     let (at, first) = start(&call.query, target, limit.is_some())?;
     let read = kube.reads.take(1)?;
-    let snapshot = kube.registry.snapshot(&call.context, Verb::List, resource, at).await?;
+    let snapshot = call.snapshot(Verb::List, resource, at).await?;
     let (metadata, items) =
         kube.renderer.run(move || page(&snapshot, &filter, &first, limit.unwrap_or(usize::MAX))).await;
 

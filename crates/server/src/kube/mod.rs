@@ -12,6 +12,7 @@ mod lines;
 mod lists;
 mod logs;
 mod media;
+mod observed;
 mod options;
 mod output;
 mod pod_port;
@@ -49,6 +50,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::Either;
 use hyper::{Method, StatusCode};
 use monitoring::clock::wall_ms;
+use observed::Observed;
 use output::Renderer;
 use query::Query;
 use rate::Rate;
@@ -136,6 +138,7 @@ struct Call {
     user: User,
     origin: Origin,
     query: Query,
+    observed: Option<Arc<Observed>>,
 }
 
 impl Kube {
@@ -188,7 +191,8 @@ impl Kube {
         let deadline = Instant::now() + PATIENCE;
         let (credentials, caller, user) = callers::find(&kube, headers, &origin, deadline).await?;
         let query = Query::parse(request.uri().query().unwrap_or_default());
-        Call { kube, context: Context { caller, deadline }, credentials, user, origin, query }.answer(request).await
+        let context = Context { caller, deadline };
+        Call { kube, context, credentials, user, origin, query, observed: None }.answer(request).await
     }
 }
 
@@ -204,9 +208,13 @@ impl Shared {
 }
 
 impl Call {
-    async fn answer(self, mut request: Request) -> Result<Response, Failure> {
+    async fn answer(mut self, mut request: Request) -> Result<Response, Failure> {
         let deadline = self.context.deadline;
-        let answer = self.route(&mut request).await;
+        self.observed = Observed::of(&self, &request);
+        let answer = match self.observed.clone() {
+            Some(observed) => Box::pin(observed.serve(self, &mut request)).await,
+            None => self.route(&mut request).await,
+        };
         if answer.is_err() {
             body::discard(request, deadline).await;
         }

@@ -33,13 +33,10 @@ impl Call {
         self.kube.check(self.context.deadline, |state| Ok(self.check_roles(state, action)?)).await
     }
 
-    /// Refuses a request that the roles of the user do not allow.
-    pub(super) async fn authorize(&self, path: &Path<'_>, method: &Method) -> Result<(), Failure> {
-        if !self.has_roles() {
-            return Ok(());
-        }
-        let [resource, name, subresource] = [0, 1, 2].map(|at| path.rest.get(at).copied().unwrap_or_default());
-        let verb = match *method {
+    /// The verb of a request, as roles name it.
+    pub(super) fn verb(&self, path: &Path<'_>, method: &Method) -> Option<&'static str> {
+        let [resource, name, subresource] = path.names();
+        Some(match *method {
             // A WebSocket begins with a GET, and the right to read must not run commands.
             _ if resource == "pods" && streams::SUBRESOURCES.contains(&subresource) => "create",
             Method::GET if path.is_watch || name.is_empty() && self.query.flag("watch") => "watch",
@@ -51,11 +48,21 @@ impl Call {
             Method::PATCH => "patch",
             Method::DELETE if name.is_empty() => "deletecollection",
             Method::DELETE => "delete",
-            _ => return Err(Refusal::new(Class::NotAllowed, format!("no resource takes {method}")).into()),
-        };
+            _ => return None,
+        })
+    }
+
+    /// Refuses a request that the roles of the user do not allow.
+    pub(super) async fn authorize(&self, path: &Path<'_>, method: &Method) -> Result<(), Failure> {
+        if !self.has_roles() {
+            return Ok(());
+        }
+        let [resource, name, subresource] = path.names();
+        let not_allowed = || Refusal::new(Class::NotAllowed, format!("no resource takes {method}"));
+        let verb = self.verb(path, method).ok_or_else(not_allowed)?;
         let selected =
             Filter::name_in(self.query.text("fieldSelector")).filter(|_| name.is_empty() && method == Method::GET);
-        let group = path.api_version.split_once('/').map_or("", |(group, _)| group);
+        let group = path.group();
         // A namespace counts as a part of itself.
         let namespace = path.namespace.unwrap_or(if (group, resource) == ("", "namespaces") { name } else { "" });
         self.require(&Action {

@@ -77,6 +77,15 @@ impl<'a> Path<'a> {
         (!rest.is_empty()).then_some(Self { api_version, is_watch, namespace, rest })
     }
 
+    pub(super) fn group(&self) -> &str {
+        self.api_version.split_once('/').map_or("", |(group, _)| group)
+    }
+
+    /// The plural, the name and the subresource. Those that it lacks are empty.
+    pub(super) fn names(&self) -> [&'a str; 3] {
+        [0, 1, 2].map(|at| self.rest.get(at).copied().unwrap_or_default())
+    }
+
     /// Its route, if that is built in.
     pub(super) fn route(&self) -> Option<Route> {
         let is_review = |(of, kind, plural): &(&str, &str, &str)| {

@@ -79,6 +79,7 @@ impl Kube {
     async fn send_as(&self, origin: &Origin, context: Context, user: User, request: Request) -> Response {
         let query = Query::parse(request.uri().query().unwrap_or_default());
         let call = Call {
+            observed: None,
             kube: Arc::clone(&self.0),
             context,
             user,

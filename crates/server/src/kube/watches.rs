@@ -2,6 +2,7 @@
 
 use super::failure::Failure;
 use super::lines::{Lines, Sight, line};
+use super::observed::{Gate, Passage};
 use super::output::{self, Gone, Renderer, Writer, next_piece};
 use super::query::{Query, conflicting};
 use super::route::Target;
@@ -25,6 +26,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 const BOOKMARK_AFTER: Duration = Duration::from_secs(60);
 /// A server that has known no leader for so long may be cut off, and ends its watches.
 const LEADERLESS_MAX: Duration = Duration::from_secs(10);
+/// How often a watch that a fault holds back looks whether that has ended.
+const HELD_LOOK_AFTER: Duration = Duration::from_millis(50);
 /// No watch lasts longer.
 const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 3_600);
 /// The annotation of the bookmark after the objects that exist.
@@ -53,7 +56,7 @@ pub(super) async fn answer(call: Call, target: &Target, form: Form) -> Result<Re
         (_, Some(false)) => (present, None),
         _ => {
             let at = if at == At::Present { At::Any } else { at };
-            let snapshot = kube.registry.snapshot(context, Verb::Watch, resource, at).await?;
+            let snapshot = call.snapshot(Verb::Watch, resource, at).await?;
             (snapshot.revision, Some(snapshot))
         }
     };
@@ -65,6 +68,7 @@ pub(super) async fn answer(call: Call, target: &Target, form: Form) -> Result<Re
         renderer: kube.renderer.clone(),
         hang_up: Arc::clone(&call.origin.hang_up),
         has_bookmarks: query.flag("allowWatchBookmarks"),
+        gate: call.observed.as_ref().map(|observed| observed.gate()),
         core,
         writer,
         follower,
@@ -141,6 +145,7 @@ enum Start {
 struct Watch {
     core: Core,
     follower: Follower,
+    gate: Option<Gate>,
     filter: Arc<Filter>,
     lines: Arc<Lines>,
     renderer: Renderer,
@@ -204,7 +209,13 @@ impl Watch {
         let mut bookmark_at = Instant::now() + BOOKMARK_AFTER;
         loop {
             let is_outdated = self.follower.is_outdated();
-            let is_behind = match self.follower.take() {
+            let passage = self.gate.as_mut().map_or(Passage::Open, |gate| gate.check(self.follower.cursor()));
+            let updates = match passage {
+                Passage::Open => self.follower.take(),
+                Passage::Held => Ok(None),
+                Passage::Expired => Err(self.follower.expiry()),
+            };
+            let is_behind = match updates {
                 Ok(Some(updates)) => self.send_updates(updates).await.map(|()| true)?,
                 Ok(None) => false,
                 Err(expired) => return Ok(Some(expired)),
@@ -226,7 +237,8 @@ impl Watch {
                 continue;
             }
             tokio::select! {
-                () = self.follower.changed() => {}
+                () = self.follower.changed(), if passage == Passage::Open => {}
+                () = sleep(HELD_LOOK_AFTER), if passage == Passage::Held => {}
                 () = sleep_until(bookmark_at.min(self.ends_at)) => {}
                 () = self.writer.closed() => return Err(Gone),
                 () = &mut cut_off => {

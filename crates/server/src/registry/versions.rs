@@ -241,6 +241,11 @@ impl Follower {
         self.cursor
     }
 
+    /// The error that it would get if no change were kept.
+    pub(crate) fn expiry(&self) -> ApiError {
+        expired(self.cursor, Expired { floor: self.core.state().revision })
+    }
+
     /// Whether the definition of the resource has changed or gone. The updates before that can still be taken.
     pub(crate) fn is_outdated(&self) -> bool {
         self.resource.is_custom() && self.resource.is_outdated(&self.core.state())

@@ -3,9 +3,10 @@
 use std::path::{Component, Path, PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
-use instruments::DiskFault;
+use instruments::{DiskFault, WritePattern};
 use local_cluster::{Damage, Endpoint, FaultKind, Request, VolumeFault};
 
+use super::accounts::parse_account;
 use super::names::Names;
 use crate::error::CliError;
 use crate::output::{duration, parse_size};
@@ -149,18 +150,42 @@ pub enum Injection {
         timing: Timing,
     },
     /// Kill the containers of a pod; its agent starts them again.
+    ///
+    /// With an account and --after, the fault waits for that write. The write is committed, and its pod is killed before it
+    /// gets a response: fault crash account/operator --after 'create secrets/tls'.
     Crash {
-        /// A pod, such as pod/web-0.
+        /// A pod (pod/web-0), or a service account (account/operator, account/NAMESPACE/operator).
         target: String,
+        /// The write of an account: a verb and KIND, KIND/NAME or KIND/NAME/SUBRESOURCE.
+        #[arg(long, value_name = "WRITE")]
+        after: Option<WritePattern>,
+        /// With --after: wait for this many such writes [default: 1].
+        #[arg(long, value_name = "COUNT", requires = "after", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+        nth: Option<u32>,
         /// Kill only this container.
         #[arg(short, long, value_name = "NAME")]
         container: Option<String>,
         #[command(flatten)]
         repetition: Repetition,
     },
+    /// Restart an operator with an old view of a kind: fault stale account/operator stores --at -1m.
+    ///
+    /// The pods of the account are killed. Its lists with resourceVersion=0 then get the objects of that moment, and its watches
+    /// send the later changes only when the fault ends.
+    Stale {
+        #[command(flatten)]
+        view: AccountView,
+        /// The moment: a revision (327), -30s, +10s, or a time in UTC. In a scenario also the name of an earlier step.
+        #[arg(long, value_name = "MOMENT", allow_hyphen_values = true)]
+        at: String,
+    },
+    /// Let an operator miss the changes of a kind: fault lag account/operator stores --for 20s.
+    ///
+    /// Its watches send nothing. When the fault ends they expire, so it lists again, and never sees the states in between.
+    Lag(AccountView),
     /// End all faults except for kills, shutdowns, power losses and pauses, or any single fault.
     Heal {
-        /// A server (s1), a node (n1), a pod (pod/web-0), or the ID of a fault in `fault list` [default: all].
+        /// A server (s1), a node (n1), a pod (pod/web-0), an account (account/operator), or the ID of a fault in `fault list` [default: all].
         target: Option<String>,
     },
     /// Kill a server or the agent of a node; the pods keep running.
@@ -220,6 +245,17 @@ pub struct Links {
     /// Only the packets of a pod to or from this port of TCP or UDP.
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     pub(super) port: Option<u16>,
+    #[command(flatten)]
+    timing: Timing,
+}
+
+/// One kind, as one account sees it.
+#[derive(Clone, Debug, Args)]
+pub struct AccountView {
+    /// A service account: account/operator or account/NAMESPACE/operator.
+    pub(super) account: String,
+    /// A kind, such as statefulsets or stores.example.com.
+    pub kind: String,
     #[command(flatten)]
     timing: Timing,
 }
@@ -327,6 +363,8 @@ impl Injection {
             | Self::Loss { links: Links { timing, .. }, .. }
             | Self::Bandwidth { links: Links { timing, .. }, .. }
             | Self::Split { timing, .. }
+            | Self::Stale { view: AccountView { timing, .. }, .. }
+            | Self::Lag(AccountView { timing, .. })
             | Self::Bridge(Group { timing, .. })
             | Self::Ring(Group { timing, .. })
             | Self::PowerLoss { timing, .. }
@@ -399,12 +437,18 @@ impl Injection {
 
     /// The requests to the launcher that the command stands for.
     pub fn requests(&self, namespace: &str, resolve: &mut Resolve<'_>) -> Result<Vec<Request>, CliError> {
+        if let Some(kind) = self.of_account(namespace)? {
+            return Ok(vec![Request::begin(kind, self.for_ms())]);
+        }
         let mut names = Names { namespace, resolve };
         Ok(match self {
             Self::Heal { target: None } => vec![Request::Heal { target: None }],
             Self::Heal { target: Some(target) } => match target.parse() {
                 Ok(id) => vec![Request::End { id }],
                 Err(_) if target == "all" => vec![Request::Heal { target: None }],
+                Err(_) if self.heals_account() => {
+                    vec![Request::HealAccount { account: parse_account(target, namespace).map_err(CliError::usage)? }]
+                }
                 Err(_) => names.any(target)?.into_iter().map(|name| Request::Heal { target: Some(name) }).collect(),
             },
             Self::Resume { target } => {
@@ -474,7 +518,12 @@ impl Injection {
             Self::Restart { ref target, new_boot, .. } => {
                 names.each(target, |target| FaultKind::Restart { target, new_boot })
             }
-            Self::Heal { .. } | Self::Resume { .. } | Self::Clear { .. } | Self::PowerLoss { .. } => Ok(Vec::new()),
+            Self::Heal { .. }
+            | Self::Resume { .. }
+            | Self::Clear { .. }
+            | Self::PowerLoss { .. }
+            | Self::Stale { .. }
+            | Self::Lag(_) => Ok(Vec::new()),
         }
     }
 

@@ -1,5 +1,6 @@
 //! `fault`: injects faults into the local cluster, ends them, and lists them.
 
+pub mod accounts;
 pub mod injection;
 mod list;
 mod names;
@@ -92,8 +93,8 @@ pub struct Injected {
     /// Each selector with its result.
     pub resolved: Vec<String>,
     pub messages: Vec<String>,
-    /// The servers, nodes and pods that it has named.
-    pub targets: Vec<Endpoint>,
+    /// The servers, nodes, pods and accounts that it has named.
+    pub targets: Vec<String>,
 }
 
 impl Injected {
@@ -106,10 +107,11 @@ impl Injected {
 impl Injector<'_> {
     /// Executes a command once.
     pub async fn inject(self, injection: &Injection, seed: u64) -> Result<Injected, CliError> {
-        let injection = &injection.with_seed(seed);
+        let injection = &mut injection.with_seed(seed);
         let selectors = injection.selectors(self.namespace)?;
         let client = Client::new(&ClusterAddress::Directory(self.dir.to_owned()));
         let mut control = Control::connect(self.dir).await?.by(self.by);
+        Box::pin(accounts::resolve(injection, self.namespace, self.dir, &client)).await?;
         let mut sight = sight::look(&client, &control.status().await?, &selectors, seed).await?;
         let mut targets = Vec::new();
         let mut requests = injection.requests(self.namespace, &mut |selector| {
@@ -122,6 +124,10 @@ impl Injector<'_> {
             // Starts come first, so that the answer to the last request is that all faults are ended.
             requests.splice(..0, restarts(&control.status().await?.faults));
         }
+        let targets = match injection.of_account(self.namespace)? {
+            Some(kind) => kind.target_names(),
+            None => targets.iter().map(Endpoint::to_string).collect(),
+        };
         let mut injected = Injected { resolved: sight.resolved, messages: Vec::new(), targets };
         for request in requests {
             let done = send(&client, &mut control, request).await;

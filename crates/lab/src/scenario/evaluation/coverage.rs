@@ -39,6 +39,18 @@ impl Evaluator<'_> {
             Claim::History(..) => "the load did not begin",
             Claim::State(_) if lacks_log && !matches!(expectation.mode, Mode::End | Mode::SteadyAfter) => LOG_DROPPED,
             Claim::Kept(_) | Claim::Measure { measure: Measure::Holds, .. } if lacks_log => LOG_DROPPED,
+            Claim::Object(claim) if lacks_log && claim.counts_creations() => LOG_DROPPED,
+            Claim::Object(claim) => match self.objects_of(claim) {
+                None => "the cluster has no such kind",
+                Some(found) if found.is_empty() && is_met && claim.max_creations > Some(0) => {
+                    "no such object existed during the run"
+                }
+                Some(_) => return None,
+            },
+            Claim::OperatorRests | Claim::OperatorStaysUp if self.requests_of_operator().next().is_none() => {
+                "its account has sent no request"
+            }
+            Claim::FaultHits(line) => return self.hit_of(*line).err(),
             Claim::State(asked) if is_met => return self.lack_of_objects(&asked.awaited.condition, is_steady),
             Claim::Kept(load) if self.kept_of_done(load).1 == 0 => "no change was acknowledged",
             Claim::Measure { measure: Measure::Quantile { load, .. }, .. } => {
@@ -164,6 +176,9 @@ impl Evaluator<'_> {
         }
         parts.extend(match &expectation.claim {
             Claim::State(asked) => self.absent_field(&asked.awaited.condition),
+            Claim::Object(claim) if claim.max_creations.is_none() => {
+                self.objects_of(claim).filter(Vec::is_empty).map(|_| "no such object existed during the run".to_owned())
+            }
             Claim::TwoAtOnce
             | Claim::Measure { measure: Measure::TwoAtOnce | Measure::Holds | Measure::Starts, .. } => {
                 facts.processes.is_empty().then(|| "no pod ran".to_owned())

@@ -1,0 +1,122 @@
+//! The faults of service accounts: their names, and the parts of their commands that only a cluster can resolve.
+
+use std::path::Path;
+
+use client::Client;
+use client::dynamic::{ApiResource, ListOptions, Watch};
+use domain::id::Key;
+use domain::record::Store;
+use domain::{State, StoredKind};
+use instruments::AccountFault;
+use local_cluster::FaultKind;
+
+use super::injection::Injection;
+use crate::error::CliError;
+use crate::past;
+use crate::past::moment::Moment;
+use crate::past::objects::Renderer;
+
+const PREFIX: &str = "account/";
+
+/// `NAMESPACE/NAME` for `NAME` or `NAMESPACE/NAME`, with or without `account/` before them.
+pub fn parse_account(text: &str, namespace: &str) -> Result<String, String> {
+    let named = text.strip_prefix(PREFIX).unwrap_or(text);
+    let (namespace, name) = named.split_once('/').unwrap_or((namespace, named));
+    let is_name =
+        |part: &str| !part.is_empty() && part.chars().all(|one| matches!(one, 'a'..='z' | '0'..='9' | '-' | '.'));
+    if !is_name(namespace) || !is_name(name) {
+        return Err(format!("invalid account {text:?}: expected NAME or NAMESPACE/NAME"));
+    }
+    Ok(format!("{namespace}/{name}"))
+}
+
+/// Refuses `NAMESPACE/NAME` of an account that a state lacks.
+pub fn check_exists(state: &State, account: &str) -> Result<(), CliError> {
+    let (namespace, name) = account.split_once('/').unwrap_or_default();
+    let found = Store::Stored(StoredKind::ServiceAccount).find(state, &Key::new(namespace, name));
+    found.map(drop).ok_or_else(|| CliError::refused(format!("there is no service account {account}")))
+}
+
+/// Whether `--at` takes this text outside of a scenario.
+pub fn is_moment(text: &str) -> bool {
+    text.parse::<Moment>().is_ok()
+}
+
+impl Injection {
+    /// The fault of an account that the command begins. Its kind and its revision are final only after [`resolve`].
+    pub(super) fn of_account(&self, namespace: &str) -> Result<Option<FaultKind>, CliError> {
+        let (target, fault) = match self.clone() {
+            Self::Crash { target, after: Some(after), nth, container, .. } => {
+                (target, AccountFault::Crash { after, nth: nth.unwrap_or(1), container })
+            }
+            Self::Crash { target, .. } if target.starts_with(PREFIX) => {
+                return Err(CliError::usage("the crash of an account needs --after, such as --after 'create secrets'"));
+            }
+            Self::Stale { view, at } => {
+                (view.account, AccountFault::Stale { resource: view.kind, revision: at.parse().unwrap_or_default() })
+            }
+            Self::Lag(view) => (view.account, AccountFault::Lag { resource: view.kind }),
+            _ => return Ok(None),
+        };
+        if !target.starts_with(PREFIX) {
+            return Err(CliError::usage(format!(
+                "invalid name {target:?}: expected an account, such as account/operator"
+            )));
+        }
+        Ok(Some(FaultKind::OfAccount { account: parse_account(&target, namespace).map_err(CliError::usage)?, fault }))
+    }
+
+    /// Whether the command ends the faults of one account.
+    pub fn heals_account(&self) -> bool {
+        matches!(self, Self::Heal { target: Some(target) } if target.starts_with(PREFIX))
+    }
+
+    /// Whether the command begins a fault of an account.
+    pub const fn is_of_account(&self) -> bool {
+        matches!(self, Self::Crash { after: Some(_), .. } | Self::Stale { .. } | Self::Lag(_))
+    }
+}
+
+/// Replaces the kind by the name that requests have, and the moment by its revision. Refuses a fault that could hit nothing.
+pub(super) async fn resolve(
+    injection: &mut Injection,
+    namespace: &str,
+    dir: &Path,
+    client: &Client,
+) -> Result<(), CliError> {
+    let Some(FaultKind::OfAccount { account, .. }) = injection.of_account(namespace)? else { return Ok(()) };
+    let trace = past::read(dir)?;
+    let state = &trace.log.end;
+    check_exists(state, &account)?;
+    match injection {
+        Injection::Crash { after: Some(write), .. } => write.resource = resource_name(state, &write.resource)?,
+        Injection::Lag(view) => view.kind = resource_name(state, &view.kind)?,
+        Injection::Stale { view, at } => {
+            view.kind = resource_name(state, &view.kind)?;
+            let moment = at.parse().map_err(|error| CliError::usage(format!("--at: {error}")))?;
+            let revision = trace.state_after(trace.find(moment)?.count).revision.0;
+            check_is_kept(client, &view.kind, revision).await?;
+            *at = revision.to_string();
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+/// The name that requests have for the kind that a word names, such as `statefulsets.apps` for `sts`.
+fn resource_name(state: &State, word: &str) -> Result<String, CliError> {
+    let resource = Renderer::default().kind_named(state, word);
+    let resource = resource.ok_or_else(|| CliError::refused(format!("the cluster has no kind {word:?}")))?;
+    Ok(resource.row.qualify(&resource.row.plural))
+}
+
+/// The files of a server reach further back than its memory, from which it serves lists.
+async fn check_is_kept(client: &Client, kind: &str, revision: u64) -> Result<(), CliError> {
+    let resource = ApiResource::find(client, kind).await?;
+    match Watch::start(client, &resource, &ListOptions::default(), Some(revision)).await {
+        Err(client::Error::Status(status)) if status.code() == tonic::Code::OutOfRange => {
+            Err(CliError::refused(format!("--at: the servers no longer have the {kind} of revision {revision}")))
+        }
+        started => Ok(started.map(drop)?),
+    }
+}

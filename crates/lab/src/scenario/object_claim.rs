@@ -1,0 +1,92 @@
+//! The expectation `object`: how an object ends, and how often it was created.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use super::end_state::{EndState, Object, fields};
+
+/// It is serialized as a scenario has it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ObjectClaim {
+    /// For [`EndState::find`].
+    pub(crate) object: String,
+    /// How many such objects exist in the end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) count: Option<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) min_creations: Option<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) max_creations: Option<usize>,
+    /// `None` stands for a field that is absent.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) fields: BTreeMap<String, Option<String>>,
+}
+
+impl ObjectClaim {
+    pub(super) fn check(&self) -> Result<(), String> {
+        let parts: Vec<&str> = self.object.split('/').collect();
+        if !(2..=3).contains(&parts.len()) || parts.contains(&"") || self.object.trim_end_matches('*').contains('*') {
+            return Err(format!("object: expected KIND/NAME or KIND/NAMESPACE/NAME, not {:?}", self.object));
+        }
+        if self.is_empty() {
+            return Err("`object` needs `count`, `minCreations`, `maxCreations` or `fields`".to_owned());
+        }
+        Ok(())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.count.is_none() && !self.counts_creations() && self.fields.is_empty()
+    }
+
+    pub(crate) fn counts_creations(&self) -> bool {
+        self.min_creations.or(self.max_creations).is_some()
+    }
+
+    /// What it expects, in words.
+    pub(super) fn text(&self) -> String {
+        let bounds = [("least", self.min_creations), ("most", self.max_creations)].into_iter();
+        let creations = bounds.filter_map(|(word, bound)| Some(format!("is created at {word} {}", times(bound?))));
+        let values: Vec<String> = self.fields.iter().map(|(path, value)| field_text(path, value.as_ref())).collect();
+        let values = (!values.is_empty()).then(|| format!("ends with {}", values.join(", ")));
+        let parts: Vec<String> = self.count.map(count_text).into_iter().chain(creations).chain(values).collect();
+        format!("{} {}", self.object, parts.join(" and "))
+    }
+
+    /// The way in which its objects are otherwise, if they are.
+    pub(super) fn refutation(&self, objects: &[&Object], end: &EndState) -> Option<String> {
+        let present: Vec<_> = objects.iter().filter(|object| object.exists).collect();
+        let creations: usize = objects.iter().map(|object| object.creations).sum();
+        let mut parts = Vec::new();
+        if self.count.is_some_and(|count| count != present.len()) || present.is_empty() && !self.fields.is_empty() {
+            parts.push(count_text(present.len()));
+        }
+        if self.max_creations.is_some_and(|most| most < creations) || self.min_creations > Some(creations) {
+            parts.push(format!("was created {} and deleted {}", times(creations), times(creations - present.len())));
+        }
+        parts.extend(present.iter().find_map(|object| {
+            let found = fields(end.json(object));
+            let others = self.fields.iter().filter(|(path, value)| found.get(*path) != value.as_ref());
+            let others: Vec<String> = others.map(|(path, _)| field_text(path, found.get(path))).collect();
+            (!others.is_empty()).then(|| format!("ends with {}", others.join(", ")))
+        }));
+        (!parts.is_empty()).then(|| format!("{} {}", self.object, parts.join(" and ")))
+    }
+}
+
+fn count_text(count: usize) -> String {
+    match count {
+        0 => "does not exist in the end".to_owned(),
+        1 => "exists in the end".to_owned(),
+        _ => format!("exists {count} times in the end"),
+    }
+}
+
+fn field_text(path: &str, value: Option<&String>) -> String {
+    value.map_or_else(|| format!("no {path}"), |value| format!("{path} = {value}"))
+}
+
+fn times(count: usize) -> String {
+    if count == 1 { "once".to_owned() } else { format!("{count} times") }
+}

@@ -1,0 +1,78 @@
+//! Learns from runs without faults how long an operator pauses in its work, and which writes it also makes at rest.
+
+use std::collections::BTreeMap;
+
+use cli::past::trace::{Facts, Trace};
+use instruments::WritePattern;
+use serde_json::{Value, json};
+
+use crate::scenario::operator::{Operator, QUIET_MS_DEFAULT};
+use crate::scenario::step_writes;
+use crate::scenario::writing::time;
+
+/// The least time for which an operator may go on changing objects.
+const WITHIN_MS_MIN: u64 = 60_000;
+
+/// Fills in what the scenario does not say.
+pub(super) fn learn(given: &Operator, runs: &[Trace]) -> Operator {
+    let mut operator = given.clone();
+    operator.ignored.extend(runs.iter().flat_map(|run| heartbeats(given, &run.facts)));
+    let (mut pause_ms, mut work_ms) = (0, 0);
+    // The long rest of a later run may have the write of a timer, which is no pause in the work.
+    for run in runs.iter().take(super::PLAIN_RUNS) {
+        let writing = run.facts.steps.iter().filter(|step| !step_writes::of_step(run, step).is_empty());
+        let causes: Vec<u64> = [run.facts.began_ms].into_iter().chain(writing.map(|step| step.at_ms)).collect();
+        let mut last_ms = 0;
+        for request in run.facts.requests.iter().filter(|request| operator.is_work(request)) {
+            let Some(&cause_ms) = causes.iter().rfind(|at_ms| **at_ms <= request.at_ms) else { continue };
+            pause_ms = pause_ms.max(request.at_ms - cause_ms.max(last_ms));
+            work_ms = work_ms.max(request.at_ms - cause_ms);
+            last_ms = request.at_ms;
+        }
+    }
+    operator.quiet_ms.get_or_insert((2 * pause_ms).next_multiple_of(1_000).max(QUIET_MS_DEFAULT));
+    operator.within_ms.get_or_insert((4 * work_ms).next_multiple_of(1_000).max(WITHIN_MS_MIN));
+    operator
+}
+
+/// The writes that were repeated after the last step, and were not overdue when the run ended.
+fn heartbeats(operator: &Operator, facts: &Facts) -> Vec<WritePattern> {
+    let steps_ended_ms = facts.steps.last().map_or(facts.began_ms, |step| step.at_ms + step.took_ms);
+    let mut times = BTreeMap::<WritePattern, Vec<u64>>::new();
+    for request in facts.requests.iter().filter(|request| operator.is_work(request)) {
+        times.entry(WritePattern::of(request)).or_default().push(request.at_ms);
+    }
+    times.retain(|_, times| {
+        let late = &times[times.partition_point(|at_ms| *at_ms < steps_ended_ms)..];
+        let interval_ms = late.windows(2).map(|pair| pair[1] - pair[0]).max();
+        let due_ms = interval_ms.zip(late.last()).map(|(interval_ms, last_ms)| last_ms + interval_ms + 1_000);
+        times.len() >= 3 && due_ms.is_some_and(|due_ms| due_ms >= facts.ended_ms)
+    });
+    times.into_keys().collect()
+}
+
+/// The field `operator` of a scenario, with this many times its `quiet`.
+pub(super) fn to_field(operator: &Operator, patience: u64) -> Value {
+    let quiet = operator.quiet_ms.map(|ms| time(ms.saturating_mul(patience)));
+    let mut field = json!({"account": operator.account, "quiet": quiet, "within": operator.within_ms.map(time)});
+    if !operator.ignored.is_empty() {
+        field["ignore"] = operator.ignored.iter().map(ToString::to_string).collect();
+    }
+    field
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::operator::tests::requests;
+
+    #[test]
+    fn a_write_that_goes_on_to_the_end_is_ignored_and_the_others_give_the_pause() {
+        let text =
+            "1 patch sets/a, 2 patch sets/a, 5 patch beats/a, 9 patch sets/a, 15 patch beats/a, 25 patch beats/a";
+        let facts = Facts { requests: requests(text), ended_ms: 30_000, ..Facts::default() };
+        let operator = learn(&Operator::default(), &[Trace { facts, ..Trace::default() }]);
+        let expected = json!({"account": "", "quiet": "14s", "within": "60s", "ignore": ["patch beats/a"]});
+        assert_eq!(to_field(&operator, 1), expected);
+    }
+}

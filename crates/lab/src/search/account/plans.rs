@@ -1,0 +1,382 @@
+//! Derives plans from runs without faults. A plan is the user's steps with one fault among them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cli::past::objects::{Renderer, fields_of};
+use cli::past::trace::Trace;
+use domain::id::{Key, Revision};
+use domain::{ObjectKind, State};
+use instruments::{ApiRequest, WritePattern};
+use local_cluster::fault::account_name;
+use serde_json::{Value, json};
+
+use crate::scenario::end_state::{DELETION, EndState};
+use crate::scenario::operator::Operator;
+use crate::scenario::step_writes;
+use crate::search::kinds::Kind;
+
+/// The fields of a step that say when it begins.
+const TIMING: [&str; 4] = ["at", "after", "when", "within"];
+
+#[derive(Clone, Debug)]
+pub(super) struct FaultPlan {
+    pub(super) kind: Kind,
+    /// For people.
+    pub(super) title: String,
+    pub(super) steps: Vec<Value>,
+    /// The index of the first step whose failure is the operator's. Earlier ones may need what a lag keeps from it.
+    pub(super) first_judged_step: usize,
+    /// The objects that only the states which it skips have brought about.
+    pub(super) skipped_objects: BTreeSet<String>,
+}
+
+impl FaultPlan {
+    const fn new(kind: Kind, title: String, steps: Vec<Value>) -> Self {
+        Self { kind, title, steps, first_judged_step: 0, skipped_objects: BTreeSet::new() }
+    }
+}
+
+/// The fields that users write, of all objects of one kind.
+type View = BTreeMap<(Key, String), Value>;
+
+/// The moment of a stale view, by the index of a step.
+#[derive(Clone, Copy)]
+enum Moment {
+    /// The objects have the new spec, and still the old status.
+    After(usize),
+    /// They have the status that the operator has given their former spec.
+    Before(usize),
+}
+
+/// What one step has done to the objects of one kind.
+struct Edit {
+    step: usize,
+    at_ms: u64,
+    before: View,
+    after: View,
+}
+
+impl Edit {
+    /// Whether it gives a field the value back that an earlier edit has taken from it.
+    fn undoes(&self, earlier: &Self) -> bool {
+        earlier.before.keys().chain(earlier.after.keys()).any(|field| {
+            let [first, second, third, fourth] =
+                [&earlier.before, &earlier.after, &self.before, &self.after].map(|view| view.get(field));
+            let has_object = |view: &View| view.keys().any(|(key, _)| *key == field.0);
+            first != second
+                && second == third
+                && fourth == first
+                && has_object(&earlier.before) == has_object(&self.after)
+        })
+    }
+
+    fn deletes_all(&self) -> bool {
+        self.after.keys().all(|(key, _)| self.after.contains_key(&(key.clone(), DELETION.to_owned())))
+    }
+
+    /// Such a deletion waits for the operator, which therefore cannot miss it.
+    fn waits_for_finalizer(&self) -> bool {
+        self.after.keys().any(|(key, path)| {
+            path == DELETION && self.after.contains_key(&(key.clone(), "metadata.finalizers".to_owned()))
+        })
+    }
+}
+
+pub(super) struct Planner<'a> {
+    operator: &'a Operator,
+    steps: &'a [Value],
+    runs: &'a [Trace],
+    /// Those of the first run, by the name of their resource.
+    edits: BTreeMap<String, Vec<Edit>>,
+}
+
+impl<'a> Planner<'a> {
+    pub(super) fn new(operator: &'a Operator, steps: &'a [Value], runs: &'a [Trace]) -> Self {
+        let (run, renderer) = (&runs[0], Renderer::default());
+        let mut edits = BTreeMap::<String, Vec<Edit>>::new();
+        for step in &run.facts.steps {
+            for (kind, revisions) in step_writes::of_step(run, step) {
+                let states = revisions.map(|revision| state_at(run, revision));
+                let Some(resource) = renderer.resource_of(&states[0], kind) else { continue };
+                let [before, after] = states.map(|state| view(&renderer, &state, kind));
+                let edit = Edit { step: step.index, at_ms: step.at_ms, before, after };
+                edits.entry(resource.row.qualify(&resource.row.plural)).or_default().push(edit);
+            }
+        }
+        Self { operator, steps, runs, edits }
+    }
+
+    /// The plans of one kind, the most promising first; or the reason why there is none.
+    pub(super) fn plans(&self, kind: Kind) -> Result<Vec<FaultPlan>, &'static str> {
+        let (plans, lack) = match kind {
+            Kind::Stale => (self.stale_views(), "the steps change no kind that it lists with resourceVersion=0"),
+            Kind::Lag => (self.lags(), "the steps change no kind that it watches"),
+            _ => (self.crashes(), "its pods change nothing during the steps"),
+        };
+        if plans.is_empty() { Err(lack) } else { Ok(plans) }
+    }
+
+    fn fault(&self, verb: &str, arguments: &str) -> Value {
+        json!({"do": format!("fault {verb} {} {arguments}", account_name(&self.operator.account)).trim_end()})
+    }
+
+    /// The edits of the resources that the operator has read in some way.
+    fn edits_read_by(&self, way: fn(&ApiRequest) -> bool) -> impl Iterator<Item = (&String, &Vec<Edit>)> {
+        let requests = self.runs[0].facts.requests.iter().filter(|one| one.account == self.operator.account);
+        let read: BTreeSet<&String> = requests.filter(|one| way(one)).map(|one| &one.resource).collect();
+        self.edits.iter().filter(move |(resource, _)| read.contains(resource))
+    }
+
+    /// One for each write that all runs have made.
+    fn crashes(&self) -> Vec<FaultPlan> {
+        let writes_of = |run: &'a Trace| -> Vec<&ApiRequest> {
+            let is_planned = |one: &&ApiRequest| one.at_ms >= run.facts.began_ms && one.pod.is_some();
+            run.facts.requests.iter().filter(|one| self.operator.is_work(one)).filter(is_planned).collect()
+        };
+        let all: Vec<_> = self.runs.iter().map(writes_of).collect();
+        let count =
+            |writes: &[&ApiRequest], pattern: &WritePattern| writes.iter().filter(|one| pattern.matches(one)).count();
+        let mut ranked = Vec::new();
+        for (index, write) in all[0].iter().enumerate() {
+            let mut pattern = WritePattern::of(write);
+            // Its name differs from run to run.
+            if all.iter().any(|writes| count(writes, &pattern) == 0) {
+                pattern.name.clear();
+                pattern.subresource.clear();
+            }
+            let nth = count(&all[0][..=index], &pattern);
+            if all.iter().all(|writes| count(writes, &pattern) >= nth) {
+                let verb = ["delete", "create"].iter().position(|verb| write.verb.starts_with(verb));
+                ranked.push(((nth, verb.unwrap_or(2)), pattern));
+            }
+        }
+        ranked.sort_by_key(|(rank, _)| *rank);
+        let plan = |((nth, ..), pattern): ((usize, usize), WritePattern)| {
+            let flag = if nth == 1 { String::new() } else { format!(" --nth {nth}") };
+            let arguments = format!("--after {}{flag}", quoted(&pattern.to_string()));
+            let steps = [&[self.fault("crash", &arguments)], self.steps].concat();
+            FaultPlan::new(Kind::Crash, format!("crash {arguments}"), steps)
+        };
+        ranked.into_iter().map(plan).collect()
+    }
+
+    /// Two for each earlier version of a kind's objects, the newest first. It is shown in the end, or before they are deleted for good.
+    fn stale_views(&self) -> Vec<FaultPlan> {
+        let mut plans = Vec::new();
+        for (resource, edits) in self.edits_read_by(|request| request.accepts_stale) {
+            let (edits, place) = match edits.split_last() {
+                Some((last, others)) if last.deletes_all() => (others, last.step),
+                _ => (&edits[..], self.steps.len()),
+            };
+            let Some((present, earlier)) = edits.split_last() else { continue };
+            let written: Vec<_> = earlier.iter().rev().map(|edit| (Moment::After(edit.step), &edit.after)).collect();
+            let settled: Vec<_> = edits.iter().rev().map(|edit| (Moment::Before(edit.step), &edit.before)).collect();
+            for versions in [written, settled] {
+                let mut shown = vec![&present.after];
+                for (moment, view) in versions {
+                    if !shown.contains(&view) {
+                        shown.push(view);
+                        plans.push(self.stale_view(resource, moment, place));
+                    }
+                }
+            }
+        }
+        plans
+    }
+
+    /// Shows the view of a moment before the step at `place`.
+    fn stale_view(&self, resource: &str, moment: Moment, mut place: usize) -> FaultPlan {
+        let mut steps = self.steps.to_vec();
+        let (word, index) = match moment {
+            Moment::After(index) => ("after", index),
+            Moment::Before(index) => {
+                insert_before(&mut steps, index, idle_step());
+                place += 1;
+                ("before", index)
+            }
+        };
+        let name = name_step(&mut steps, index, "earlier");
+        insert_before(&mut steps, place, self.fault("stale", &format!("{resource} --at {}", quoted(&name))));
+        steps.insert(place + 1, self.fault("heal", ""));
+        FaultPlan::new(Kind::Stale, format!("stale {resource} from {word} step {}", index + 1), steps)
+    }
+
+    /// One for each two steps that undo each other, and then one for each step alone.
+    fn lags(&self) -> Vec<FaultPlan> {
+        let mut spans = Vec::new();
+        for (resource, edits) in self.edits_read_by(|request| request.verb == "watch") {
+            for (first, edit) in edits.iter().enumerate() {
+                let undoing = (first + 1..edits.len()).find(|later| edits[*later].undoes(edit));
+                spans.extend(undoing.into_iter().chain([first]).map(|last| (resource, &edits[first..=last])));
+            }
+        }
+        spans.retain(|(_, edits)| !edits.iter().any(Edit::waits_for_finalizer));
+        spans.sort_by_key(|(_, edits)| edits.len() == 1);
+        let end = EndState::of(&self.runs[0]);
+        spans
+            .into_iter()
+            .map(|(resource, edits)| self.lag(resource, &edits[0], &edits[edits.len() - 1], &end))
+            .collect()
+    }
+
+    fn is_edit(&self, step: usize) -> bool {
+        self.edits.values().flatten().any(|edit| edit.step == step)
+    }
+
+    /// The resources of which the last step leaves no object.
+    pub(super) fn deleted_for_good(&self) -> impl Iterator<Item = &String> {
+        self.edits.iter().filter(|(_, edits)| edits.last().is_some_and(Edit::deletes_all)).map(|(resource, _)| resource)
+    }
+
+    fn lag(&self, resource: &str, first: &Edit, last: &Edit, end: &EndState) -> FaultPlan {
+        let mut steps = self.steps[..=first.step].to_vec();
+        insert_before(&mut steps, first.step, self.fault("lag", resource));
+        // The operator does nothing meanwhile, so no step may wait for it. A command in a container may write data.
+        for index in first.step + 1..=last.step {
+            let mut step = self.steps[index].clone();
+            if self.is_edit(index) || step["do"].to_string().split([' ', '"']).any(|word| word == "exec") {
+                take_timing(&mut step);
+                steps.push(step);
+            }
+        }
+        steps.push(self.fault("heal", ""));
+        let first_judged_step = steps.len();
+        steps.extend_from_slice(&self.steps[last.step + 1..]);
+        if first.step != last.step {
+            let waits = (last.step + 1..self.steps.len()).take_while(|index| !self.is_edit(*index)).count();
+            excuse_waits(&mut steps, first_judged_step..first_judged_step + waits);
+        }
+        let skipped = end.objects.iter().filter(|(_, one)| (first.at_ms..last.at_ms).contains(&one.first_created_ms));
+        let title = match [first.step + 1, last.step + 1] {
+            [first, last] if first == last => format!("lag of {resource} over step {first}"),
+            [first, last] => format!("lag of {resource} over steps {first} to {last}"),
+        };
+        let skipped_objects = skipped.map(|(name, _)| name.clone()).collect();
+        FaultPlan { first_judged_step, skipped_objects, ..FaultPlan::new(Kind::Lag, title, steps) }
+    }
+}
+
+/// Lets these steps fail, and the conditions of the next one. After two edits that undo each other, the operator may have nothing
+/// to do, so the states that they wait for need not come.
+fn excuse_waits(steps: &mut Vec<Value>, mut range: std::ops::Range<usize>) {
+    if steps.get(range.end).is_some_and(|next| !next["when"].is_null()) {
+        insert_before(steps, range.end, idle_step());
+        range.end += 1;
+    }
+    steps[range].iter_mut().for_each(|step| step["mayFail"] = true.into());
+}
+
+/// A step that only marks a moment.
+fn idle_step() -> Value {
+    json!({"do": "get pods"})
+}
+
+fn state_at(run: &Trace, revision: Revision) -> State {
+    run.state_after(run.log.batches.partition_point(|batch| batch.revision() <= revision))
+}
+
+fn view(renderer: &Renderer, state: &State, kind: ObjectKind) -> View {
+    let mut view = View::new();
+    let Some(resource) = renderer.resource_of(state, kind) else { return view };
+    for record in resource.row.store.by_key(state, &Key::new("", "")) {
+        let key = record.key.clone();
+        let object = Renderer::render(state, &resource, record);
+        let written = fields_of(&object).into_iter().filter(|(path, _)| !path.starts_with("status."));
+        view.extend(written.map(|(path, value)| ((key.clone(), path), value.clone())));
+    }
+    view
+}
+
+/// The name of a step. If it has none, it gets `wanted`, with a number if that is taken.
+pub(super) fn name_step(steps: &mut [Value], index: usize, wanted: &str) -> String {
+    let mut names = std::iter::once(wanted.to_owned()).chain((2_u64..).map(|number| format!("{wanted}-{number}")));
+    if steps[index]["name"].is_null() {
+        steps[index]["name"] = names.find(|name| steps.iter().all(|step| step["name"] != *name)).into();
+    }
+    crate::scenario::end_state::text_of(&steps[index]["name"])
+}
+
+/// Inserts a step that begins when the one at `index` would have. That one follows at once.
+fn insert_before(steps: &mut Vec<Value>, index: usize, mut new: Value) {
+    for (field, value) in steps.get_mut(index).map(take_timing).unwrap_or_default() {
+        new[field] = value;
+    }
+    steps.insert(index, new);
+}
+
+/// Without `when`, `within` is the time for a pick, and stays.
+fn take_timing(step: &mut Value) -> Vec<(String, Value)> {
+    let fields = if step["when"].is_null() { &TIMING[..2] } else { &TIMING[..] };
+    fields.iter().filter_map(|field| step.as_object_mut()?.remove_entry(*field)).collect()
+}
+
+fn quoted(word: &str) -> String {
+    local_cluster::shell_word(std::path::Path::new(word))
+}
+
+#[cfg(test)]
+mod tests {
+    use cli::past::trace::Facts;
+
+    use super::*;
+    use crate::scenario::operator::tests::requests;
+
+    fn run(requests: Vec<ApiRequest>) -> Trace {
+        Trace { facts: Facts { requests, began_ms: 1_000, ..Facts::default() }, ..Trace::default() }
+    }
+
+    fn titles(planner: &Planner<'_>, kind: Kind) -> Vec<String> {
+        planner.plans(kind).unwrap().into_iter().map(|plan| plan.title).collect()
+    }
+
+    #[test]
+    fn each_write_of_all_runs_gets_a_crash_and_deletions_come_first() {
+        let both = "0 create early/a, 1 patch s/a, 1 update leases/a, 2 patch s/a, 3 delete s/b, 3 get s/a";
+        let runs =
+            [", 4 create p/x1, 5 patch s/a", ", 4 create p/x2"].map(|more| run(requests(&format!("{both}{more}"))));
+        let expected = ["'delete s/b'", "'create p'", "'patch s/a'", "'patch s/a' --nth 2"];
+        let operator = Operator::default();
+        assert_eq!(
+            titles(&Planner::new(&operator, &[], &runs), Kind::Crash),
+            expected.map(|end| format!("crash --after {end}"))
+        );
+    }
+
+    #[test]
+    fn excused_waits_never_skip_the_next_edit() {
+        let mut steps = vec![json!({"do": "wait"}), json!({"when": "a", "do": "edit"})];
+        excuse_waits(&mut steps, 0..1);
+        let expected =
+            json!([{"do": "wait", "mayFail": true}, {"when": "a", "do": "get pods", "mayFail": true}, {"do": "edit"}]);
+        assert_eq!(json!(steps), expected);
+    }
+
+    #[test]
+    fn views_and_lags_follow_from_the_edits_of_the_steps() {
+        let view =
+            |size: u32| View::from_iter((size > 0).then(|| ((Key::new("", "a"), "size".to_owned()), json!(size))));
+        let edit = |(step, before, after)| Edit { step, at_ms: 0, before: view(before), after: view(after) };
+        let steps = ["create", "grow", "wait", "shrink", "delete"].map(|line| json!({"after": "1s", "do": line}));
+        let watch = ApiRequest { account: "default/a".into(), accepts_stale: true, ..requests("0 watch s").remove(0) };
+        let planner = Planner {
+            operator: &Operator { account: "default/a".into(), ..Operator::default() },
+            steps: &steps,
+            runs: &[run(vec![watch])],
+            edits: [("s".to_owned(), [(0, 0, 3), (1, 3, 5), (3, 5, 3), (4, 3, 0)].map(edit).into())].into(),
+        };
+        assert_eq!(
+            titles(&planner, Kind::Stale),
+            ["after step 2", "before step 4", "before step 1"].map(|end| format!("stale s from {end}"))
+        );
+        let lines = |kind, index: usize| {
+            let line = |step: &Value| {
+                format!("{}{}", if step["after"].is_null() { "" } else { "+" }, step["do"].as_str().unwrap())
+            };
+            planner.plans(kind).unwrap()[index].steps.iter().map(line).collect::<Vec<_>>().join("; ")
+        };
+        let stale =
+            "+create; +grow; +wait; +shrink; +fault stale account/a s --at earlier; fault heal account/a; delete";
+        assert_eq!(lines(Kind::Stale, 0), stale);
+        assert_eq!(lines(Kind::Lag, 1), "+create; +fault lag account/a s; grow; shrink; fault heal account/a; +delete");
+    }
+}

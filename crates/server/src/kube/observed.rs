@@ -1,0 +1,205 @@
+//! In a local cluster, the requests of service accounts are recorded, and can have faults. docs/reference/account-faults.md says why
+//! Kubernetes may do the same to a client.
+
+use super::failure::Failure;
+use super::route::{self, Path};
+use super::{Call, PATIENCE, Request, Response};
+use crate::registry::{At, Snapshot, Written};
+use api::ApiError;
+use api::kinds::Verb;
+use domain::id::Revision;
+use hyper::{Method, StatusCode};
+use instruments::{AccountFault, AccountRule, AccountRules, ApiRequest};
+use resources::Resource;
+use resources::write::Write;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// No valid name is longer. The record cuts off the rest.
+const NAME_CHARS_MAX: usize = 320;
+
+/// A request under way. It is recorded when it is dropped, so also if its client leaves.
+#[derive(Debug)]
+pub(super) struct Observed {
+    files: AccountRules,
+    request: Mutex<ApiRequest>,
+}
+
+impl Observed {
+    /// `None` unless the cluster is local, the caller is an account, and the path names a resource.
+    pub(super) fn of(call: &Call, request: &Request) -> Option<Arc<Self>> {
+        let bound = &call.credentials.claims.as_ref()?.bound;
+        let files = AccountRules::own()?;
+        let owned = route::parts(request.uri().path());
+        let parts: Vec<&str> = owned.iter().map(String::as_str).collect();
+        let path = Path::of(&parts)?;
+        let [plural, name, subresource] = path.names();
+        let mut noted = ApiRequest {
+            at_ms: instruments::true_ms(),
+            account: format!("{}/{}", bound.namespace, bound.serviceaccount.name),
+            pod: bound.pod.as_ref().map(|pod| format!("{}/{}", bound.namespace, pod.name)),
+            verb: call.verb(&path, request.method())?.to_owned(),
+            resource: cut(format!("{plural}.{}", path.group()).trim_end_matches('.')),
+            namespace: cut(path.namespace.unwrap_or_default()),
+            name: cut(name),
+            subresource: cut(subresource),
+            revision: call.kube.registry.forward().core().state().revision.0,
+            ..ApiRequest::default()
+        };
+        noted.accepts_stale = noted.is_list_or_watch() && call.query.at() == Ok(At::Any);
+        Some(Arc::new(Self { files, request: Mutex::new(noted) }))
+    }
+
+    /// Serves the request, with the faults of its account.
+    pub(super) async fn serve(self: Arc<Self>, call: Call, request: &mut Request) -> Result<Response, Failure> {
+        let result = if request.method() != Method::GET && self.is_of_victim() {
+            Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", "a fault is killing this pod"))
+        } else {
+            call.route(request).await
+        };
+        self.lock().code = Some(result.as_ref().map_or_else(Failure::code, Response::status).as_u16());
+        if !self.triggers_crash() {
+            return result;
+        }
+        drop((self, result));
+        // The pod is dead long before that, unless the fault kills only another of its containers.
+        tokio::time::sleep(PATIENCE).await;
+        Err(Failure::unknown("a fault has withheld the response"))
+    }
+
+    /// Whether the launcher is about to kill the caller.
+    fn is_of_victim(&self) -> bool {
+        let request = self.lock();
+        let is_its_victim = |rule| or_warn(self.files.victim(rule)) == request.pod;
+        request.pod.is_some() && rules_for(&self.files, &request).iter().any(is_its_victim)
+    }
+
+    fn triggers_crash(&self) -> bool {
+        let mut request = self.lock();
+        if !request.is_change {
+            return false;
+        }
+        for rule in rules_for(&self.files, &request) {
+            if or_warn(self.files.count(&rule, &request)) {
+                request.fault = Some(rule.id);
+            }
+        }
+        request.fault.is_some()
+    }
+
+    /// The path of a creation has no name.
+    pub(super) fn note_attempt(&self, write: &Write) {
+        let mut request = self.lock();
+        if request.name.is_empty() {
+            let name = write.content.sent().and_then(|object| object["metadata"]["name"].as_str());
+            request.name = cut(name.unwrap_or_default());
+        }
+    }
+
+    pub(super) fn note_result(&self, written: &Written) {
+        let mut request = self.lock();
+        request.is_change |= written.is_changed;
+        request.revision = request.revision.max(written.revision.0);
+        // The name may have been generated.
+        if let Some(record) = written.record.as_ref().filter(|_| request.verb == "create") {
+            request.name = record.key.name.to_string();
+        }
+    }
+
+    /// The ID and the revision of the stale view that this request is to get.
+    fn stale_view(&self) -> Option<(u64, Revision)> {
+        let request = self.lock();
+        match holding_rule(&self.files, &request).filter(|_| request.accepts_stale)? {
+            AccountRule { id, fault: AccountFault::Stale { revision, .. }, .. } => Some((id, Revision(revision))),
+            _ => None,
+        }
+    }
+
+    pub(super) fn gate(&self) -> Gate {
+        Gate { files: self.files.clone(), request: self.lock().clone(), lag: None }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, ApiRequest> {
+        self.request.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Observed {
+    fn drop(&mut self) {
+        self.lock().record();
+    }
+}
+
+impl Call {
+    /// The objects for a list or for the beginning of a watch. Only a fault makes them older than the state of this server.
+    pub(super) async fn snapshot(&self, verb: Verb, resource: &Resource, at: At) -> Result<Snapshot, ApiError> {
+        let registry = &self.kube.registry;
+        if let Some(observed) = self.observed.as_ref().filter(|_| at == At::Any)
+            && let Some((id, revision)) = observed.stale_view()
+        {
+            match registry.snapshot(&self.context, verb, resource, At::Exactly(revision)).await {
+                Ok(stale) => {
+                    let mut request = observed.lock();
+                    request.fault = Some(id);
+                    request.revision = revision.0;
+                    return Ok(stale);
+                }
+                // The client has not asked for that revision, so it must not get this error. The fault counts as not hit.
+                Err(error) => {
+                    tracing::warn!(reason = error.message(), "this server cannot show the stale view of a fault")
+                }
+            }
+        }
+        registry.snapshot(&self.context, verb, resource, at).await
+    }
+}
+
+/// Decides whether a watch may send changes.
+pub(super) struct Gate {
+    files: AccountRules,
+    request: ApiRequest,
+    /// The ID of the lag that has held it back.
+    lag: Option<u64>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Passage {
+    Open,
+    Held,
+    /// The watch must end with 410.
+    Expired,
+}
+
+impl Gate {
+    /// `cursor` is the revision up to which the watch has sent all changes.
+    pub(super) fn check(&mut self, cursor: Revision) -> Passage {
+        if let Some(rule) = holding_rule(&self.files, &self.request) {
+            if matches!(rule.fault, AccountFault::Lag { .. }) {
+                self.lag = Some(rule.id);
+            }
+            return Passage::Held;
+        }
+        if self.lag.is_none() {
+            return Passage::Open;
+        }
+        let code = Some(StatusCode::GONE.as_u16());
+        ApiRequest { at_ms: instruments::true_ms(), code, revision: cursor.0, fault: self.lag, ..self.request.clone() }
+            .record();
+        Passage::Expired
+    }
+}
+
+fn rules_for(files: &AccountRules, request: &ApiRequest) -> Vec<AccountRule> {
+    or_warn(files.read()).into_iter().filter(|rule| rule.account == request.account).collect()
+}
+
+fn holding_rule(files: &AccountRules, request: &ApiRequest) -> Option<AccountRule> {
+    rules_for(files, request).into_iter().find(|rule| rule.fault.held_resource() == Some(&request.resource))
+}
+
+fn or_warn<T: Default>(result: std::io::Result<T>) -> T {
+    result.inspect_err(|error| tracing::warn!(%error, "reading the faults of accounts")).unwrap_or_default()
+}
+
+fn cut(name: &str) -> String {
+    name.chars().take(NAME_CHARS_MAX).collect()
+}
