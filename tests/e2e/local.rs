@@ -82,6 +82,22 @@ fn down_leaves_no_process_and_up_restores_everything() {
 }
 
 #[test]
+fn a_second_purge_succeeds_only_with_ignore_not_found() {
+    let cluster = Cluster::up_with(&SMALL);
+    let purge = ["down", "--purge", "--ignore-not-found"];
+    assert!(cluster.ok(&purge).contains("its data is removed"));
+    assert!(cluster.ok(&purge).contains("no cluster found"));
+    assert!(cluster.refused(&["down", "--purge"]).contains("no cluster found"));
+
+    // The option hides no other error.
+    let data_dir = cluster.working_dir().join("damaged");
+    std::fs::create_dir(&data_dir).unwrap();
+    std::fs::write(data_dir.join("cluster.json"), "{").unwrap();
+    let refused = cluster.refused(&["down", "--purge", "--ignore-not-found", "--data-dir", data_dir.to_str().unwrap()]);
+    assert!(refused.contains("cluster.json"), "{refused}");
+}
+
+#[test]
 fn a_foreground_cluster_applies_its_files_and_ends_with_ctrl_c() {
     let cluster = Cluster::prepared(&[]);
     let file = cluster.file("web.yaml", brought::WEB).display().to_string();

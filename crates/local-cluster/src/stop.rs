@@ -33,6 +33,8 @@ const LAUNCHER_EXIT_MS_MAX: u64 = 5_000;
 /// How a cluster was stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stopped {
+    /// The directory does not exist, or has no cluster.
+    NotFound,
     /// No process was running.
     NothingRan,
     /// Its launcher stopped it.
@@ -52,11 +54,8 @@ pub fn down(data_dir: &Path, purge: bool) -> BoxFuture<'_, anyhow::Result<Stoppe
         let file = layout.as_ref().map(ClusterFile::read).transpose()?.flatten();
         let (Some(layout), Some(file)) = (layout, file) else {
             let root = Layout::resolve(data_dir)?;
-            if let Some(stopped) = tokio::task::spawn_blocking(move || down_without_description(&root, purge)).await?? {
-                return Ok(stopped);
-            }
-            let refused = Refused::new(format!("no cluster found in {}", data_dir.display()));
-            return Err(refused.hint("holdfast clusters lists those that run; stop one with --data-dir DIR").into());
+            let stopped = tokio::task::spawn_blocking(move || down_without_description(&root, purge)).await??;
+            return Ok(stopped.unwrap_or(Stopped::NotFound));
         };
         let is_launched = match layout.try_lock() {
             Ok(lock) => lock.is_none(),

@@ -22,6 +22,9 @@ pub struct Down {
     /// Also remove the data of the cluster, and the context that `kubeconfig --merge` has added.
     #[arg(long)]
     purge: bool,
+    /// Succeed if the directory has no cluster.
+    #[arg(long)]
+    ignore_not_found: bool,
 }
 
 /// Stops the local cluster.
@@ -37,6 +40,15 @@ pub(crate) async fn run(args: &Down, address: &ClusterAddress) -> Result<(), Cli
         print::note(format!("warning: the context of the cluster stays in your kubeconfig: {error}"));
     }
     let what = match stopped {
+        Stopped::NotFound => {
+            let message = format!("no cluster found in {}", data_dir.display());
+            if args.ignore_not_found {
+                print::line(message);
+                return Ok(());
+            }
+            let hint = "holdfast clusters lists those that run; stop one with --data-dir DIR";
+            return Err(CliError::refused(message).hint(hint));
+        }
         Stopped::NothingRan => "no cluster was running",
         Stopped::ByLauncher => "the cluster is stopped",
         Stopped::WithoutLauncher => "the cluster is stopped; its launcher had already exited",
