@@ -190,7 +190,7 @@ fn losses(words: &Words<'_>, lost: &[&Operation], total: usize) -> Verdict {
     };
     let (count, verb) = (lost.len(), if lost.len() == 1 { "is" } else { "are" });
     let sentence = format!(
-        "{count} of {total} acknowledged writes {verb} lost, {}. The first is {}, by {}",
+        "{count} of {total} acknowledged writes {verb} lost, {}. The first lost value is {}, written by {}",
         period(lost),
         history.text(lost[0].values[0]),
         history.client(lost[0])

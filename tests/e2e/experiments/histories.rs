@@ -88,7 +88,7 @@ steps:
     for words in [
         "✓ honest: all ",
         "✗ forgetful: 1 of ",
-        "The first is 2, by store-0",
+        "The first lost value is 2, written by store-0",
         "? broken: undecided: no write was acknowledged",
         "exit code 1: no table",
         "? destroyed: undecided: the set could not be read in the end",
@@ -110,7 +110,10 @@ steps:
     assert!(junit.contains(r#"<testsuites tests="8" failures="2" errors="2">"#), "{junit}");
     assert!(read(&place, "holdfast-runs/mine-1/data/history-broken.jsonl").contains("client on n2"));
     let again = alone(&place, "judge holdfast-runs/mine-1");
-    assert!(again.code == Some(1) && again.stdout.contains("The first is 2, by store-0"), "{again:#?}");
+    assert!(
+        again.code == Some(1) && again.stdout.contains("The first lost value is 2, written by store-0"),
+        "{again:#?}"
+    );
 }
 
 #[test]

@@ -84,7 +84,7 @@ fn an_archive_has_no_secret_no_volume_and_no_path_and_repeats_its_run() {
     place
         .file("mine.yaml", &SCENARIO.replace("PASSWORD", PASSWORD).replace("MANIFESTS", &format!("{own_dir}/db.yaml")));
     let first = alone(&place, "experiment run mine.yaml --with word=given-word");
-    assert!(first.stdout.contains("The first is 1, by db-0"), "{first:#?}");
+    assert!(first.stdout.contains("The first lost value is 1, written by db-0"), "{first:#?}");
     assert!(
         alone(&place, "experiment share mine --public name").stderr.contains("no Secret of this run has such a key")
     );
@@ -101,11 +101,11 @@ fn an_archive_has_no_secret_no_volume_and_no_path_and_repeats_its_run() {
     let log = serde_json::from_str::<Value>(&read(&place, "mine-1/result.json")).unwrap()["logs"][0]["file"].take();
     assert!(read(&place, &format!("mine-1/{}", log.as_str().unwrap())).contains("keeper ‹hidden›"));
     let history = alone(&place, "experiment judge --history mine-1/data/history-w.jsonl --model set");
-    assert!(history.stdout.contains("The first is 1, by db-0"), "{history:#?}");
+    assert!(history.stdout.contains("The first lost value is 1, written by db-0"), "{history:#?}");
 
     std::fs::remove_file(place.working_dir().join("db.yaml")).unwrap();
     let again = repeat(&place, "mine-1");
-    assert!(again.code == Some(1) && again.stdout.contains("The first is 1, by db-0"), "{again:#?}");
+    assert!(again.code == Some(1) && again.stdout.contains("The first lost value is 1, written by db-0"), "{again:#?}");
 }
 
 #[test]

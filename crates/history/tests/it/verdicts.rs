@@ -35,7 +35,7 @@ fn a_set_keeps_what_was_acknowledged_and_has_nothing_else() {
         (
             "1 invoke read; 1 ok read []",
             Wrong,
-            "1 of 1 acknowledged writes is lost, at +1.000s. The first is 1, by process 0",
+            "1 of 1 acknowledged writes is lost, at +1.000s. The first lost value is 1, written by process 0",
         ),
         ("1 invoke read; 1 ok read [1]; 1 invoke read; 1 ok read []", Wrong, "is lost"),
         (

@@ -91,7 +91,8 @@ impl Choice {
                 continue;
             }
             let is_wanted = limit > 0 && (is_named || self.kinds.is_empty() && kind != Kind::Damage);
-            match if is_wanted { targets.obstacle(kind) } else { Some("not asked for") } {
+            let unwanted = if limit == 0 { "--limit is 0" } else { "not named in --kinds" };
+            match if is_wanted { targets.obstacle(kind) } else { Some(unwanted) } {
                 Some(reason) if is_named && is_wanted => {
                     return Err(CliError::usage(format!("--kinds {kind}: {reason}")));
                 }
@@ -100,12 +101,15 @@ impl Choice {
             }
         }
         for (reason, names) in left_out {
-            print::sentence(&format!("left out: {} ({reason})", names.join(", ")));
+            print::sentence(&format!("faults left out: {} ({reason})", names.join(", ")));
         }
         if kinds.is_empty() {
             return Err(CliError::usage("no kind of fault is left"));
         }
-        print::sentence(&format!("faults: {}", kinds.keys().map(Kind::to_string).collect::<Vec<_>>().join(", ")));
+        print::sentence(&format!(
+            "faults to try: {}",
+            kinds.keys().map(Kind::to_string).collect::<Vec<_>>().join(", ")
+        ));
         Ok(kinds)
     }
 }

@@ -109,7 +109,7 @@ impl Targets {
             matches!(kind, Kind::Partition | Kind::Split | Kind::Bridge | Kind::Ring | Kind::Delay | Kind::Reset);
         Some(match kind {
             _ if is_of_network && !self.have_networks => "pods have no networks of their own",
-            _ if is_of_network && !self.have_peers => "the clients run in the only pod",
+            _ if is_of_network && !self.have_peers => "a network fault needs a second pod",
             Kind::Reset if self.has_any_node_network => "a pod shares the network of its node",
             Kind::Reset if !sockets::can_reset() => "the kernel lacks CONFIG_INET_DIAG_DESTROY",
             Kind::Split if self.names.len() < 2 => "too few pods",
