@@ -427,6 +427,16 @@ fn every_link_leads_to_a_file_and_a_heading() {
 }
 
 #[test]
+fn the_table_of_pages_lists_every_page() {
+    let text = read(&root().join("docs/README.md"));
+    let listed = links(&text);
+    let pages = files_below("docs", ".md");
+    let names = pages.iter().filter_map(|page| page.strip_prefix("docs/"));
+    let missing: Vec<_> = names.filter(|name| *name != "README.md" && !listed.contains(name)).collect();
+    assert!(missing.is_empty(), "docs/README.md does not list {missing:?}");
+}
+
+#[test]
 fn links_and_anchors_are_found_outside_of_code() {
     let text = "# A `b`, c\n[x](y.md#z) and [w](https://w) [v](#a-b-c)\n```\n# d\n[x](no.md)\n```\n## A b c\n";
     assert_eq!(links(text), ["y.md#z", "#a-b-c"]);

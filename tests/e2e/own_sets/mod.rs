@@ -9,7 +9,7 @@ mod inside;
 mod layers;
 mod pulling;
 mod pulling_nodes;
-mod registries;
+pub(crate) mod registries;
 mod verbs;
 
 use std::process::Command;
@@ -46,7 +46,7 @@ fn ok(cluster: &Cluster, words: &str) -> String {
 
 /// Writes an image archive of files of this machine into the cluster's working directory; `make_image.py` explains the description.
 #[track_caller]
-fn make_image(cluster: &Cluster, file: &str, description: &serde_json::Value) {
+pub(crate) fn make_image(cluster: &Cluster, file: &str, description: &serde_json::Value) {
     let mut python = Command::new(PYTHON);
     python
         .args(["-c", include_str!("make_image.py"), file, &description.to_string()])

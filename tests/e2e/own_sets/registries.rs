@@ -20,9 +20,9 @@ use crate::needs::{self, PYTHON};
 const PASSWORDS: &str = "ann:$2b$04$Bs7LwNpY6KQajPE8Z3pZtuU7f08ti618TWeYMHKvf55i4vMgZmnqW";
 
 /// Each field is `HOST:PORT`. The servers end when this is dropped.
-pub(super) struct Registries {
+pub(crate) struct Registries {
     /// Plain HTTP, without a login.
-    pub(super) plain: String,
+    pub(crate) plain: String,
     /// TLS of a private authority, and a password.
     pub(super) with_password: String,
     /// The same TLS, tokens for `library/db`, and blobs from another server.
@@ -34,7 +34,7 @@ pub(super) struct Registries {
 }
 
 impl Registries {
-    pub(super) fn start() -> Self {
+    pub(crate) fn start() -> Self {
         ["docker-registry", "skopeo", "openssl", PYTHON].into_iter().for_each(needs::program);
         let dir = tempfile::tempdir().expect("there is room");
         fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).expect("it is ours");
@@ -74,7 +74,7 @@ impl Registries {
     }
 
     /// Pushes an archive of an OCI layout as `library/db:TAG`. Returns the digest that skopeo reads back.
-    pub(super) fn push(&self, archive: &Path, tag: &str, flags: &str) -> String {
+    pub(crate) fn push(&self, archive: &Path, tag: &str, flags: &str) -> String {
         let name = format!("docker://{}/library/db:{tag}", self.plain);
         self.run(&format!("skopeo copy -q --dest-tls-verify=false {flags} oci-archive:{} {name}", archive.display()));
         let digest = self.run(&format!("skopeo inspect --tls-verify=false --format '{{{{.Digest}}}}' {name}"));

@@ -1,11 +1,15 @@
 //! The guides, each typed from its first command to its last. A test first prepares the things that its guide presumes.
 
+use serde_json::json;
+
 use super::blocks::blocks;
-use super::terminal::Terminal;
+use super::terminal::{Terminal, replaced};
 use super::{parts_of_readme, read};
 use crate::free_port::free_port;
 use crate::harness::Cluster;
 use crate::needs;
+use crate::own_sets::make_image;
+use crate::own_sets::registries::Registries;
 
 const UP_SMALL: &str = "holdfast up --detach --servers=1 --agents=1";
 
@@ -14,16 +18,52 @@ fn terminal(programs: &[&str]) -> Terminal {
     Terminal::with_bash(Cluster::prepared(&[]))
 }
 
+/// The last two walks of README.md: that of the chart, and that of the gRPC client.
+fn walks_of_readme(text: &str) -> (&str, &str) {
+    let [.., others] = parts_of_readme(text);
+    others.split_once("\n## A gRPC client").expect("README.md shows a gRPC client")
+}
+
+/// The guide continues with the finding of README.md. A registry on loopback serves the chart in `chart/`, and its image.
 #[test]
-#[ignore = "needs bash, redis-server, user namespaces, and python3 with holdfast-client"]
-fn readme_with_redis_and_python() {
+#[ignore = "needs bash, helm-4, redis-server, docker-registry, skopeo and user namespaces"]
+fn readme_with_a_chart_and_search() {
+    let mut terminal = terminal(&["helm-4", "redis-server"]);
+    let registries = Registries::start();
+    let registry = &registries.plain;
+    let image = json!({"name": "db", "oci": true, "config": {}, "layers": [{"programs": ["/bin/sh", "redis-server"]}]});
+    make_image(&terminal.cluster, "image.tar", &image);
+    registries.push(&terminal.cluster.working_dir().join("image.tar"), "7.0.15", "");
+    terminal.ok("export HOLDFAST_REGISTRIES=127.0.0.1 HOLDFAST_IMAGE_STORE=$PWD/images");
+    terminal.ok(r#"ln -s "$(command -v helm-4)" bin/helm; helm package tests/e2e/transcripts/chart"#);
+    terminal.ok(&format!("helm push redis-*.tgz oci://{registry}/charts --plain-http"));
+
+    let text = read("README.md");
+    let (walk, _) = walks_of_readme(&text);
+    let chart = format!("oci://{registry}/charts/redis --plain-http");
+    let cluster = format!("pull: true, registry-mirror: docker.io=http://{registry}}}\nrest: 2s");
+    let replacements = [
+        ("oci://registry-1.docker.io/cloudpirates/redis", chart.as_str()),
+        ("pull: true}", cluster.as_str()),
+        ("--save found.yaml", "--save found.yaml --longest 3s --faults 1 --jobs 3 --seed 1"),
+        // On a busy machine, the counts may have a single digit.
+        ("30 of 110 acknowledged writes are lost", "… acknowledged writes … lost"),
+    ];
+    terminal.follow(&blocks(&replaced(walk, &replacements)));
+    terminal.ok("tar tf found-*.tar.gz | grep found.yaml");
+
+    terminal.ok(&format!("cp -r tests/e2e/transcripts/chart my-chart; sed -i 's|{chart}|./my-chart|' found.yaml"));
+    terminal.follow_guide("search", &[("all 118", "all …")]);
+    terminal.ok("holdfast experiment share last && tar tf fixed-*.tar.gz | grep my-chart/templates/redis.yaml");
+}
+
+#[test]
+#[ignore = "needs bash, and python3 with holdfast-client"]
+fn readme_with_python() {
     needs::success_of("python3 -c 'import holdfast_client'", "the package holdfast-client");
     let text = read("README.md").replace("target/venv/bin/python", "python3");
-    let [.., others] = parts_of_readme(&text);
-    // The figures differ from run to run, and may have a single digit.
-    let verdict = others.lines().find(|line| line.contains("acknowledged writes are lost, from")).unwrap();
-    let others = others.replace(verdict, "    ✗ writes: … acknowledged … lost, from … by redis-0");
-    terminal(&["redis-server"]).follow(&blocks(&others));
+    let (_, walk) = walks_of_readme(&text);
+    terminal(&[]).follow(&blocks(walk));
 }
 
 #[test]
@@ -53,6 +93,15 @@ fn ceph() {
     terminal.ok(&format!("export PORT={}", free_port()));
     terminal.follow_guide("ceph", &[("/var/lib/small-ceph", "$PWD/ceph"), ("10.77.0.254", bridge)]);
     terminal.ok("test ! -e .holdfast && test ! -e ceph");
+}
+
+#[test]
+#[ignore = "needs bash and user namespaces"]
+fn ci() {
+    let mut terminal = terminal(&[]);
+    terminal.ok("export HOLDFAST_REGISTRIES=127.0.0.1 HOLDFAST_IMAGE_STORE=$PWD/images");
+    terminal.ok("holdfast experiment scenarios crashing-container > scenario.yaml").follow_guide("ci", &[]);
+    terminal.ok("grep '<testsuite' results.xml && tar tf run.tar.gz | grep report.html && test ! -e .holdfast");
 }
 
 #[test]
@@ -86,18 +135,6 @@ fn kubectl() {
     let mut terminal = terminal(&["kubectl", "helm-4"]);
     terminal.ok(r#"ln -s "$(command -v helm-4)" bin/helm; helm create my-chart"#);
     terminal.follow_guide("kubectl", &[("(n1)\nn1 is", "(…)\n… is")]);
-}
-
-#[test]
-#[ignore = "needs bash, helm-4, redis-server and user namespaces"]
-fn search() {
-    let mut terminal = terminal(&["helm-4", "redis-server"]);
-    terminal.ok(r#"ln -s "$(command -v helm-4)" bin/helm; helm create my-chart; rm -r my-chart/templates/*"#);
-    terminal.ok(
-        "holdfast example redis | sed 's/replicas: 3/replicas: 1/; s/--appendonly yes//' > my-chart/templates/all.yaml",
-    );
-    terminal.follow_guide("search", &[("--for 10m", "--longest 3s --faults 1 --jobs 3 --seed 1")]);
-    terminal.ok("tar tf found-*.tar.gz | grep my-chart/templates/all.yaml");
 }
 
 #[test]

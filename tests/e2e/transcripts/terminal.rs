@@ -170,13 +170,19 @@ impl Terminal {
     /// Follows a whole guide, with other words in the place of some of its own.
     #[track_caller]
     pub(super) fn follow_guide(&mut self, guide: &str, replacements: &[(&str, &str)]) {
-        let mut text = read_guide(guide);
-        for (from, to) in replacements {
-            assert!(text.contains(from), "{guide}.md does not have {from:?}");
-            text = text.replace(from, to);
-        }
-        self.follow(&own_blocks(guide, &text));
+        self.follow(&own_blocks(guide, &replaced(&read_guide(guide), replacements)));
     }
+}
+
+/// Replaces words of a document, each of which must be there.
+#[track_caller]
+pub(super) fn replaced(text: &str, replacements: &[(&str, &str)]) -> String {
+    let mut text = text.to_owned();
+    for (from, to) in replacements {
+        assert!(text.contains(from), "the document does not have {from:?}");
+        text = text.replace(from, to);
+    }
+    text
 }
 
 impl Drop for Terminal {

@@ -1,0 +1,34 @@
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ .Release.Name }}-redis
+stringData:
+  redis-password: {{ randAlphaNum 16 | quote }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ .Release.Name }}-redis
+spec:
+  selector:
+    matchLabels: {app.kubernetes.io/name: redis}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: redis}
+    spec:
+      containers:
+      - name: redis
+        image: db:{{ .Values.image.tag }}
+        command: [sh, -c, 'exec redis-server --dir /data --requirepass "$PASSWORD" {{ with .Values.extraConfig }}--{{ . }}{{ end }}']
+        env:
+        - name: PASSWORD
+          valueFrom:
+            secretKeyRef: {name: {{ .Release.Name }}-redis, key: redis-password}
+        readinessProbe: {tcpSocket: {port: 6379}, periodSeconds: 1}
+        volumeMounts:
+        - {name: data, mountPath: /data}
+  volumeClaimTemplates:
+  - metadata: {name: data}
+    spec:
+      accessModes: [ReadWriteOnce]
+      resources: {requests: {storage: 64Mi}}
