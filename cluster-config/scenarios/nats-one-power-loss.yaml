@@ -94,12 +94,17 @@ setup:
 load:
 - {name: writes, model: set, in: pods -l app=nats, every: 200ms, timeout: 5s, run: /usr/bin/python3 /client/client.py}
 steps:
-- {at: 3s, do: fault pause pod/nats-0}
+# A pause alone is not enough: afterwards the server would read from its sockets what it has missed.
+- {at: 3s, do: fault partition pod/nats-0}
+- {do: fault pause pod/nats-0}
 - {after: 14s, do: fault pause pod/nats-1}
+- {do: fault partition pod/nats-1}
 - {do: "fault {fault} node of pod/nats-2"}
+- {do: fault heal pod/nats-0}
 - {do: fault resume pod/nats-0}
 - {do: exec nats-0 -- /usr/bin/python3 /client/client.py steady, retry: 60s, timeout: 5s}
-- {after: 5s, do: fault resume pod/nats-1}
+- {after: 5s, do: fault heal pod/nats-1}
+- {do: fault resume pod/nats-1}
 - {after: 5s, do: exec nats-1 -- /usr/bin/python3 /client/client.py steady, retry: 60s, timeout: 5s}
 expect:
 - {always: writes, is: acknowledged-kept}
