@@ -1,4 +1,4 @@
-//! `wait`: waits until objects meet a condition, or are deleted.
+//! `wait`: waits until objects meet a condition, or are created or deleted.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ pub struct Wait {
     pub targets: Vec<String>,
     #[command(flatten)]
     pub selection: Selection,
-    /// condition=NAME[=VALUE], delete, or jsonpath='{.path}'[=VALUE].
+    /// condition=NAME[=VALUE], create, delete, or jsonpath='{.path}'[=VALUE].
     #[arg(long = "for", value_name = "CONDITION")]
     pub wanted: String,
     /// Time after which the command gives up.
@@ -42,6 +42,7 @@ pub struct Wait {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WaitFor {
     Condition { name: String, value: String },
+    Creation,
     Deletion,
     Field { path: Path, value: Option<String> },
 }
@@ -49,11 +50,13 @@ pub enum WaitFor {
 impl WaitFor {
     pub fn parse(text: &str) -> Result<Self, CliError> {
         let wrong = || {
-            CliError::usage(format!("invalid --for={text}: expected condition=NAME, delete or jsonpath=PATH"))
+            CliError::usage(format!("invalid --for={text}: expected condition=NAME, create, delete or jsonpath=PATH"))
                 .hint("examples: --for=condition=Ready, --for=delete, --for=jsonpath='{.status.phase}'=Running")
         };
-        if text == "delete" {
-            return Ok(Self::Deletion);
+        match text {
+            "create" => return Ok(Self::Creation),
+            "delete" => return Ok(Self::Deletion),
+            _ => {}
         }
         if let Some(rest) = text.strip_prefix("condition=") {
             let (name, value) = rest.split_once('=').unwrap_or((rest, "True"));
@@ -75,7 +78,7 @@ impl WaitFor {
     /// Whether an object has the condition or the field at all, with any value.
     pub fn is_known_to(&self, object: &Value) -> bool {
         match self {
-            Self::Deletion => true,
+            Self::Creation | Self::Deletion => true,
             Self::Condition { name, .. } => condition_of(object, name).is_some(),
             Self::Field { path, .. } => !path.values(object).is_empty(),
         }
@@ -106,6 +109,7 @@ impl WaitFor {
     /// Whether an object has the wanted value, for whichever spec.
     pub fn is_shown(&self, object: &Value) -> bool {
         match self {
+            Self::Creation => true,
             Self::Deletion => false,
             Self::Condition { name, value } => {
                 // A condition that an object does not have is false.
@@ -133,11 +137,16 @@ fn condition_of<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
 pub fn run<'a>(client: &'a Client, args: &'a Wait, namespace: &'a str) -> BoxFuture<'a, Result<(), CliError>> {
     Box::pin(async move {
         let wanted = WaitFor::parse(&args.wanted)?;
-        let objects = targets::find_objects(client, &args.targets, &args.selection, namespace).await?;
+        let find = || targets::find_objects(client, &args.targets, &args.selection, namespace);
+        let mut objects = find().await?;
+        let deadline = Instant::now() + Duration::from_millis(args.timeout);
+        while objects.is_empty() && wanted == WaitFor::Creation && Instant::now() < deadline {
+            tokio::time::sleep(Duration::from_millis(READ_PAUSE_MS)).await;
+            objects = find().await?;
+        }
         if objects.is_empty() && wanted != WaitFor::Deletion {
             return Err(CliError::refused("no matching objects found").inspect_with("holdfast get KIND --show-labels"));
         }
-        let deadline = Instant::now() + Duration::from_millis(args.timeout);
         if wanted == WaitFor::Deletion {
             let mut pending = Vec::new();
             for (kind, name) in objects {
@@ -180,6 +189,7 @@ async fn wait_until_met(
         match any_object::find(client, kind, namespace, name).await? {
             Some(object) if wanted.is_met(&serde_json::to_value(&object)?) => return Ok(true),
             Some(_) => has_existed = true,
+            None if *wanted == WaitFor::Creation && !is_selected => {}
             None if !has_existed => return Err(kind.not_found(name)),
             None if is_selected && !(is_pod && is_owed(client, namespace, name).await?) => return Ok(false),
             None if is_pod && !is_owed(client, namespace, name).await? => {

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cli::commands::fault::injection::Injection;
+use cli::commands::wait::WaitFor;
 use cli::past::kept::Run;
 use cli::past::trace::{Facts, StepDone};
 use cli::selectors::{Selector, Sight};
@@ -338,7 +339,8 @@ impl Player {
 
     fn wait_as<'a>(&mut self, awaited: &'a Awaited, begun: Option<Waiting<'a>>) -> Result<(), Failed> {
         let until_ms = self.stage.now_ms + awaited.timeout_ms.unwrap_or(PATIENCE_MS).min(TIME_MS_MAX);
-        self.wait(&awaited.condition, until_ms, begun, false)
+        let is_for_creation = matches!(awaited.condition, Condition::Met { wanted: WaitFor::Creation, .. });
+        self.wait(&awaited.condition, until_ms, begun, is_for_creation)
     }
 
     /// Waits for a condition, for which a step may have begun to wait. If it `is_patient`, it also waits for missing objects.

@@ -212,7 +212,8 @@ impl Evaluator<'_> {
             // A pod has this condition only while it is held.
             WaitFor::Condition { name, .. } if name.eq_ignore_ascii_case("Held") => return None,
             WaitFor::Condition { name, .. } => format!("the condition {name}"),
-            WaitFor::Field { .. } | WaitFor::Deletion => "a field at that path".to_owned(),
+            WaitFor::Field { .. } => "a field at that path".to_owned(),
+            WaitFor::Creation | WaitFor::Deletion => return None,
         };
         let is_known = self.states.iter().any(|(_, state)| {
             objects
