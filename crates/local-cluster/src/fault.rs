@@ -26,6 +26,12 @@ pub enum Endpoint {
 }
 
 impl Endpoint {
+    /// The pod that `NAMESPACE/NAME` names.
+    pub(crate) fn of_pod(key: &str) -> Self {
+        let (namespace, name) = key.split_once('/').unwrap_or_default();
+        Self::Pod { namespace: namespace.to_owned(), name: name.to_owned() }
+    }
+
     /// The server or node, unless this is a pod.
     pub const fn process(&self) -> Option<ProcessName> {
         match self {

@@ -1,6 +1,7 @@
 //! The record of the requests of accounts, their faults, and the expectations about operators.
 
 use super::*;
+use crate::kubernetes::Kubectl;
 
 /// The changes in the record, each as its verb and object.
 fn changes(cluster: &Cluster) -> Vec<String> {
@@ -73,12 +74,15 @@ fn each_fault_of_an_account_works_as_an_object_and_stands_in_the_record() {
 fn a_fault_of_an_account_that_could_hit_nothing_is_refused() {
     let cluster = Cluster::up_with(&crate::harness::SMALL);
     let remote = cluster.address("s1");
+    apply_idle_web(&cluster, 1, "standard");
     for (line, reason) in [
         ("lag account/nobody pods", "there is no service account default/nobody"),
         ("lag account/default stores", "has no kind \"stores\""),
         ("lag pod/a pods", "expected an account"),
         ("crash account/default", "needs --after"),
         ("stale account/default pods --at 99999", "the past is known from"),
+        ("crash account/default --after patch\tcm/a/status", "configmaps have no subresource \"status\""),
+        ("crash account/default --after patch\tpods/a/status -c wrong", "have no container \"wrong\""),
         ("heal account/default", "has no fault"),
         (&format!("lag account/default pods --cluster {remote}"), "local cluster"),
     ] {
@@ -86,6 +90,52 @@ fn a_fault_of_an_account_that_could_hit_nothing_is_refused() {
         assert!(said.code != Some(0) && said.stderr.contains(reason), "{line}: {said:#?}");
     }
     assert!(active_faults(&cluster).is_empty());
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn a_stale_view_that_the_server_has_dropped_is_refused() {
+    let cluster = Cluster::up_with(&["--servers=1", "--agents=1", "--server-argument=--snapshot-entries=5"]);
+    let kubectl = Kubectl::newest(&cluster);
+    kubectl.ok("create rolebinding reader --clusterrole=view --serviceaccount=default:default");
+    let token = kubectl.ok("create token default");
+    let list = format!("get --raw /api/v1/namespaces/default/configmaps?resourceVersion=0 --token={token}");
+    let stale = format!("fault stale account/default configmaps --at {}", cluster.revision());
+    ok(&cluster, &stale);
+    for number in 0..20 {
+        ok(&cluster, &format!("create configmap later-{number}"));
+    }
+    assert!(!kubectl.ok(&list).contains("later-0"));
+
+    ok(&cluster, "fault restart s1");
+    cluster.wait("the server is back", || cluster.get("configmap", "later-19").is_some());
+    kubectl.fails(&list, "which this server no longer has");
+    ok(&cluster, "fault heal account/default");
+    assert!(kubectl.ok(&list).contains("later-0"));
+    assert!(cluster.refused(&stale.split(' ').collect::<Vec<_>>()).contains("the servers no longer have"));
+}
+
+#[test]
+fn a_step_and_an_expectation_wait_for_a_creation() {
+    let place = Cluster::prepared(&[]);
+    // The second pod is created only when the first one is ready.
+    place.file("web.yaml", &crate::sets::idle("web", 3, ""));
+    let scenario = "
+cluster: {servers: 1, nodes: 1}
+steps:
+- {do: apply -f web.yaml}
+- {do: wait --for=create pod/web-1 --timeout 2m}
+- {do: wait --for=create pods -l statefulset.kubernetes.io/pod-name=web-2 --timeout 2m}
+- {do: wait --for=create pod/web-3 --timeout 0s, mayFail: true}
+expect:
+- {ever: wait --for=create pod/web-2}
+- {never: wait --for=create pod/web-2}
+rest: 0s
+";
+    place.file("mine.yaml", scenario);
+    let said = alone(&place, "experiment run mine.yaml");
+    assert!(super::operators::marks(&said).starts_with("✓✗"), "{said:#?}");
+    assert!(said.stderr.contains("timed out: pod/web-3"), "{said:#?}");
 }
 
 #[test]

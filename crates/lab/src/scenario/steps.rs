@@ -198,7 +198,14 @@ impl Steps {
         }
         // The refusal of a fault has its own reason and hint, and the state of its target adds nothing.
         let explained = step.command.injection().is_none().then(|| Explained::of(&step.command));
-        let outcome = if let Some(injection) = &self.injection_of(&step)? {
+        let injection = match self.injection_of(&step) {
+            Ok(injection) => injection,
+            Err(error) => {
+                self.note(place, duration::now_ms(), Vec::new(), String::new(), Some(&error));
+                return self.fail(place, may_fail, error, None).await;
+            }
+        };
+        let outcome = if let Some(injection) = &injection {
             let namespace = step.command.globals.namespace().to_owned();
             let (steps, repeated, first, timing) =
                 (self.clone(), injection.clone(), Instant::now(), injection.timing());

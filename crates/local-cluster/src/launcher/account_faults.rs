@@ -59,7 +59,7 @@ impl Launcher {
         let requests = ApiRequest::read_all(&self.parts.layout.records()).context("reading the record of requests")?;
         let callers: BTreeSet<String> =
             requests.into_iter().filter(|one| one.account == account).filter_map(|one| one.pod).collect();
-        let callers: Vec<Endpoint> = callers.iter().map(|key| pod_of(key)).collect();
+        let callers: Vec<Endpoint> = callers.iter().map(|key| Endpoint::of_pod(key)).collect();
         let running: BTreeSet<Endpoint> = self.containers_of(&callers)?.into_iter().map(|one| one.pod).collect();
         let mut lines = vec![self.add_fault(kind, self.clock.now_ms(), for_ms)?];
         if running.is_empty() {
@@ -84,7 +84,7 @@ impl Launcher {
             let Some(victim) = self.accounts.files.victim(&rule).transpose() else { continue };
             self.faults.by = fault.by;
             let victim = victim.context("reading the count of writes");
-            let crashed = victim.and_then(|pod| self.crash_and_record(pod_of(&pod), container.clone()));
+            let crashed = victim.and_then(|pod| self.crash_and_record(Endpoint::of_pod(&pod), container.clone()));
             let ended = self.faults.end(|other| other.id == rule.id);
             if let Err(error) = self.execute_ends(&ended).and(crashed) {
                 self.notify(Notice::Failed { message: format!("fault {}: {error:#}", rule.id) });
@@ -106,9 +106,4 @@ impl Launcher {
 fn rule_of(fault: &Fault) -> Option<AccountRule> {
     let FaultKind::OfAccount { account, fault: own } = &fault.kind else { return None };
     Some(AccountRule { id: fault.id, account: account.clone(), fault: own.clone() })
-}
-
-fn pod_of(key: &str) -> Endpoint {
-    let (namespace, name) = key.split_once('/').unwrap_or_default();
-    Endpoint::Pod { namespace: namespace.to_owned(), name: name.to_owned() }
 }

@@ -40,8 +40,7 @@ impl Launcher {
         let mut running = Vec::new();
         for fact in self.facts()? {
             let Observation::Started { pod, container, dir, .. } = fact else { continue };
-            let Some((namespace, name)) = pod.split_once('/') else { continue };
-            let pod = Endpoint::Pod { namespace: namespace.to_owned(), name: name.to_owned() };
+            let pod = Endpoint::of_pod(&pod);
             if pods.contains(&pod)
                 && let Some(file) = ShimFile::read_of_boot(&dir, &self.parts.file.host_boot_id)
                     .with_context(|| format!("reading {}", dir.display()))?

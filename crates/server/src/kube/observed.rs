@@ -5,8 +5,8 @@ use super::failure::Failure;
 use super::route::{self, Path};
 use super::{Call, PATIENCE, Request, Response};
 use crate::registry::{At, Snapshot, Written};
-use api::ApiError;
 use api::kinds::Verb;
+use api::reason;
 use domain::id::Revision;
 use hyper::{Method, StatusCode};
 use instruments::{AccountFault, AccountRule, AccountRules, ApiRequest};
@@ -52,7 +52,7 @@ impl Observed {
     /// Serves the request, with the faults of its account.
     pub(super) async fn serve(self: Arc<Self>, call: Call, request: &mut Request) -> Result<Response, Failure> {
         let result = if request.method() != Method::GET && self.is_of_victim() {
-            Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", "a fault is killing this pod"))
+            Err(unavailable("a fault is killing this pod"))
         } else {
             call.route(request).await
         };
@@ -131,25 +131,25 @@ impl Drop for Observed {
 
 impl Call {
     /// The objects for a list or for the beginning of a watch. Only a fault makes them older than the state of this server.
-    pub(super) async fn snapshot(&self, verb: Verb, resource: &Resource, at: At) -> Result<Snapshot, ApiError> {
+    pub(super) async fn snapshot(&self, verb: Verb, resource: &Resource, at: At) -> Result<Snapshot, Failure> {
         let registry = &self.kube.registry;
-        if let Some(observed) = self.observed.as_ref().filter(|_| at == At::Any)
-            && let Some((id, revision)) = observed.stale_view()
-        {
-            match registry.snapshot(&self.context, verb, resource, At::Exactly(revision)).await {
-                Ok(stale) => {
-                    let mut request = observed.lock();
-                    request.fault = Some(id);
-                    request.revision = revision.0;
-                    return Ok(stale);
-                }
-                // The client has not asked for that revision, so it must not get this error. The fault counts as not hit.
-                Err(error) => {
-                    tracing::warn!(reason = error.message(), "this server cannot show the stale view of a fault")
-                }
+        let observed = self.observed.as_ref().filter(|_| at == At::Any);
+        let Some((observed, (id, revision))) = observed.and_then(|one| Some((one, one.stale_view()?))) else {
+            return Ok(registry.snapshot(&self.context, verb, resource, at).await?);
+        };
+        let stale = match registry.snapshot(&self.context, verb, resource, At::Exactly(revision)).await {
+            // The client has not asked for that revision, so it must not get 410. The fault counts as not hit.
+            Err(error) if error.reason() == reason::COMPACTED => {
+                return Err(unavailable(&format!(
+                    "fault {id} asks for a stale view of revision {revision}, which this server no longer has"
+                )));
             }
-        }
-        registry.snapshot(&self.context, verb, resource, at).await
+            result => result?,
+        };
+        let mut request = observed.lock();
+        request.fault = Some(id);
+        request.revision = revision.0;
+        Ok(stale)
     }
 }
 
@@ -186,6 +186,10 @@ impl Gate {
             .record();
         Passage::Expired
     }
+}
+
+fn unavailable(message: &str) -> Failure {
+    Failure::new(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", message)
 }
 
 fn rules_for(files: &AccountRules, request: &ApiRequest) -> Vec<AccountRule> {

@@ -1,5 +1,6 @@
 //! The faults of service accounts: their names, and the parts of their commands that only a cluster can resolve.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use client::Client;
@@ -12,6 +13,7 @@ use local_cluster::FaultKind;
 
 use super::injection::Injection;
 use crate::error::CliError;
+use crate::output::print;
 use crate::past;
 use crate::past::moment::Moment;
 use crate::past::objects::Renderer;
@@ -89,10 +91,13 @@ pub(super) async fn resolve(
     let state = &trace.log.end;
     check_exists(state, &account)?;
     match injection {
-        Injection::Crash { after: Some(write), .. } => write.resource = resource_name(state, &write.resource)?,
-        Injection::Lag(view) => view.kind = resource_name(state, &view.kind)?,
+        Injection::Crash { after: Some(write), container, .. } => {
+            write.resource = resource_name(state, &write.resource, &write.subresource)?;
+            container.iter().try_for_each(|name| check_has_container(state, &account, name))?;
+        }
+        Injection::Lag(view) => view.kind = resource_name(state, &view.kind, "")?,
         Injection::Stale { view, at } => {
-            view.kind = resource_name(state, &view.kind)?;
+            view.kind = resource_name(state, &view.kind, "")?;
             let moment = at.parse().map_err(|error| CliError::usage(format!("--at: {error}")))?;
             let revision = trace.state_after(trace.find(moment)?.count).revision.0;
             check_is_kept(client, &view.kind, revision).await?;
@@ -103,11 +108,31 @@ pub(super) async fn resolve(
     Ok(())
 }
 
-/// The name that requests have for the kind that a word names, such as `statefulsets.apps` for `sts`.
-fn resource_name(state: &State, word: &str) -> Result<String, CliError> {
+/// The name that requests have for the kind that a word names, such as `statefulsets.apps` for `sts`. The kind must have the
+/// subresource, unless that is empty.
+fn resource_name(state: &State, word: &str, subresource: &str) -> Result<String, CliError> {
     let resource = Renderer::default().kind_named(state, word);
     let resource = resource.ok_or_else(|| CliError::refused(format!("the cluster has no kind {word:?}")))?;
-    Ok(resource.row.qualify(&resource.row.plural))
+    let name = resource.row.qualify(&resource.row.plural);
+    if !subresource.is_empty() && !resource.subresources().contains(&subresource) {
+        return Err(CliError::refused(format!("{name} have no subresource {subresource:?}")));
+    }
+    Ok(name)
+}
+
+/// An account without pods passes, because the fault may wait for its first pod.
+fn check_has_container(state: &State, account: &str, wanted: &str) -> Result<(), CliError> {
+    let names: BTreeSet<&str> = state
+        .pods
+        .iter()
+        .filter(|(key, pod)| account.split_once('/') == Some((key.namespace.as_str(), pod.template.account())))
+        .flat_map(|(_, pod)| pod.template.every_container().map(|container| container.name.as_str()))
+        .collect();
+    if names.is_empty() || names.contains(wanted) {
+        return Ok(());
+    }
+    let names = print::some_names(names);
+    Err(CliError::refused(format!("the pods of the account {account} have no container {wanted:?}, only {names}")))
 }
 
 /// The files of a server reach further back than its memory, from which it serves lists.
