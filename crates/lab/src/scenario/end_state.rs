@@ -7,7 +7,7 @@ use cli::past::objects::{Renderer, fields_of};
 use cli::past::spans::object_name;
 use cli::past::trace::Trace;
 use domain::id::Key;
-use domain::record::Record;
+use domain::record::{Record, Value as Typed};
 use domain::{Event, ObjectKind, State};
 use resources::Resource;
 use serde_json::Value;
@@ -37,6 +37,13 @@ pub(crate) struct Object {
     pub(crate) exists: bool,
     resource: Arc<Resource>,
     last: Record,
+}
+
+impl Object {
+    /// Whether it is a deleted pod that its node has yet to end.
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.exists && matches!(&self.last.value, Typed::Pod(pod) if pod.deletion.is_some() && pod.end.is_none())
+    }
 }
 
 impl EndState {

@@ -42,6 +42,7 @@ pub(super) struct Ending {
 struct Object {
     creations: usize,
     exists: bool,
+    is_stopping: bool,
     is_generated: bool,
     /// It belongs to the cluster, or to a workload. It counts only for patterns.
     is_left_out: bool,
@@ -52,7 +53,7 @@ impl Ending {
     /// `account` is that of the operator, whose own pods may not be ready yet after a fault.
     pub(super) fn of(trace: &Trace, account: &str) -> Self {
         let end = EndState::of(trace);
-        let account = account.rsplit('/').next().unwrap_or_default();
+        let (namespace, account) = account.split_once('/').unwrap_or_default();
         let compared = end.objects.iter().filter(|(_, object)| is_compared(object.kind));
         let object = |(name, object): (&String, &end_state::Object)| {
             let json = end.json(object);
@@ -63,12 +64,20 @@ impl Ending {
             let is_left_out = is_pod_or_workload && WORKLOADS.into_iter().any(is_owned_by)
                 || is_of_load(object.kind, metadata["name"].as_str().unwrap_or_default());
             let is_generated = metadata["generateName"].is_string() && !is_owned_by("StatefulSet");
-            let is_operator = [spec, &spec["template"]["spec"]].iter().any(|pod| pod["serviceAccountName"] == account);
+            let is_operator = metadata["namespace"] == namespace
+                && [spec, &spec["template"]["spec"]].iter().any(|pod| pod["serviceAccountName"] == account);
             let mut fields = end_state::fields(json);
             fields.retain(|path, _| is_field_compared(object.kind, path, is_operator));
             (
                 name.clone(),
-                Object { creations: object.creations, exists: object.exists, is_generated, is_left_out, fields },
+                Object {
+                    creations: object.creations,
+                    exists: object.exists,
+                    is_stopping: object.is_stopping(),
+                    is_generated,
+                    is_left_out,
+                    fields,
+                },
             )
         };
         let secrets = values_in_log(trace).into_iter().map(|value| value.bytes).collect();
@@ -77,6 +86,10 @@ impl Ending {
 
     fn count(&self, prefix: &str) -> usize {
         self.objects.iter().filter(|(name, object)| name.starts_with(prefix) && object.exists).count()
+    }
+
+    fn creations(&self, prefix: &str) -> usize {
+        self.objects.iter().filter(|(name, _)| name.starts_with(prefix)).map(|(_, object)| object.creations).sum()
     }
 }
 
@@ -146,7 +159,10 @@ pub(super) fn differences(plain: &[Ending], run: &Ending) -> Vec<ObjectClaim> {
     for prefix in prefixes {
         let count =
             agreed(plain.iter().map(|ending| ending.count(&prefix))).filter(|count| *count != run.count(&prefix));
-        claims.push(ObjectClaim { object: format!("{prefix}*"), count, ..ObjectClaim::default() });
+        // A claim that was replaced has lost its data. Other such objects, like jobs, may be created any number of times.
+        let max_creations = agreed(plain.iter().map(|ending| ending.creations(&prefix)))
+            .filter(|most| prefix.starts_with("persistentvolumeclaim/") && *most < run.creations(&prefix));
+        claims.push(ObjectClaim { object: format!("{prefix}*"), count, max_creations, ..ObjectClaim::default() });
     }
     // A report hides only the Secrets of its own run, so no expectation may bring in those of another.
     let foreign =
@@ -191,7 +207,7 @@ fn difference(name: &str, expected: &[&Object], found: &Object) -> ObjectClaim {
     let is_missing = !found.exists && expected.iter().all(|one| one.exists);
     claim.min_creations = creations.filter(|count| *count > found.creations && !is_missing);
     let is_going = |object: &Object| object.exists && object.fields.contains_key(DELETION);
-    if expected.iter().any(|one| is_going(one)) || name.starts_with("pod/") && is_going(found) {
+    if expected.iter().any(|one| is_going(one)) || found.is_stopping {
         return claim;
     }
     match agreed(expected.iter().map(|one| one.exists)) {
@@ -240,7 +256,7 @@ mod tests {
 
     use super::*;
 
-    /// Each object is its name, followed by `again`, `gone` or `PATH=VALUE`.
+    /// Each object is its name, followed by `again`, `gone`, `stopping` or `PATH=VALUE`.
     fn ending(text: &str) -> Ending {
         let object = |line: &str| {
             let words: Vec<&str> = line.split(' ').collect();
@@ -248,6 +264,7 @@ mod tests {
             let object = Object {
                 creations: 1 + usize::from(words.contains(&"again")),
                 exists: !words.contains(&"gone"),
+                is_stopping: words.contains(&"stopping"),
                 fields: fields.map(|(path, value)| (path.to_owned(), value.to_owned())).collect(),
                 ..Object::default()
             };
@@ -279,6 +296,19 @@ mod tests {
             ),
             ("k/a-x1", "k/a-x2", "k/a-y3; k/a-y4", &json!({"object": "k/a-*", "count": 1})),
             ("k/a-x1", "k/a-x2", "k/a-y3", &none),
+            (
+                "persistentvolumeclaim/a-1",
+                "persistentvolumeclaim/a-2",
+                "persistentvolumeclaim/a-3 gone; persistentvolumeclaim/a-4",
+                &json!({"object": "persistentvolumeclaim/a-*", "maxCreations": 1}),
+            ),
+            ("pod/a gone", "pod/a gone", "pod/a stopping metadata.deletionTimestamp=present", &none),
+            (
+                "pod/a gone",
+                "pod/a gone",
+                "pod/a metadata.deletionTimestamp=present",
+                &json!({"object": "pod/a", "count": 0}),
+            ),
             ("k/a again", "k/a again", "k/a", &json!({"object": "k/a", "minCreations": 2})),
             ("k/a gone", "k/a gone", "", &json!({"object": "k/a", "minCreations": 1})),
             ("k/a x=2.1.1.0", "k/a x=2.1.1.0", "k/a x=2.1.2.0", &json!({"object": "k/a", "fields": {"x": "2.1.1.0"}})),

@@ -19,7 +19,7 @@ use cli::output::print;
 use cli::past::trace::{Facts, Trace};
 use serde_json::{Value, json};
 
-use self::alarm::Symptoms;
+use self::alarm::{Attempt, Proof, Symptoms};
 use self::baseline::Ending;
 use self::plans::{FaultPlan, Planner};
 use self::tally::{Fate, Tally};
@@ -69,18 +69,12 @@ impl Order {
     }
 }
 
-/// A plan whose run has ended otherwise.
-struct Alarm {
-    plan: FaultPlan,
-    trial: Trial,
-}
-
 /// The purpose of a run.
 enum Task {
     Try(FaultPlan),
     /// A further plain run. It waits for the operator as the plans do, and may show that an alarm is noise.
-    Control(Alarm),
-    Repeat(Alarm),
+    Control(Attempt),
+    Repeat(Attempt),
 }
 
 struct Finding {
@@ -98,8 +92,11 @@ struct Hunt<'a> {
     operator: Operator,
     /// True until a control has taught nothing new.
     needs_control: bool,
+    /// The resources of which the steps leave no object.
+    deleted_for_good: Vec<String>,
     plans: VecDeque<FaultPlan>,
-    alarms: VecDeque<Alarm>,
+    /// The attempts that have ended otherwise than the plain runs.
+    alarms: VecDeque<Attempt>,
     /// By the number of the run.
     running: BTreeMap<usize, Task>,
     findings: Vec<Finding>,
@@ -115,6 +112,7 @@ pub(super) async fn search(order: &Order, runner: &mut Runner) -> Result<bool, C
         plain_ends: Vec::new(),
         operator: order.operator.clone(),
         needs_control: true,
+        deleted_for_good: Vec::new(),
         plans: VecDeque::new(),
         alarms: VecDeque::new(),
         running: BTreeMap::new(),
@@ -185,11 +183,8 @@ impl Hunt<'_> {
                 Err(reason) => print::sentence(&format!("left out: {kind} ({reason})")),
             }
         }
-        for resource in planner.deleted_for_good() {
-            print::note(format!(
-                "note: the steps delete all {resource}, so the fields of what goes with them are not compared; search without that step, too"
-            ));
-        }
+        self.deleted_for_good = planner.deleted_for_good().cloned().collect();
+        self.print_gaps();
         ranked.sort_by_key(|(rank, _)| *rank);
         self.plans = ranked.into_iter().map(|(_, plan)| plan).collect();
         if self.plans.is_empty() {
@@ -246,7 +241,7 @@ impl Hunt<'_> {
     }
 
     /// It lasts longer than the run of the alarm, because an operator may do something merely after some time.
-    fn control_for(&self, alarm: &Alarm) -> Plan {
+    fn control_for(&self, alarm: &Attempt) -> Plan {
         let mut scenario = self.with_operator(self.runner.draft.steps().to_vec(), 1);
         let rest_ms = self.order.rest_ms.max(length_ms(&alarm.trial.run.facts));
         scenario.fields.insert("rest".to_owned(), time(rest_ms).into());
@@ -275,17 +270,19 @@ impl Hunt<'_> {
         self.start(scenario, Task::Try(plan))
     }
 
-    fn symptoms(&self, trial: &Trial, plan: &FaultPlan) -> Symptoms {
-        Symptoms::of(trial, plan, &self.plain_ends, &self.operator.account)
+    fn symptoms(&self, attempt: &Attempt) -> Symptoms {
+        Symptoms::of(attempt, &self.plain_ends, self.runner.draft.steps())
     }
 
     fn on_try(&mut self, plan: FaultPlan, trial: Trial) -> Result<(), CliError> {
-        let names = self.symptoms(&trial, &plan).names();
+        let attempt = Attempt::new(plan, trial, &self.operator.account);
+        let names = self.symptoms(&attempt).names();
         if !names.is_empty() {
-            self.runner.tell(&trial, &format!("{}. Alarm: {}", plan.title, summary(&names)));
-            self.alarms.push_back(Alarm { plan, trial });
+            self.runner.tell(&attempt.trial, &format!("{}. Alarm: {}", attempt.plan.title, summary(&names)));
+            self.alarms.push_back(attempt);
             return Ok(());
         }
+        let Attempt { plan, trial, .. } = attempt;
         let (fate, words) = match trial.conclusion {
             Conclusion::Passed if trial.run.facts.lacks_first_batches => {
                 (Fate::Undecided, "Undecided: its log is incomplete")
@@ -306,8 +303,8 @@ impl Hunt<'_> {
     }
 
     /// Closes an alarm by what is known by now, or starts the next run for it.
-    fn examine(&mut self, alarm: Alarm, with_control: bool) -> Result<(), CliError> {
-        let symptoms = self.symptoms(&alarm.trial, &alarm.plan);
+    fn examine(&mut self, alarm: Attempt, with_control: bool) -> Result<(), CliError> {
+        let symptoms = self.symptoms(&alarm);
         let (names, number) = (symptoms.names(), alarm.trial.number);
         if names.is_empty() {
             print::sentence(&format!("the alarm of run {number} is noise: runs without faults differ in that, too"));
@@ -327,12 +324,12 @@ impl Hunt<'_> {
         }
     }
 
-    fn on_control(&mut self, alarm: Alarm, control: Trial) -> Result<(), CliError> {
+    fn on_control(&mut self, alarm: Attempt, control: Trial) -> Result<(), CliError> {
         self.runner.tell(&control, &format!("no fault. {}", control.headline));
         let has_passed = control.conclusion == Conclusion::Passed;
         // The first runs were too short to show a slow heartbeat.
         let is_only_restless = control.run.facts.operator_unrest.is_some() && control.refuted.len() == 1;
-        let (names, ignored) = (self.symptoms(&alarm.trial, &alarm.plan).names(), self.operator.ignored.len());
+        let (names, ignored) = (self.symptoms(&alarm).names(), self.operator.ignored.len());
         if has_passed || is_only_restless {
             self.learn(&control)?;
         }
@@ -340,23 +337,27 @@ impl Hunt<'_> {
             return self.refuse_plain(&control);
         }
         control.remove()?;
-        self.needs_control = !has_passed || self.symptoms(&alarm.trial, &alarm.plan).names() != names;
+        self.needs_control = !has_passed || self.symptoms(&alarm).names() != names;
         self.examine(alarm, !has_passed)
     }
 
-    fn on_repeat(&mut self, Alarm { plan, trial: first }: Alarm, repeat: Trial) -> Result<(), CliError> {
-        let again = self.symptoms(&repeat, &plan).names();
-        let mut symptoms = self.symptoms(&first, &plan).names();
-        let is_repeated = repeat.conclusion == Conclusion::Wrong && symptoms.iter().any(|name| again.contains(name));
+    fn on_repeat(&mut self, first: Attempt, repeat: Trial) -> Result<(), CliError> {
+        let repeat = Attempt::new(first.plan.clone(), repeat, &self.operator.account);
+        let [before, again] = [&first, &repeat].map(|attempt| self.symptoms(attempt).names());
+        let (plan, first, repeat) = (first.plan, first.trial, repeat.trial);
+        let common: Vec<String> = before.iter().filter(|name| again.contains(name)).cloned().collect();
+        let is_repeated = repeat.conclusion == Conclusion::Wrong && !common.is_empty();
         let words = if is_repeated { "The alarm has come again" } else { "The alarm has not come again" };
         self.runner.tell(&repeat, &format!("repeat of run {}. {words}", first.number));
-        // A lost write is a proof, however rare it is.
-        if !is_repeated && !first.is_grave {
-            repeat.remove()?;
-            return self.close(&plan, first, Fate::Undecided);
-        }
-        symptoms.retain(|name| !is_repeated || again.contains(name));
-        let (shown, count) = if is_repeated { (&repeat, 2) } else { (&first, 1) };
+        let (shown, symptoms, count) = match Proof::of(is_repeated, [first.is_grave, repeat.is_grave]) {
+            Some(Proof::Both) => (&repeat, common, 2),
+            Some(Proof::First) => (&first, before, 1),
+            Some(Proof::Repeat) => (&repeat, again, 1),
+            None => {
+                repeat.remove()?;
+                return self.close(&plan, first, Fate::Undecided);
+            }
+        };
         let note = format!(
             "this has happened in {count} of 2 runs with the fault ({}), and in none of {} runs without it",
             plan.title,
@@ -373,6 +374,14 @@ impl Hunt<'_> {
         self.close(&plan, first, Fate::Failed)
     }
 
+    fn print_gaps(&self) {
+        for resource in &self.deleted_for_good {
+            print::sentence(&format!(
+                "not covered: damage that the deletion of all {resource} removes; search without that step, too"
+            ));
+        }
+    }
+
     fn print_result(&self) {
         self.tally.print();
         let open = self.alarms.len() + self.running.values().filter(|task| !matches!(task, Task::Try(_))).count();
@@ -384,6 +393,7 @@ impl Hunt<'_> {
                 "nothing found: {} of {planned} plans have passed",
                 self.tally.count(Fate::Passed)
             ));
+            self.print_gaps();
         }
         for Finding { path, plan, symptoms } in &self.findings {
             print::sentence(&format!("{}: {}: {}", path.display(), plan.title, summary(symptoms)));

@@ -234,7 +234,7 @@ impl<'a> Planner<'a> {
         // The operator does nothing meanwhile, so no step may wait for it. A command in a container may write data.
         for index in first.step + 1..=last.step {
             let mut step = self.steps[index].clone();
-            if self.is_edit(index) || step["do"].to_string().split([' ', '"']).any(|word| word == "exec") {
+            if self.is_edit(index) || has_word(&step, "exec") {
                 take_timing(&mut step);
                 steps.push(step);
             }
@@ -256,14 +256,24 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// Lets these steps fail, and the conditions of the next one. After two edits that undo each other, the operator may have nothing
-/// to do, so the states that they wait for need not come.
-fn excuse_waits(steps: &mut Vec<Value>, mut range: std::ops::Range<usize>) {
-    if steps.get(range.end).is_some_and(|next| !next["when"].is_null()) {
-        insert_before(steps, range.end, idle_step());
-        range.end += 1;
+/// Lets the waits among these steps fail, and the conditions of these and of the next one. After two edits that undo each other, the
+/// operator may have nothing to do, so the states that they wait for need not come. Any other step may check the data, and must pass.
+fn excuse_waits(steps: &mut Vec<Value>, range: std::ops::Range<usize>) {
+    for index in (range.start..steps.len().min(range.end + 1)).rev() {
+        let step = &steps[index];
+        let is_wait = (has_word(step, "wait") || has_word(step, "rollout")) && !has_word(step, "exec");
+        if !(is_wait && range.contains(&index)) {
+            if step["when"].is_null() {
+                continue;
+            }
+            insert_before(steps, index, idle_step());
+        }
+        steps[index]["mayFail"] = true.into();
     }
-    steps[range].iter_mut().for_each(|step| step["mayFail"] = true.into());
+}
+
+fn has_word(step: &Value, wanted: &str) -> bool {
+    step["do"].to_string().split([' ', '"']).any(|word| word == wanted)
 }
 
 /// A step that only marks a moment.
@@ -348,6 +358,15 @@ mod tests {
         excuse_waits(&mut steps, 0..1);
         let expected =
             json!([{"do": "wait", "mayFail": true}, {"when": "a", "do": "get pods", "mayFail": true}, {"do": "edit"}]);
+        assert_eq!(json!(steps), expected);
+    }
+
+    #[test]
+    fn a_check_of_the_data_is_never_excused() {
+        let mut steps = vec![json!({"do": "exec a -- wait"}), json!({"when": "a", "do": "get cm a"})];
+        excuse_waits(&mut steps, 0..2);
+        let expected =
+            json!([{"do": "exec a -- wait"}, {"when": "a", "do": "get pods", "mayFail": true}, {"do": "get cm a"}]);
         assert_eq!(json!(steps), expected);
     }
 
