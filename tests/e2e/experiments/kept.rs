@@ -89,7 +89,7 @@ fn a_run_that_is_killed_leaves_no_cluster_and_no_earlier_results() {
     run.kill().unwrap();
     run.wait_in_time().unwrap();
     assert!(eventually(PATIENCE, || names_in(&place) == ["long.yaml", "results.xml"]), "{:?}", names_in(&place));
-    assert!(read(&place, "results.xml").contains("the process has ended before the run"));
+    assert!(read(&place, "results.xml").contains("holdfast was killed before the run had a result"));
 }
 
 #[test]

@@ -101,6 +101,14 @@ fn a_search_is_undecided_if_its_runs_are() {
 }
 
 #[test]
+fn a_failed_setup_is_shown_with_its_output_and_the_file_of_the_user() {
+    let place = place_with(&format!("{STORE}\nsetup: [{{do: get storageclasses, prints: nothing}}]\n"));
+    let said = alone(&place, "experiment search mine.yaml");
+    assert!(said.code == Some(3) && said.stderr.contains("dir.holdfast.dev"), "{said:#?}");
+    assert!(said.stdout.contains("mine.yaml: line"), "{said:#?}");
+}
+
+#[test]
 fn an_interrupted_shrinking_keeps_its_best_result_and_nothing_else() {
     let place = place_with(PADDED);
     let saved = place.file("mine-found.yaml", "");

@@ -118,7 +118,8 @@ pub(super) async fn run_source(
 
 /// A process that is killed leaves the results that it has, and none of an earlier process.
 fn write_unfinished(results: &Results, source: &Source, finished: &[Suite]) -> Result<(), CliError> {
-    let unfinished = Suite::not_started(&source.name(), &CliError::refused("the process has ended before the run"));
+    let unfinished =
+        Suite::not_started(&source.name(), &CliError::refused("holdfast was killed before the run had a result"));
     write_junit(results, &[finished, &[unfinished]].concat())
 }
 

@@ -17,7 +17,7 @@ use crate::scenario::{Scenario, inputs, manifests, needs, writing};
 pub(super) struct Draft {
     /// It has the path under which a finding is saved, and the values of `--with` in its text.
     source: Source,
-    original: PathBuf,
+    pub(super) original: PathBuf,
     /// The path of the first finding, without a number.
     first_path: PathBuf,
     steps: Vec<Value>,

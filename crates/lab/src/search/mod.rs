@@ -133,7 +133,7 @@ async fn search(args: &Search, runner: &mut Runner, mut targets: Targets) -> Res
     }
     if !control.has_judged_loads || control.conclusion == Conclusion::Wrong {
         runner.keep(&control)?;
-        return Err(CliError::refused("the run without faults must pass first"));
+        return Err(control.refusal("the run without faults must pass first"));
     }
     targets.learn(&control.run.trace(), args.selector.is_some())?;
     control.remove()?;

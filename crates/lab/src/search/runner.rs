@@ -129,6 +129,9 @@ impl Runner {
 
     /// Prints the line of a run.
     pub(super) fn tell(&self, trial: &Trial, text: &str) {
+        // A run has the name of the file that a finding would get. A mistake in its setup is one of the user's file.
+        let [own, given] = [&trial.run.source.path, &self.draft.original].map(|path| path.display().to_string());
+        let text = if trial.run.never_began { text.replacen(&own, &given, 1) } else { text.to_owned() };
         print::sentence(&format!("run {} ({}): {text}", trial.number, self.progress()));
     }
 

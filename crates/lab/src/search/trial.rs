@@ -25,6 +25,7 @@ pub(super) const OUTPUT_FILE: &str = "output";
 /// Pods are asked for their roles every few seconds, so an answer counts for so long.
 const ROLE_LASTS_MS: u64 = 5_000;
 const HEADLINE_CHARS_MAX: usize = 200;
+const OUTPUT_LINES_MAX: usize = 5;
 
 pub(super) struct Trial {
     pub(super) number: usize,
@@ -103,6 +104,15 @@ impl Trial {
     pub(super) fn summary(&self) -> String {
         let verbs: Vec<&str> = self.hits.iter().map(|hit| &*hit.verb).collect();
         format!("{}. {}", if verbs.is_empty() { "no fault".to_owned() } else { verbs.join(", ") }, self.headline)
+    }
+
+    /// The error for a run without faults that has not passed, with the last lines of the step at which it broke off.
+    pub(super) fn refusal(&self, message: &str) -> CliError {
+        let facts = &self.run.facts;
+        let failed = facts.steps.last().or(facts.setup.last()).filter(|step| step.error.is_some());
+        let lines: Vec<&str> = failed.into_iter().flat_map(|step| step.output.lines()).collect();
+        let details = lines[lines.len().saturating_sub(OUTPUT_LINES_MAX)..].iter().map(ToString::to_string).collect();
+        CliError { details, ..CliError::refused(message) }
     }
 
     /// Removes its files, unless they have been moved to the kept runs.

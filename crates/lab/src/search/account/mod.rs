@@ -158,7 +158,7 @@ impl Hunt<'_> {
 
     fn refuse_plain(&self, trial: &Trial) -> Result<(), CliError> {
         self.runner.keep(trial)?;
-        Err(CliError::refused("each run without faults must pass"))
+        Err(trial.refusal("each run without faults must pass"))
     }
 
     fn learn(&mut self, plain: &Trial) -> Result<(), CliError> {
