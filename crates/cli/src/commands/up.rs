@@ -207,7 +207,7 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
         return Err(error);
     }
     let client = connect_to(running.cluster())?;
-    let _controller = crate::fault_objects::control(data_dir);
+    let controller = crate::fault_objects::control(data_dir);
     let setting_up = async {
         if let Response::Status(status) = running.ask(Request::Status).await? {
             warn_of_ended_processes(&status);
@@ -225,7 +225,7 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
         // The launcher gets the same signal, and ends the cluster.
         _ = terminal::wait_for_signal() => {}
     }
-    live_report::supervise(running).await?;
+    live_report::supervise(running, controller).await?;
     // `down --purge` in another terminal removes it.
     let is_kept = data_dir.join(cluster_file::NAME).exists();
     print::note(format!("the cluster is stopped; its data is {}", if is_kept { "kept" } else { "removed" }));

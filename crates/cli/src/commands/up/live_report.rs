@@ -9,6 +9,7 @@ use api::v1;
 use client::{Client, ClusterAddress, Resource, Watch, objects};
 use local_cluster::{Notice, Running};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 use tonic::Code;
 
@@ -26,22 +27,22 @@ const LINES_MAX: usize = 4;
 /// The pause before the pods are listed again, after no server went on with the watch.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// Reports what happens until the cluster is stopped, by `down` or by a signal to this process.
-pub(super) async fn supervise(running: Running) -> Result<(), CliError> {
+/// Reports what happens until the cluster is stopped, by `down` or by a signal to this process. `watchers` are the tasks that
+/// watch the cluster. They end when it begins to stop, or they would report its servers and nodes as lost.
+pub(super) async fn supervise(running: Running, mut watchers: JoinSet<()>) -> Result<(), CliError> {
     let (sender, changes) = unbounded_channel();
     let address = ClusterAddress::Directory(running.layout().root().to_owned());
-    let watching = tokio::spawn(report_holds(address, sender.clone())).abort_handle();
+    watchers.spawn(report_holds(address, sender.clone()));
     let supervising = async move {
         let supervised = running.supervise(|notice| {
             if *notice == Notice::Stopping {
-                // Nodes that are stopped are unreachable, too, and that is no news.
-                watching.abort();
+                watchers.abort_all();
             }
             // The receiver exists as long as a sender does.
             let _ = sender.send(Change::from(notice));
         });
         let ended = supervised.await;
-        watching.abort();
+        watchers.abort_all();
         drop(sender);
         ended
     };
