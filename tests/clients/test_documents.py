@@ -41,7 +41,7 @@ def test_python(cluster, tmp_path):
 
 def test_operators(tmp_path):
     text = (ROOT / "docs" / "guide" / "operators.md").read_text()
-    [python], [go], [fault] = (
+    [python], [go], [fault, _scenario] = (
         re.findall(rf"^```{name}\n(.*?)^```", text, re.DOTALL | re.MULTILINE) for name in ("python", "go", "yaml")
     )
     (tmp_path / "test_example.py").write_text(python)
