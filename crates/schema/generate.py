@@ -35,7 +35,7 @@ KINDS = {
     "api/policy/v1": "Eviction PodDisruptionBudget",
     "api/rbac/v1": "ClusterRole ClusterRoleBinding Role RoleBinding",
     "api/scheduling/v1": "PriorityClass",
-    "api/storage/v1": "CSIDriver StorageClass VolumeAttachment",
+    "api/storage/v1": "CSIDriver CSINode StorageClass VolumeAttachment",
     "apiextensions_apiserver/pkg/apis/apiextensions/v1": "CustomResourceDefinition",
 }
 SCALARS = {

@@ -19,10 +19,10 @@ const MISTAKES: [(&str, &str, &str); 8] = [
     ("  selector:", "  selector", "8:3: "),
     (
         "    spec:\n      containers:",
-        "    spec:\n      hostPID: true\n      containers:",
-        "16:7: `hostPID` is not supported here: a pod may not reach the processes of the machine (in spec.template.spec)",
+        "    spec:\n      hostIPC: true\n      containers:",
+        "16:7: `hostIPC` is not supported here: a pod may not reach the processes of the machine (in spec.template.spec)",
     ),
-    ("mountPath: /usr", "mountPropagation: /usr", "`mountPropagation` is not supported here: "),
+    ("mountPath: /usr", "recursiveReadOnly: /usr", "`recursiveReadOnly` is not supported here: "),
 ];
 
 #[test]

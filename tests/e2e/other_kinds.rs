@@ -111,7 +111,7 @@ fn a_deployment_is_applied_shown_scaled_and_restarted() {
     for line in ["rollout undo deploy/web", "set image deploy/web a=b"] {
         fails(&cluster, line, "use kubectl");
     }
-    fails(&cluster, "get csinodes", "not supported here");
+    fails(&cluster, "get volumeattributesclasses", "not supported here");
 }
 
 #[test]
@@ -167,13 +167,16 @@ fn manifests_are_checked_whole_and_namespaces_come_first_and_go_last() {
 
     cluster.file(
         "shop.yaml",
-        &format!("{SHOP}---\n{{apiVersion: storage.k8s.io/v1, kind: CSINode, metadata: {{name: once}}}}"),
+        &format!("{SHOP}---\n{{apiVersion: storage.k8s.io/v1, kind: VolumeAttributesClass, metadata: {{name: once}}}}"),
     );
     let said = run(&cluster, "apply -f shop.yaml");
     let created = "namespace/shop created\nconfigmap/settings created\nnetworkpolicy.networking.k8s.io/closed created\n\
                    clusterrole.rbac.authorization.k8s.io/reader created\n";
     assert_eq!((said.code, said.stdout.as_str()), (Some(1), created), "{said:#?}");
-    assert!(said.stderr.contains("warning: ") && said.stderr.contains("CSINode \"once\" is skipped"), "{said:#?}");
+    assert!(
+        said.stderr.contains("warning: ") && said.stderr.contains("VolumeAttributesClass \"once\" is skipped"),
+        "{said:#?}"
+    );
     shows(&cluster, "get ns -l team=a", "NAME STATUS AGE shop Active");
     shows(&cluster, "describe netpol closed -n shop", "podSelector");
     ok(&cluster, "why netpol/closed -n shop");

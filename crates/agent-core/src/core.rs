@@ -45,6 +45,8 @@ pub struct AgentCore {
     /// The pods that the last registration listed as running. The control plane waits for the end of those that are not
     /// assigned.
     registered_pods: BTreeSet<Uid>,
+    /// Whether the description of the node has changed since the last registration.
+    is_registration_outdated: bool,
     shutdown: Option<Shutdown>,
     stepped_at_ms: u64,
     /// The last revision that was saved because of a heartbeat, and the time of that.
@@ -139,6 +141,7 @@ impl AgentCore {
             outbox: Outbox::default(),
             session: SessionState::Closed,
             registered_pods: BTreeSet::new(),
+            is_registration_outdated: false,
             shutdown: None,
             stepped_at_ms: 0,
             seen_saved: (Revision(0), 0),
@@ -163,6 +166,12 @@ impl AgentCore {
             Input::ShutDown { grace_ms } => self.on_shut_down(now_ms, grace_ms, &mut out),
             Input::FromServer(message) => self.on_server(now_ms, message, &mut out),
             Input::VolumeRemoved { volume, result } => self.on_volume_removed(now_ms, volume, result, &mut out),
+            Input::DriversChanged { drivers, labels } => {
+                let registration = &mut self.config.registration;
+                self.is_registration_outdated |= registration.csi_drivers != drivers || registration.labels != labels;
+                registration.csi_drivers = drivers;
+                registration.labels = labels;
+            }
             Input::PodCleaned { uid } => self.on_pod_cleaned(now_ms, uid),
             Input::AttachDone { uid, .. }
             | Input::Mounted { uid, .. }
@@ -496,7 +505,7 @@ impl AgentCore {
 
     fn advance(&mut self, now_ms: u64, out: &mut Vec<Output>) {
         let sources = ValueSources { config: &self.config, configs: &self.ledger.configs };
-        let facts = NodeFacts { fences: &self.ledger.fences, sources };
+        let facts = NodeFacts { fences: &self.ledger.fences, sources, is_shutting_down: self.shutdown.is_some() };
         self.pods.advance(now_ms, &facts, &mut self.outbox, out);
         let may_begin = self.pods.may_begin();
         for (volume, removal) in &mut self.removals {
@@ -509,7 +518,10 @@ impl AgentCore {
     }
 
     fn update_session(&mut self, now_ms: u64, out: &mut Vec<Output>) {
-        if self.session == SessionState::Open && self.is_former_boot_over() {
+        let is_assigned = matches!(self.session, SessionState::Registered { assigned: Some(_), .. });
+        if self.session == SessionState::Open && self.is_former_boot_over()
+            || is_assigned && self.is_registration_outdated
+        {
             self.register(now_ms, None, out);
         }
         match self.session {
@@ -533,6 +545,7 @@ impl AgentCore {
     }
 
     fn register(&mut self, now_ms: u64, inventory: Option<Inventory>, out: &mut Vec<Output>) {
+        self.is_registration_outdated = false;
         let mut registration = self.config.registration.clone();
         let is_noted =
             self.ledger.boot_id == registration.boot_id && self.ledger.directory_id == registration.directory_id;

@@ -3,9 +3,10 @@
 use crate::ledger::Ledger;
 use domain::agent::{AssignedPod, AssignedVolume, FromAgent, ToAgent, VolumeRemoval};
 use domain::config::Blob;
+use domain::csi::NodeDriver;
 use domain::event::Registration;
 use domain::id::{Name, NodeName, Uid, VolumeName};
-use domain::spec::{Hook, Probe};
+use domain::spec::{Hook, Labels, Probe};
 use domain::storage_client::MountReport;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -228,6 +229,8 @@ pub enum Input {
     /// The machine is shutting down: the pods must end within this time, and the control plane must receive that. If
     /// only the agent is being stopped, this input is not sent, and the pods keep running.
     ShutDown { grace_ms: u64 },
+    /// CSI drivers have registered or left. `labels` are all that the agent gives its node, with the topologies of drivers.
+    DriversChanged { drivers: Vec<NodeDriver>, labels: Labels },
     /// The result of [`Output::RemoveVolume`].
     VolumeRemoved { volume: VolumeName, result: Result<(), Failure> },
 }
@@ -267,7 +270,8 @@ pub enum Output {
     /// Send SIGTERM, and SIGKILL after the grace. A second request may shorten the grace. Answered by
     /// [`Input::ContainerExited`].
     StopContainer { uid: Uid, container: Name, grace_ms: u64 },
-    /// Kill all processes of the pod at once, then do the same as for [`Output::CleanPod`].
+    /// Kill all processes of the pod at once, then do the same as for [`Output::CleanPod`]. It does not wait for a CSI driver, and
+    /// may follow a `CleanPod` that does.
     KillPod { uid: Uid },
     /// Execute a probe once. Answered by [`Input::ProbeDone`].
     RunProbe { uid: Uid, container: Name, attempt: u32, kind: ProbeKind, probe: Probe },

@@ -6,7 +6,7 @@ use crate::limits::Limits;
 use crate::local::LocalVolumes;
 use crate::message::{Exit, FIRST_PROCESS, Failure, Input, LiveContainer, LivePod, Output};
 use crate::mounts::Mounts;
-use crate::sizes::Sizes;
+use crate::sizes::{Sizes, first_request};
 use crate::value_sources::ValueSources;
 use domain::agent::AssignedPod;
 use domain::command::PodReport;
@@ -30,6 +30,7 @@ pub const REMOVE_RETRY_MS: u64 = 5_000;
 pub(crate) struct NodeFacts<'a> {
     pub(crate) fences: &'a BTreeMap<VolumeName, Fence>,
     pub(crate) sources: ValueSources<'a>,
+    pub(crate) is_shutting_down: bool,
 }
 
 /// A pod that is assigned to this node, or that is still here without an assignment.
@@ -171,6 +172,17 @@ impl Pod {
         self.assigned.as_ref().is_some_and(|pod| pod.volumes.iter().any(|v| v.volume == *volume))
     }
 
+    /// Whether a CSI driver may have to unmount a volume of it.
+    pub(crate) fn needs_csi_driver(&self) -> bool {
+        self.is_here() && self.assigned.as_ref().is_some_and(|pod| pod.has_csi_volumes())
+    }
+
+    /// Whether it may be a running CSI driver that needs no other one.
+    pub(crate) fn may_serve_volumes(&self) -> bool {
+        self.stage == Stage::Active
+            && self.assigned.as_ref().is_some_and(|pod| pod.template.may_serve_volumes() && !pod.has_csi_volumes())
+    }
+
     pub(crate) fn refers_to(&self, configs: &BTreeSet<(ConfigKind, Key)>) -> bool {
         let refers = |pod: &Arc<AssignedPod>| !pod.configs().is_disjoint(configs);
         self.assigned.as_ref().is_some_and(refers)
@@ -182,6 +194,10 @@ impl Pod {
 
     /// Removes the assignment: the pod was replaced, force-deleted, or its end was acknowledged.
     pub(crate) fn unassign(&mut self) {
+        if self.stage == Stage::Cleaning && self.needs_csi_driver() {
+            // It is killed, which ends the wait for its driver. The next pod of that driver could not start before.
+            self.stage = Stage::Active;
+        }
         self.assigned = None;
     }
 
@@ -293,6 +309,7 @@ impl Pod {
             | Input::SessionClosed
             | Input::Receiving
             | Input::ShutDown { .. }
+            | Input::DriversChanged { .. }
             | Input::FromServer(_)
             | Input::AttachDone { .. }
             | Input::Mounted { .. }
@@ -428,8 +445,7 @@ impl Pod {
         fences: &BTreeMap<VolumeName, Fence>,
         out: &mut Vec<Output>,
     ) {
-        if let Some(volume) = unassigned_volume(pod) {
-            let message = format!("volume {volume} is not attached to this node yet");
+        if let Some(message) = volume_wait(pod) {
             self.failure = Failure { reason: Name::new("WaitingForVolume"), message };
             return;
         }
@@ -458,7 +474,7 @@ impl Pod {
         out.extend(pod.volumes.iter().map(|volume| Output::AttachVolume {
             uid: self.uid,
             pod: Arc::clone(pod),
-            volume: volume.clone(),
+            volume: first_request(volume),
         }));
     }
 
@@ -653,6 +669,14 @@ fn runs(pod: &AssignedPod) -> Vec<ContainerRun> {
 
 fn find<'a>(containers: &'a mut [ContainerRun], name: &Name) -> Option<&'a mut ContainerRun> {
     containers.iter_mut().find(|run| run.name() == name)
+}
+
+/// Why the volumes of a pod may not be attached yet.
+fn volume_wait(pod: &AssignedPod) -> Option<String> {
+    if !pod.volume_wait.as_str().is_empty() {
+        return Some(pod.volume_wait.to_string());
+    }
+    unassigned_volume(pod).map(|volume| format!("volume {volume} is not attached to this node yet"))
 }
 
 /// The name of a volume that a container mounts and that is not in the assignment, because the control plane has not

@@ -111,8 +111,14 @@ impl Pods {
             self.was_blocked = !may_begin;
             self.awake.extend(self.by_uid.keys());
         }
+        // In a shutdown, CSI drivers stop last: the other pods end only when their volumes are unmounted.
+        let keeps_drivers = facts.is_shutting_down && self.by_uid.values().any(Pod::needs_csi_driver);
         for uid in std::mem::take(&mut self.awake) {
             let Some(pod) = self.by_uid.get_mut(&uid) else { continue };
+            if keeps_drivers && pod.may_serve_volumes() {
+                self.awake.insert(uid);
+                continue;
+            }
             pod.advance(now_ms, may_begin, facts, out);
             if let Some(report) = pod.next_report() {
                 outbox.put_pod(report);

@@ -22,9 +22,9 @@ struct Size {
 }
 
 impl Sizes {
-    /// The sizes after all volumes of a pod were requested with their assigned size.
+    /// The sizes after all volumes of a pod had their [`first_request`].
     pub(crate) fn of(pod: &AssignedPod) -> Self {
-        Self(pod.volumes.iter().map(asked).collect())
+        Self(pod.volumes.iter().map(|volume| asked(&first_request(volume))).collect())
     }
 
     /// The same for a pod that a former agent had started. It is not known whether the volumes that had to grow have
@@ -82,6 +82,15 @@ impl Sizes {
     pub(crate) fn next_at_ms(&self) -> Option<u64> {
         self.0.values().filter_map(|size| size.retry_at_ms).min()
     }
+}
+
+/// A volume as it is requested before its pod starts. A CSI driver enlarges it afterwards, so that a growth which fails does not lock
+/// the data away.
+pub(crate) fn first_request(volume: &AssignedVolume) -> AssignedVolume {
+    if volume.is_growing && volume.csi.is_some() {
+        return AssignedVolume { is_growing: false, capacity_bytes: 0, ..volume.clone() };
+    }
+    volume.clone()
 }
 
 fn asked(volume: &AssignedVolume) -> (VolumeName, Size) {

@@ -84,6 +84,8 @@ pub struct AgentConfig {
     pub exe: Option<PathBuf>,
     /// How containers are run.
     pub runtime: RuntimeChoice,
+    /// Whether containers with `privileged: true` get all rights of root on the machine.
+    pub allows_privileged: bool,
     /// The node's labels.
     pub labels: Labels,
     /// The node's taints.
@@ -142,6 +144,7 @@ impl AgentConfig {
             pull: None,
             exe: None,
             runtime: RuntimeChoice::default(),
+            allows_privileged: false,
             labels: Labels::new(),
             taints: Vec::new(),
             capacity: None,
@@ -204,6 +207,7 @@ impl AgentConfig {
             memory: None,
             pod_range: self.pod_range,
             directory_id: Name::default(),
+            csi_drivers: Vec::new(),
         })
     }
 }
@@ -277,6 +281,9 @@ pub enum AgentError {
     /// The machine cannot use the Ceph cluster that it is given.
     #[error("--ceph cannot be used: {reason}")]
     Ceph { reason: String },
+    /// Privileged containers are allowed, and could not run.
+    #[error("--allow-privileged cannot be used: {reason}")]
+    Privileged { reason: &'static str },
     /// The kernel refuses the rules for the addresses of services.
     #[error("setting up the addresses of services")]
     Services { source: io::Error },

@@ -51,14 +51,24 @@ pub fn memory_probe_dir(data_dir: &Path) -> PathBuf {
     data_dir.join("memory-probe")
 }
 
-/// The content of all `hostPath` volumes. It exists once a pod has mounted one.
+/// The content of all `hostPath` volumes. It exists once a pod has mounted one, or if the node allows privileged containers.
 pub fn host_paths_dir(data_dir: &Path) -> PathBuf {
-    data_dir.join("host-paths")
+    data_dir.join(container_runtime::sandbox::SHARED_DIR_NAME)
 }
 
 /// The directory with the records of the volumes that pods use.
 pub fn volume_uses_dir(data_dir: &Path) -> PathBuf {
     data_dir.join("volumes")
+}
+
+/// The file with the CSI drivers that have registered.
+pub fn csi_drivers_file(data_dir: &Path) -> PathBuf {
+    data_dir.join("csi-drivers.json")
+}
+
+/// The directory with the records of the volumes that CSI drivers may have mounted.
+pub fn csi_uses_dir(data_dir: &Path) -> PathBuf {
+    data_dir.join("csi-volumes")
 }
 
 /// The directory of a pod.

@@ -2,6 +2,7 @@
 
 mod abilities;
 pub mod config;
+mod csi;
 pub mod layout;
 mod machine;
 mod monitor;
@@ -10,6 +11,7 @@ mod node;
 mod node_context;
 mod pods;
 mod privacy;
+pub mod privileged;
 pub mod probe;
 mod pull;
 mod session;

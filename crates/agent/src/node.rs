@@ -41,6 +41,7 @@ use crate::network::services;
 use crate::node_context::NodeContext;
 use crate::pods::{PodAction, Pods, Runtime, tokens};
 use crate::privacy;
+use crate::privileged;
 use crate::session::lookout::Lookout;
 use crate::session::membership::{Membership, Saved};
 use crate::session::renewal::Renewal;
@@ -94,6 +95,7 @@ fn run_boxed<'a>(
             () = &mut leave => return Ok(()),
         };
         context.sandbox = sandbox.kind;
+        features.push((domain::security::PRIVILEGED_FEATURE, privileged::feature(&context)?));
         if config.pull.is_some() {
             if sandbox.kind.is_none_or(|kind| kind.root == RootKind::Bind) {
                 return Err(AgentError::NoOverlays { refusals: sandbox.refusals });
@@ -121,7 +123,10 @@ fn run_boxed<'a>(
             ),
             ("feature/service-addresses", config.service_proxy.describe(config.network.is_some())),
         ]);
-        let registration = identified(config.registration(&sandbox, &drivers, &features)?, &ledger)?;
+        let mut registration = identified(config.registration(&sandbox, &drivers, &features)?, &ledger)?;
+        let is_new_boot = ledger.boot_id != registration.boot_id;
+        privileged::prepare(&context, is_new_boot)?;
+        let _serving_csi = serve_csi(&context, &mut registration, is_new_boot);
         let context = Arc::new(context);
         let tunnels = Tunnels::new(Some(Arc::clone(&context)));
         let mut pods = Pods::new(Arc::clone(&context));
@@ -159,6 +164,26 @@ fn identified(mut registration: Registration, ledger: &Ledger) -> Result<Registr
     }
     registration.directory_id = machine::random_id()?.into();
     Ok(registration)
+}
+
+/// Adds the known CSI drivers to the registration, and starts the tasks that follow them. Drivers receive secrets, so only a node that
+/// allows privileged pods takes any.
+fn serve_csi(context: &NodeContext, registration: &mut Registration, is_new_boot: bool) -> JoinSet<()> {
+    let mut tasks = JoinSet::new();
+    let drivers = &context.csi.drivers;
+    if is_new_boot {
+        drivers.withdraw_all();
+    }
+    let configured = registration.labels.clone();
+    registration.labels = drivers.labels(&configured);
+    if context.allows_privileged {
+        registration.csi_drivers = drivers.registered();
+        tasks.spawn(Arc::clone(drivers).follow(configured, context.inputs.clone()));
+    }
+    if context.allows_privileged || layout::csi_uses_dir(&context.data_dir).exists() {
+        tasks.spawn(Arc::clone(&context.csi).sweep());
+    }
+    tasks
 }
 
 /// Opens the way from pods to the Kubernetes API, and keeps their tokens up to date. Returns the servers that it leads to, a
@@ -457,8 +482,8 @@ async fn reconcile_volumes(context: &NodeContext, assigned: Vec<AssignedVolume>)
         let expand = |v: &AssignedVolume| {
             volumes.expand(v.driver.as_str(), &VolumeHandle::new(v.handle.as_str()), v.capacity_bytes)
         };
-        // The agent does not wait for Ceph here. The core lets such volumes grow.
-        let local = assigned.iter().filter(|volume| !volume.has_clients());
+        // The agent does not wait for Ceph or a CSI driver here. The core lets such volumes grow.
+        let local = assigned.iter().filter(|volume| !volume.has_clients() && volume.csi.is_none());
         for failed in local.map(expand).chain([released]).filter_map(Result::err) {
             tracing::warn!(error = with_causes(&failed), "settling volumes of a former agent");
         }

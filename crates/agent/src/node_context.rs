@@ -14,6 +14,7 @@ use pod_network::relay::Relay;
 use tokio::sync::mpsc;
 
 use crate::config::{AgentConfig, AgentError};
+use crate::csi::CsiVolumes;
 use crate::layout;
 use crate::network::names;
 use crate::network::pod_names::PodNames;
@@ -47,6 +48,8 @@ pub(crate) struct NodeContext {
     pub(crate) runtime: ContainerRuntime,
     /// `None` if containers run as plain processes.
     pub(crate) sandbox: Option<SandboxKind>,
+    /// Whether containers with `privileged: true` get all rights of root on the machine.
+    pub(crate) allows_privileged: bool,
     /// `None` if the pods share the network of the agent.
     pub(crate) network: Option<Arc<NodeNetwork>>,
     /// The address at which pods reach the agent's DNS server, if it has one.
@@ -58,6 +61,7 @@ pub(crate) struct NodeContext {
     /// Signs the tokens of pods.
     pub(crate) signer: Signer,
     pub(crate) volumes: NodeVolumes,
+    pub(crate) csi: Arc<CsiVolumes>,
     /// The channel for inputs of the core.
     pub(crate) inputs: mpsc::Sender<Input>,
 }
@@ -96,6 +100,8 @@ impl NodeContext {
         hidden.push(pulled.clone());
         let pulls = config.pull.clone().map(|options| Pulls::new(exe.clone(), pulled, options, is_local));
         let volumes = NodeVolumes::new(data_dir.clone(), storage_root, Vec::new());
+        let csi =
+            CsiVolumes::open(&data_dir).map_err(|source| AgentError::Directory { path: data_dir.clone(), source })?;
         let start_runtime = || ContainerRuntime::new(exe.clone());
         let started =
             config.network.as_ref().map_or_else(start_runtime, |network| network.namespace.within(start_runtime));
@@ -112,12 +118,14 @@ impl NodeContext {
             network: config.network.clone(),
             runtime: started.map_err(runtime)?.with_mark(mark),
             sandbox: None,
+            allows_privileged: config.allows_privileged,
             dns: None,
             api_address: None,
             signer: tokio::sync::watch::channel(None).1,
             names: Arc::new(PodNames::new(PathBuf::new(), names::names_channel().1, None, None)),
             exe,
             volumes,
+            csi: Arc::new(csi),
             inputs,
         })
     }

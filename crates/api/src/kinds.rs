@@ -145,6 +145,7 @@ const UNTYPED: &[(Store, &str, &str, &[&str])] = {
         (Workloads(WorkloadKind::Deployment), "apps/v1", "deployments", &["deploy"]),
         (Workloads(WorkloadKind::ReplicaSet), "apps/v1", "replicasets", &["rs"]),
         (Stored(Kind::CSIDriver), "storage.k8s.io/v1", "csidrivers", &[]),
+        (Stored(Kind::CSINode), "storage.k8s.io/v1", "csinodes", &[]),
         (Stored(Kind::ClusterRole), "rbac.authorization.k8s.io/v1", "clusterroles", &[]),
         (Stored(Kind::ClusterRoleBinding), "rbac.authorization.k8s.io/v1", "clusterrolebindings", &[]),
         (

@@ -279,7 +279,7 @@ mod tests {
     #[test]
     fn a_kind_without_a_message_is_refused_with_the_reason() {
         assert!(parse_kind("deploy").unwrap_err().message.contains("use kubectl"));
-        assert!(parse_kind("csinodes").unwrap_err().message.contains("not supported here"));
+        assert!(parse_kind("volumeattributesclasses").unwrap_err().message.contains("not supported here"));
         assert!(Catalogue::default().parse("deploy").unwrap_err().message.contains("needs version 0.3.0"));
     }
 

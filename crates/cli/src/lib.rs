@@ -29,6 +29,7 @@ mod object_events;
 pub mod options;
 pub mod output;
 pub mod past;
+pub mod privileged;
 mod registry_flags;
 mod request_id;
 pub mod selectors;

@@ -8,6 +8,7 @@ use api::v1::pods_client::PodsClient;
 use api::v1::services_client::ServicesClient;
 use api::v1::stateful_sets_client::StatefulSetsClient;
 use clap::Args;
+use client::dynamic::ApiResource;
 use client::{Client, Resource, objects, read};
 use futures_util::future::BoxFuture;
 use resources::selector_text;
@@ -66,8 +67,21 @@ impl Targets<Kind> {
     /// Parses words that may name any kind that the cluster serves.
     pub(crate) async fn resolve(client: &Client, words: &[String]) -> Result<Self, CliError> {
         let catalogue = Catalogue::for_words(client, words).await?;
-        Self::parse_with(words, &catalogue.all(words.len() > 1), |kind| catalogue.parse(kind))
+        let mut targets = Self::parse_with(words, &catalogue.all(words.len() > 1), |kind| catalogue.parse(kind))?;
+        if let Self::Objects(objects) = &mut targets {
+            for (kind, name) in objects {
+                if kind.as_typed().is_some_and(|resource| is_csi_attachment(resource, name)) {
+                    *kind = Kind::Dynamic(Box::pin(ApiResource::find(client, "volumeattachments")).await?);
+                }
+            }
+        }
+        Ok(targets)
     }
+}
+
+/// Whether this names the stored attachment of a CSI driver, which only the service `Objects` has. A derived one is `VOLUME.NODE`.
+pub fn is_csi_attachment(resource: Resource, name: &str) -> bool {
+    resource == Resource::Attachment && name.starts_with("csi-") && !name.contains('.')
 }
 
 impl Targets<String> {
@@ -311,6 +325,13 @@ fn is_ready(pod: &v1::Pod) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_name_tells_a_stored_attachment_from_a_derived_one() {
+        assert!(is_csi_attachment(Resource::Attachment, "csi-12-40"));
+        assert!(!is_csi_attachment(Resource::Attachment, "csi-disk.n1"));
+        assert!(!is_csi_attachment(Resource::Pod, "csi-12-40"));
+    }
 
     fn words(text: &str) -> Vec<String> {
         text.split(' ').map(str::to_owned).collect()

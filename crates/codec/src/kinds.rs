@@ -7,7 +7,10 @@ use prost::encoding::WireType;
 
 impl Value for ObjectKind {
     fn write(&self, field: u32, out: &mut Encoder) {
-        if *self == Self::Stored(StoredKind::ControllerRevision) {
+        if matches!(
+            self,
+            Self::Stored(StoredKind::ControllerRevision | StoredKind::CSINode | StoredKind::VolumeAttachment)
+        ) {
             out.needs(4);
         }
         let Self::Stored(StoredKind::Custom(kind)) = self else { return out.bytes(field, self.as_str().as_bytes()) };

@@ -15,6 +15,7 @@ use domain::api_access::ApiAccess;
 use domain::command::{Command, PodReport, Request, VolumeSize};
 use domain::config::{Config, ConfigKind, ConfigRef, ConfigSpec};
 use domain::cron::{Concurrency, CronSpec, Schedule};
+use domain::csi::{CsiVolume, NodeDriver};
 use domain::event::{Batch, Event, Registration, RemovalCause};
 use domain::extra::{Details, Extra, Owner, Propagation, TemplateMeta};
 use domain::facts::{Backend, Backends, Facts};
@@ -53,7 +54,9 @@ record! {
         1: boot_id, 2: machine_id, 3: capacity, 4: pods_max, 5: labels, 6: taints, 7: info, 8: leftovers,
         // Field 9 was a list of the boots that had ended, oldest first. If a list is decoded, its last element is used.
         9: former_boot, 10: pod_range, 11: directory_id since 1, 12: memory since 1,
+        13: csi_drivers since 4,
     }
+    NodeDriver { 1: name, 2: node_id, 3: topology, 4: volumes_max }
     PodReport {
         1: pod, 2: uid, 3: status, 4: has_volumes, 5: is_gone, 6: grown, 7: is_released since 2,
         8: mounts since 2, 9: unmounted since 2,
@@ -276,6 +279,8 @@ variants! {
         115: ApplyNamespace { 1: namespace, 2: labels, 3: annotations } since 2,
         116: ApplyStored { 1: kind, 2: object, 3: labels, 4: annotations, 5: body, 6: status, 7: facts } since 2,
         117: ApplyWorkload { 1: kind, 2: workload, 3: labels, 4: annotations, 5: spec } since 2,
+
+        130: ConfirmGrowth { 1: claim, 2: size_bytes } since 4,
     }
 
     FromAgent {
@@ -359,7 +364,7 @@ record! {
         8: job_labels, 9: job_annotations,
     }
     Schedule { 1: minutes, 2: hours, 3: days, 4: months, 5: weekdays, 6: is_either_day }
-    PodOptions { 1: pull_policies, 2: has_no_token, 3: has_no_service_links, 4: metadata since 3 }
+    PodOptions { 1: pull_policies, 2: has_no_token, 3: has_no_service_links, 4: metadata since 3, 5: receiving_mounts since 4 }
     TemplateMeta { 1: name, 2: generate_name, 3: namespace, 4: owners }
     Rollout { 1: rolling, 2: revision_history_max, 3: progress_deadline_ms, 4: is_paused }
     Rolling { 1: max_surge, 2: max_unavailable }
@@ -390,7 +395,7 @@ record! {
     EnvFrom { 1: prefix, 2: config }
     EnvVar { 1: name, 2: value }
     Port { 1: name, 2: port, 3: protocol, 4: host_port since 1, 5: host_ip since 1 }
-    Mount { 1: volume, 2: path, 3: read_only, 4: sub_path, 5: has_variables since 1 }
+    Mount { 1: volume, 2: path, 3: read_only, 4: sub_path, 5: has_variables since 1, 6: is_bidirectional since 4 }
     Resources { 1: cpu_milli, 2: memory_bytes }
     Probe {
         1: action, 2: initial_delay_ms, 3: period_ms, 4: timeout_ms, 5: success_threshold, 6: failure_threshold,
@@ -405,6 +410,7 @@ record! {
     VolumeSpec {
         1: capacity_bytes, 2: access, 3: class, 4: driver, 5: handle, 6: reclaim, 7: nodes, 8: claim,
         9: node_affinity since 1, 10: kept since 1, 11: parameters since 2, 12: alias since 4,
+        13: claim_uid since 4,
     }
     ClassSpec {
         1: provisioner, 2: reclaim, 3: waits_for_consumer, 4: may_expand, 5: is_default, 6: parameters, 7: kept since 1,
@@ -419,7 +425,7 @@ record! {
     Meta { 1: uid, 2: generation, 3: modified, 4: created_at_ms, 5: labels, 6: annotations, 7: noted since 2, 8: extra since 2 }
     Extra { 1: owners, 2: finalizers, 3: deleting_at_ms, 4: details }
     Owner { 1: api_version, 2: kind, 3: known, 4: name, 5: uid, 6: foreign_uid, 7: is_controller, 8: blocks_deletion }
-    Details { 1: generate_name, 2: spelling, 3: managed, 4: conditions, 5: endpoints since 4 }
+    Details { 1: generate_name, 2: spelling, 3: managed, 4: conditions, 5: endpoints since 4, 6: resize since 4 }
     Stored { 1: meta, 2: body, 3: status, 4: facts }
     Facts { 1: defines, 2: has_no_token, 3: expires_at_ms, 4: backends }
     Backends { 1: service, 2: all }
@@ -475,7 +481,7 @@ record! {
     Node {
         1: meta, 2: incarnation, 3: boot_id, 4: machine_id, 5: capacity, 6: reserved, 7: pod_count, 8: pods_max,
         9: taints, 10: is_cordoned, 11: unreachable, 12: leftovers, 13: info, 14: own_labels, 16: shutdown,
-        17: pod_range, 18: directory_id since 1, 19: own_taints since 2;
+        17: pod_range, 18: directory_id since 1, 19: own_taints since 2, 20: csi_drivers since 4;
         // The list of boots that had ended.
         skip 15
     }
@@ -533,11 +539,15 @@ record! {
         1: pod, 2: uid, 3: uid_text, 4: ordinal, 5: set, 6: address, 7: service_name, 8: labels, 9: template,
         10: volumes, 11: stop_within_ms, 12: annotations,
         20: is_finished,
-        21: has_api_address, 22: links_since, 23: pull_secrets, 24: pull_policies,
+        21: has_api_address, 22: links_since, 23: pull_secrets, 24: pull_policies, 25: volume_wait,
     }
     AssignedVolume {
         1: name, 2: volume, 3: driver, 4: handle, 5: fence, 6: capacity_bytes, 7: is_growing, 13: stored_fence,
-        14: parameters, 15: client, 16: former_clients,
+        14: parameters, 15: client, 16: former_clients, 17: csi,
+    }
+    CsiVolume {
+        1: access, 2: fs_type, 3: mount_options, 4: attributes, 5: publish_context, 6: stage_secrets, 7: publish_secrets,
+        8: expand_secrets, 9: is_read_only, 10: needs_pod_info, 11: takes_fs_group,
     }
     FormerClient { 1: address, 2: is_fenced, 3: has_ended }
     VolumeRemoval { 1: volume, 2: driver, 3: handle, 4: parameters, 5: unfenced }
@@ -547,4 +557,4 @@ record! {
     Endpoint { 1: uid, 2: address, 3: node, 4: is_named, 5: is_member, 6: ports, 7: is_draining, 8: has_node_network, 9: hostname }
 }
 
-shared! { Backends, Binding, CronSpec, Extra, Stored, Workload, Noted, Namespace, Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedPod, NamedService, Token }
+shared! { Backends, Binding, CronSpec, CsiVolume, Extra, Stored, Workload, Noted, Namespace, Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedPod, NamedService, Token }

@@ -77,6 +77,7 @@ fn join_and_run(dir: &Path, terminal: Option<&str>, command: &[OsString]) -> io:
             &format!("/proc/self/fd/{}", mounts.as_raw_fd()),
         ])
         .arg(&run.cwd)
+        .args(sandbox.is_privileged.then_some("--privileged"))
         .args(terminal)
         .args(run.privileges.arguments())
         .arg("--")

@@ -33,7 +33,7 @@ use crate::terminal;
 pub(crate) fn run(args: Vec<OsString>) -> ExitCode {
     let Some(init) = ContainerInit::parse(&args) else {
         return complain(
-            "usage: container-init --parent PID|0 [--sandbox DIR | --beside MOUNTS CWD] [--terminal] [--group DIR]… [--privileges JSON] -- COMMAND…",
+            "usage: container-init --parent PID|0 [--sandbox DIR | --beside MOUNTS CWD [--privileged]] [--terminal] [--group DIR]… [--privileges JSON] -- COMMAND…",
             FAILED_CODE,
         );
     };
@@ -85,7 +85,7 @@ enum Place<'a> {
     /// The first process of the sandbox described in this directory.
     Sandbox(&'a Path),
     /// A further process of a sandbox, with its mount namespace and its working directory.
-    Beside { mounts: &'a Path, cwd: &'a Path },
+    Beside { mounts: &'a Path, cwd: &'a Path, is_privileged: bool },
     /// A command for a container without a sandbox. Its caller must end it.
     BesideOnHost,
 }
@@ -108,7 +108,11 @@ impl<'a> ContainerInit<'a> {
         let (place, rest) = match rest {
             [flag, dir, rest @ ..] if flag == "--sandbox" => (Place::Sandbox(Path::new(dir)), rest),
             [flag, mounts, cwd, rest @ ..] if flag == "--beside" => {
-                (Place::Beside { mounts: Path::new(mounts), cwd: Path::new(cwd) }, rest)
+                let (is_privileged, rest) = match rest {
+                    [flag, rest @ ..] if flag == "--privileged" => (true, rest),
+                    rest => (false, rest),
+                };
+                (Place::Beside { mounts: Path::new(mounts), cwd: Path::new(cwd), is_privileged }, rest)
             }
             rest if parent.is_none() => (Place::BesideOnHost, rest),
             rest => (Place::Host, rest),
@@ -181,13 +185,15 @@ impl<'a> ContainerInit<'a> {
                 self.take_privileges()
             }
             Place::BesideOnHost => self.take_privileges(),
-            Place::Beside { mounts, cwd } => {
+            Place::Beside { mounts, cwd, is_privileged } => {
                 let enter =
                     |mounts: File| Ok(move_into_link_name_space(mounts.as_fd(), Some(LinkNameSpaceType::Mount))?);
                 let entered = File::open(mounts).and_then(enter).and_then(|()| std::env::set_current_dir(cwd));
                 entered.map_err(|error| format!("joining the container: {error}"))?;
                 self.take_terminal()?;
-                sandbox::drop_capabilities().map_err(|error| format!("dropping privileges: {error}"))?;
+                if !is_privileged {
+                    sandbox::drop_capabilities().map_err(|error| format!("dropping privileges: {error}"))?;
+                }
                 self.take_privileges()
             }
             Place::Sandbox(dir) => {

@@ -2,11 +2,16 @@
 //! Files that describe processes are not synced: they must outlive the process that wrote them, but not the machine,
 //! because all processes end with it.
 
+use std::ffi::OsStr;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
+use std::os::fd::BorrowedFd;
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
+use rustix::fs::{AtFlags, CWD, Dir, Mode, OFlags};
+use rustix::io::Errno;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -116,12 +121,18 @@ pub fn put_away(path: &Path, into: &Path) -> io::Result<()> {
 }
 
 /// Removes a directory, with all that is in it; one that is not there is removed already.
+///
+/// It never enters a mount, and fails with [`io::ErrorKind::ResourceBusy`] at one.
 pub fn remove_tree(path: &Path) -> io::Result<()> {
-    let removed = match fs::remove_dir_all(path) {
+    let remove = || match remove_dir_at(CWD, path.as_os_str()) {
+        Err(Errno::NOTDIR) if path.is_symlink() => fs::remove_file(path),
+        removed => removed.map_err(io::Error::from),
+    };
+    let removed = match remove() {
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
             // The work directory of an overlay has no permissions at all, not even for its owner.
             open_directories(path);
-            fs::remove_dir_all(path)
+            remove()
         }
         removed => removed,
     };
@@ -164,7 +175,36 @@ pub fn remove_empty_dirs(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
+fn remove_dir_at(parent: BorrowedFd<'_>, name: &OsStr) -> Result<(), Errno> {
+    // For a mount point of any kind, the kernel returns EBUSY before it looks at the content.
+    match rustix::fs::unlinkat(parent, name, AtFlags::REMOVEDIR) {
+        Err(Errno::NOTEMPTY | Errno::EXIST) => {}
+        removed => return removed,
+    }
+    let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let mut dir = Dir::new(rustix::fs::openat(parent, name, flags, Mode::empty())?)?;
+    while let Some(entry) = dir.read() {
+        let entry = entry?;
+        let child = OsStr::from_bytes(entry.file_name().to_bytes());
+        if child == "." || child == ".." {
+            continue;
+        }
+        let removed = match rustix::fs::unlinkat(dir.fd()?, child, AtFlags::empty()) {
+            Err(Errno::ISDIR) => remove_dir_at(dir.fd()?, child),
+            removed => removed,
+        };
+        if removed != Err(Errno::NOENT) {
+            removed?;
+        }
+    }
+    rustix::fs::unlinkat(parent, name, AtFlags::REMOVEDIR)
+}
+
 fn open_directories(path: &Path) {
+    // The modes in a mount stay as they are.
+    if fs::remove_dir(path).is_err_and(|error| error.kind() == io::ErrorKind::ResourceBusy) {
+        return;
+    }
     if !fs::symlink_metadata(path).is_ok_and(|metadata| metadata.is_dir()) {
         return;
     }
@@ -178,6 +218,23 @@ fn open_directories(path: &Path) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_tree_is_removed_with_its_closed_directories_and_without_following_links() {
+        let dir = tempfile::tempdir().unwrap();
+        let at = |name: &str| dir.path().join(name);
+        for name in ["kept", "tree/a/closed"] {
+            fs::create_dir_all(at(name)).unwrap();
+            fs::write(at(name).join("file"), "").unwrap();
+        }
+        fs::set_permissions(at("tree/a/closed"), fs::Permissions::from_mode(0o000)).unwrap();
+        symlink(at("kept"), at("tree/link")).unwrap();
+        symlink(at("kept"), at("link")).unwrap();
+        for name in ["tree", "link", "missing"] {
+            remove_tree(&at(name)).unwrap();
+            assert!(!at(name).exists() && at("kept/file").exists(), "{name}");
+        }
+    }
 
     #[test]
     fn what_a_crash_of_the_machine_left_empty_is_missing() {

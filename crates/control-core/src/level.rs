@@ -4,11 +4,14 @@ use domain::extra::TEMPLATE_META_SINCE;
 use domain::id::{Name, RequestId};
 use domain::spec::{PodOptions, SetSpec};
 use domain::status::NOTED_SINCE;
+use domain::workload::WorkloadSpec;
 use domain::{Command, EventLevel, Rejection, Request, State};
 use std::sync::Arc;
 
 /// Older servers do not know the callers of requests, and would take the checksum in an id for a part of its name.
 const CALLERS_SINCE: EventLevel = EventLevel(1);
+/// Older servers accept `mountPropagation: HostToContainer`, and drop it.
+const RECEIVING_MOUNTS_SINCE: EventLevel = EventLevel(4);
 
 /// Removes the caller of a request and the checksum in its id, if some server does not know them. Its events are then recorded
 /// without these.
@@ -23,6 +26,17 @@ pub(crate) fn forget_unknown_caller(level: EventLevel, request: &mut Request) {
 fn forget_options(command: &mut Command) {
     if let Command::ApplySet { spec: SetSpec { template, .. }, .. } | Command::ApplyPod { template, .. } = command {
         Arc::make_mut(template).options = PodOptions::default();
+    }
+}
+
+fn forget_receiving_mounts(command: &mut Command) {
+    if let Command::Put { commands, .. } = command {
+        commands.iter_mut().for_each(forget_receiving_mounts);
+    } else if let Command::ApplySet { spec: SetSpec { template, .. }, .. }
+    | Command::ApplyWorkload { spec: WorkloadSpec { template, .. }, .. }
+    | Command::ApplyPod { template, .. } = command
+    {
+        Arc::make_mut(template).options.receiving_mounts.clear();
     }
 }
 
@@ -44,6 +58,9 @@ pub fn known_to_all(state: &State, mut request: Request) -> Result<Request, Reje
         && let Command::ApplySet { spec, .. } = &mut request.command
     {
         spec.forget_template_meta();
+    }
+    if state.event_level < RECEIVING_MOUNTS_SINCE {
+        forget_receiving_mounts(&mut request.command);
     }
     let needed = |request: &Request| codec::encode_with_level(request).1;
     if state.event_level < needed(&request)

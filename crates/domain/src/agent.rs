@@ -3,6 +3,7 @@
 
 use crate::command::PodReport;
 use crate::config::{ConfigKind, ConfigSpec};
+use crate::csi::CsiVolume;
 use crate::event::Registration;
 use crate::id::{BootId, Fence, Incarnation, Key, Name, NodeName, Ordinal, Revision, Uid, VolumeName};
 use crate::roll_call::Seen;
@@ -198,6 +199,8 @@ pub struct AssignedPod {
     pub pull_secrets: Vec<Name>,
     /// On such a node, the `imagePullPolicy` of the containers that have one.
     pub pull_policies: Labels,
+    /// Why the node may not mount its volumes yet, or empty. It does not concern a pod that has them.
+    pub volume_wait: Name,
 }
 
 impl AssignedPod {
@@ -206,6 +209,12 @@ impl AssignedPod {
     pub fn is_of_job(&self) -> bool {
         self.template.restart != crate::spec::RestartPolicy::Always
             && self.template.labels.contains_key(&crate::job::LABEL_JOB_NAME.into())
+    }
+
+    /// Whether it has a volume of a CSI driver.
+    #[must_use]
+    pub fn has_csi_volumes(&self) -> bool {
+        self.volumes.iter().any(|volume| volume.csi.is_some())
     }
 
     /// Its host name.
@@ -240,6 +249,8 @@ pub struct AssignedVolume {
     pub client: Name,
     /// The clients that may not write any more.
     pub former_clients: Vec<FormerClient>,
+    /// The arguments for its driver, if that is a CSI driver.
+    pub csi: Option<Arc<CsiVolume>>,
 }
 
 impl AssignedVolume {

@@ -582,6 +582,7 @@ impl State {
             Event::VolumeGrown { volume } => self.volume_mut(volume, |v, _| v.growth = None),
             Event::VolumeReleased { volume } => {
                 self.volume_mut(volume, |v, _| v.phase = VolumePhase::Released);
+                self.index.free_volumes.remove(volume);
             }
             Event::VolumeDeletionRequested { volume } => {
                 self.volume_mut(volume, |v, _| v.phase = VolumePhase::Deleting);

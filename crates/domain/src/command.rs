@@ -62,6 +62,8 @@ pub enum Command {
     ApplyClaim { claim: Key, labels: Labels, spec: ClaimSpec, annotations: Labels, finalizers: Vec<Name> },
     /// Delete a claim.
     DeleteClaim { claim: Key },
+    /// The resizer of a CSI driver says that the volume of a claim has this size, and needs nothing of a node for that.
+    ConfirmGrowth { claim: Key, size_bytes: u64 },
     /// Make a static volume, or change a volume. With `drops_claim`, a released volume does not belong to its former
     /// claim any more, and can be bound again.
     ApplyVolume { volume: VolumeName, labels: Labels, spec: VolumeSpec, annotations: Labels, drops_claim: bool },

@@ -66,6 +66,17 @@ impl From<Vec<u8>> for Blob {
     }
 }
 
+impl Blob {
+    pub(crate) fn of_json(value: &serde_json::Value) -> Self {
+        value.to_string().into_bytes().into()
+    }
+
+    /// The value of stored JSON; null if there is none.
+    pub(crate) fn json(&self) -> serde_json::Value {
+        serde_json::from_slice(&self.0).unwrap_or_default()
+    }
+}
+
 impl fmt::Debug for Blob {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} bytes", self.0.len())

@@ -8,6 +8,7 @@ use crate::driver::DriverInfo;
 use crate::event::{Event, Registration, USER};
 use crate::id::{Incarnation, Key, Name, NodeName, Revision, ServerId};
 use crate::level::EventLevel;
+use crate::object_kind::StoredKind;
 use crate::roll_call::Memory;
 use crate::state::State;
 
@@ -104,11 +105,16 @@ impl State {
     }
 }
 
-/// Forgets the volumes whose storage is not copied with the data directory. They belong to the original, whose clients the copy
+/// Forgets the volumes whose storage may not be copied with the data directory. They belong to the original, whose clients the copy
 /// would fence, and whose data it would change or delete.
 fn without_shared_storage(state: &State) -> Vec<Event> {
     let mut events = Vec::new();
-    for (name, volume) in state.volumes.iter().filter(|(_, volume)| DriverInfo::of(&volume.spec.driver).has_clients) {
+    let is_shared = |info: DriverInfo| info.has_clients || info.is_csi;
+    for (name, volume) in state.volumes.iter().filter(|(_, volume)| is_shared(DriverInfo::of(&volume.spec.driver))) {
+        let attachments = state.csi_attachments(volume);
+        events.extend(
+            attachments.map(|one| Event::StoredRemoved { kind: StoredKind::VolumeAttachment, object: one.key }),
+        );
         let has_it = |claim: &&Key| state.claims.get(*claim).is_some_and(|claim| claim.volume.as_ref() == Some(name));
         let claim = volume.claim.as_ref().map(|(claim, _)| claim).filter(has_it);
         events.extend(claim.map(|claim| Event::ClaimLost { claim: claim.clone() }));

@@ -57,18 +57,21 @@ pub struct DriverInfo {
     pub(crate) grows_on_node: bool,
     /// Whether its storage knows each mount as a [client](crate::storage_client), and can block it.
     pub has_clients: bool,
+    /// Whether it is a [CSI driver](crate::csi), whose sidecars manage the storage.
+    pub is_csi: bool,
     /// How it treats a writer that was left behind, as the end of a sentence, if it has no clients.
     pub(crate) stale_writer: &'static str,
 }
 
 impl DriverInfo {
-    /// The assumptions about a driver that is not built in.
-    const EXTERNAL: Self = Self {
+    /// The properties that most drivers have.
+    const USUAL: Self = Self {
         is_on_every_node: false,
         can_provision: true,
         can_share: true,
         grows_on_node: true,
         has_clients: false,
+        is_csi: false,
         stale_writer: "cannot refuse a writer that was left behind",
     };
 
@@ -77,17 +80,23 @@ impl DriverInfo {
     pub fn of(driver: &Name) -> Self {
         match driver.as_str() {
             // A directory needs nothing of its node, and nothing enforces its size.
-            DRIVER_DIR => Self { is_on_every_node: true, grows_on_node: false, ..Self::EXTERNAL },
+            DRIVER_DIR => Self { is_on_every_node: true, grows_on_node: false, ..Self::USUAL },
             DRIVER_LOOP => Self {
                 // A file system of one kernel: a second one would destroy it.
                 can_share: false,
                 stale_writer: "takes the file system away from a writer that was left behind, before another node of the \
                                same machine has it",
-                ..Self::EXTERNAL
+                ..Self::USUAL
             },
-            DRIVER_CEPHFS => Self { has_clients: true, ..Self::EXTERNAL },
-            NO_PROVISIONER => Self { can_provision: false, ..Self::EXTERNAL },
-            _ => Self::EXTERNAL,
+            DRIVER_CEPHFS => Self { has_clients: true, ..Self::USUAL },
+            NO_PROVISIONER => Self { can_provision: false, ..Self::USUAL },
+            // No CSI driver may have such a name.
+            name if name.is_empty() || name.contains('/') || name.ends_with(OWN_SUFFIX) => Self::USUAL,
+            _ => Self {
+                is_csi: true,
+                stale_writer: "is not known to refuse its old writer: CSI has no fence",
+                ..Self::USUAL
+            },
         }
     }
 
@@ -111,6 +120,9 @@ pub(crate) fn has_feature(node: &Node, feature: &Name) -> bool {
 /// Why a node cannot have volumes of a driver, if it cannot.
 #[must_use]
 pub fn refusal(node: &Node, driver: &Name) -> Option<String> {
+    if DriverInfo::of(driver).is_csi {
+        return node.csi_driver(driver).is_none().then(|| format!("node has no volume driver {driver}"));
+    }
     match node.info.get(&feature(driver.as_str())).map(Name::as_str) {
         Some(said) if said.starts_with(ON) => None,
         Some(said) => Some(format!("node has no volume driver {driver} ({said})")),

@@ -356,6 +356,8 @@ pub struct Registration {
     /// The random id of the agent's data directory, which one agent at a time can use. Empty for agents of older versions, and
     /// for simulated ones, which have no directory.
     pub directory_id: Name,
+    /// The CSI drivers that have registered with the agent, in the order of their names.
+    pub csi_drivers: Vec<crate::csi::NodeDriver>,
 }
 
 /// Why a pod or an attachment is gone: the evidence, or whose assertion.

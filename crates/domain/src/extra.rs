@@ -2,7 +2,7 @@
 //! shows.
 
 use crate::config::Blob;
-use crate::id::{Key, Name, Uid, uid_text};
+use crate::id::{Key, Name, Uid, uid_of_text};
 use crate::level::EventLevel;
 use crate::object::Meta;
 use crate::object_kind::ObjectKind;
@@ -41,6 +41,8 @@ pub struct Details {
     pub conditions: Blob,
     /// For a service: the metadata that clients have written to its derived Endpoints and EndpointSlice, by kind.
     pub endpoints: Blob,
+    /// For a claim: the part of its status that the resizer of a CSI driver has written.
+    pub resize: Blob,
 }
 
 /// A reference to an owner, which is in the namespace of its dependent, or in none.
@@ -87,9 +89,7 @@ impl Owner {
     /// The same with a number in place of the text of its identity, if that is one of the cluster with this name.
     #[must_use]
     pub fn in_cluster(self, cluster: &Name) -> Self {
-        let text = self.foreign_uid.as_str();
-        let number = text.rsplit('-').next().and_then(|digits| u64::from_str_radix(digits, 16).ok());
-        match number.map(Uid).filter(|uid| *uid != Uid(0) && uid_text(cluster, *uid) == text) {
+        match uid_of_text(cluster, self.foreign_uid.as_str()) {
             Some(uid) => Self { uid, foreign_uid: Name::default(), ..self },
             None => self,
         }

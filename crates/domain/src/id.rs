@@ -242,3 +242,9 @@ pub fn uid_text(cluster: &Name, uid: Uid) -> String {
     let (high, low) = (seed >> 32, seed & 0xffff_ffff);
     format!("{high:08x}-{:04x}-8{:03x}-8{:03x}-{:012x}", low >> 16, (low >> 4) & 0xfff, low & 0xfff, uid.0)
 }
+
+/// The number in a [`uid_text`], if that is one of this cluster.
+pub(crate) fn uid_of_text(cluster: &Name, text: &str) -> Option<Uid> {
+    let uid = Uid(u64::from_str_radix(text.rsplit('-').next()?, 16).ok()?);
+    (uid != Uid(0) && uid_text(cluster, uid) == text).then_some(uid)
+}

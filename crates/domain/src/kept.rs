@@ -1,10 +1,11 @@
-//! The kept fields of a template or a service that have an effect. This module alone knows their paths and their JSON.
+//! The kept fields that have an effect. This module alone knows their paths and their JSON.
 //!
 //! They got their effect after a release had stored them as kept fields, and they stay there so that the digests of templates stay.
 //! A new field with an effect gets a field of its own instead. gRPC stores any JSON here, so a value of another type counts as none.
 
-use crate::id::Name;
-use crate::spec::{Exposure, KeptFields, ServiceSpec, Template};
+use crate::affinity::{NodeTerm, Operator, Requirement};
+use crate::id::{Key, Name};
+use crate::spec::{ClaimSpec, ClassSpec, Exposure, KeptFields, Labels, ServiceSpec, Template, VolumeSpec};
 use serde_json::Value;
 use std::borrow::Cow;
 
@@ -113,19 +114,14 @@ impl Template {
         self.kept_json_of_container(container, "terminationMessagePath")
     }
 
-    /// Null if the field is absent.
-    fn kept_value(&self, path: &str) -> Value {
-        self.kept_json(path).and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default()
-    }
-
     /// The JSON of `imagePullSecrets`.
     pub(crate) fn pull_secrets_json(&self) -> Value {
-        self.kept_value("imagePullSecrets")
+        value(&self.kept, "imagePullSecrets")
     }
 
     /// The JSON of `topologySpreadConstraints`.
     pub(crate) fn spreads_json(&self) -> Value {
-        self.kept_value(SPREADS)
+        value(&self.kept, SPREADS)
     }
 
     /// Whether one of them may be required. This is asked for each change of a pod, so it parses nothing.
@@ -173,4 +169,85 @@ impl ServiceSpec {
         let json = self.kept.get(&"allocateLoadBalancerNodePorts".into());
         self.exposure == Exposure::LoadBalancer && json.is_some_and(|json| json.as_str() == "false")
     }
+}
+
+impl ClaimSpec {
+    /// Whether its volume is to begin with the data of a snapshot or of another claim. Only a provisioner reads which.
+    pub(crate) fn has_data_source(&self) -> bool {
+        self.kept.iter().any(|(path, _)| ["dataSource", "dataSourceRef"].contains(&path.as_str()))
+    }
+}
+
+/// The calls of a node for which a volume can name a secret.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum NodeCall {
+    Stage,
+    Publish,
+    Expand,
+}
+
+impl VolumeSpec {
+    pub(crate) fn fs_type(&self) -> Name {
+        value(&self.kept, "csi/fsType").as_str().unwrap_or_default().into()
+    }
+
+    pub(crate) fn mount_options(&self) -> Vec<Name> {
+        texts(&value(&self.kept, "mountOptions"))
+    }
+
+    pub(crate) fn attributes(&self) -> Labels {
+        text_map(&value(&self.kept, "csi/volumeAttributes"))
+    }
+
+    pub(crate) fn secret_of(&self, call: NodeCall) -> Option<Key> {
+        let path = match call {
+            NodeCall::Stage => "csi/nodeStageSecretRef",
+            NodeCall::Publish => "csi/nodePublishSecretRef",
+            NodeCall::Expand => "csi/nodeExpandSecretRef",
+        };
+        let reference = value(&self.kept, path);
+        Some(Key::new(reference["namespace"].as_str()?, reference["name"].as_str()?))
+    }
+
+    /// Whether a node needs this secret for the volume.
+    pub(crate) fn names_secret(&self, secret: &Key) -> bool {
+        let calls = [NodeCall::Stage, NodeCall::Publish, NodeCall::Expand];
+        calls.into_iter().any(|call| self.secret_of(call).as_ref() == Some(secret))
+    }
+}
+
+impl ClassSpec {
+    /// The nodes for which its volumes may be provisioned; empty is all.
+    pub(crate) fn allowed_topologies(&self) -> Vec<NodeTerm> {
+        let requirement = |one: &Value| Requirement {
+            key: one["key"].as_str().unwrap_or_default().into(),
+            operator: Operator::In,
+            values: texts(&one["values"]),
+        };
+        let term = |term: &Value| NodeTerm {
+            labels: elements(&term["matchLabelExpressions"]).map(requirement).collect(),
+            ..NodeTerm::default()
+        };
+        elements(&value(&self.kept, "allowedTopologies")).map(term).collect()
+    }
+}
+
+/// Null if the field is absent.
+fn value(kept: &KeptFields, path: &str) -> Value {
+    let field = kept.iter().find(|(known, _)| known.as_str() == path);
+    field.and_then(|(_, json)| serde_json::from_str(json.as_str()).ok()).unwrap_or_default()
+}
+
+fn elements(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn texts(list: &Value) -> Vec<Name> {
+    elements(list).filter_map(Value::as_str).map(Name::new).collect()
+}
+
+/// The entries of a map whose values are texts.
+pub(crate) fn text_map(map: &Value) -> Labels {
+    let entries = map.as_object().into_iter().flatten();
+    entries.filter_map(|(key, value)| Some((Name::new(key), Name::new(value.as_str()?)))).collect()
 }

@@ -14,6 +14,7 @@ pub mod command;
 pub mod config;
 mod continuation;
 pub mod cron;
+pub mod csi;
 mod custom_kind;
 mod daemon_set;
 mod decide;

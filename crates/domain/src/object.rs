@@ -638,6 +638,8 @@ pub struct Node {
     pub pod_range: Option<AddressRange>,
     /// The id of its agent's data directory; empty if the agent did not send one.
     pub directory_id: Name,
+    /// The CSI drivers that have registered with its agent, in the order of their names.
+    pub csi_drivers: Vec<crate::csi::NodeDriver>,
 }
 
 impl Node {

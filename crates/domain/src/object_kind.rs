@@ -105,6 +105,7 @@ object_kinds! {
     }
     stored {
         CSIDriver "csidriver" false,
+        CSINode "csinode" false,
         ClusterRole "clusterrole" false,
         ClusterRoleBinding "clusterrolebinding" false,
         ControllerRevision "controllerrevision" true,
@@ -130,6 +131,7 @@ object_kinds! {
         ValidatingAdmissionPolicy "validatingadmissionpolicy" false,
         ValidatingAdmissionPolicyBinding "validatingadmissionpolicybinding" false,
         ValidatingWebhookConfiguration "validatingwebhookconfiguration" false,
+        VolumeAttachment "volumeattachment" false,
     }
 }
 

@@ -3,6 +3,17 @@
 
 use crate::id::Name;
 
+/// The feature of a node whose privileged containers have all rights of root on the machine.
+pub const PRIVILEGED_FEATURE: &str = "feature/privileged";
+/// The reason why a node without that feature does not run a pod that needs it.
+pub const NOT_PRIVILEGED: &str = "node runs without --allow-privileged, which Bidirectional mounts and devices need";
+
+/// Whether the path of a `hostPath` volume is the directory `top` of the root, or lies below it.
+#[must_use]
+pub fn is_host_path_in(path: &str, top: &str) -> bool {
+    path.split('/').find(|part| !["", "."].contains(part)) == Some(top)
+}
+
 /// Every capability of Linux as manifests name it, in the order of their numbers.
 pub const CAPABILITIES: [&str; 41] = [
     "CHOWN",
@@ -140,6 +151,6 @@ pub struct ContainerSecurity {
     pub dropped_capabilities: Vec<Name>,
     /// Capabilities that are not dropped after all. Only those of [`CONTAINER_CAPABILITIES`] can be had.
     pub added_capabilities: Vec<Name>,
-    /// Whether it gets a copy of `/proc/sys` that takes writes. It gets no other privilege.
+    /// Whether it has all rights on a node with [`PRIVILEGED_FEATURE`]. Elsewhere it only gets a copy of `/proc/sys` that takes writes.
     pub is_privileged: bool,
 }

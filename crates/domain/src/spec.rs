@@ -229,6 +229,9 @@ pub struct PodOptions {
     pub has_no_service_links: bool,
     /// The further metadata of a set's template. No pod gets it.
     pub metadata: TemplateMeta,
+    /// The mounts with `mountPropagation: HostToContainer`, each as the name of its container followed by its path. Nodes need not
+    /// know them, because every host path receives the mounts of its node.
+    pub receiving_mounts: Vec<String>,
 }
 
 /// Fields of a manifest that have no field of their own here: the path of each, and its value as JSON. Most have no effect.
@@ -338,6 +341,19 @@ impl Template {
     #[must_use]
     pub fn needs_agent_of_level_four(&self) -> bool {
         self.deadline_ms != 0 || !self.security.sysctls.is_empty()
+    }
+
+    /// Whether it has a bidirectional mount or mounts devices, which needs a node that allows privileged containers.
+    #[must_use]
+    pub fn needs_privileged_node(&self) -> bool {
+        let has_devices = |volume: &&LocalVolume| {
+            let LocalSource::HostPath { path, .. } = &volume.source else { return false };
+            crate::security::is_host_path_in(path, "dev")
+        };
+        let mounts = || self.every_container().flat_map(|container| &container.mounts);
+        let mut devices = self.local_volumes.iter().filter(has_devices);
+        mounts().any(|mount| mount.is_bidirectional)
+            || devices.any(|volume| mounts().any(|mount| mount.volume == volume.name))
     }
 
     /// The most that the containers and volumes of a pod may store on its node; `None` unless each container has a limit.
@@ -669,6 +685,8 @@ pub struct Mount {
     pub sub_path: String,
     /// Whether `$(NAME)` in `sub_path` stands for a variable of the container.
     pub has_variables: bool,
+    /// Whether the node gets the mounts that the container makes below it.
+    pub is_bidirectional: bool,
 }
 
 /// Processor and memory.
@@ -936,6 +954,8 @@ pub struct VolumeSpec {
     /// Empty, unless a volume with other storage had the same handle when this one was created. Agents then receive this in place of
     /// the handle.
     pub alias: Name,
+    /// For a volume of a CSI driver, the identity that its creator gave with `claim`, as a text. It may be empty.
+    pub claim_uid: Name,
 }
 
 /// How volumes of a class come to be.

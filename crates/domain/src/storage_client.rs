@@ -151,6 +151,16 @@ impl State {
         if info.has_clients {
             return self.old_client(volume, node);
         }
+        if info.is_csi && !volume.spec.access.is_shared() {
+            let settings = self.driver_settings(&volume.spec.driver);
+            if settings.detach_fences && settings.needs_attachment {
+                let words = format!(
+                    "will refuse {node} once the volume is detached, as the annotation {} of its CSIDriver asserts",
+                    crate::csi::DETACH_FENCES
+                );
+                return OldWriter { is_refused: true, words };
+            }
+        }
         if volume.spec.driver.as_str() != DRIVER_LOOP {
             return OldWriter { is_refused: false, words: info.stale_writer.to_owned() };
         }

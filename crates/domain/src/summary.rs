@@ -22,6 +22,7 @@ impl Command {
             Self::SetGates { pod, .. } => ("set the gates of", "pod", pod.name.as_str()),
             Self::SetTolerations { pod, .. } => ("set the tolerations of", "pod", pod.name.as_str()),
             Self::ApplyClaim { claim, .. } => ("apply", "claim", claim.name.as_str()),
+            Self::ConfirmGrowth { claim, .. } => ("confirm the growth of", "claim", claim.name.as_str()),
             Self::DeleteClaim { claim } => ("delete", "claim", claim.name.as_str()),
             Self::ApplyVolume { volume, .. } => ("apply", "volume", volume.as_str()),
             Self::DeleteVolume { volume } => ("delete", "volume", volume.as_str()),

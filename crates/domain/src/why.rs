@@ -2,6 +2,7 @@
 //! commands that end it. Never decides anything: it reads the state as everybody else does.
 
 mod claim;
+mod csi;
 mod daemon_set;
 mod deletion;
 mod former;
@@ -145,6 +146,7 @@ pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation
     let found = match kind {
         ObjectKind::PersistentVolume if state.loses_storage(key) => Some(deletion::explain_storage(key)),
         ObjectKind::PersistentVolume if state.awaits_fence(key) => volume::explain_unfenced(state, key),
+        crate::csi::ATTACHMENT => csi::explain_attachment(state, key).or_else(|| explain_idle(state, kind, key)),
         _ if state.meta(kind, key).is_some_and(|meta| meta.is_deleting()) => Some(deletion::explain(state, kind, key)),
         ObjectKind::Deployment => {
             Some(workload::explain_deployment(state, key, state.workloads[WorkloadKind::Deployment].get(key)?))
@@ -165,18 +167,15 @@ pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation
         },
         ObjectKind::StatefulSet => Some(set::explain(state, key, state.sets.get(key)?)),
         ObjectKind::PersistentVolumeClaim => claim::explain(state, key),
+        ObjectKind::PersistentVolume => csi::explain_released(state, key).or_else(|| explain_idle(state, kind, key)),
         ObjectKind::Node => node::explain(state, &key.name.as_str().into()),
         ObjectKind::ConfigMap
         | ObjectKind::Namespace
-        | ObjectKind::PersistentVolume
         | ObjectKind::PodDisruptionBudget
         | ObjectKind::Secret
         | ObjectKind::Service
         | ObjectKind::StorageClass
-        | ObjectKind::Stored(_) => state.meta(kind, key).map(|_| Explanation {
-            sentence: format!("{} {} exists, and waits for nothing", kind.word(), deletion::name_of(key)),
-            ..Explanation::default()
-        }),
+        | ObjectKind::Stored(_) => explain_idle(state, kind, key),
         ObjectKind::Cluster | ObjectKind::Server | ObjectKind::Token => None,
     };
     let found = match kind {
@@ -185,6 +184,13 @@ pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation
         _ => former::with_copies_of_workload(state, kind, key, found?),
     };
     Some(images::with_replaced_images(state, kind, key, revoked::with_revoked_tokens(state, found)))
+}
+
+fn explain_idle(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation> {
+    state.meta(kind, key).map(|_| Explanation {
+        sentence: format!("{} {} exists, and waits for nothing", kind.word(), deletion::name_of(key)),
+        ..Explanation::default()
+    })
 }
 
 fn listed(names: &[Name]) -> String {

@@ -59,7 +59,7 @@ impl State {
     pub(crate) fn is_mounted_read_only(&self, claim: &Key) -> bool {
         let claim = self.claims.get(claim).filter(|claim| claim.spec.access.is_read_only());
         let volume = claim.and_then(|claim| self.volumes.get(claim.volume.as_ref()?));
-        volume.is_some_and(|volume| DriverInfo::of(&volume.spec.driver).has_clients)
+        volume.is_some_and(|volume| DriverInfo::of(&volume.spec.driver).has_clients || volume.is_csi())
     }
 
     /// The claims that a pod may write to, with their volumes.

@@ -63,6 +63,7 @@ pub(crate) struct Parts {
     /// How many bytes of their past the servers keep together.
     pub(crate) history_bytes: u64,
     pub(crate) agent_arguments: Vec<OsString>,
+    pub(crate) allows_privileged: bool,
     /// The servers that have lost their data. They keep their addresses until they are removed, and are never started.
     pub(crate) lost_servers: BTreeSet<u64>,
     /// The ports of servers that could be held already.
@@ -265,6 +266,8 @@ impl Launcher {
             let _inside = runtime.enter();
             let mut command = process::command(executable, &arguments, &layout.log(name))?;
             command.env(instruments::VARIABLE, &instruments);
+            // With `false`, an agent refuses the option among its further arguments, which may come from a scenario.
+            command.env(agent::privileged::VARIABLE, self.parts.allows_privileged.to_string());
             process::start(command, input, true)
         };
         let (mut child, process) = match &self.network {

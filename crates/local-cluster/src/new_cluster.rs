@@ -1,6 +1,8 @@
 //! Begins a new cluster in a directory that has the data of another one: in a copy, which keeps its objects, or after all
 //! servers have lost their data. The new id keeps the volumes, addresses and processes of both clusters apart.
 
+use std::fs::{self, DirBuilder};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -108,6 +110,11 @@ fn separate(layout: &Layout, file: &ClusterFile, survivor: &Survivor, original: 
     let nodes = new.nodes.keys().map(|name| NodeName::from(name.to_string()));
     let mut state = survivor.server.end().state.clone();
     let revision = state.revision;
+    let lost = if state.volumes.values().any(|volume| volume.is_csi()) {
+        "\nthe volumes of CSI drivers stay with the original, so their claims are Lost here"
+    } else {
+        ""
+    };
     state.continue_with(ServerId(id), nodes);
     let mut state =
         state.in_new_cluster(Name::new(&new.cluster_id)).context("separating the copy from its original")?;
@@ -123,7 +130,7 @@ fn separate(layout: &Layout, file: &ClusterFile, survivor: &Survivor, original: 
     forget_authority(layout)?;
     new.write(layout)?;
     Ok(format!(
-        "{} is a cluster of its own now, with the objects that {} had at revision {revision}",
+        "{} is a cluster of its own now, with the objects that {} had at revision {revision}{lost}",
         layout.root().display(),
         original.display()
     ))
@@ -137,6 +144,7 @@ fn begin_empty(layout: &Layout, file: &ClusterFile) -> anyhow::Result<String> {
     let is_used = (1..=count).any(|id| has_content(&layout.process_dir(ProcessName::Server(id))));
     let first = if is_used { file.highest_server() + 1 } else { 1 };
     new.servers.extend((first..first + count).map(|id| (id, ANY_PORT)));
+    save_host_paths(layout, file)?;
     stop::clear_nodes(layout, file)?;
     forget_authority(layout)?;
     new.write(layout)?;
@@ -153,6 +161,21 @@ fn begin_empty(layout: &Layout, file: &ClusterFile) -> anyhow::Result<String> {
     ))
 }
 
+/// Moves the host paths of the nodes that have had a CSI driver into the storage, because it may keep its volumes there.
+fn save_host_paths(layout: &Layout, file: &ClusterFile) -> anyhow::Result<()> {
+    let saved = layout.storage().join(format!("host-paths-{}", file.cluster_id));
+    for &node in file.nodes.keys() {
+        let dir = layout.process_dir(node);
+        let tree = agent::layout::host_paths_dir(&dir);
+        if tree.exists() && agent::layout::csi_drivers_file(&dir).exists() {
+            let doing = || format!("moving {}, which may have volumes, into {}", tree.display(), saved.display());
+            DirBuilder::new().recursive(true).mode(0o700).create(&saved).with_context(doing)?;
+            fs::rename(&tree, saved.join(node.to_string())).with_context(doing)?;
+        }
+    }
+    Ok(())
+}
+
 /// The new cluster gets an authority of its own. That of the original would accept the tokens of both, and nobody knows any more
 /// which tokens a lost cluster had revoked.
 fn forget_authority(layout: &Layout) -> anyhow::Result<()> {
@@ -166,8 +189,6 @@ fn forget_authority(layout: &Layout) -> anyhow::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::*;
 
     /// A cluster of three servers and one node that has lost all of its servers' data.
@@ -183,6 +204,16 @@ mod tests {
         fs::create_dir_all(layout.storage().join("pvc-1")).unwrap();
         fs::write(layout.authority(), "that of the former cluster").unwrap();
         (dir, layout, file)
+    }
+
+    #[test]
+    fn an_empty_cluster_saves_the_host_paths_of_a_node_with_a_csi_driver() {
+        let (_dir, layout, former) = fixture();
+        let node = layout.process_dir(ProcessName::Node(1));
+        fs::create_dir_all(agent::layout::host_paths_dir(&node).join("volume")).unwrap();
+        fs::write(agent::layout::csi_drivers_file(&node), "{}").unwrap();
+        begin_blocking(&layout).unwrap();
+        assert!(layout.storage().join(format!("host-paths-{}/n1/volume", former.cluster_id)).exists());
     }
 
     #[test]

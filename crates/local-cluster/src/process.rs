@@ -145,6 +145,9 @@ pub fn launcher_arguments(layout: &Layout, options: &UpOptions) -> Vec<OsString>
         arguments.flag("--history", bytes.to_string());
     }
     arguments.0.extend(options.nodes.launcher_arguments());
+    if options.allows_privileged {
+        arguments.0.push("--allow-privileged".into());
+    }
     if options.moved {
         arguments.0.push("--moved".into());
     }
@@ -252,7 +255,8 @@ pub(crate) fn networks(layout: &Layout, file: &ClusterFile) -> anyhow::Result<BT
     Ok(file.nodes.keys().filter_map(of_node).collect())
 }
 
-/// Kills every process of a node: its agent, its pods' shims, and all that they started.
+/// Kills every process of a node: its agent, its pods' shims, and all that they started. Detaches the mounts of its
+/// privileged pods.
 ///
 /// Returns only when none is left, so that the caller may give the node a new boot id.
 pub(crate) fn kill_node(layout: &Layout, file: &ClusterFile, name: ProcessName) -> anyhow::Result<()> {
@@ -264,7 +268,7 @@ pub(crate) fn kill_node(layout: &Layout, file: &ClusterFile, name: ProcessName) 
     }
     procfs::kill_families(is_of_node).with_context(|| format!("processes of {name} are still running"))?;
     crate::record::note(layout, &Observation::NodeDied { at_ms: instruments::true_ms(), node: name.to_string() });
-    Ok(())
+    agent::privileged::release_mounts(&dir).with_context(|| format!("unmounting the host paths of {name}"))
 }
 
 /// Kills the pods of a node whose agent has ended, and leaves the programs that serve its mounts.

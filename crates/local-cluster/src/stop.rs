@@ -107,8 +107,17 @@ fn down_without_description(root: &Path, purge: bool) -> anyhow::Result<Option<S
 /// Ends the processes of a cluster whose data directory was removed while it ran, with its launcher and pods. Returns
 /// whether there were any.
 pub(crate) fn end_orphans(root: &Path) -> anyhow::Result<bool> {
-    procfs::kill_families(|process| process::is_orphan(root, process))
-        .context("stopping a cluster whose data directory was removed")
+    let had_orphans = procfs::kill_families(|process| process::is_orphan(root, process))
+        .context("stopping a cluster whose data directory was removed")?;
+    if had_orphans {
+        let is_process = |name: &str| name.parse::<ProcessName>().is_ok();
+        for dir in neighbours::entries(root) {
+            if dir.is_dir() && dir.file_name().and_then(|name| name.to_str()).is_some_and(is_process) {
+                agent::privileged::release_mounts(&dir).context("unmounting host paths")?;
+            }
+        }
+    }
+    Ok(had_orphans)
 }
 
 fn down_without_launcher(layout: &Layout, purge: bool) -> anyhow::Result<Stopped> {

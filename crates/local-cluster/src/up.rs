@@ -78,6 +78,8 @@ pub struct UpOptions {
     pub server_arguments: Vec<OsString>,
     /// Further arguments for every agent.
     pub agent_arguments: Vec<OsString>,
+    /// Whether privileged containers may change the machine. The cluster does not remember it.
+    pub allows_privileged: bool,
     /// Begin a new cluster in a directory that is a copy, or whose servers have all lost their data.
     pub new_cluster: bool,
     /// The user asserts that a copied directory replaces its original, so it may take the volumes on Ceph.
@@ -338,6 +340,7 @@ fn launch_boxed(options: UpOptions, mut progress: Progress<'_>) -> BoxFuture<'_,
             server_arguments: options.server_arguments,
             history_bytes: options.history_bytes.unwrap_or(HISTORY_BYTES_DEFAULT),
             agent_arguments: options.agent_arguments,
+            allows_privileged: options.allows_privileged,
             lost_servers,
             held_ports,
             pod_networks,

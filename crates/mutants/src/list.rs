@@ -104,6 +104,8 @@ mutants! {
     RescheduleOnSilence = "reschedule-on-silence",
     /// The volumes of a silent node are detached.
     DetachOnTime = "detach-on-time",
+    /// The attacher of a CSI driver is asked to detach the volumes of a silent node, as in Kubernetes.
+    CsiDetachOnTime = "csi-detach-on-time",
     /// A node that comes back with the same boot is taken for one that was restarted.
     OldBootAsRestart = "old-boot-as-restart",
     /// A boot that does not name the one that it follows is taken for the next one, however late its word comes.

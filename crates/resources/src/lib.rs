@@ -16,6 +16,7 @@ mod objects;
 mod parsed;
 mod pod;
 mod posted;
+mod resize;
 mod resource;
 pub mod rights;
 mod spelling;

@@ -257,6 +257,7 @@ fn complete_claim(object: &mut Value, claim: &Claim) {
         let kind = if noted.is_growing { "Resizing" } else { "FileSystemResizePending" };
         status["conditions"] = json!([condition(kind, true, Some(growth.at_ms), "", "")]);
     }
+    crate::resize::complete(status, claim);
 }
 
 fn complete_volume(object: &mut Value, volume: &Volume) {

@@ -21,6 +21,7 @@ static ALL: LazyLock<Vec<Arc<Resource>>> = LazyLock::new(|| {
             "Endpoints" => Some(StoredKind::Endpoints),
             "EndpointSlice" => Some(StoredKind::EndpointSlice),
             "Event" => Some(StoredKind::Event),
+            "VolumeAttachment" => Some(StoredKind::VolumeAttachment),
             _ => None,
         };
         let (derived, row) = match written {
@@ -109,6 +110,7 @@ impl Resource {
         match self.kind {
             None => &["get", "list", "watch"],
             Some(ObjectKind::Namespace) => &["create", "delete", "get", "list", "patch", "update", "watch"],
+            Some(domain::csi::ATTACHMENT) => &["get", "list", "patch", "update", "watch"],
             // Agents make nodes. The removal of one is an exit, so it has to be named.
             Some(ObjectKind::Node) => &["delete", "get", "list", "patch", "update", "watch"],
             Some(_) => &["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"],
@@ -171,10 +173,15 @@ impl Item {
         }
     }
 
-    /// Whether clients see it. The Endpoints of a service without a selector are those that somebody writes.
+    /// Whether clients see it. The Endpoints of a service without a selector are those that somebody writes, and the attachments
+    /// of a CSI driver are stored.
     #[must_use]
     pub fn is_shown(&self) -> bool {
-        !matches!(self.value(), Some(Value::Endpoints { service, .. }) if service.spec.selector.is_empty())
+        match self.value() {
+            Some(Value::Endpoints { service, .. }) => !service.spec.selector.is_empty(),
+            Some(Value::Attachment { volume, .. }) => !volume.is_csi(),
+            _ => true,
+        }
     }
 
     pub(crate) const fn value(&self) -> Option<&Value> {

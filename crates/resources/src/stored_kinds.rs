@@ -10,7 +10,7 @@ const METRICS_SHOWN: usize = 2;
 
 /// The row of a stored kind.
 pub(crate) struct StoredRow {
-    /// ControllerRevisions, Endpoints, Events and ReplicationControllers share theirs with objects of other stores, in [`crate::columns`].
+    /// ControllerRevisions, Endpoints, Events, ReplicationControllers and VolumeAttachments share theirs with objects of other stores, in [`crate::columns`].
     pub(crate) columns: &'static [Column],
     /// Why an object has no effect here. `None` if it has one.
     pub(crate) why_without_effect: Option<&'static str>,
@@ -47,7 +47,14 @@ pub(crate) fn row(kind: StoredKind) -> StoredRow {
                 ("Modes", Made(|row| or(row.joined("/spec/volumeLifecycleModes", text), NONE))),
                 AGE,
             ],
-            why_without_effect: Some("the volume drivers are those of the agents"),
+            ..PLAIN
+        },
+        StoredKind::CSINode => StoredRow {
+            columns: &[
+                NAME,
+                ("Drivers", Typed("integer", |row| crate::json::elements(row.at("/spec/drivers")).len().into())),
+                AGE,
+            ],
             ..PLAIN
         },
         StoredKind::ClusterRole | StoredKind::Role => {
@@ -66,6 +73,7 @@ pub(crate) fn row(kind: StoredKind) -> StoredRow {
             ..PLAIN
         },
         StoredKind::ControllerRevision => PLAIN,
+        StoredKind::VolumeAttachment => StoredRow { subresources: &["status"], ..PLAIN },
         StoredKind::CustomResourceDefinition => {
             StoredRow { columns: CREATED, has_generation: true, subresources: &["status"], ..PLAIN }
         }

@@ -55,6 +55,7 @@ pub(crate) fn rules(kind: &str) -> Option<Rules> {
             strict: strict::storage::check_driver,
             ..NONE
         },
+        "CSINode" => Rules { values: |object| validation::storage::check_node(&object.at("spec")), ..NONE },
         "ClusterRole" => Rules { values: |role| validation::rbac::check_role(role, false), ..NONE },
         "ClusterRoleBinding" => Rules {
             defaults: defaults::stored::of_binding,
@@ -271,6 +272,7 @@ pub(crate) fn rules(kind: &str) -> Option<Rules> {
             strict: strict::admission::check_binding,
             ..NONE
         },
+        "VolumeAttachment" => Rules { update: |object, former| fixed(object, former, "spec"), ..NONE },
         _ => return None,
     })
 }

@@ -70,6 +70,8 @@ pub enum Stream {
     Jobs,
     /// The requests about pods that write to the same claims, and the partitions meanwhile.
     Writers,
+    /// The delays of a CSI driver and its sidecars.
+    Csi,
 }
 
 /// One stream.

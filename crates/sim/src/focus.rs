@@ -408,6 +408,13 @@ pub fn blocklists(seed: u64) -> Scenario {
     focus.done()
 }
 
+/// Volumes of a CSI driver, on nodes that are cut off, declared dead and rebooted.
+#[must_use]
+pub fn csi(seed: u64) -> Scenario {
+    let Scenario { setup, steps } = blocklists(seed);
+    Scenario { setup: Setup { has_blocklist: false, has_csi: true, ..setup }, steps }
+}
+
 /// Servers that stand still and go on, while people ask all the time: one that led may not know that another does.
 #[must_use]
 pub fn pauses(seed: u64) -> Scenario {

@@ -66,6 +66,15 @@ enum Kind {
 /// The scenario of a seed.
 #[must_use]
 pub fn scenario(seed: u64) -> Scenario {
+    // No seed of the corpus has these remainders, and none of them has late changes, objects, writers or backups.
+    match seed % 128 {
+        71 | 79 => return focus::csi(seed),
+        68 | 76 | 77 | 84 | 85 | 114 => {
+            let Scenario { setup, steps } = unfocused(seed);
+            return Scenario { setup: Setup { has_csi: true, ..setup }, steps };
+        }
+        _ => {}
+    }
     let mut scenario = on_directories(seed);
     scenario.setup.has_blocklist = [14, 23].contains(&(seed % 32)) && scenario.setup.event_level == EventLevel::NEWEST;
     scenario
@@ -74,11 +83,14 @@ pub fn scenario(seed: u64) -> Scenario {
 fn on_directories(seed: u64) -> Scenario {
     // Three of eight seeds look at one thing alone.
     match seed % 8 {
-        4 => return focus::pauses(seed),
-        5 => return focus::crashes(seed),
-        7 => return focus::assertions(seed),
-        _ => {}
+        4 => focus::pauses(seed),
+        5 => focus::crashes(seed),
+        7 => focus::assertions(seed),
+        _ => unfocused(seed),
     }
+}
+
+fn unfocused(seed: u64) -> Scenario {
     let mut setup = setup(seed);
     let mut steps = workload(seed, &setup);
     steps.extend(faults(seed, &setup));
@@ -184,6 +196,7 @@ fn setup(seed: u64) -> Setup {
         founders_ask: false,
         namesakes: Vec::new(),
         has_blocklist: false,
+        has_csi: false,
     }
 }
 

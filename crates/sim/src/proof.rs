@@ -85,6 +85,7 @@ fn judge(mutant: Mutant, seed: u64) -> Ended {
         | Mutant::LateMountRecorded
         | Mutant::StartBeforeClientRecorded
         | Mutant::UnblockedWithoutEvidence => judged(&focus::blocklists(seed), |_| {}).ended,
+        Mutant::CsiDetachOnTime => judged(&focus::csi(seed), |_| {}).ended,
         Mutant::VoteNotKept => judged(&focus::elections(seed), |_| {}).ended,
         Mutant::FormerBootUnchecked => judged(&focus::reboots(seed), |_| {}).ended,
         Mutant::SenderNotCompared | Mutant::AnyNumberAccepted | Mutant::AnyNodeRegistered => {

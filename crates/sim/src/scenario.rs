@@ -1,9 +1,9 @@
 //! A scenario as plain data: a setup, and actions with their times. It comes from a seed, from a file, or from the
 //! shrinker.
 
-use domain::EventLevel;
 use domain::extra::Propagation;
 use domain::spec::{BudgetSpec, SetSpec};
+use domain::{Command, EventLevel};
 use std::fmt;
 use std::sync::Arc;
 
@@ -56,6 +56,8 @@ pub struct Setup {
     pub namesakes: Vec<Namesake>,
     /// Whether the classes make volumes on storage that knows its clients, and can block them.
     pub has_blocklist: bool,
+    /// Whether the classes get their volumes from a CSI driver.
+    pub has_csi: bool,
 }
 
 /// An agent that uses the name of a node whose own agent is alive.
@@ -105,6 +107,7 @@ impl Setup {
             founders_ask: false,
             namesakes: Vec::new(),
             has_blocklist: false,
+            has_csi: false,
         }
     }
 }
@@ -390,6 +393,8 @@ pub enum Operation {
     ChangeWriter(WriterChange),
     /// Read the counter that all clients share, and write the next number unless it has changed meanwhile.
     Increment,
+    /// Send a command as it is. The sidecars of a CSI driver build theirs from an older state.
+    Send(Arc<Command>),
 }
 
 /// A request about the objects of the namespaces that may be deleted. `namespace` and `name` select one of a few.

@@ -133,7 +133,8 @@ fn bad_requests_are_refused_with_their_field_and_viewers_read_no_secrets() {
     on(&SMALL, async |cluster, client| {
         let mut objects = ObjectsClient::new(plain(&client).await);
         let misspelt = lease("a").json().to_string().replace("leaseTransitions", "transitions");
-        let unserved = r#"{"apiVersion": "storage.k8s.io/v1", "kind": "CSINode", "metadata": {"name": "a"}}"#;
+        let unserved =
+            r#"{"apiVersion": "storage.k8s.io/v1", "kind": "VolumeAttributesClass", "metadata": {"name": "a"}}"#;
         let nameless = r#"{"apiVersion": "v1", "kind": "ServiceAccount"}"#;
         for (json, part) in [
             ("{", "json: "),

@@ -60,8 +60,9 @@ for api in groups.values():
             if not listed:
                 break
         assert not listed, resource.kind
-# Only roles, webhooks and kinds that are stored without an effect have no object here.
-stored = {"CSIDriver", "ClusterRole", "ClusterRoleBinding", "HorizontalPodAutoscaler", "Ingress", "IngressClass"}
+# Only roles, webhooks, the kinds of CSI and kinds that are stored without an effect have no object here.
+stored = {"CSIDriver", "CSINode"}
+stored |= {"ClusterRole", "ClusterRoleBinding", "HorizontalPodAutoscaler", "Ingress", "IngressClass"}
 stored |= {"LimitRange", "NetworkPolicy", "PodTemplate", "PriorityClass", "ReplicationController", "ResourceQuota"}
 stored |= {"Role", "RoleBinding", "RuntimeClass", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"}
 webhooks = {"MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"}

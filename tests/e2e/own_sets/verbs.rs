@@ -13,7 +13,8 @@ fn fields_without_effect_are_kept_and_other_kinds_are_skipped() {
     let cluster = Cluster::up_with(&SMALL);
     std::fs::create_dir_all(cluster.working_dir().join("all/below")).expect("it can be made");
     cluster.file("all/below/set.yaml", &set("db", 1, POD));
-    cluster.file("all/other.yaml", "{apiVersion: storage.k8s.io/v1, kind: CSINode, metadata: {name: web}}");
+    cluster
+        .file("all/other.yaml", "{apiVersion: storage.k8s.io/v1, kind: VolumeAttributesClass, metadata: {name: web}}");
     let said = cluster.run(&["apply", "-R", "-f", "all"]);
     assert_eq!((said.code, said.stdout.as_str()), (Some(1), "statefulset.apps/db created\n"), "{said:#?}");
     assert_eq!(
@@ -21,7 +22,7 @@ fn fields_without_effect_are_kept_and_other_kinds_are_skipped() {
         1,
         "{said:#?}"
     );
-    assert!(said.stderr.contains("all/other.yaml:1:1: CSINode \"web\" is skipped"), "{said:#?}");
+    assert!(said.stderr.contains("all/other.yaml:1:1: VolumeAttributesClass \"web\" is skipped"), "{said:#?}");
 
     let revision = || cluster.field("sts", "db", "/status/updateRevision");
     let (exported, first) = (ok(&cluster, "get sts db -o yaml"), revision());

@@ -1,5 +1,7 @@
 //! Conversations with the core: inputs, and everything that comes out, in order.
 
+mod csi;
+
 use agent_core::CloseCause;
 use agent_core::{
     ATTACH_RETRY_MS, AgentCore, Config, FORMER_BOOTS_MAX, Failure, Input, Ledger, LiveContainer, LiveContainerState,

@@ -281,8 +281,7 @@ fn a_container_waits_for_the_file_that_it_mounts() {
     let pod_with = |is_optional: bool, sub_path: &str| {
         let mut main = named("main");
         let (volume, path) = (Name::new("settings"), "/etc/app.conf".to_owned());
-        main.mounts =
-            vec![Mount { volume, path, sub_path: sub_path.to_owned(), read_only: false, has_variables: false }];
+        main.mounts = vec![Mount { volume, path, sub_path: sub_path.to_owned(), ..Mount::default() }];
         let config = reference(ConfigKind::ConfigMap, is_optional);
         let source = LocalSource::Config { config, items: Vec::new(), mode: 0o644 };
         let local_volumes = vec![LocalVolume { name: Name::new("settings"), source }];

@@ -470,7 +470,7 @@ fn drop_old_attempts(pod_dir: &Path, container: &str, attempt: u32) {
         // A log that is being read is deleted after a later start.
         if !logs::has_readers(&log_path(&dir)) {
             // A directory that cannot be deleted only costs space.
-            let _ = std::fs::remove_dir_all(dir);
+            let _ = container_runtime::files::remove_tree(&dir);
         }
     }
 }

@@ -1,10 +1,12 @@
 //! `hostPath` volumes. The nodes of a local cluster share a machine, so each node has its own tree of host paths, in its data
-//! directory. A pod cannot change files of the machine.
+//! directory. Only a privileged container gets paths of the machine that it can change: `/dev` and `/sys`.
 
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Component, Path, PathBuf};
+
+use domain::security::is_host_path_in;
 
 use crate::pods::local_volume;
 
@@ -15,6 +17,17 @@ const OF_MACHINE: [&str; 5] =
 const DIR_MODE: u32 = 0o777;
 const FILE_MODE: u32 = 0o666;
 
+/// The owner of the files at a host path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// The node's own tree.
+    Node,
+    /// Files of the machine, which every container may read.
+    Machine,
+    /// The devices and settings of the machine.
+    Kernel,
+}
+
 /// The place of a host path.
 #[derive(Debug)]
 pub(crate) struct HostPath {
@@ -22,16 +35,20 @@ pub(crate) struct HostPath {
     pub(crate) top: PathBuf,
     /// The path below it.
     pub(crate) part: PathBuf,
-    pub(crate) is_of_machine: bool,
+    pub(crate) origin: Origin,
 }
 
 /// Finds a host path, and creates it if it is to be a file. A directory is created when it is mounted.
-pub(crate) fn find(data_dir: &Path, path: &str, kind: &str) -> io::Result<HostPath> {
+pub(crate) fn find(data_dir: &Path, path: &str, kind: &str, is_privileged: bool) -> io::Result<HostPath> {
+    if is_privileged && (is_host_path_in(path, "dev") || is_host_path_in(path, "sys")) {
+        let real = fs::canonicalize(Path::new("/").join(path))?;
+        return Ok(HostPath { top: "/".into(), part: real.iter().skip(1).collect(), origin: Origin::Kernel });
+    }
     if OF_MACHINE.iter().any(|shown| Path::new(path).starts_with(shown))
         && let Ok(real) = fs::canonicalize(path)
         && let Some((top, name)) = real.parent().zip(real.file_name())
     {
-        return Ok(HostPath { top: top.to_owned(), part: name.into(), is_of_machine: true });
+        return Ok(HostPath { top: top.to_owned(), part: name.into(), origin: Origin::Machine });
     }
     let top = crate::layout::host_paths_dir(data_dir);
     fs::create_dir_all(&top)?;
@@ -46,5 +63,5 @@ pub(crate) fn find(data_dir: &Path, path: &str, kind: &str) -> io::Result<HostPa
             made => made?.set_permissions(Permissions::from_mode(FILE_MODE))?,
         }
     }
-    Ok(HostPath { top, part, is_of_machine: false })
+    Ok(HostPath { top, part, origin: Origin::Node })
 }

@@ -3,6 +3,7 @@
 
 pub(crate) mod cleanup;
 pub(crate) mod containers;
+mod csi_mounts;
 pub mod environment;
 pub mod fake_clock;
 pub(crate) mod hidden;
@@ -43,13 +44,16 @@ use pod_network::relay::OpenPort;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
+use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
 use self::containers::Container;
+use self::csi_mounts::CsiMounts;
 use self::environment::mirrored;
 use self::image_wait::{ImageWaits, REASON_NO_IMAGE};
 use self::mounts::Mounts;
 use self::run_spec::{failure, first_process};
+use crate::csi::Publication;
 use crate::layout;
 use crate::network::host_ports;
 use crate::network::{self, PodNetwork};
@@ -134,9 +138,16 @@ pub(crate) trait Runtime {
 #[derive(Debug)]
 pub(crate) struct Pods {
     context: Arc<NodeContext>,
-    actions: BTreeMap<Uid, mpsc::UnboundedSender<PodAction>>,
+    actions: BTreeMap<Uid, TaskHandle>,
     /// The tasks end with the agent; the containers do not.
     tasks: JoinSet<()>,
+}
+
+/// The ways to reach the task of a pod.
+#[derive(Debug)]
+struct TaskHandle {
+    actions: mpsc::UnboundedSender<PodAction>,
+    killed: CancellationToken,
 }
 
 impl Pods {
@@ -188,7 +199,7 @@ impl Pods {
         // The channel is unbounded, because the core requests nothing new for a volume or container before the result
         // of the last action.
         let (actions, inbox) = mpsc::unbounded_channel();
-        self.actions.insert(uid, actions);
+        self.actions.insert(uid, TaskHandle { actions, killed: task.killed.clone() });
         self.tasks.spawn(task.run(inbox).instrument(tracing::debug_span!("pod", uid = uid.0)));
     }
 }
@@ -200,8 +211,11 @@ impl Runtime for Pods {
             let task = PodTask::new(uid, &self.context);
             self.spawn(uid, task);
         }
-        if let Some(actions) = self.actions.get(&uid) {
-            let _ = actions.send(action);
+        if let Some(task) = self.actions.get(&uid) {
+            if matches!(action, PodAction::Kill) {
+                task.killed.cancel();
+            }
+            let _ = task.actions.send(action);
         }
     }
 
@@ -249,6 +263,9 @@ struct PodTask {
     /// The volumes that could not grow while they were mounted.
     outgrown: BTreeSet<VolumeName>,
     mounts: Mounts,
+    csi_mounts: CsiMounts,
+    /// Announces [`PodAction::Kill`] to an earlier action that waits for a CSI driver.
+    killed: CancellationToken,
     image_waits: ImageWaits,
     /// The volumes with tokens, and their other files.
     with_tokens: BTreeMap<Name, (Arc<AssignedPod>, VolumeContent)>,
@@ -268,6 +285,8 @@ impl PodTask {
             host_ports: None,
             outgrown: BTreeSet::new(),
             mounts: Mounts::default(),
+            csi_mounts: CsiMounts::default(),
+            killed: CancellationToken::new(),
             image_waits: ImageWaits::default(),
             with_tokens: BTreeMap::new(),
             probes: JoinSet::new(),
@@ -365,6 +384,10 @@ impl PodTask {
     }
 
     async fn attach(&mut self, pod: &Arc<AssignedPod>, volume: AssignedVolume) {
+        if let Some(wanted) = Publication::new(pod, &volume) {
+            self.probes.spawn(self.csi_mounts.attach(&self.context, wanted));
+            return;
+        }
         let (context, dir) = (Arc::clone(&self.context), self.dir.clone());
         let ((), result) = tokio::join!(self.prepare_first_shim(pod), attach_and_link(&context, &dir, pod, &volume));
         match &result {
@@ -450,7 +473,7 @@ impl PodTask {
     /// Attaches the volumes again that are not mounted any more: the machine may have been restarted, or a person may
     /// have unmounted them. A container must never start with an empty directory in place of its volume.
     async fn attach_again(&self, pod: &Arc<AssignedPod>) -> Result<(), Failure> {
-        for volume in pod.volumes.iter().filter(|volume| !volume.has_clients()) {
+        for volume in pod.volumes.iter().filter(|volume| !volume.has_clients() && volume.csi.is_none()) {
             let (name, handle) = (volume.name.as_str(), volume.handle.as_str());
             if self.context.volumes.published(self.uid, name, handle).is_err() {
                 attach_and_link(&self.context, &self.dir, pod, volume).await?;
@@ -537,6 +560,7 @@ impl PodTask {
         let prepared = async {
             self.mounts.prepare(&self.context, &pod).await?;
             self.attach_again(&pod).await?;
+            self.csi_mounts.check(&self.context, &pod).await?;
             self.start_first_process(&pod).await?;
             let shim = self.shim_for(&pod, &name, attempt).await?;
             match sysctls::set(&self.context, &pod, self.network.as_ref().map(|network| &network.namespace)) {
@@ -630,6 +654,7 @@ impl PodTask {
     }
 
     async fn remove_until_done(&mut self, directory: Directory) {
+        self.csi_mounts.unmount(&self.context, self.uid, &self.killed).await;
         let mut said = String::new();
         loop {
             cleanup::kill_pod(&self.dir).await;

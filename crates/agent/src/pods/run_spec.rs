@@ -14,7 +14,7 @@ use container_runtime::files;
 use container_runtime::privileges::Privileges;
 use container_runtime::processes::Identity;
 use container_runtime::runtime::RunSpec;
-use container_runtime::sandbox::{OWN_PROGRAM, RUN_DIR, Sandbox, SandboxKind, SandboxVolume};
+use container_runtime::sandbox::{OWN_PROGRAM, Propagation, RUN_DIR, Sandbox, SandboxKind, SandboxVolume};
 use domain::agent::{AssignedPod, ip_of};
 use domain::id::Name;
 use domain::images::THIS_HOST;
@@ -26,7 +26,7 @@ use crate::layout;
 use crate::network::ports;
 use crate::node_context::NodeContext;
 use crate::pods::environment::{self, PodFacts, TooLarge, mirrored};
-use crate::pods::host_path::{self, HostPath};
+use crate::pods::host_path::{self, HostPath, Origin};
 use crate::pods::image::{self, Resolved};
 use crate::pods::local_volume;
 use crate::pods::privileges::Powers;
@@ -199,11 +199,19 @@ pub(crate) fn run_spec(
     container: &Container,
     env: &[(Name, String)],
 ) -> Result<(RunSpec, Resolved), Failure> {
+    // The agent may have been restarted without the option since the pod was placed.
+    if !context.allows_privileged && pod.template.needs_privileged_node() {
+        return Err(failure(REASON_CONFIG, domain::security::NOT_PRIVILEGED.to_owned()));
+    }
     let name = container.name.as_str();
     let root = if context.sandbox.is_some() { PathBuf::from("/") } else { layout::root_dir(pod_dir) };
     let (image, layers) = stored_images::find(context, container)?.map(|found| (found.image, found.layers)).unzip();
-    let Program { resolved, mut env, privileges, home } =
+    let Program { resolved, mut env, mut privileges, home } =
         program(context, (pod_dir, &root), (pod, container), image.as_ref(), env)?;
+    if is_privileged(context, container) {
+        privileges.dropped_capabilities = 0;
+        privileges.has_no_new = false;
+    }
     let container = &*with_sub_paths(container, &env)?;
     let io = |error: io::Error| failure("StartFailed", format!("preparing container {name}: {error}"));
     let (cwd, mut sandbox) = match context.sandbox {
@@ -246,6 +254,11 @@ pub(crate) fn run_spec(
     Ok((RunSpec { argv: resolved.argv.clone(), env, cwd, sandbox, stdio, privileges, limits }, resolved))
 }
 
+/// Whether a container gets all rights of root on the machine.
+fn is_privileged(context: &NodeContext, container: &Container) -> bool {
+    context.allows_privileged && container.security.is_privileged
+}
+
 pub(crate) fn failure(reason: &str, message: String) -> Failure {
     Failure { reason: Name::new(reason), message }
 }
@@ -258,31 +271,39 @@ fn sandbox(
     container: &Container,
     writable: Vec<PathBuf>,
 ) -> Result<Sandbox, Failure> {
+    let is_privileged = is_privileged(context, container);
     let mut volumes = Vec::new();
     for mount in &container.mounts {
         if !is_mount_path(&mount.path) {
             return Err(bad_mount_path(mount));
         }
-        if Path::new(&mount.path) == Path::new("/dev") || Path::new(&mount.path).starts_with("/proc") {
+        let MountedVolume { path: volume, sub_path, is_read_only, is_filled, origin } =
+            volume(context, pod_dir, pod, mount, is_privileged)?;
+        let hides_devices = Path::new(&mount.path) == Path::new("/dev") && origin != Some(Origin::Kernel);
+        if hides_devices || Path::new(&mount.path).starts_with("/proc") {
             return Err(failure(
                 "BadMountPath",
                 format!("mount path {}: no volume may cover /dev or a part of /proc", mount.path),
             ));
         }
-        let MountedVolume { path: volume, sub_path, is_read_only, is_filled, is_of_machine } =
-            volume(context, pod_dir, pod, mount)?;
         // A single mounted file keeps its content until the container starts again, as in Kubernetes.
         let shown = local_volume::part(&volume, &sub_path, is_filled);
         let part = shown.and_then(|shown| shown.map(|shown| local_volume::within(&volume, &shown)).transpose());
         let Some(part) = part.map_err(|error| mount_failed(mount, &error))? else { continue };
-        let is_file = volume.join(&part).is_file();
+        let is_file = volume.join(&part).metadata().is_ok_and(|found| !found.is_dir());
+        let propagation = match origin {
+            Some(Origin::Node) if mount.is_bidirectional && !is_file => Some(Propagation::Bidirectional),
+            Some(Origin::Node | Origin::Kernel) => context.allows_privileged.then_some(Propagation::FromHost),
+            Some(Origin::Machine) | None => None,
+        };
         volumes.push(SandboxVolume {
             source: volume,
             part,
             is_file,
             target: (&mount.path).into(),
             is_read_only,
-            is_of_machine,
+            is_of_machine: origin == Some(Origin::Machine),
+            propagation,
         });
     }
     let names = context.names.make(pod_dir, pod, containers::is_any_running(pod_dir));
@@ -292,7 +313,8 @@ fn sandbox(
     let is_joining = pod.template.shares_namespaces() && container.name.as_str() != FIRST_PROCESS;
     let first = is_joining.then(|| first_process(pod_dir).ok_or_else(ended)).transpose()?;
     Ok(Sandbox {
-        has_own_settings: container.security.is_privileged,
+        has_own_settings: container.security.is_privileged && !is_privileged,
+        is_privileged,
         processes_of: first.filter(|_| pod.template.shares_processes),
         memory_of: first,
         sysctls: sysctls::of_sandbox(pod),
@@ -327,10 +349,17 @@ struct MountedVolume {
     is_read_only: bool,
     /// Whether the agent writes its files.
     is_filled: bool,
-    is_of_machine: bool,
+    /// `None` unless it is a host path.
+    origin: Option<Origin>,
 }
 
-fn volume(context: &NodeContext, pod_dir: &Path, pod: &AssignedPod, mount: &Mount) -> Result<MountedVolume, Failure> {
+fn volume(
+    context: &NodeContext,
+    pod_dir: &Path,
+    pod: &AssignedPod,
+    mount: &Mount,
+    is_privileged: bool,
+) -> Result<MountedVolume, Failure> {
     let claimed = pod.volumes.iter().find(|volume| volume.name == mount.volume);
     let local = pod.template.local_volumes.iter().find(|volume| volume.name == mount.volume);
     let (path, is_filled) = match (claimed, local) {
@@ -344,11 +373,16 @@ fn volume(context: &NodeContext, pod_dir: &Path, pod: &AssignedPod, mount: &Moun
             (dir, false)
         }
         (None, Some(LocalVolume { source: LocalSource::HostPath { path, kind }, .. })) => {
-            let found = host_path::find(&context.data_dir, path, kind.as_str());
-            let HostPath { top, mut part, is_of_machine } = found.map_err(|error| mount_failed(mount, &error))?;
+            let found = host_path::find(&context.data_dir, path, kind.as_str(), is_privileged);
+            let HostPath { top, mut part, origin } = found.map_err(|error| mount_failed(mount, &error))?;
             part.extend((!mount.sub_path.is_empty()).then_some(&mount.sub_path));
-            let (sub_path, is_read_only) = (part.display().to_string(), is_of_machine || mount.read_only);
-            return Ok(MountedVolume { path: top, sub_path, is_read_only, is_filled: is_of_machine, is_of_machine });
+            return Ok(MountedVolume {
+                path: top,
+                sub_path: part.display().to_string(),
+                is_read_only: origin == Origin::Machine || mount.read_only,
+                is_filled: origin != Origin::Node,
+                origin: Some(origin),
+            });
         }
         (None, Some(volume)) => {
             let is_filled = !matches!(volume.source, LocalSource::EmptyDir { .. });
@@ -361,7 +395,7 @@ fn volume(context: &NodeContext, pod_dir: &Path, pod: &AssignedPod, mount: &Moun
         sub_path: mount.sub_path.clone(),
         is_read_only: is_filled || mount.read_only,
         is_filled,
-        is_of_machine: false,
+        origin: None,
     })
 }
 
@@ -376,7 +410,7 @@ fn publish_parts(
     let is_claimed = |name: &Name| pod.volumes.iter().any(|volume| volume.name == *name);
     for mount in container.mounts.iter().filter(|mount| !mount.sub_path.is_empty() || !is_claimed(&mount.volume)) {
         let target = mirrored(&layout::root_dir(pod_dir), &mount.path).ok_or_else(|| bad_mount_path(mount))?;
-        let volume = volume(context, pod_dir, pod, mount)?;
+        let volume = volume(context, pod_dir, pod, mount, false)?;
         let part = local_volume::part(&volume.path, &volume.sub_path, volume.is_filled);
         let published = part.and_then(|part| part.map_or(Ok(()), |part| files::link(&part, &target)));
         published.map_err(|error| mount_failed(mount, &error))?;
@@ -390,7 +424,7 @@ fn let_through(context: &NodeContext, pod_dir: &Path, pod: &AssignedPod, contain
     let io = |error: io::Error| failure("StartFailed", format!("letting the user of the container in: {error}"));
     privacy::let_through(pod_dir, &tops).map_err(io)?;
     for mount in &container.mounts {
-        privacy::let_through(&volume(context, pod_dir, pod, mount)?.path, &tops).map_err(io)?;
+        privacy::let_through(&volume(context, pod_dir, pod, mount, false)?.path, &tops).map_err(io)?;
     }
     Ok(())
 }

@@ -15,7 +15,7 @@ use super::loop_device::{LoopDevice, unmount};
 use super::node_volumes::{UseFile, pods_in, staging_of};
 use crate::layout;
 
-/// A volume that pods of a node use.
+/// A volume of a built-in driver that pods of a node use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UsedVolume {
     /// The data directory of the node.

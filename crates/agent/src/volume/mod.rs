@@ -6,6 +6,7 @@
 //! each pod, and undo both. Here a node makes both kinds of calls, because the fence allows it to.
 
 mod cephfs;
+mod csi_link;
 mod dir;
 mod ext4;
 mod faults;
@@ -36,6 +37,7 @@ use thiserror::Error;
 pub use cephfs::{
     CephDriver, CephError, NO_CEPH, abort_ceph_mounts, close_ceph_mounts, has_ceph_mounts, is_ceph_client,
 };
+pub use csi_link::CsiLink;
 pub use dir::DirDriver;
 pub(crate) use dir::usage_bytes;
 pub use faults::UsedVolume;

@@ -247,10 +247,9 @@ impl NodeVolumes {
     /// The path of the content of a published volume.
     pub fn published(&self, pod: Uid, name: &str, handle: &str) -> Result<PathBuf, VolumeError> {
         let link = self.link_of(pod, name);
-        // A look at a mount of Ceph would wait for as long as Ceph is away.
-        if let Some(content) =
-            fs::read_link(&link).ok().filter(|to| to.starts_with(self.staging_root().join(DRIVER_CEPHFS)))
-        {
+        // A look at a mount of Ceph or of a CSI driver would wait for as long as its storage is away.
+        let remote = [self.staging_root().join(DRIVER_CEPHFS), layout::host_paths_dir(&self.data_dir)];
+        if let Some(content) = fs::read_link(&link).ok().filter(|to| remote.iter().any(|top| to.starts_with(top))) {
             return Ok(content);
         }
         // Pods need an absolute path, which does not depend on the agent's working directory.

@@ -49,14 +49,14 @@ fn host_path_from_wire(wire: &v1::HostPathVolumeSource, at: At<'_>) -> Result<Lo
     if path.split('/').any(|part| part == "..") {
         return Err(at.to("path").refuse("must be a path without \"..\""));
     }
-    let top = path.split('/').find(|part| !["", "."].contains(part));
-    if matches!(wire.r#type.as_str(), "Socket" | "CharDevice" | "BlockDevice")
-        || path.ends_with(".sock")
-        || top == Some("dev")
-    {
-        return Err(at.refuse("a pod gets directories and files of its node, and no sockets or devices of the machine"));
+    if wire.r#type == "Socket" || path.ends_with(".sock") {
+        return Err(at.refuse("a pod gets directories and files of its node, and no sockets of the machine"));
     }
-    let kinds = ["", "Directory", "DirectoryOrCreate", "File", "FileOrCreate"].map(|kind| (kind, kind));
+    if wire.r#type.ends_with("Device") && !domain::security::is_host_path_in(path, "dev") {
+        return Err(at.to("path").refuse("must be below /dev for a device"));
+    }
+    let kinds = ["", "Directory", "DirectoryOrCreate", "File", "FileOrCreate", "CharDevice", "BlockDevice"];
+    let kinds = kinds.map(|kind| (kind, kind));
     Ok(LocalSource::HostPath { path: path.to_owned(), kind: at.to("type").word(&wire.r#type, &kinds)?.into() })
 }
 

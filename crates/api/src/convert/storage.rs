@@ -12,8 +12,8 @@ use crate::name::{check_label, check_label_value, check_subdomain};
 use crate::quantity::{format_bytes, parse_bytes};
 use crate::time::format_ms;
 use crate::v1;
-use domain::driver::DRIVER_DIR;
 use domain::driver::{CEPHFS_FILE_SYSTEM, CEPHFS_GROUP, DRIVER_CEPHFS};
+use domain::driver::{DRIVER_DIR, DriverInfo};
 use domain::id::{ClassName, Key, Name, NodeName, Uid, VolumeName};
 use domain::object::{Attachment, Claim, Class, Volume, VolumePhase};
 use domain::spec::{AccessModes, ClaimSpec, ClassSpec, Labels, Reclaim, VolumeSpec};
@@ -24,6 +24,8 @@ use std::collections::BTreeMap;
 const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 /// The maximum size of the parameters of a class, which are texts of any kind.
 const PARAMETER_BYTES_MAX: usize = 64 << 10;
+/// The longest handle of a CSI driver. The specification has 128 bytes, which some drivers exceed.
+const HANDLE_BYTES_MAX: usize = 1_024;
 
 /// Reads a claim and its finalizers.
 ///
@@ -224,10 +226,16 @@ pub fn volume_from_wire(wire: &v1::PersistentVolume) -> Result<Desired<VolumeSpe
         Some(csi) => {
             let at = at.to("csi");
             let driver = at.to("driver").name(&csi.driver, check_subdomain)?;
-            (driver, at.to("volumeHandle").name(&csi.volume_handle, check_label_value)?)
+            let handle = handle_from_wire(&driver, &csi.volume_handle, at.to("volumeHandle"))?;
+            (driver, handle)
         }
     };
     let claim = spec.claim_ref.as_ref().map(|claim| claim_ref_from_wire(claim, at.to("claimRef"))).transpose()?;
+    let claim_uid = match &spec.claim_ref {
+        // Any other text is no uid of this cluster.
+        Some(claim) if DriverInfo::of(&driver).is_csi && check_label(&claim.uid).is_ok() => Name::new(&claim.uid),
+        Some(_) | None => Name::default(),
+    };
     let (nodes, nodes_at) =
         (spec.node_affinity.as_ref().and_then(|nodes| nodes.required.as_ref()), at.to("nodeAffinity"));
     let spec = VolumeSpec {
@@ -243,8 +251,20 @@ pub fn volume_from_wire(wire: &v1::PersistentVolume) -> Result<Desired<VolumeSpe
         claim,
         parameters: Labels::new(),
         alias: Name::default(),
+        claim_uid,
     };
     Ok(Desired { key: Key::cluster_wide(key.name.as_str()), labels, annotations, spec })
+}
+
+/// The built-in drivers use a handle as the name of a file.
+fn handle_from_wire(driver: &Name, handle: &str, at: At<'_>) -> Result<Name, FieldError> {
+    if !DriverInfo::of(driver).is_csi {
+        return at.name(handle, check_label_value);
+    }
+    if !(1..=HANDLE_BYTES_MAX).contains(&handle.len()) {
+        return Err(at.refuse(format_args!("must have 1 to {HANDLE_BYTES_MAX} bytes")));
+    }
+    Ok(handle.into())
 }
 
 fn claim_ref_from_wire(wire: &v1::ObjectReference, at: At<'_>) -> Result<Key, FieldError> {
@@ -286,7 +306,7 @@ pub fn drops_claim(state: &State, known: &Volume, wire: Option<&v1::ObjectRefere
 #[must_use]
 pub fn volume_to_wire(state: &State, name: &VolumeName, volume: &Volume) -> v1::PersistentVolume {
     let claim = volume.claim.as_ref().map(|(key, uid)| (key, uid_text(&state.cluster, *uid)));
-    let kept_for = volume.spec.claim.as_ref().map(|key| (key, String::new()));
+    let kept_for = volume.spec.claim.as_ref().map(|key| (key, volume.spec.claim_uid.to_string()));
     let claim_ref = claim.or(kept_for).map(|(key, uid)| v1::ObjectReference {
         api_version: "v1".to_owned(),
         kind: "PersistentVolumeClaim".to_owned(),

@@ -14,7 +14,7 @@ use crate::quantity::{QuantityError, parse_bytes, parse_cpu_milli};
 use crate::v1;
 use domain::config::Blob;
 use domain::id::{Name, NodeName};
-use domain::security::Sysctl;
+use domain::security::{Sysctl, is_host_path_in};
 use domain::spec::{
     ClaimTemplate, Container, HostAlias, Labels, LocalVolume, Mount, NamedClaim, PodOptions, Port, Resources,
     RestartPolicy, Template, Toleration,
@@ -34,6 +34,8 @@ const GATES_MAX: usize = 32;
 const HOST_ALIASES_MAX: usize = 100;
 /// How large a template may be. Nodes hear of all their pods at once, each with its template, and must not be silent meanwhile.
 const TEMPLATE_BYTES_MAX: usize = 256 << 10;
+pub(super) const HOST_TO_CONTAINER: &str = "HostToContainer";
+pub(super) const BIDIRECTIONAL: &str = "Bidirectional";
 pub(super) const EPHEMERAL_STORAGE: &str = "ephemeral-storage";
 pub(super) const RESTART_POLICIES: [(&str, RestartPolicy); 3] =
     [("Always", RestartPolicy::Always), ("OnFailure", RestartPolicy::OnFailure), ("Never", RestartPolicy::Never)];
@@ -110,7 +112,7 @@ pub(super) fn pod_template_from_wire(
     let mountable = Mountable::of(spec, claims);
     // A claim template has precedence over a volume of the pod template with the same name.
     local_volumes.retain(|volume| !mountable.claims.contains(volume.name.as_str()));
-    let mut ephemeral = ephemeral_from_wire(&spec.volumes, at)?;
+    let mut ephemeral = ephemeral_from_wire(spec, at)?;
     ephemeral.retain(|volume| !mountable.claims.contains(volume.name.as_str()));
     let security = pod_security_from_wire(spec.security_context.as_ref(), at.to("securityContext"))?;
     if spec.host_network && security.sysctls.iter().any(Sysctl::is_of_network) {
@@ -175,20 +177,26 @@ fn deadline_from_wire(seconds: Option<i64>, owner: Owner<'_>, at: At<'_>) -> Res
 }
 
 /// The templates of the claims of ephemeral volumes, each with the name of its volume.
-fn ephemeral_from_wire(wire: &[v1::Volume], at: At<'_>) -> Result<Vec<ClaimTemplate>, FieldError> {
+fn ephemeral_from_wire(wire: &v1::PodSpec, at: At<'_>) -> Result<Vec<ClaimTemplate>, FieldError> {
     let mut templates = Vec::new();
-    for (index, volume) in wire.iter().enumerate() {
+    for (index, volume) in wire.volumes.iter().enumerate() {
         let Some(source) = &volume.ephemeral else { continue };
         let volume_at = at.item("volumes", index);
         let source_at = volume_at.to("ephemeral");
         let at = source_at.to("volumeClaimTemplate");
         let claim = at.required(source.volume_claim_template.as_ref())?;
         let (meta, meta_at) = (claim.metadata.clone().unwrap_or_default(), at.to("metadata"));
+        // The reader of manifests keeps these fields with the pod, and the claim needs them.
+        let mut spec = at.to("spec").required(claim.spec.as_ref())?.clone();
+        for field in ["dataSource", "dataSourceRef"] {
+            let path = format!("volumes/{}/ephemeral/volumeClaimTemplate/spec/{field}", volume.name);
+            spec.kept_fields.extend(wire.kept_fields.get(&path).map(|json| (field.to_owned(), json.clone())));
+        }
         templates.push(ClaimTemplate {
             name: volume.name.as_str().into(),
             labels: meta_at.to("labels").labels(&meta.labels)?,
             annotations: meta_at.to("annotations").annotations(&meta.annotations)?,
-            spec: claim_spec_from_wire(claim.spec.as_ref(), at.to("spec"))?,
+            spec: claim_spec_from_wire(Some(&spec), at.to("spec"))?,
             ..ClaimTemplate::default()
         });
     }
@@ -203,12 +211,18 @@ fn options_from_wire(spec: &v1::PodSpec, at: At<'_>) -> Result<PodOptions, Field
     }
     let is_disabled = |flag: &str| spec.disabled_flags.iter().any(|own| own == flag);
     let containers = spec.init_containers.iter().chain(&spec.containers);
+    let mut receiving_mounts = Vec::new();
+    for container in containers.clone() {
+        let receiving = container.volume_mounts.iter().filter(|mount| mount.mount_propagation == HOST_TO_CONTAINER);
+        receiving_mounts.extend(receiving.map(|mount| mount_key(&container.name, &mount.mount_path)));
+    }
     let pull_policies = containers
         .filter(|container| !container.image_pull_policy.is_empty())
         .map(|container| (container.name.as_str().into(), container.image_pull_policy.as_str().into()))
         .collect();
     Ok(PodOptions {
         pull_policies,
+        receiving_mounts,
         has_no_token: is_disabled(MOUNTS_TOKEN),
         has_no_service_links: is_disabled(LINKS_SERVICES),
         ..PodOptions::default()
@@ -457,9 +471,28 @@ fn mounts_from_wire(wire: &v1::Container, mountable: &Mountable<'_>, at: At<'_>)
         }
         // As in Kubernetes, a relative path begins at the root.
         let path = if path.starts_with('/') { path.to_owned() } else { format!("/{path}") };
-        mounts.push(Mount { volume: name.into(), path, read_only, sub_path: sub_path.clone(), has_variables });
+        let host_path = if is_claim { None } else { volume.and_then(|volume| volume.host_path.as_ref()) };
+        let is_privileged = wire.security_context.as_ref().is_some_and(|security| security.privileged);
+        if !is_privileged && host_path.is_some_and(|source| is_host_path_in(&source.path, "dev")) {
+            return Err(at.refuse("only a privileged container gets devices of the machine"));
+        }
+        let propagations = [("None", false), (HOST_TO_CONTAINER, false), (BIDIRECTIONAL, true)];
+        let is_bidirectional = at.to("mountPropagation").word(&mount.mount_propagation, &propagations)?;
+        if is_bidirectional && !is_privileged {
+            return Err(at.to("mountPropagation").refuse("\"Bidirectional\" needs a privileged container"));
+        }
+        if is_bidirectional && host_path.is_none() {
+            return Err(at.to("mountPropagation").refuse("\"Bidirectional\" is supported only for hostPath volumes"));
+        }
+        let sub_path = sub_path.clone();
+        mounts.push(Mount { volume: name.into(), path, read_only, sub_path, has_variables, is_bidirectional });
     }
     Ok(mounts)
+}
+
+/// The entry of a mount in [`PodOptions::receiving_mounts`].
+pub(super) fn mount_key(container: &str, path: &str) -> String {
+    format!("{container}/{}", path.strip_prefix('/').unwrap_or(path))
 }
 
 pub(super) fn tolerations_from_wire(wire: &[v1::Toleration], at: At<'_>) -> Result<Vec<Toleration>, FieldError> {

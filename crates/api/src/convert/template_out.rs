@@ -8,12 +8,12 @@ use super::probe::{hook_to_wire, probe_to_wire};
 use super::security::{container_security_to_wire, pod_security_to_wire};
 use super::set::number;
 use super::storage::claim_spec_to_wire;
-use super::template::{EPHEMERAL_STORAGE, RESTART_POLICIES};
+use super::template::{BIDIRECTIONAL, EPHEMERAL_STORAGE, HOST_TO_CONTAINER, RESTART_POLICIES, mount_key};
 use crate::kept::{LINKS_SERVICES, MOUNTS_TOKEN};
 use crate::quantity::{format_bytes, format_cpu_milli};
 use crate::v1;
 use domain::id::Name;
-use domain::spec::{ClaimTemplate, Container, HostAlias, NamedClaim, Resources, Template, Toleration};
+use domain::spec::{ClaimTemplate, Container, HostAlias, NamedClaim, PodOptions, Resources, Template, Toleration};
 use std::collections::BTreeMap;
 
 /// Writes a template.
@@ -33,7 +33,7 @@ pub fn template_to_wire(template: &Template) -> v1::PodTemplateSpec {
 
 pub(super) fn spec_to_wire(template: &Template) -> v1::PodSpec {
     let options = &template.options;
-    let container = |container: &Container| container_to_wire(container, options.pull_policies.get(&container.name));
+    let container = |container: &Container| container_to_wire(container, options);
     let flags = [(MOUNTS_TOKEN, options.has_no_token), (LINKS_SERVICES, options.has_no_service_links)];
     v1::PodSpec {
         containers: template.containers.iter().map(container).collect(),
@@ -95,7 +95,8 @@ pub(super) fn claim_volume(name: &str, claim: &str) -> v1::Volume {
     v1::Volume { name: name.to_owned(), persistent_volume_claim: Some(source), ..v1::Volume::default() }
 }
 
-fn container_to_wire(container: &Container, pull_policy: Option<&Name>) -> v1::Container {
+fn container_to_wire(container: &Container, options: &PodOptions) -> v1::Container {
+    let pull_policy = options.pull_policies.get(&container.name);
     let port = |port: &domain::spec::Port| v1::ContainerPort {
         name: port.name.to_string(),
         container_port: number(port.port),
@@ -109,6 +110,13 @@ fn container_to_wire(container: &Container, pull_policy: Option<&Name>) -> v1::C
         read_only: mount.read_only,
         sub_path: if mount.has_variables { String::new() } else { mount.sub_path.clone() },
         sub_path_expr: if mount.has_variables { mount.sub_path.clone() } else { String::new() },
+        mount_propagation: if mount.is_bidirectional {
+            BIDIRECTIONAL.to_owned()
+        } else if options.receiving_mounts.contains(&mount_key(container.name.as_str(), &mount.path)) {
+            HOST_TO_CONTAINER.to_owned()
+        } else {
+            String::new()
+        },
     };
     v1::Container {
         name: container.name.to_string(),

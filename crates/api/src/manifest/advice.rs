@@ -53,8 +53,8 @@ pub(super) fn of_pod_spec(spec: &v1::PodSpec, top: &str) -> Vec<(String, String)
                 |field: &str, sentence: String| advice.push((format!("{top}.{list}[{index}].{field}"), sentence));
             let security = container.security_context.clone().unwrap_or_default();
             if security.privileged {
-                let sentence =
-                    "`privileged` gives a container only a copy of /proc/sys, which takes writes and changes nothing";
+                let sentence = "`privileged` lets a container change the machine on a node with --allow-privileged; elsewhere it \
+                                gives only a copy of /proc/sys, which takes writes and changes nothing";
                 add("securityContext.privileged", sentence.to_owned());
             }
             let added = security.capabilities.unwrap_or_default().add;
@@ -62,8 +62,9 @@ pub(super) fn of_pod_spec(spec: &v1::PodSpec, top: &str) -> Vec<(String, String)
                 |name: &&str| !CONTAINER_CAPABILITIES.contains(&crate::convert::capability_name(name).as_str());
             let withheld: Vec<&str> = added.iter().map(String::as_str).filter(is_withheld).collect();
             if !withheld.is_empty() {
-                let sentence =
-                    format!("containers get no capabilities that concern the machine: {}", withheld.join(", "));
+                let condition = if security.privileged { "without --allow-privileged, " } else { "" };
+                let names = withheld.join(", ");
+                let sentence = format!("{condition}containers get no capabilities that concern the machine: {names}");
                 add("securityContext.capabilities.add", sentence);
             }
             if container.ports.iter().any(|port| port.host_port != 0 && port.protocol == "UDP") && !spec.host_network {

@@ -42,14 +42,7 @@ const HARMLESS: &[(&str, &[(&str, Harmless)])] = &[
     ),
     ("PodSecurityContext", &[("fsGroupChangePolicy", Text("OnRootMismatch"))]),
     ("SecurityContext", &[("procMount", Text("Default"))]),
-    (
-        "VolumeMount",
-        &[
-            ("mountPropagation", Text("None")),
-            ("mountPropagation", Text("HostToContainer")),
-            ("recursiveReadOnly", Text("Disabled")),
-        ],
-    ),
+    ("VolumeMount", &[("recursiveReadOnly", Text("Disabled"))]),
     ("PersistentVolumeClaimSpec", &[("volumeMode", Text("Filesystem"))]),
     ("PersistentVolumeSpec", &[("volumeMode", Text("Filesystem"))]),
     (

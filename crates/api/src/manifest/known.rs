@@ -12,7 +12,7 @@ use crate::mask::descriptor;
 use crate::text::quoted;
 
 /// Kinds of Kubernetes that no cluster serves, but that manifests often have.
-const UNSERVED: [&str; 4] = ["CSINode", "CSIStorageCapacity", "PodSecurityPolicy", "VolumeAttributesClass"];
+const UNSERVED: [&str; 3] = ["CSIStorageCapacity", "PodSecurityPolicy", "VolumeAttributesClass"];
 /// The only short name among them.
 const UNSERVED_SHORT_NAME: &str = "vac";
 

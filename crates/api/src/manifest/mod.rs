@@ -389,7 +389,10 @@ impl Found {
         let read = read.inspect_err(|error| self.note(node, "", error.to_string())).ok()?;
         let mut object = read.expect("invariant: every kind in KINDS can be read");
         self.findings.extend(notes.findings.take());
-        for kept in notes.kept.take() {
+        for mut kept in notes.kept.take() {
+            if unsupported::is_used_by_driver(&object, &kept.path) {
+                kept.warning = None;
+            }
             self.keep(object.kept_fields(&kept.path), &kept);
         }
         if let Some(spec) = object.pod_spec_mut() {

@@ -228,8 +228,8 @@ const MISTAKES: [(&str, &str, &str); 21] = [
     ),
     (
         "mountPath:",
-        "mountPropagation: Bidirectional\n          mountPath:",
-        "f.yaml:47:11: `mountPropagation` is not supported here: a volume has no mounts below it, and a container cannot make any (in spec.template.spec.containers[0].volumeMounts[0])",
+        "recursiveReadOnly: Enabled\n          mountPath:",
+        "f.yaml:47:11: `recursiveReadOnly` is not supported here: readOnly does not apply to the mounts below a volume (in spec.template.spec.containers[0].volumeMounts[0])",
     ),
     ("serviceName: web", "serviceName: web\n  serviceName: web", "f.yaml:7:3: duplicate field `serviceName` (in spec)"),
     (
@@ -429,8 +429,10 @@ fn every_field_of_a_set_that_is_not_there_is_kept_or_refused_with_a_reason() {
     });
     for (message, place) in places {
         let fields = &known::FIELDS_ELSEWHERE[message];
-        // An account has its effect, and is checked where the template is converted.
-        for field in fields.iter().filter(|field| !field.starts_with("serviceAccount")) {
+        // An account and a data source have their effects, and are checked later.
+        for field in
+            fields.iter().filter(|field| !field.starts_with("serviceAccount") && !field.starts_with("dataSource"))
+        {
             let mut set = set.clone();
             set.pointer_mut(place).unwrap()[*field] = serde_json::json!({"some": "value"});
             let Content { mistakes, warnings, .. } = read("f.yaml", &set.to_string());

@@ -1,8 +1,10 @@
 //! The treatment of fields that Kubernetes has and Holdfast does not. A field without effect on the program is kept, with a warning.
 //! A field that changes how the program runs is refused, with the reason.
 
+use super::Object;
 use super::node::{Node, Value};
 use crate::kept::{LINKS_SERVICES, MOUNTS_TOKEN};
+use domain::driver::DriverInfo;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Treatment {
@@ -18,6 +20,7 @@ use Treatment::{Follow, Keep, Refuse};
 
 const PROFILES: Treatment = Keep("containers get no security profiles");
 const OWN_STORAGE: Treatment = Keep("an empty directory of Holdfast's storage takes the place of this storage");
+const OF_CSI: Treatment = Keep("only CSI drivers use it");
 const NO_DRIVER: Treatment = Refuse("no node has this storage; use a claim or an emptyDir");
 
 /// Sources that both pods and persistent volumes can have.
@@ -35,7 +38,8 @@ const TREATMENTS: &[(&str, &str, Treatment)] = &[
     ("PodSpec", "hostname subdomain", Follow),
     ("PodSpec", "dnsPolicy", Keep("every pod resolves the names of the cluster and those of the machine")),
     ("PodSpec", "dnsConfig", Follow),
-    ("PodSpec", "hostPID hostIPC", Refuse("a pod may not reach the processes of the machine")),
+    ("PodSpec", "hostPID", Keep("a pod sees only its own processes")),
+    ("PodSpec", "hostIPC", Refuse("a pod may not reach the processes of the machine")),
     ("PodSpec", "setHostnameAsFQDN hostnameOverride", Refuse("a pod has its own name as host name")),
     ("PodSpec", "schedulingGates", Refuse("a pod is placed as soon as a node fits")),
     ("PodSpec", "workloadRef", Refuse("pods are placed one by one")),
@@ -62,11 +66,7 @@ const TREATMENTS: &[(&str, &str, Treatment)] = &[
     ),
     ("PodSecurityContext", "supplementalGroupsPolicy", Keep("a container has only the groups that its manifest names")),
     ("SecurityContext", "procMount", Refuse("every container has the same kind of /proc")),
-    (
-        "VolumeMount",
-        "mountPropagation recursiveReadOnly",
-        Refuse("a volume has no mounts below it, and a container cannot make any"),
-    ),
+    ("VolumeMount", "recursiveReadOnly", Refuse("readOnly does not apply to the mounts below a volume")),
     ("HttpGetAction TcpSocketAction", "host", Keep("probes and hooks call the address of the pod")),
     ("Lifecycle", "stopSignal", Refuse("a container is stopped with SIGTERM, or with the signal that its image names")),
     (
@@ -76,18 +76,23 @@ const TREATMENTS: &[(&str, &str, Treatment)] = &[
     ),
     ("PodAffinityTerm", "matchLabelKeys mismatchLabelKeys", Refuse("write the values into labelSelector")),
     ("Volume", STORAGE, NO_DRIVER),
-    ("Volume", "csi gitRepo image", NO_DRIVER),
-    ("PersistentVolumeClaimSpec", "dataSource dataSourceRef", Refuse("a new volume is always empty")),
-    ("PersistentVolumeClaimSpec PersistentVolumeSpec", "volumeAttributesClassName", Keep("drivers have no attributes")),
+    ("Volume", "gitRepo image", NO_DRIVER),
+    ("Volume", "csi", Refuse("a CSI driver serves no inline volumes; use a claim or an ephemeral volume")),
+    ("PersistentVolumeClaimSpec", "dataSource dataSourceRef", Follow),
+    (
+        "PersistentVolumeClaimSpec PersistentVolumeSpec",
+        "volumeAttributesClassName",
+        Keep("there are no classes of attributes"),
+    ),
     ("PersistentVolumeSpec", STORAGE, OWN_STORAGE),
     ("PersistentVolumeSpec", "hostPath local", OWN_STORAGE),
-    ("PersistentVolumeSpec StorageClass", "mountOptions", Keep("each driver chooses its own options")),
-    ("StorageClass", "allowedTopologies", Keep("a volume can be used on every node that has its driver")),
+    ("PersistentVolumeSpec StorageClass", "mountOptions", OF_CSI),
+    ("StorageClass", "allowedTopologies", OF_CSI),
     (
         "CsiPersistentVolumeSource",
         "controllerExpandSecretRef controllerPublishSecretRef fsType nodeExpandSecretRef nodePublishSecretRef nodeStageSecretRef \
          volumeAttributes",
-        Keep("drivers have no attributes"),
+        OF_CSI,
     ),
     ("CsiPersistentVolumeSource", "readOnly", Refuse("set readOnly where the volume is mounted")),
     (
@@ -130,6 +135,18 @@ pub(super) fn treatment(message: &str, field: &str, value: &Node) -> Option<Trea
         "host" if !is(&["localhost", "127.0.0.1", "0.0.0.0"]) => Refuse("probes and hooks call only their own pod"),
         _ => *treatment,
     })
+}
+
+/// Whether the kept field at this path has its effect, because its object names a CSI driver.
+pub(super) fn is_used_by_driver(object: &Object, path: &str) -> bool {
+    let driver = match object {
+        Object::StorageClass(class) => Some(&class.provisioner),
+        Object::PersistentVolume(volume) => volume.spec.as_ref().and_then(|spec| Some(&spec.csi.as_ref()?.driver)),
+        _ => None,
+    };
+    let field = path.rsplit('/').next().unwrap_or_default();
+    driver.is_some_and(|driver| DriverInfo::of(&driver.as_str().into()).is_csi)
+        && TREATMENTS.iter().any(|(_, fields, treatment)| *treatment == OF_CSI && lists(fields, field))
 }
 
 /// The names of the fields that some message keeps.

@@ -34,6 +34,7 @@ fn every_field_comes_back_as_it_was_written_and_counts_in_the_digest() {
     let of_pod = [
         "serviceAccountName: db, imagePullSecrets: [{name: a}], securityContext: {seLinuxOptions: {level: s0}}".to_owned(),
         "tolerations: [{operator: Exists}, {key: a, operator: Exists, tolerationSeconds: 5}]".to_owned(),
+        "hostPID: true".to_owned(),
         "hostNetwork: true, shareProcessNamespace: true, hostAliases: [{ip: '::1', hostnames: [a]}]".to_owned(),
         "volumes: [{name: '1', hostPath: {path: /a, type: File}}, {name: '0', projected: {defaultMode: 256, sources: [{secret: {name: a}}, \
          {serviceAccountToken: {path: t}}]}}]"
@@ -61,14 +62,54 @@ fn every_field_comes_back_as_it_was_written_and_counts_in_the_digest() {
     assert_eq!(stored(&set_with(&empty)), stored(&set_with(plain)));
 }
 
+fn set_mounting(source: &str, is_privileged: bool, propagation: &str) -> String {
+    set_with(&format!(
+        "volumes: [{{name: v, {source}}}], containers: [{{name: db, image: a, securityContext: {{privileged: {is_privileged}}}, \
+         volumeMounts: [{{name: v, mountPath: v, mountPropagation: {propagation}}}]}}]"
+    ))
+}
+
+#[test]
+fn a_propagation_comes_back_and_only_bidirectional_counts_in_the_digest() {
+    let with = |propagation| stored(&set_mounting("hostPath: {path: /a}", true, propagation));
+    assert_eq!(with("None"), with("null"));
+    for (propagation, has_same_digest) in [("HostToContainer", true), ("Bidirectional", false)] {
+        let (spec, hash) = with(propagation);
+        assert_eq!(spec["containers"][0]["volumeMounts"][0]["mountPropagation"], propagation);
+        assert_eq!(hash == with("None").1, has_same_digest, "{propagation}");
+    }
+}
+
+#[test]
+fn bidirectional_mounts_and_devices_need_a_privileged_container_and_node() {
+    for (source, is_privileged, propagation, expected) in [
+        ("hostPath: {path: /a}", true, "Bidirectional", Ok(true)),
+        ("hostPath: {path: /dev/fuse, type: CharDevice}", true, "None", Ok(true)),
+        ("hostPath: {path: /sys}", true, "HostToContainer", Ok(false)),
+        ("hostPath: {path: /devel}", false, "None", Ok(false)),
+        ("hostPath: {path: //dev/sda}", false, "None", Err("only a privileged container")),
+        ("hostPath: {path: /a}", false, "Bidirectional", Err("needs a privileged container")),
+        ("emptyDir: {}", true, "Bidirectional", Err("only for hostPath")),
+        ("emptyDir: {}", true, "Both", Err("must be \"None\" or")),
+    ] {
+        let text = set_mounting(source, is_privileged, propagation);
+        let Object::StatefulSet(set) = manifest::parse("f", &text).unwrap().remove(0).object else { panic!("a set") };
+        match set_from_wire(&set) {
+            Ok(set) => assert_eq!(Ok(set.spec.template.needs_privileged_node()), expected, "{text}"),
+            Err(error) => assert!(expected.is_err_and(|part| error.to_string().contains(part)), "{text}: {error}"),
+        }
+    }
+}
+
 #[test]
 fn a_field_that_would_change_the_program_is_refused_with_the_reason() {
     for (fields, expected) in [
-        ("hostPID: true", "`hostPID` is not supported here: a pod may not"),
+        ("hostIPC: true", "`hostIPC` is not supported here: a pod may not"),
         ("dnsPolicy: None", "`dnsPolicy` is not supported here"),
         ("dnsConfig: {searches: [a]}", "`dnsConfig` is not supported here"),
         ("volumes: [{name: a, nfs: {}}]", "no node has this storage"),
-        ("volumes: [{name: a, hostPath: {path: //dev/sda}}]", "no sockets or devices"),
+        ("volumes: [{name: a, hostPath: {path: /run/a.sock}}]", "no sockets"),
+        ("volumes: [{name: a, hostPath: {path: /a, type: CharDevice}}]", "must be below /dev"),
         ("volumes: [{name: a, hostPath: {path: /a/../../b}}]", "without \"..\""),
         (
             "initContainers: [{name: a, image: a, resources: {limits: {example.com/gpu: 1}}}]",
@@ -110,7 +151,7 @@ fn objects_are_read_warned_of_kept_as_json_or_refused_by_their_kind() {
 
 #[test]
 fn a_client_can_keep_only_fields_without_effect() {
-    for (path, json) in [("hostPID", "true"), ("serviceAccountName", "not JSON"), ("a/a/a/a/a/a/a/a/priority", "1")] {
+    for (path, json) in [("hostIPC", "true"), ("serviceAccountName", "not JSON"), ("a/a/a/a/a/a/a/a/priority", "1")] {
         let mut object = manifest::parse(
             "f",
             "{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, image: a}]}}",

@@ -13,6 +13,7 @@ use tokio::signal::unix::SignalKind;
 use crate::daemon::{DnsFlag, LogFormat, listen, start_log, termination_signal};
 use crate::error::CliError;
 use crate::output::duration;
+use crate::privileged::PrivilegedFlag;
 use crate::registry_flags::RegistryFlags;
 
 /// Users select these log lines by their target, so it does not follow the name of the crate.
@@ -81,6 +82,8 @@ pub struct Agent {
     /// How the agent runs containers.
     #[arg(long, value_enum, default_value_t)]
     runtime: Runtime,
+    #[command(flatten)]
+    privileged: PrivilegedFlag,
     /// Label of the node; can be repeated.
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = label)]
     labels: Vec<(String, String)>,
@@ -281,6 +284,7 @@ pub fn run(args: &Agent) -> LocalBoxFuture<'_, Result<(), CliError>> {
             Some(count) => agent::run_simulated(args.config(), count, shutdown).await,
             None => {
                 let mut config = args.with_token(args.config())?;
+                config.allows_privileged = args.privileged.consent_of_agent()?;
                 let _monitoring =
                     agent::Monitor::start(&mut config, args.metrics.as_deref()).await.map_err(anyhow::Error::new)?;
                 let joined = tokio::select! {

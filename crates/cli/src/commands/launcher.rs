@@ -32,6 +32,8 @@ pub struct Launcher {
     history: Option<u64>,
     #[arg(long)]
     moved: bool,
+    #[arg(long)]
+    allow_privileged: bool,
     #[arg(long = "server-argument", allow_hyphen_values = true)]
     server_arguments: Vec<OsString>,
     #[arg(long = "agent-argument", allow_hyphen_values = true)]
@@ -52,6 +54,7 @@ pub fn run(args: Launcher) -> LocalBoxFuture<'static, Result<(), CliError>> {
             executable: None,
             server_arguments: args.server_arguments,
             agent_arguments: args.agent_arguments,
+            allows_privileged: args.allow_privileged,
             // The command that started this launcher has done that.
             new_cluster: false,
             moved: args.moved,

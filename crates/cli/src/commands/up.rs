@@ -31,6 +31,7 @@ use crate::kubeconfig::local::{IfRevoked, LocalCluster, refresh_or_warn};
 use crate::local::local_dir;
 use crate::manifests::{Manifest, STORAGE_CLASSES, Sources, read_classes};
 use crate::output::print;
+use crate::privileged::PrivilegedFlag;
 use crate::terminal;
 
 /// The line of `storage-classes.yaml` that names the class for volumes of a CSI driver.
@@ -71,6 +72,8 @@ pub struct Up {
     /// How the agents run containers [default: auto].
     #[arg(long, value_enum)]
     runtime: Option<Runtime>,
+    #[command(flatten)]
+    pub privileged: PrivilegedFlag,
     /// Network of the pods [default: as at the last start, or auto].
     #[arg(long, value_enum)]
     network: Option<Network>,
@@ -117,6 +120,8 @@ impl Up {
                 .chain(self.stand_in.then(|| "--stand-in".into()))
                 .chain(self.agent_arguments.iter().cloned())
                 .collect(),
+            // These flags may come from a scenario, so the caller decides.
+            allows_privileged: false,
             new_cluster: self.new_cluster,
             moved: self.moved,
             history_bytes: self.history,
@@ -132,6 +137,7 @@ impl Up {
             ("--ceph", self.ceph.is_some()),
             ("--stand-in", self.stand_in),
             ("--runtime", self.runtime.is_some()),
+            ("--allow-privileged", self.privileged.allow_privileged),
             ("--network", self.network.is_some()),
             ("--history", self.history.is_some()),
             ("--server-argument", !self.server_arguments.is_empty()),
@@ -184,7 +190,10 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
     if !args.files.is_empty() && !args.new_cluster && local_cluster::is_running(data_dir)? {
         return apply_to_running(args, data_dir, &given).await;
     }
-    let options = args.options(data_dir);
+    let options = UpOptions { allows_privileged: args.privileged.consent()?, ..args.options(data_dir) };
+    if options.allows_privileged && args.runtime == Some(Runtime::Process) {
+        return Err(CliError::refused("--allow-privileged cannot be used with --runtime=process: it needs sandboxes"));
+    }
     if options.nodes.pulls == Some(false) && has_pulled(data_dir) {
         print::note(
             "warning: programs of this machine may now run in place of the images that were pulled, on the same volumes",

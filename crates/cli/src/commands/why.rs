@@ -93,6 +93,10 @@ async fn explain(client: &Client, args: &Why, namespace: &str) -> Result<(), Cli
         [name] if !name.contains('/') => name,
         words => {
             let (kind, name) = Targets::resolve(client, words).await?.one()?;
+            if kind == Kind::Typed(Resource::Attachment) {
+                let message = "only the attachments of CSI drivers have explanations: the others follow from pods";
+                return Err(CliError::refused(message).inspect_with("holdfast why pod/NAME"));
+            }
             let mut reply = ask(client, &kind, namespace, &name).await?;
             if reply.is_none() && kind == Kind::Typed(Resource::Endpoints) {
                 // Nobody has written them, so they follow from their service.

@@ -6,7 +6,7 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
 /// Kinds of Kubernetes without a namespace.
-pub(super) const CLUSTER_WIDE: [&str; 13] = [
+pub(super) const CLUSTER_WIDE: [&str; 14] = [
     "Namespace",
     "PersistentVolume",
     "StorageClass",
@@ -17,6 +17,7 @@ pub(super) const CLUSTER_WIDE: [&str; 13] = [
     "RuntimeClass",
     "IngressClass",
     "CSIDriver",
+    "CSINode",
     "ValidatingAdmissionPolicy",
     "ValidatingAdmissionPolicyBinding",
     "Node",

@@ -47,6 +47,15 @@ impl Trace {
                 {
                     search.add_bound(&state, key, pod);
                 }
+                // With a CSI driver, a pod may get its node before its volume.
+                if let Event::ClaimBound { claim, .. } = event {
+                    for (_, pod) in state.writers(claim) {
+                        let volumes = state.written_volumes(pod).filter(|(own, _)| *own == claim);
+                        for (_, volume) in volumes {
+                            search.add_given_up(pod, &volume);
+                        }
+                    }
+                }
             }
         }
         search.rivals
@@ -70,13 +79,18 @@ impl Search {
     /// Adds the rivals of a pod that has just got its node.
     fn add_bound(&mut self, state: &State, key: &Key, pod: &Pod) {
         for (_, volume) in state.written_volumes(pod) {
-            for former in self.given_up.get(&volume.handle).into_iter().flatten() {
-                self.rivals.insert((former.0, pod.meta.uid.0), volume.name.clone());
-            }
+            self.add_given_up(pod, &volume);
         }
         self.add_users(state, key, pod, |other_key, other| {
             other.is_held_or_ending() || is_surge(state, (key, pod), (other_key, other))
         });
+    }
+
+    /// Adds the writers that an exit has removed from a volume that a pod has just got.
+    fn add_given_up(&mut self, pod: &Pod, volume: &WrittenVolume) {
+        for former in self.given_up.get(&volume.handle).into_iter().flatten() {
+            self.rivals.insert((former.0, pod.meta.uid.0), volume.name.clone());
+        }
     }
 
     /// Adds those other writers of the claims of a pod that `is_rival` picks. Pods share a ReadWriteMany claim on purpose.

@@ -39,7 +39,7 @@ def test_an_object_without_a_message_is_applied_changed_watched_and_deleted(clus
     with pytest.raises(NotFound):
         blue.get(accounts, "app")
     with pytest.raises(NotServed):
-        blue.list("csinodes")
+        blue.list("volumeattributesclasses")
 
 
 @small

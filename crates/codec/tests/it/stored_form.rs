@@ -277,6 +277,26 @@ fn the_alias_of_a_volume_needs_level_4() {
 }
 
 #[test]
+fn csi_drivers_need_level_4() {
+    let topology = [("zone".into(), "a".into())].into();
+    let driver =
+        domain::csi::NodeDriver { name: "disk.example.com".into(), node_id: "i-1".into(), topology, volumes_max: 8 };
+    let registration = domain::event::Registration { csi_drivers: vec![driver], ..Default::default() };
+    let spec = domain::spec::VolumeSpec { claim_uid: "7".into(), ..Default::default() };
+    let details = domain::extra::Details { resize: "{}".to_owned().into(), ..Default::default() };
+    for event in [
+        Event::NodeUpdated { node: "n1".into(), registration },
+        Event::VolumeCreated { volume: "v".into(), spec, labels: Default::default(), annotations: Default::default() },
+        Event::DetailsChanged { kind: ObjectKind::PersistentVolumeClaim, object: Key::default(), details },
+        Event::StoredRemoved { kind: domain::StoredKind::CSINode, object: Key::default() },
+        Event::StoredRemoved { kind: domain::StoredKind::VolumeAttachment, object: Key::default() },
+    ] {
+        assert_eq!(encode_with_level(&event).1, EventLevel(4), "{event:?}");
+        assert_comes_back(&event);
+    }
+}
+
+#[test]
 fn sysctls_ephemeral_volumes_and_deadlines_need_level_4() {
     let sysctls = vec![Sysctl { name: "net.ipv4.tcp_syncookies".into(), value: "1".into() }];
     for template in [

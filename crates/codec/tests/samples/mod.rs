@@ -340,6 +340,7 @@ fn volume_spec() -> VolumeSpec {
         node_affinity: Box::default(),
         parameters: Labels::new(),
         alias: "".into(),
+        claim_uid: "".into(),
     }
 }
 
@@ -410,6 +411,7 @@ fn registration() -> Registration {
         memory: None,
         pod_range: Some(AddressRange { first: 0x0a01_0200, count: 0x100 }),
         directory_id: "".into(),
+        csi_drivers: Vec::new(),
     }
 }
 
@@ -488,6 +490,12 @@ pub(crate) fn events() -> Vec<Event> {
 fn level_four_events() -> Vec<Event> {
     let gates = vec!["example.com/joined".into()];
     let template = Arc::new(Template { readiness_gates: gates.clone(), ..Template::default() });
+    let mounts = vec![Mount { is_bidirectional: true, ..Mount::default() }];
+    let propagating = Arc::new(Template {
+        containers: vec![Container { mounts, ..Container::default() }],
+        options: domain::spec::PodOptions { receiving_mounts: words(&["web/data"]), ..Default::default() },
+        ..Template::default()
+    });
     vec![
         Event::BarePodCreated { pod: pod(), template },
         Event::SetCreated {
@@ -504,6 +512,7 @@ fn level_four_events() -> Vec<Event> {
             spelling: "[{},{}]".to_owned().into(),
         },
         Event::PodGatesChanged { pod: pod(), uid: Uid(7), open: gates },
+        Event::BarePodCreated { pod: pod(), template: propagating },
     ]
 }
 
@@ -843,6 +852,7 @@ fn storage_commands() -> Vec<Command> {
             finalizers: vec!["example.com/a".into()],
         },
         Command::DeleteClaim { claim: claim() },
+        Command::ConfirmGrowth { claim: claim(), size_bytes: 2 << 30 },
         Command::ApplyVolume {
             volume: "pv-1".into(),
             labels: labels.clone(),
@@ -923,6 +933,7 @@ fn assignment() -> Assignment {
         links_since: None,
         pull_secrets: vec!["login".into()],
         pull_policies: labels(&[("web", "Always")]),
+        volume_wait: "".into(),
         pod: pod(),
         uid: Uid(12),
         uid_text: "uid-12".to_owned(),

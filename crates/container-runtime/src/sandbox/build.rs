@@ -17,6 +17,7 @@ use rustix::thread::{CapabilitySet, UnshareFlags};
 use thiserror::Error;
 
 use super::beneath::{by_descriptor, make_beneath, make_file_beneath, open_beneath, open_dir, open_file_beneath};
+use super::propagation::{self, OWN_NAMESPACE, Propagation};
 use super::root::{self, Host, Own, Plan, Step};
 use super::{LAYERS_DIR, ROOT_DIR, RootKind, Sandbox, below, image_root, kernel_files};
 use crate::mounts::{MountPoint, mount_points};
@@ -64,6 +65,7 @@ impl<T, E: Into<io::Error>> Doing<T> for Result<T, E> {
 ///
 /// `dir` is the container's directory; afterwards, it is out of sight. The process is in the control groups `groups`.
 pub(crate) fn build(dir: &Path, sandbox: &Sandbox, groups: &[PathBuf], cwd: &Path) -> Result<(), SandboxError> {
+    let host_namespace = File::open(OWN_NAMESPACE).doing(|| "opening the host's mounts".to_owned())?;
     let mut namespaces = UnshareFlags::NEWNS.union(UnshareFlags::NEWUTS);
     namespaces.set(UnshareFlags::NEWIPC, sandbox.memory_of.is_none());
     namespaces.set(UnshareFlags::NEWCGROUP, !groups.is_empty());
@@ -96,7 +98,7 @@ pub(crate) fn build(dir: &Path, sandbox: &Sandbox, groups: &[PathBuf], cwd: &Pat
     // Each mount may lie below an earlier one, and needs its mount point there. So none is read-only before all are made.
     let mut read_only = builder.open_own_mounts()?;
     kernel_files::add(&builder.root, sandbox, groups)?;
-    read_only.extend(builder.add_volumes()?);
+    read_only.extend(builder.add_volumes(&host_namespace)?);
     builder.add_shared_files()?;
     // It may lie in a volume.
     let make_cwd = open_dir(&builder.root).and_then(|root| make_beneath(&root, &builder.resolve(cwd)));
@@ -106,6 +108,9 @@ pub(crate) fn build(dir: &Path, sandbox: &Sandbox, groups: &[PathBuf], cwd: &Pat
     }
     enter(&builder.root).doing(|| "entering the root".to_owned())?;
     rustix::system::sethostname(sandbox.hostname.as_bytes()).doing(|| "naming the host".to_owned())?;
+    if sandbox.is_privileged {
+        return Ok(());
+    }
     drop_capabilities().doing(|| "dropping privileges".to_owned())
 }
 
@@ -308,6 +313,13 @@ impl Builder<'_> {
             if self.plan.volumes.iter().any(|volume| volume.target == *path) {
                 continue;
             }
+            // Its mount would stay on the host, or its mount point among the devices of the machine.
+            let mut above = self.plan.volumes.iter().filter(|volume| path.starts_with(&volume.target));
+            if above.any(|volume| {
+                volume.propagation == Some(Propagation::Bidirectional) || volume.target == Path::new("/dev")
+            }) {
+                continue;
+            }
             // By descriptor, as volumes are. A volume that covers the place may have a link there, or take no new file.
             match make_file_beneath(&root, path) {
                 Ok(target) => rustix::mount::mount_bind(source, by_descriptor(&target)).doing(doing)?,
@@ -320,19 +332,30 @@ impl Builder<'_> {
     }
 
     /// Returns the mounts that still have to become read-only.
-    fn add_volumes(&self) -> Result<Vec<OwnedFd>, SandboxError> {
+    fn add_volumes(&self, host_namespace: &File) -> Result<Vec<OwnedFd>, SandboxError> {
         let root = open_dir(&self.root).doing(|| "opening the root".to_owned())?;
         let mut read_only = Vec::new();
-        for volume in &self.plan.volumes {
+        for (index, volume) in self.plan.volumes.iter().enumerate() {
             let doing = || format!("mounting {} at {}", volume.source.display(), volume.target.display());
             let path = self.resolve(&volume.target);
+            if propagation::is_shown(&self.plan.volumes[..index], volume, &path).doing(doing)? {
+                continue;
+            }
             let open = if volume.is_file { open_file_beneath } else { open_beneath };
             // By descriptor, both: a name could lead through a link that a container makes in the volume at this very moment.
             let source = open_dir(&volume.source).doing(doing)?;
             let source = open(&source, &volume.part).doing(doing)?;
             let make = if volume.is_file { make_file_beneath } else { make_beneath };
             let target = make(&root, &path).doing(doing)?;
-            rustix::mount::mount_bind(by_descriptor(&source), by_descriptor(&target)).doing(doing)?;
+            match volume.propagation {
+                None => rustix::mount::mount_bind(by_descriptor(&source), by_descriptor(&target)).doing(doing)?,
+                Some(Propagation::FromHost) => {
+                    rustix::mount::mount_bind_recursive(by_descriptor(&source), by_descriptor(&target)).doing(doing)?;
+                }
+                Some(Propagation::Bidirectional) => {
+                    propagation::mount_peer(host_namespace, volume, &target).doing(doing)?;
+                }
+            }
             // The descriptor is below the new mount, so it has to be found again.
             let mounted = || open(&root, &path).doing(doing);
             if volume.is_of_machine {

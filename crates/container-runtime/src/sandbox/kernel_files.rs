@@ -3,10 +3,10 @@
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsFd as _;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{MetadataExt as _, chown, symlink};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::CWD;
+use rustix::fs::{CWD, FileType, Mode};
 use rustix::mount::{MountFlags, MoveMountFlags, OpenTreeFlags};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
@@ -28,7 +28,33 @@ pub(super) fn add(root: &Path, sandbox: &Sandbox, groups: &[PathBuf]) -> Result<
     add_proc_and_sys(root, sandbox)?;
     add_groups(&below(root, Path::new(CGROUP_ROOT)), groups)?;
     add_settings(root, sandbox)?;
-    add_devices(root, sandbox)
+    add_devices(root, sandbox)?;
+    if sandbox.is_privileged {
+        copy_devices(Path::new("/dev"), &root.join("dev")).doing(|| "making the devices of the machine".to_owned())?;
+    }
+    Ok(())
+}
+
+/// Makes the devices below `from` in `to`, except for names that exist there.
+fn copy_devices(from: &Path, to: &Path) -> io::Result<()> {
+    // Devices may disappear meanwhile.
+    for entry in fs::read_dir(from).into_iter().flatten().flatten() {
+        let Ok(found) = entry.metadata() else { continue };
+        let copy = to.join(entry.file_name());
+        if copy.symlink_metadata().is_ok() {
+            continue;
+        }
+        let kind = FileType::from_raw_mode(found.mode());
+        if kind == FileType::Directory {
+            make_dirs(&copy, 0o755)?;
+            copy_devices(&entry.path(), &copy)?;
+        } else if matches!(kind, FileType::CharacterDevice | FileType::BlockDevice) {
+            rustix::fs::mknodat(CWD, &copy, kind, Mode::empty(), found.rdev())?;
+            chown(&copy, Some(found.uid()), Some(found.gid()))?;
+            fs::set_permissions(&copy, found.permissions())?;
+        }
+    }
+    Ok(())
 }
 
 /// Shows the container's own groups, read-only. Programs such as the JVM find their limits there.
@@ -62,6 +88,9 @@ fn add_proc_and_sys(root: &Path, sandbox: &Sandbox) -> Result<(), SandboxError> 
         return rustix::mount::mount_bind_recursive("/sys", &sys).doing(|| "showing /sys".to_owned());
     }
     rustix::mount::mount_bind("/sys", &sys).doing(|| "showing /sys".to_owned())?;
+    if sandbox.is_privileged {
+        return Ok(());
+    }
     make_read_only(&sys).doing(|| "protecting /sys".to_owned())?;
     for name in MACHINE_SETTINGS {
         let path = proc.join(name);

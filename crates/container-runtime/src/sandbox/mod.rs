@@ -11,6 +11,7 @@ mod beneath;
 mod build;
 mod image_root;
 mod kernel_files;
+mod propagation;
 mod root;
 mod settings;
 
@@ -26,6 +27,7 @@ use crate::processes::Identity;
 
 pub use build::CAPABILITIES;
 pub(crate) use build::{build, drop_capabilities};
+pub use propagation::{Propagation, SHARED_DIR_NAME};
 
 /// The program that a container finds under this name is the one that built its sandbox.
 ///
@@ -78,6 +80,8 @@ pub struct SandboxVolume {
     /// Whether its files are the machine's own. Then not even mount points are made in it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_of_machine: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub propagation: Option<Propagation>,
 }
 
 /// Everything about one container's sandbox.
@@ -107,6 +111,9 @@ pub struct Sandbox {
     /// Whether `/proc/sys` is a copy that takes writes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_own_settings: bool,
+    /// Whether it has all capabilities and the devices of the machine, and can write to `/sys` and `/proc/sys`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_privileged: bool,
     /// The first process of another sandbox, whose PID namespace this one joins. It must be that of `memory_of`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub processes_of: Option<Identity>,
@@ -136,6 +143,7 @@ impl Sandbox {
             layers: Vec::new(),
             stop_signal: None,
             has_own_settings: false,
+            is_privileged: false,
             processes_of: None,
             memory_of: None,
             image_volumes: Vec::new(),

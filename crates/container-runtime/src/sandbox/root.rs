@@ -12,7 +12,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Component, Path, PathBuf};
 
-use super::{RUN_DIR, RootKind, Sandbox, SandboxVolume};
+use super::{RUN_DIR, RootKind, SHARED_DIR_NAME, Sandbox, SandboxVolume};
 use crate::mounts::MountPoint;
 
 /// More mounts than this are a mistake, not a sandbox.
@@ -324,7 +324,8 @@ impl Planner<'_> {
         let host = self.host;
         for mount in host.mounts.iter().filter(|mount| mount.path != Path::new("/")) {
             let is_wanted = !PSEUDO_FILE_SYSTEMS.contains(&mount.file_system.as_str());
-            if !is_wanted || is_private(self.own, &mount.path) {
+            let is_shared = mount.path.iter().any(|part| part == SHARED_DIR_NAME);
+            if !is_wanted || is_shared || is_private(self.own, &mount.path) {
                 continue;
             }
             match fs::metadata(host.at(&mount.path)) {

@@ -212,5 +212,6 @@ impl Node {
         self.info.clone_from(&registration.info);
         self.pod_range = registration.pod_range;
         self.directory_id = registration.directory_id.clone();
+        self.csi_drivers.clone_from(&registration.csi_drivers);
     }
 }

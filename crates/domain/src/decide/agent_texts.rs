@@ -3,6 +3,7 @@
 //! text about a pod is cut, because the rest of the report is still wanted.
 
 use crate::command::Rejection;
+use crate::csi::{DRIVERS_MAX, NodeDriver};
 use crate::event::Registration;
 use crate::id::{Name, NodeName, Uid};
 use crate::object::{ContainerStatus, PodStatus};
@@ -27,6 +28,8 @@ pub(super) fn check(node: &NodeName, registration: &Registration, running: &[Uid
     let bytes = |labels: &Labels| -> usize {
         labels.iter().map(|(key, value)| key.as_str().len() + value.as_str().len()).sum()
     };
+    let drivers = &registration.csi_drivers;
+    let driver_bytes = |one: &NodeDriver| one.name.as_str().len() + one.node_id.as_str().len() + bytes(&one.topology);
     let counts = [
         (
             "labels",
@@ -34,6 +37,8 @@ pub(super) fn check(node: &NodeName, registration: &Registration, running: &[Uid
             bytes(&registration.labels) + bytes(&registration.info),
             NODE_BYTES_MAX,
         ),
+        ("csiDrivers", "entries", drivers.len(), DRIVERS_MAX),
+        ("csiDrivers", "bytes", drivers.iter().map(driver_bytes).sum(), NODE_BYTES_MAX),
         ("taints", "entries", registration.taints.len(), TAINTS_MAX),
         ("running", "pods", running.len(), RUNNING_MAX),
     ];

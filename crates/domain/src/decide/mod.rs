@@ -4,6 +4,7 @@
 mod access;
 mod agent_texts;
 mod config;
+mod csi;
 pub(crate) mod deletion;
 mod extra;
 mod node;
@@ -54,6 +55,7 @@ pub(crate) fn decide(state: &State, request: &Request, at_ms: u64) -> Decision {
 
 #[allow(clippy::too_many_lines, reason = "a table")]
 fn decide_command(state: &State, command: &Command, at_ms: u64) -> Decision {
+    csi::check(state, command)?;
     let delete = |kind, key: &Key| deletion::delete(state, kind, key, Propagation::Unsaid);
     match command {
         Command::FormCluster { cluster } if state.revision == Revision(0) => {
@@ -80,6 +82,7 @@ fn decide_command(state: &State, command: &Command, at_ms: u64) -> Decision {
         Command::ApplyClaim { claim, labels, spec, annotations, finalizers } => {
             storage::apply_claim(state, claim, labels, annotations, finalizers, spec)
         }
+        Command::ConfirmGrowth { claim, size_bytes } => csi::confirm_growth(state, claim, *size_bytes),
         Command::DeleteClaim { claim } => storage::delete_claim(state, claim),
         Command::ApplyVolume { volume, labels, spec, annotations, drops_claim } => {
             storage::apply_volume(state, volume, labels, annotations, spec, *drops_claim)
@@ -221,7 +224,7 @@ fn target(command: &Command) -> Option<(ObjectKind, Key)> {
         Command::ApplyConfig { kind, config, .. } | Command::DeleteConfig { kind, config } => {
             (kind.kind(), config.clone())
         }
-        Command::ApplyClaim { claim, .. } | Command::DeleteClaim { claim } => {
+        Command::ApplyClaim { claim, .. } | Command::ConfirmGrowth { claim, .. } | Command::DeleteClaim { claim } => {
             (ObjectKind::PersistentVolumeClaim, claim.clone())
         }
         Command::ApplyService { service, .. } | Command::DeleteService { service } => {

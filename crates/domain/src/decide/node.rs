@@ -1,6 +1,6 @@
 //! Decides the commands of users and agents about nodes. This includes the start of a hold, and two of its exits.
 
-use super::{Decision, agent_texts, detachments, not_found, pod, removal, removal_of_all, storage_clients};
+use super::{Decision, agent_texts, csi, detachments, not_found, pod, removal, removal_of_all, storage_clients};
 use crate::command::{PodReport, Rejection};
 use crate::event::{Event, Registration, RemovalCause};
 use crate::id::{BootId, Incarnation, Key, MachineId, Name, NodeName, Uid, VolumeName};
@@ -59,6 +59,7 @@ pub(super) fn remove(state: &State, name: &NodeName) -> Decision {
         events.extend(storage_clients::end_boot(state, name, &info));
     }
     events.push(Event::NodeRemoved { node: name.clone() });
+    events.extend(csi::forget_node(state, name)?);
     Ok(events)
 }
 
@@ -87,6 +88,7 @@ fn remove_all_pods(state: &State, name: &NodeName, cause: &RemovalCause) -> Vec<
 pub(super) fn register(state: &State, name: &NodeName, registration: &Registration, running: &[Uid]) -> Decision {
     let mut events = accept(state, name, registration, running)?;
     events.extend(state.service_moves(name, registration));
+    events.extend(csi::describe_node(state, name, &registration.csi_drivers));
     Ok(events)
 }
 
@@ -195,6 +197,7 @@ fn resumed(state: &State, name: &NodeName, node: &Node, registration: &Registrat
         && node.given_labels().eq(&registration.labels)
         && node.taints == registration.taints
         && node.info == registration.info
+        && node.csi_drivers == registration.csi_drivers
         && node.pod_range == registration.pod_range
         && node.directory_id == registration.directory_id;
     if !is_same {
@@ -218,6 +221,10 @@ pub(super) fn note_silence(state: &State, name: &NodeName, incarnation: Incarnat
     } else if is_on(Mutant::DetachOnTime) {
         let ends = remove_all_pods(state, name, &RemovalCause::NodeRemoved).into_iter();
         events.extend(ends.filter(|end| matches!(end, Event::AttachmentReleased { .. })));
+    } else if is_on(Mutant::CsiDetachOnTime) {
+        let all = state.volumes.values().flat_map(|volume| state.csi_attachments(volume));
+        let here = all.filter(|attachment| attachment.node == *name && !attachment.is_deleting);
+        events.extend(here.map(|one| Event::DeletionRequested { kind: crate::csi::ATTACHMENT, object: one.key }));
     }
     events
 }

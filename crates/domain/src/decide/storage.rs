@@ -101,9 +101,15 @@ pub(super) fn apply_volume(
         let spec = VolumeSpec { parameters: parameters_for(state, name, &spec)?, ..spec };
         refuse_same_storage(state, name, &spec)?;
         let spec = VolumeSpec { alias: alias_for(state, &spec)?, ..spec };
-        return Ok(vec![Event::VolumeCreated { volume, labels, spec, annotations }]);
+        // Its claim was deleted while the provisioner worked. The provisioner deletes the storage of a released volume.
+        let is_surplus = spec.reclaim == Reclaim::Delete && claim::is_for_former_claim(state, &spec);
+        let released = is_surplus.then(|| Event::VolumeReleased { volume: name.clone() });
+        return Ok([Event::VolumeCreated { volume, labels, spec, annotations }].into_iter().chain(released).collect());
     };
-    let spec = VolumeSpec { parameters: known.spec.parameters.clone(), alias: known.spec.alias.clone(), ..spec };
+    let mut spec = VolumeSpec { parameters: known.spec.parameters.clone(), alias: known.spec.alias.clone(), ..spec };
+    if known.phase != VolumePhase::Available && !drops_claim {
+        spec.claim_uid.clone_from(&known.spec.claim_uid);
+    }
     refuse_volume_change(name, known, &spec, drops_claim)?;
     if drops_claim && known.phase == VolumePhase::Released && known.meta.is_deleting() {
         let rule = "the volume is being deleted".to_owned();
@@ -130,8 +136,12 @@ pub(super) fn apply_volume(
     if known.spec == spec && known.meta.labels == labels && known.meta.annotations == annotations {
         return Ok(Vec::new());
     }
-    let is_given_up = known.phase == VolumePhase::Released && spec.reclaim == Reclaim::Delete;
+    let is_given_up = known.phase == VolumePhase::Released && spec.reclaim == Reclaim::Delete && !known.is_csi();
+    let begins_growth = spec.capacity_bytes > known.spec.capacity_bytes && known.growth.is_none();
     let mut events = vec![Event::VolumeUpdated { volume: volume.clone(), labels, annotations, spec }];
+    if begins_growth {
+        events.push(Event::VolumeGrowthBegan { volume: volume.clone(), from_bytes: known.spec.capacity_bytes });
+    }
     if is_given_up {
         events.extend(
             reclaimed(&volume, known).into_iter().filter(|event| !matches!(event, Event::VolumeReleased { .. })),
@@ -162,7 +172,7 @@ fn parameters_for(state: &State, name: &VolumeName, spec: &VolumeSpec) -> Result
 }
 
 /// Refuses a change of the storage behind a volume, and each change under a claim that has the volume, except for the
-/// reclaim policy.
+/// reclaim policy. A volume of a CSI driver may also get other mount options, and its resizer raises its size.
 fn refuse_volume_change(
     name: &VolumeName,
     known: &Volume,
@@ -175,12 +185,17 @@ fn refuse_volume_change(
     if (&old.driver, &old.handle, &old.nodes) != (&spec.driver, &spec.handle, &spec.nodes) {
         return refuse("spec.csi", "may not be changed: make another volume for other storage".to_owned());
     }
-    if old.capacity_bytes != spec.capacity_bytes {
+    let is_resized = known.is_csi() && spec.capacity_bytes > old.capacity_bytes;
+    if old.capacity_bytes != spec.capacity_bytes && !is_resized {
         let rule = "may not be changed: a volume grows when its claim asks for more storage";
         return refuse("spec.capacity", rule.to_owned());
     }
     let claim = known.claim.as_ref().map(|(claim, _)| claim.to_string()).unwrap_or_default();
-    let has_changed = *old != VolumeSpec { reclaim: old.reclaim, ..spec.clone() };
+    let mut fixed = VolumeSpec { reclaim: old.reclaim, capacity_bytes: old.capacity_bytes, ..spec.clone() };
+    if known.is_csi() && old.attributes() == spec.attributes() {
+        fixed.kept.clone_from(&old.kept);
+    }
+    let has_changed = *old != fixed;
     match known.phase {
         // Its deletion was decided under the policy that it has.
         _ if known.awaits_fence() && *old != *spec => refuse("spec", "the volume is being deleted".to_owned()),
@@ -236,6 +251,8 @@ pub(super) fn volume_removal(state: &State, name: &VolumeName) -> Option<Event> 
     let volume = state.volumes.get(name)?;
     match (volume.phase, volume.spec.reclaim) {
         (VolumePhase::Bound | VolumePhase::Deleting, _) => None,
+        // Its provisioner deletes the storage first, and keeps the object with a finalizer until then.
+        _ if volume.is_csi() => Some(Event::VolumeRemoved { volume: name.clone() }),
         (VolumePhase::Released, Reclaim::Delete) => Some(Event::VolumeDeletionRequested { volume: name.clone() }),
         (VolumePhase::Released, Reclaim::Retain) | (VolumePhase::Available, _) => {
             volume.may_forget_clients().then(|| Event::VolumeRemoved { volume: name.clone() })

@@ -1,10 +1,11 @@
-//! Claims: finds the volume for each, and handles the end of both. Never detaches a volume.
+//! Claims: finds the volume for each, and handles the end of both. Never takes a volume from a node.
 
 use super::collector::awaits_dependents;
+use super::csi;
 use crate::draft::{Draft, class_of, class_or_default};
 use crate::driver::{self, DriverInfo};
 use crate::event::Event;
-use crate::id::{Key, Name, VolumeName};
+use crate::id::{Key, Name, VolumeName, uid_of_text};
 use crate::object::{Claim, Pod, Volume, VolumePhase};
 use crate::object_kind::ObjectKind;
 use crate::spec::{ClaimSpec, Labels, Reclaim, VolumeSpec};
@@ -16,8 +17,9 @@ use mutants::{Mutant, is_on};
 /// Takes the next step for a claim, if there is one.
 pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     let Some(claim) = draft.state().claims.get(key).cloned() else { return };
-    if claim.volume.is_none() {
-        draft.count_work(draft.state().free_volume_count());
+    match &claim.volume {
+        Some(volume) => csi::reconcile_attachments(draft, volume),
+        None => draft.count_work(draft.state().free_volume_count()),
     }
     let state = draft.state();
     let events = if claim.deleting_at_ms.is_some() {
@@ -34,6 +36,11 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
         Vec::new()
     };
     for event in events {
+        draft.record(event);
+    }
+    if claim.volume.is_none()
+        && let Some(event) = csi::follow_binding(draft.state(), key)
+    {
         draft.record(event);
     }
 }
@@ -55,13 +62,18 @@ fn end(state: &State, key: &Key, claim: &Claim) -> Vec<Event> {
     if is_kept && !is_on(Mutant::ClaimDeletedUnderPod) {
         return Vec::new();
     }
+    // A provisioner deletes the storage of a released volume, even if a node still has it.
+    let volume = claim.volume.as_ref().and_then(|name| state.volumes.get(name)).filter(|volume| volume.is_csi());
+    if volume.is_some_and(|volume| state.csi_attachments(volume).next().is_some() || state.open_roll_call().is_some()) {
+        return Vec::new();
+    }
     let mut events = vec![Event::ClaimRemoved { claim: key.clone() }];
     if let Some(name) = &claim.volume
         && let Some(volume) = state.volumes.get(name)
     {
         events.extend(match volume.spec.reclaim {
-            Reclaim::Delete => reclaimed(name, volume),
-            Reclaim::Retain => vec![Event::VolumeReleased { volume: name.clone() }],
+            Reclaim::Delete if !volume.is_csi() => reclaimed(name, volume),
+            Reclaim::Delete | Reclaim::Retain => vec![Event::VolumeReleased { volume: name.clone() }],
         });
     }
     events
@@ -86,11 +98,17 @@ pub(crate) fn bind(state: &State, seed: u64, key: &Key, claim: &Claim, waits: bo
     if let Some(volume) = best_free_volume(state, key, claim) {
         return vec![Event::ClaimBound { claim: key.clone(), volume }];
     }
+    if state.provisioning_class(claim).is_some() {
+        return csi::request_volume(state, key, claim).into_iter().collect();
+    }
     if waits || claim.spec.volume.is_some() || claim.spec.class.as_ref().is_some_and(|c| c.as_str().is_empty()) {
         return Vec::new();
     }
     let Some((class_name, class)) = class_of(state, claim.spec.class.as_ref()) else { return Vec::new() };
     let provisioner = &class.spec.provisioner;
+    if DriverInfo::of(provisioner).is_csi || claim.spec.has_data_source() {
+        return Vec::new();
+    }
     // A claim that was bound to a volume which no node can make would never get another one.
     if !DriverInfo::of(provisioner).provisions(claim.spec.access) || !has_driver(state, provisioner) {
         return Vec::new();
@@ -113,6 +131,7 @@ pub(crate) fn bind(state: &State, seed: u64, key: &Key, claim: &Claim, waits: bo
         kept: crate::spec::KeptFields::new(),
         parameters: if has_clients { class.spec.parameters.clone() } else { Labels::new() },
         alias: Name::default(),
+        claim_uid: Name::default(),
     };
     vec![
         Event::VolumeCreated { volume: volume.clone(), labels: Labels::new(), spec, annotations: Labels::new() },
@@ -120,10 +139,12 @@ pub(crate) fn bind(state: &State, seed: u64, key: &Key, claim: &Claim, waits: bo
     ]
 }
 
-/// The events that enlarge the volume of a claim to the requested size, if it is smaller.
+/// The events that enlarge the volume of a claim to the requested size, if it is smaller. A CSI driver has a resizer for that.
 pub(crate) fn volume_growth(state: &State, claim: &Claim, request_bytes: u64) -> Vec<Event> {
     let found = claim.volume.as_ref().and_then(|volume| state.volumes.get_key_value(volume));
-    let Some((volume, record)) = found.filter(|(_, record)| record.spec.capacity_bytes < request_bytes) else {
+    let Some((volume, record)) =
+        found.filter(|(_, record)| record.spec.capacity_bytes < request_bytes && !record.is_csi())
+    else {
         return Vec::new();
     };
     let mut events = vec![Event::VolumeUpdated {
@@ -145,7 +166,18 @@ pub(crate) fn has_driver(state: &State, name: &Name) -> bool {
         return true;
     }
     let feature = driver::feature(name.as_str());
-    state.nodes.values().any(|node| driver::has_feature(node, &feature))
+    state.nodes.values().any(|node| driver::has_feature(node, &feature) || node.csi_driver(name).is_some())
+}
+
+/// Whether a volume was made for a claim of this cluster that will never take it. Another claim may have its name by now.
+pub(crate) fn is_for_former_claim(state: &State, spec: &VolumeSpec) -> bool {
+    let Some((key, uid)) = spec.claim.as_ref().zip(uid_of_text(&state.cluster, spec.claim_uid.as_str())) else {
+        return false;
+    };
+    state
+        .claims
+        .get(key)
+        .is_none_or(|claim| claim.meta.uid != uid || claim.volume.is_some() || claim.deleting_at_ms.is_some())
 }
 
 /// Why a claim cannot have a free volume.
@@ -169,7 +201,7 @@ pub(crate) enum Misfit {
 /// that names a volume does not compare labels, as in Kubernetes.
 pub(crate) fn misfit(state: &State, key: &Key, claim: &Claim, volume: &Volume) -> Option<Misfit> {
     let (wish, spec) = (&claim.spec, &volume.spec);
-    let is_kept = spec.claim.as_ref() == Some(key);
+    let is_kept = spec.claim.as_ref() == Some(key) && !is_for_former_claim(state, spec);
     // The class need not exist: without it, the name only selects existing volumes, and nothing is provisioned.
     let has_class = || spec.class == class_or_default(state, wish.class.as_ref()).unwrap_or_default();
     let has_labels = || wish.selector.iter().all(|(label, value)| volume.meta.labels.get(label) == Some(value));
@@ -195,9 +227,13 @@ pub(crate) fn misfit(state: &State, key: &Key, claim: &Claim, volume: &Volume) -
 fn best_free_volume(state: &State, key: &Key, claim: &Claim) -> Option<VolumeName> {
     let released = || state.volumes.iter().filter(|(_, volume)| volume.phase == VolumePhase::Released);
     let is_meant = |name: &VolumeName| claim.spec.volume.as_ref().is_none_or(|wanted| wanted.as_str() == name.as_str());
+    // Another volume would lack the data of the source, or might not be within reach of the pod's node.
+    let takes_any =
+        claim.spec.volume.is_some() || !claim.spec.has_data_source() && !csi::is_being_provisioned(state, key, claim);
     state
         .free_volumes()
         .chain(is_on(Mutant::RetainedVolumeRebound).then(released).into_iter().flatten())
+        .filter(|(_, volume)| takes_any || volume.spec.claim.is_some())
         .filter(|(name, volume)| is_meant(name) && misfit(state, key, claim, volume).is_none())
         .min_by_key(|(name, volume)| {
             let spec = &volume.spec;

@@ -5,6 +5,7 @@ mod assignment;
 pub(crate) mod claim;
 mod collector;
 mod cron_job;
+pub(crate) mod csi;
 mod daemon_set;
 mod deployment;
 pub(crate) mod due;
@@ -33,7 +34,7 @@ pub use touched::{Touch, Touched};
 pub(crate) use waits::{Awaited, Dirty, note_changes, ordinal_of, templates_of};
 
 use crate::event::Event;
-use crate::object_kind::ObjectKind;
+use crate::object_kind::{ObjectKind, StoredKind};
 use crate::workload::WorkloadKind;
 
 const COLLECTOR: &str = "garbage-collector";
@@ -47,6 +48,9 @@ impl Event {
             Self::AttachmentRequested { .. } | Self::VolumeAttached { .. } | Self::AttachmentReleased { .. } => {
                 "attachdetach-controller"
             }
+            Self::StoredApplied { kind: StoredKind::VolumeAttachment, .. }
+            | Self::StoredRemoved { kind: StoredKind::VolumeAttachment, .. }
+            | Self::DeletionRequested { kind: crate::csi::ATTACHMENT, .. } => "attachdetach-controller",
             Self::NamespaceCreated { .. } | Self::NamespaceRemoved { .. } => "namespace-controller",
             Self::AccountCreated { .. } => "serviceaccount-controller",
             Self::BuiltInApplied { .. } => "bootstrap-controller",

@@ -1,16 +1,17 @@
 //! Chooses a node for a pod: filters and scores the nodes in one pass. Among equals, the lowest name wins, so every
 //! leader would choose the same node.
 
-use super::ephemeral;
 use super::sharing::{self, Blocker};
 use super::spreading::Counts;
 use super::zones::{Verdict, Zones};
+use super::{csi, ephemeral};
 use crate::affinity::{NodeTerm, node_label};
 use crate::draft::{class_of, display_name};
 use crate::driver::{self, DriverInfo};
 use crate::event::Event;
 use crate::id::{Key, Name, NodeName};
 use crate::object::{Node, Pod, Unplaced, Volume, VolumePhase};
+use crate::security::{NOT_PRIVILEGED, PRIVILEGED_FEATURE};
 use crate::spec::{Resources, Taint, Template};
 use crate::state::{State, load};
 use imbl::OrdMap;
@@ -192,8 +193,16 @@ fn claim_refusal(state: &State, pod: &Pod) -> Option<String> {
         }
         // A volume that a person makes by hand must exist first, because it may be on one node only.
         let waits = class_of(state, claim.spec.class.as_ref()).is_some_and(|(_, class)| {
-            class.spec.waits_for_consumer && DriverInfo::of(&class.spec.provisioner).provisions(claim.spec.access)
+            let info = DriverInfo::of(&class.spec.provisioner);
+            let can_fill = info.is_csi || !claim.spec.has_data_source();
+            class.spec.waits_for_consumer
+                && info.provisions(claim.spec.access)
+                && can_fill
+                && claim.spec.volume.is_none()
         });
+        if csi::is_being_provisioned(state, &pod_claim.claim, claim) {
+            return Some(format!("persistentvolumeclaim \"{name}\" waits for its provisioner"));
+        }
         match claim.volume.as_ref().map(|volume| state.volumes.get(volume)) {
             None if !waits => return Some(format!("persistentvolumeclaim \"{name}\" is not bound")),
             Some(None) => return Some(format!("the volume of persistentvolumeclaim \"{name}\" is lost")),
@@ -214,6 +223,7 @@ struct Search<'a> {
     requests: Resources,
     host_ports: BTreeSet<(u32, &'a Name)>,
     needs_new_agent: bool,
+    needs_privileged_node: bool,
     /// The number of pods that each node has of the same set.
     siblings: Option<&'a OrdMap<NodeName, u32>>,
     /// The lowest of these numbers over all nodes.
@@ -253,6 +263,7 @@ impl<'a> Search<'a> {
             requests,
             host_ports,
             needs_new_agent,
+            needs_privileged_node: pod.template.needs_privileged_node(),
             siblings,
             siblings_min,
             volumes,
@@ -263,9 +274,14 @@ impl<'a> Search<'a> {
 
     /// Whether every node can have the volumes of the pod, as far as it has their drivers.
     fn has_free_volumes(&self) -> bool {
-        self.volumes.iter().all(|volume| {
-            volume.spec.nodes.is_empty() && volume.spec.node_affinity.is_empty() && volume.attachments.is_empty()
-        })
+        !self.has_csi_driver()
+            && self.volumes.iter().all(|volume| {
+                volume.spec.nodes.is_empty() && volume.spec.node_affinity.is_empty() && volume.attachments.is_empty()
+            })
+    }
+
+    fn has_csi_driver(&self) -> bool {
+        self.drivers.iter().any(|driver| DriverInfo::of(driver).is_csi)
     }
 
     fn refused(&self, why: &Unplaced) -> Refused {
@@ -316,6 +332,9 @@ impl<'a> Search<'a> {
         if template.needs_agent_of_level_four() && node.has_agent_below_level_four() {
             return Some("node has an agent older than version 0.5.0, which lacks a feature of the pod".into());
         }
+        if self.needs_privileged_node && !node.has_feature(PRIVILEGED_FEATURE) {
+            return Some(NOT_PRIVILEGED.into());
+        }
         let has = |label: &Name, value: &Name| node_label(name, &node.meta.labels, label) == Some(value.as_str());
         if !template.node_selector.iter().all(|(label, value)| has(label, value)) {
             return Some("node does not match the pod's node selector".into());
@@ -359,6 +378,9 @@ impl<'a> Search<'a> {
         }
         if self.exclusive_nodes.iter().any(|other| *other != node) && !is_on(Mutant::AttachedTwice) {
             return Some("the pod's volume is attached to another node".into());
+        }
+        if self.has_csi_driver() {
+            return csi::node_refusal(self.state, self.pod, node, record).map(Cow::from);
         }
         None
     }

@@ -5,7 +5,7 @@ use crate::address;
 use crate::decide::removal;
 use crate::draft::Draft;
 use crate::event::{Event, RemovalCause};
-use crate::id::{Fence, Key, NodeName};
+use crate::id::{Fence, Key, NodeName, VolumeName};
 use crate::object::{Pod, Volume};
 use crate::plan::{claim, ephemeral, placement, stateful_set};
 use crate::state::State;
@@ -23,8 +23,9 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
             }
         } else if pod.binding.is_none() || is_on(Mutant::GoneBeforeStopped) {
             draft.record_all(removal(draft.state(), key, &pod, &RemovalCause::NeverPlaced));
-        } else if deletion.is_forced && pod.hold.is_some() {
-            // This is an exit: the pod was force-deleted before its node was marked as unreachable.
+        } else if deletion.is_forced && (pod.hold.is_some() || state.awaits_unmount(&pod)) {
+            // This is an exit: the pod was force-deleted before its node was marked as unreachable, or its driver may never
+            // come back.
             draft.record_all(removal(draft.state(), key, &pod, &RemovalCause::ForceDeleted));
         }
         return;
@@ -76,6 +77,8 @@ fn bind(draft: &mut Draft, key: &Key, pod: &Pod) {
             && found.volume.is_none()
         {
             draft.record_all(claim::bind(draft.state(), draft.seed, &pod_claim.claim, &found, false));
+            // The provisioner of a CSI driver is asked once the pod has its node.
+            draft.dirty.claims.insert(pod_claim.claim.clone());
         }
     }
     let mut events = vec![Event::PodBound { pod: key.clone(), node: node.clone(), address }];
@@ -88,12 +91,12 @@ fn attachments(state: &State, pod: &Pod, node: &NodeName) -> Vec<Event> {
     state
         .volumes_of(pod)
         .filter(|(_, volume)| !volume.attachments.contains_key(node))
-        .map(|(name, volume)| Event::AttachmentRequested {
-            volume: name.clone(),
-            node: node.clone(),
-            fence: fence_for_next(state, volume),
-        })
+        .map(|(name, volume)| attachment(state, name, volume, node))
         .collect()
+}
+
+pub(super) fn attachment(state: &State, name: &VolumeName, volume: &Volume, node: &NodeName) -> Event {
+    Event::AttachmentRequested { volume: name.clone(), node: node.clone(), fence: fence_for_next(state, volume) }
 }
 
 /// A fence that is higher than any earlier one. It is based on the revision, which never decreases, so a volume that is

@@ -4,8 +4,10 @@
 use super::assignment::Assignments;
 use crate::agent::Assignment;
 use crate::config::ConfigKind;
+use crate::csi::ATTACHMENT;
 use crate::event::{Batch, Event};
 use crate::id::{Key, NodeName, VolumeName};
+use crate::object::Volume;
 use crate::object_kind::{ObjectKind, StoredKind};
 use crate::state::State;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,6 +37,7 @@ impl Touched {
     pub fn note(&mut self, state: &State, batch: &Batch) {
         for event in &batch.events {
             self.note_event(state, event);
+            self.note_csi(state, event);
         }
     }
 
@@ -241,6 +244,44 @@ impl Touched {
             | Event::TokenUsed { .. }
             | Event::TokenForgotten { .. }
             | Event::TokensRequired => {}
+        }
+    }
+
+    /// Adds the pods whose volumes of CSI drivers get other arguments, or another reason to wait.
+    fn note_csi(&mut self, state: &State, event: &Event) {
+        match event {
+            Event::StoredApplied { kind: StoredKind::VolumeAttachment, object, .. }
+            | Event::StoredRemoved { kind: StoredKind::VolumeAttachment, object }
+            | Event::DeletionRequested { kind: ATTACHMENT, object } => {
+                if let Some(attachment) = state.csi_attachment(object) {
+                    self.note_users_everywhere(state, &attachment.volume);
+                }
+            }
+            Event::AttachmentReleased { volume, .. } if state.volumes.get(volume).is_some_and(|one| one.is_csi()) => {
+                self.note_users_everywhere(state, volume);
+            }
+            Event::StoredApplied { kind: StoredKind::CSIDriver, object, .. }
+            | Event::StoredRemoved { kind: StoredKind::CSIDriver, object } => {
+                for (name, _) in state.volumes.iter().filter(|(_, volume)| volume.spec.driver == object.name) {
+                    self.note_users_everywhere(state, name);
+                }
+            }
+            Event::ConfigApplied { kind: ConfigKind::Secret, config, .. }
+            | Event::ConfigRemoved { kind: ConfigKind::Secret, config } => {
+                for (node, _) in state.nodes.iter().filter(|(_, node)| !node.csi_drivers.is_empty()) {
+                    self.note_pods_with(state, node, |volume| volume.spec.names_secret(config));
+                }
+            }
+            // Secrets may have changed while it had no driver.
+            Event::NodeUpdated { node, .. } => self.note_pods_with(state, node, Volume::is_csi),
+            _ => {}
+        }
+    }
+
+    fn note_pods_with(&mut self, state: &State, node: &NodeName, is_meant: impl Fn(&Volume) -> bool) {
+        for (key, _) in state.pods_on(node).filter(|(_, pod)| state.volumes_of(pod).any(|(_, volume)| is_meant(volume)))
+        {
+            self.note_pod(node, key);
         }
     }
 

@@ -9,7 +9,7 @@ use crate::extra::Extra;
 use crate::id::{ClassName, Key, Name, Ordinal, Uid, VolumeName};
 use crate::names::in_namespace;
 use crate::object::{Phase, Pod, VolumePhase};
-use crate::object_kind::ObjectKind;
+use crate::object_kind::{ObjectKind, StoredKind};
 use crate::spec::{ClaimTemplate, ClassSpec, Labels, PodManagement, SetSpec};
 use crate::state::State;
 use crate::workload::ByKind;
@@ -41,6 +41,8 @@ pub(crate) enum Awaited {
     FreeVolume(VolumeName),
     /// The nodes that have a volume.
     Attachments(VolumeName),
+    /// The stored attachments that a volume of a CSI driver has, or should have.
+    CsiAttachments(VolumeName),
     /// A storage class, or which one is the default.
     Class(ClassName),
     /// Which classes allow volumes to grow.
@@ -82,6 +84,7 @@ pub(crate) struct Dirty {
 #[allow(clippy::too_many_lines, reason = "a table")]
 pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Awaited>) {
     note_relatives(state, event, changes);
+    note_csi(state, event, changes);
     match event {
         Event::EventLevelRaised { .. } => changes.push(Awaited::Level),
         Event::SetUpdated { set, spec, .. } => note_set(state, set, spec, changes),
@@ -182,7 +185,7 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::OwnersChanged { .. }
         | Event::FinalizersChanged { .. }
         | Event::DeletionRequested { .. }
-        // No planner looks at these.
+        // No other planner looks at these.
         | Event::StoredApplied { .. }
         | Event::DetailsChanged { .. }
         | Event::NamespaceApplied { .. }
@@ -212,6 +215,28 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::TokensRequired
         | Event::NamespaceCreated { .. }
         | Event::StatusNoted { .. } => {}
+    }
+}
+
+fn note_csi(state: &State, event: &Event, changes: &mut Vec<Awaited>) {
+    match event {
+        Event::AttachmentRequested { volume, .. } | Event::AttachmentReleased { volume, .. }
+            if state.volumes.get(volume).is_some_and(|record| record.is_csi()) =>
+        {
+            changes.push(Awaited::CsiAttachments(volume.clone()));
+        }
+        Event::StoredRemoved { kind: StoredKind::VolumeAttachment, object } => {
+            changes.extend(state.csi_attachment(object).map(|attachment| Awaited::CsiAttachments(attachment.volume)));
+        }
+        Event::StoredApplied { kind: StoredKind::CSIDriver, .. }
+        | Event::StoredRemoved { kind: StoredKind::CSIDriver, .. }
+        | Event::RollCallEnded { .. } => {
+            let volumes = state.volumes.iter().filter(|(_, volume)| volume.is_csi());
+            changes.extend(volumes.map(|(name, _)| Awaited::CsiAttachments(name.clone())));
+        }
+        // A claim may have waited for a volume for this node.
+        Event::NodeRemoved { .. } => changes.push(Awaited::Drivers),
+        _ => {}
     }
 }
 
@@ -300,6 +325,10 @@ impl Dirty {
             Awaited::Attachments(volume) => {
                 let claim = state.volumes.get(&volume).and_then(|record| record.claim.as_ref());
                 claim.into_iter().for_each(|(claim, _)| self.wake_users(state, claim));
+            }
+            Awaited::CsiAttachments(volume) => {
+                let claim = state.volumes.get(&volume).and_then(|record| record.claim.as_ref());
+                self.claims.extend(claim.map(|(claim, _)| claim.clone()));
             }
             Awaited::Class(class) => {
                 let waits = |claim: &&Key| {

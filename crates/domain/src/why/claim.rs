@@ -1,13 +1,13 @@
 //! Why a claim is as it is.
 
-use super::{Exit, Explanation, Reason, listed};
+use super::{Exit, Explanation, Reason, csi, listed};
 use crate::draft::{class_of, class_or_default, display_name};
 use crate::driver::{self, DRIVER_DIR, DriverInfo};
 use crate::extra::{Owner, TEMPLATE_META_SINCE};
 use crate::id::{ClassName, Key, Name, VolumeName};
 use crate::object::{Claim, Class, Volume, VolumePhase};
 use crate::object_kind::ObjectKind;
-use crate::plan::claim::{Misfit, has_driver, misfit};
+use crate::plan::claim::{Misfit, has_driver, is_for_former_claim, misfit};
 use crate::plan::{inherited, ordinal_of, other_owner, templates_of};
 use crate::spec::{Retention, SetSpec};
 use crate::state::State;
@@ -30,7 +30,7 @@ pub(super) fn explain(state: &State, key: &Key) -> Option<Explanation> {
             exits: vec![Exit::DeletePod(pod)],
             ..Explanation::default()
         },
-        (_, Some(at), None) => Explanation {
+        (_, Some(at), None) => csi::explain_detach(state, key, claim).unwrap_or_else(|| Explanation {
             reason: Reason::ClaimFinalizing,
             sentence: format!(
                 "claim {name} will be deleted when its finalizers are removed: {}",
@@ -39,7 +39,7 @@ pub(super) fn explain(state: &State, key: &Key) -> Option<Explanation> {
             since_ms: Some(at),
             exits: vec![Exit::RemoveFinalizers("pvc", key.clone())],
             ..Explanation::default()
-        },
+        }),
         (Some(volume), ..) if claim.is_lost => Explanation {
             reason: Reason::VolumeLost,
             sentence: format!("claim {name} is Lost: its volume {volume} does not exist any more"),
@@ -50,7 +50,8 @@ pub(super) fn explain(state: &State, key: &Key) -> Option<Explanation> {
             None => {
                 let kept = kept_by_owner(state, key, claim).unwrap_or_default();
                 let sentence = format!("claim {name} is Bound to volume {volume}{kept}");
-                Explanation { sentence, ..Explanation::default() }
+                let evidence = csi::awaited_growth(state, claim).into_iter().collect();
+                Explanation { sentence, evidence, ..Explanation::default() }
             }
         },
         (None, ..) => {
@@ -117,6 +118,9 @@ fn refused_volume(state: &State, key: &Key, claim: &Claim, name: &Name) -> Strin
 fn misfit_text(state: &State, claim: &Claim, volume: &Volume, misfit: Misfit) -> String {
     let class_text = |class: &str| if class.is_empty() { "no class".to_owned() } else { format!("class {class}") };
     match misfit {
+        Misfit::KeptForAnother if is_for_former_claim(state, &volume.spec) => {
+            "is kept for a former claim, until you remove spec.claimRef.uid of the volume".to_owned()
+        }
         Misfit::KeptForAnother => {
             format!("is kept for claim {}", volume.spec.claim.as_ref().map(display_name).unwrap_or_default())
         }
@@ -152,7 +156,14 @@ fn not_provisioned(state: &State, claim: &Claim) -> (Reason, String) {
 fn not_provisioned_by(state: &State, claim: &Claim, class: &ClassName, record: &Class) -> (Reason, String) {
     let driver = &record.spec.provisioner;
     let info = DriverInfo::of(driver);
-    if !info.can_share && claim.spec.access.is_shared() {
+    if info.is_csi {
+        csi::not_provisioned(state, claim, class, record)
+    } else if claim.spec.has_data_source() {
+        (
+            Reason::NoVolumeFits,
+            format!("its dataSource needs a CSI driver: a new volume of class {class} is always empty"),
+        )
+    } else if !info.can_share && claim.spec.access.is_shared() {
         let gives = format!("driver {driver} of class {class} gives a volume to one node at a time");
         (Reason::ClassCannotShare, format!("{gives}, and the claim asks for several"))
     } else if !info.can_provision {

@@ -37,6 +37,7 @@ pub(super) fn explain(state: &State, key: &Key, pod: &Pod) -> Explanation {
             sentence,
             blocking: Some((ObjectKind::Node, Key::cluster_wide(node.as_str()))),
             since_ms: Some(deletion.at_ms),
+            exits: state.awaits_unmount(pod).then(|| Exit::ForceDelete(key.clone())).into_iter().collect(),
             ..Explanation::default()
         };
     }
@@ -59,13 +60,15 @@ pub(super) fn explain(state: &State, key: &Key, pod: &Pod) -> Explanation {
     if pod.is_ready() {
         return explain_ready(state, key, pod);
     }
+    let claims = pod.claims.iter().map(|used| &used.claim);
+    let unbound = claims.filter(|key| state.claims.get(*key).is_some_and(|claim| claim.volume.is_none()));
     Explanation {
         reason: Reason::NotReady,
         sentence: format!("pod {name} is not Ready on node {node}: {}", words_of(pod)),
         blocking: Some((ObjectKind::Pod, key.clone())),
         since_ms: Some(pod.unready_since_ms()),
+        evidence: unbound.filter_map(|key| claim::explain(state, key)).map(|why| why.sentence).collect(),
         exits: logs.into_iter().collect(),
-        ..Explanation::default()
     }
 }
 

@@ -117,6 +117,8 @@ fn summary(state: &State, key: &Key, explanation: &Explanation) -> Option<String
         Reason::ClassNotFound => "pending: its class does not exist".to_owned(),
         Reason::DriverNotFound => "pending: no node has the volume driver of its class".to_owned(),
         Reason::NamedVolumeUnfit => "pending: the volume that it names does not fit".to_owned(),
+        Reason::WaitsForProvisioner => "pending: its provisioner has not created a volume yet".to_owned(),
+        Reason::WaitsForDetach => "not deleted yet: its volume is still attached".to_owned(),
         Reason::StorageNotMade => "pending: a node could not create its volume".to_owned(),
         Reason::WaitsForDependent => "not deleted yet: waits until another object is gone".to_owned(),
         Reason::ClaimFinalizing | Reason::Finalizing => "not deleted yet: kept by its finalizers".to_owned(),

@@ -89,6 +89,10 @@ reasons! {
     NamedVolumeUnfit,
     /// A node could not make the storage of its volume.
     StorageNotMade,
+    /// The provisioner of a CSI driver has yet to create its volume.
+    WaitsForProvisioner,
+    /// It is to go, and the attacher of a CSI driver has yet to detach its volume.
+    WaitsForDetach,
 
     // Nodes.
     /// Its agent is not heard.

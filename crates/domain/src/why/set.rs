@@ -50,8 +50,10 @@ pub(super) fn explain(state: &State, key: &Key, set: &Set) -> Explanation {
 /// only waits for work in progress. A program that runs and is not ready counts as such: nobody knows how long it needs.
 #[must_use]
 pub fn obstacle(state: &State, key: &Key, set: &Set) -> Option<Explanation> {
+    let cause = |why: &Explanation| why.blocking.as_ref().and_then(|(kind, key)| super::explain(state, *kind, key));
     let is_stuck = |pod: &Pod, why: &Explanation| match why.reason {
-        Reason::Held | Reason::NoNodeFits | Reason::PodFinalizing | Reason::RollCall => true,
+        Reason::Held | Reason::PodFinalizing | Reason::RollCall => true,
+        Reason::NoNodeFits => cause(why).is_none_or(|inner| inner.reason != Reason::WaitsForProvisioner),
         Reason::NotReady => !PASSING.contains(&pod.status.reason.as_str()),
         _ => false,
     };
@@ -61,9 +63,12 @@ pub fn obstacle(state: &State, key: &Key, set: &Set) -> Option<Explanation> {
         return Some(why);
     }
     let why = explain(state, key, set);
-    let inner = why.blocking.as_ref().and_then(|(kind, key)| super::explain(state, *kind, key));
-    match (why.reason, inner) {
-        (Reason::NameIsTaken | Reason::WaitsToMakePod, Some(inner)) if inner.reason == Reason::Stopping => None,
+    match (why.reason, cause(&why)) {
+        (Reason::NameIsTaken | Reason::WaitsToMakePod, Some(inner))
+            if matches!(inner.reason, Reason::Stopping | Reason::WaitsForDetach) =>
+        {
+            None
+        }
         (Reason::WaitsToMakePod, inner) => inner,
         (Reason::NameIsTaken | Reason::RolloutPaused, _) => Some(why),
         _ => None,

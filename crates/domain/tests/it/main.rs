@@ -8,6 +8,7 @@ mod bare_pods;
 mod collector;
 mod continuation;
 mod cron_jobs;
+mod csi;
 mod custom_kinds;
 mod daemon_sets;
 mod deployments;

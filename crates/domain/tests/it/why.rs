@@ -115,6 +115,8 @@ fn case(reason: Reason) -> Case {
         | Reason::DriverNotFound
         | Reason::NamedVolumeUnfit
         | Reason::StorageNotMade => claim_case(reason),
+        Reason::WaitsForProvisioner => (crate::csi::unprovisioned(), ObjectKind::PersistentVolumeClaim, "www-web-0"),
+        Reason::WaitsForDetach => (crate::csi::detaching(), ObjectKind::PersistentVolumeClaim, "www-web-0"),
         Reason::NodeUnreachable
         | Reason::NodeShuttingDown
         | Reason::NodeShutDown
@@ -342,6 +344,7 @@ fn a_set_is_stuck_only_if_the_cluster_cannot_go_on_by_itself() {
     for (reason, expected) in [
         (Reason::AsWanted, None),
         (Reason::Stopping, None),
+        (Reason::WaitsForProvisioner, None),
         (Reason::NotReady, None),
         (Reason::NotAvailableYet, None),
         (Reason::WaitsForPodToGo, None),

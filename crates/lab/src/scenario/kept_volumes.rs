@@ -6,14 +6,14 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use agent::layout::{pod_dir, volume_link};
-use agent::volume::DirDriver;
+use agent::volume::{CsiLink, DirDriver};
 use anyhow::Context as _;
 use api::quantity::format_bytes;
 use clap::ValueEnum;
 use cli::output::print;
 use cli::past::logs::newest_state;
 use domain::State;
-use domain::driver::DRIVER_DIR;
+use domain::driver::{DRIVER_DIR, DriverInfo};
 use domain::id::Key;
 use domain::spec::VolumeSpec;
 use local_cluster::{Control, Endpoint, FaultKind, Layout, ProcessName, Request};
@@ -57,7 +57,7 @@ pub(super) async fn keep(dir: &Path, containers: &Containers, run: &Path) -> any
     if state.claims.values().all(|claim| claim.volume.is_none()) {
         return Ok(());
     }
-    pause_pods(dir, containers).await?;
+    pause_pods(dir, containers, &state).await?;
     let top = run.join(VOLUMES_DIR);
     let claims = block_in_place(|| copy_all(&Layout::open(dir)?, &state, &top))?;
     for claim in &claims {
@@ -70,7 +70,8 @@ pub(super) async fn keep(dir: &Path, containers: &Containers, run: &Path) -> any
 }
 
 /// Pods are paused, because a database that stops in order tidies the evidence away. Agents come first, so that they start no others.
-async fn pause_pods(dir: &Path, containers: &Containers) -> anyhow::Result<()> {
+/// CSI drivers run on, because they may serve the file systems that are copied.
+async fn pause_pods(dir: &Path, containers: &Containers, state: &State) -> anyhow::Result<()> {
     let mut control = Control::connect(dir).await?;
     let processes = control.status().await?.processes;
     for agent in processes.iter().filter(|one| matches!(one.name, ProcessName::Node(_)) && one.process.is_some()) {
@@ -79,6 +80,10 @@ async fn pause_pods(dir: &Path, containers: &Containers) -> anyhow::Result<()> {
     let running = containers.all()?.into_iter().filter(Container::is_alive);
     for pod in running.map(|container| container.pod).collect::<BTreeSet<_>>() {
         let (namespace, name) = pod.split_once('/').context("a pod has no namespace")?;
+        let record = state.pods.get(&Key::new(namespace, name));
+        if record.is_some_and(|record| record.template.may_serve_volumes() && record.claims.is_empty()) {
+            continue;
+        }
         let target = Endpoint::Pod { namespace: namespace.to_owned(), name: name.to_owned() };
         let paused = control.ask(&Request::begin(FaultKind::PodPause { target }, None)).await;
         // It may have ended meanwhile.
@@ -124,10 +129,22 @@ fn content(layout: &Layout, state: &State, claim: &Key, volume: &VolumeSpec) -> 
     if volume.driver.as_str() == DRIVER_DIR {
         return Ok(DirDriver::new(layout.storage()).data_dir(volume.handle.as_str())?);
     }
-    let mounted = state.pods.values().find_map(|pod| {
+    let mut uses = state.pods.values().filter_map(|pod| {
         let name = &pod.claims.iter().find(|one| one.claim == *claim)?.volume;
         let node = layout.process_dir(pod.binding.as_ref()?.node.as_str().parse().ok()?);
-        fs::canonicalize(volume_link(&pod_dir(&node, pod.meta.uid), name.as_str())).ok()
+        Some((node, pod.meta.uid, name.as_str()))
     });
+    if DriverInfo::of(&volume.driver).is_csi {
+        for (node, pod, name) in uses {
+            if let Some(link) = CsiLink::of_pod(&node, pod).into_iter().find(|link| link.name == name)
+                && link.is_mounted()?
+            {
+                link.check_usable()?;
+                return Ok(link.path);
+            }
+        }
+        anyhow::bail!("no node has it mounted");
+    }
+    let mounted = uses.find_map(|(node, pod, name)| fs::canonicalize(volume_link(&pod_dir(&node, pod), name)).ok());
     mounted.context("no node has it mounted")
 }

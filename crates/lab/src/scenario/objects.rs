@@ -7,7 +7,7 @@ use api::convert::record_to_wire;
 use api::kinds::Kinds;
 use api::selector::Selector;
 use cli::past::objects::Renderer;
-use cli::targets::{Selection, Targets};
+use cli::targets::{Selection, Targets, is_csi_attachment};
 use client::Resource;
 use domain::id::{Key, Uid};
 use domain::record::{Record, Store};
@@ -67,7 +67,13 @@ impl Objects {
             Targets::Kinds(_) if !selection.is_given() => return Err("expected names, --all or -l".to_owned()),
             Targets::Kinds(kinds) => Targets::Kinds(kinds.into_iter().map(kind).collect()),
             Targets::Objects(named) => {
-                Targets::Objects(named.into_iter().map(|(word, name)| (kind(word), name)).collect())
+                let object = |(word, name): (String, String)| match kind(word) {
+                    Kind::Typed(resource) if is_csi_attachment(resource, &name) => {
+                        (Kind::Named(resource.word().to_owned()), name)
+                    }
+                    other => (other, name),
+                };
+                Targets::Objects(named.into_iter().map(object).collect())
             }
         };
         let selector = Selector::parse(&selection.selector)?;

@@ -26,8 +26,8 @@ pub(crate) const LEFT_BEHIND: &str = "warning: the cluster in";
 const REMOVALS_MAX: u32 = 5;
 const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
 /// Waits for the end of its input, and removes the cluster in `$1` with the program `$0`. That may be just starting,
-/// or have been killed before it had described itself.
-const GUARD: &str = r#"read -r _; for _ in 1 2 3; do "$0" down --purge --data-dir "$1" && exit; sleep 3; done; [ -e "$1/cluster.json" ] || rm -rf "$1""#;
+/// or have been killed before it had described itself. `rm` must not enter a mount.
+const GUARD: &str = r#"read -r _; for _ in 1 2 3; do "$0" down --purge --data-dir "$1" && exit; sleep 3; done; [ -e "$1/cluster.json" ] || grep -qF "${1##*/}" /proc/self/mountinfo || rm -rf "$1""#;
 
 /// The field `cluster` of a scenario.
 #[derive(Debug, Parser)]
@@ -79,6 +79,11 @@ impl OwnOptions {
         self.up.options(Path::new("")).nodes.pulls == Some(true)
     }
 
+    /// Whether the scenario asks for privileged pods. Only the person who runs it can allow them.
+    pub(super) fn needs_privileged(&self) -> bool {
+        self.up.privileged.allow_privileged
+    }
+
     /// Its servers and nodes.
     pub(super) fn size(&self) -> (Option<u64>, Option<u64>) {
         (self.up.options(Path::new("")).servers, self.nodes)
@@ -88,13 +93,14 @@ impl OwnOptions {
 #[derive(Debug)]
 pub(super) struct OwnCluster {
     dir: PathBuf,
+    allows_privileged: bool,
     /// Removes the cluster if this process ends without having done that, for example because it is killed.
     guard: Child,
 }
 
 impl OwnCluster {
     /// Takes a directory that no other user can have prepared.
-    pub(super) fn reserve() -> Result<Self, CliError> {
+    pub(super) fn reserve(allows_privileged: bool) -> Result<Self, CliError> {
         let name = client::new_request_id()?;
         let dir = std::env::temp_dir().join(format!("holdfast-run-{}", &name[name.len().saturating_sub(12)..]));
         std::fs::create_dir(&dir).map_err(|error| CliError::refused(format!("creating {}: {error}", dir.display())))?;
@@ -104,7 +110,7 @@ impl OwnCluster {
             shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()
         };
         let guard = start_guard().map_err(|error| CliError::refused(format!("starting /bin/sh: {error}")))?;
-        Ok(Self { dir, guard })
+        Ok(Self { dir, allows_privileged, guard })
     }
 
     pub(super) fn dir(&self) -> &Path {
@@ -115,7 +121,12 @@ impl OwnCluster {
         let (servers, agents) = (scenario.servers, scenario.nodes);
         print::note(format!("starting a cluster for this run (servers: {servers}, nodes: {agents})"));
         let given = scenario.own_cluster.as_ref().expect("invariant: only such a scenario gets a cluster");
-        let options = UpOptions { servers: Some(servers), agents: Some(agents), ..given.up.options(&self.dir) };
+        let options = UpOptions {
+            servers: Some(servers),
+            agents: Some(agents),
+            allows_privileged: self.allows_privileged,
+            ..given.up.options(&self.dir)
+        };
         let started = local_cluster::up_detached(options, |_| (), up::READY_MS_MAX).await;
         let status = started.map_err(CliError::from).map_err(|mut error| {
             // The directory is removed, and the kept run has its logs.
@@ -149,9 +160,6 @@ impl OwnCluster {
             cli::commands::down::purge(&self.dir).await?;
         }
         // `down` leaves files that are not the cluster's, but the whole directory belongs to this run.
-        match std::fs::remove_dir_all(&self.dir) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(CliError::refused(error.to_string())),
-            _ => Ok(()),
-        }
+        container_runtime::files::remove_tree(&self.dir).map_err(|error| CliError::refused(error.to_string()))
     }
 }

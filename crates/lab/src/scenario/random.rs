@@ -99,7 +99,9 @@ pub(crate) async fn run(address: &ClusterAddress, args: &Random, is_named: bool)
         text,
         with: BTreeMap::new(),
     };
-    run_source(address, &source, Options { times: None, seed: None, results: &args.results, is_named }).await
+    let privileged = cli::privileged::PrivilegedFlag::default();
+    run_source(address, &source, Options { times: None, seed: None, results: &args.results, is_named, privileged })
+        .await
 }
 
 impl Shape {

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use cli::error::CliError;
 use cli::manifests::Manifest;
 use client::{Client, Resource, objects};
+use domain::driver::DriverInfo;
 use domain::id::Key;
+use domain::security::PRIVILEGED_FEATURE;
 use domain::{ObjectKind, Reason, State};
 use local_cluster::{ProcessName, Status};
 
@@ -44,10 +46,18 @@ pub(super) async fn check_requirements(
 pub(super) fn check_drivers(state: &State, sets: &[(String, String)]) -> Result<(), CliError> {
     let sets: Vec<Key> = sets.iter().map(|(namespace, name)| Key::new(namespace, name)).collect();
     let claims = sets.iter().flat_map(|set| state.members(set)).flat_map(|(_, pod)| &pod.claims);
+    let claims = claims.filter(|one| !may_get_driver(state, &one.claim));
     let mut explained = claims.filter_map(|one| domain::explain(state, ObjectKind::PersistentVolumeClaim, &one.claim));
     explained
         .find(|one| one.reason == Reason::DriverNotFound)
         .map_or(Ok(()), |one| Err(CliError::refused(one.sentence)))
+}
+
+/// Whether the class of a claim has a CSI driver that may yet register. Its pods may have been applied together with the claim.
+fn may_get_driver(state: &State, claim: &Key) -> bool {
+    let class = state.claims.get(claim).and_then(|claim| state.classes.get(claim.spec.class.as_ref()?));
+    class.is_some_and(|class| DriverInfo::of(&class.spec.provisioner).is_csi)
+        && state.nodes.values().any(|node| node.has_feature(PRIVILEGED_FEATURE))
 }
 
 /// Looks up the objects that the steps name. The servers are asked for nothing else: a scenario may begin without a leader.

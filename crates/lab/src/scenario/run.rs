@@ -9,13 +9,14 @@ use cli::error::CliError;
 use cli::local::local_dir;
 use cli::output::print;
 use cli::past::source::Source;
+use cli::privileged::PrivilegedFlag;
 use cli::terminal;
 use client::ClusterAddress;
 
 use super::kept_volumes::KeepVolumes;
 use super::manifests::Applied;
 use super::one_run::{Experiment, Interrupt};
-use super::own_cluster::OwnCluster;
+use super::own_cluster::{OwnCluster, OwnOptions};
 use super::{Parameters, Scenario, inputs, needs, open_source};
 use crate::report::junit::{self, Suite};
 use crate::search::{self, Shrinking};
@@ -39,6 +40,8 @@ pub struct Run {
     seed: Option<u64>,
     #[command(flatten)]
     results: Results,
+    #[command(flatten)]
+    privileged: PrivilegedFlag,
     /// If it fails, look for a shorter scenario that fails in the same way, and run that five times.
     #[arg(long, conflicts_with_all = ["times", "junit", "keep_volumes"])]
     shrink: bool,
@@ -75,17 +78,19 @@ pub(super) struct Options<'a> {
     pub(super) results: &'a Results,
     /// Whether the user has named the cluster.
     pub(super) is_named: bool,
+    pub(super) privileged: PrivilegedFlag,
 }
 
 pub(crate) async fn run(address: &ClusterAddress, args: &Run, is_named: bool) -> Result<(), CliError> {
-    let options = Options { times: args.times, seed: args.seed, results: &args.results, is_named };
+    let privileged = args.privileged;
+    let options = Options { times: args.times, seed: args.seed, results: &args.results, is_named, privileged };
     if !args.shrink && args.shrinking != Shrinking::default() {
         return Err(CliError::usage("--save, --shrink-for and --jobs need --shrink"));
     }
     let source = open_source(&args.file, &args.parameters);
     if args.shrink {
-        return Box::pin(search::shrink(source, &args.shrinking, args.seed, args.results.out.out.as_deref(), is_named))
-            .await;
+        let out = args.results.out.out.as_deref();
+        return Box::pin(search::shrink(source, &args.shrinking, args.seed, out, is_named, privileged)).await;
     }
     match source {
         Ok(source) => {
@@ -156,6 +161,14 @@ async fn run_rounds(
             "--keep-volumes is for a run with a cluster of its own: this cluster keeps its volumes",
         ));
     }
+    if !is_own && options.privileged.allow_privileged {
+        print::note("warning: --allow-privileged has no effect on a cluster that runs already");
+    }
+    let allows_privileged = is_own && options.privileged.consent()?;
+    if is_own && !allows_privileged && scenario.own_cluster.as_ref().is_some_and(OwnOptions::needs_privileged) {
+        let reason = "its pods can change this machine; if you trust it, run it as root with --allow-privileged";
+        return Err(source.refusal(format!("cluster: allow-privileged: {reason}")));
+    }
     let applied = Applied::read(source, &scenario, is_own).inspect_err(note_unreadable)?;
     let inputs = inputs::gather(source, &scenario, &applied)?;
     let first_seed = options.seed.or(scenario.seed).map_or_else(draw_seed, Ok)?;
@@ -166,7 +179,7 @@ async fn run_rounds(
         if times > 1 {
             print::note(format!("run {} of {times}", round + 1));
         }
-        let own = is_own.then(OwnCluster::reserve).transpose()?;
+        let own = is_own.then(|| OwnCluster::reserve(allows_privileged)).transpose()?;
         let experiment = Experiment {
             source,
             dir: own.as_ref().map_or_else(|| local_dir(address), |own| Ok(own.dir()))?.to_owned(),

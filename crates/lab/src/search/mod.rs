@@ -25,6 +25,7 @@ use cli::commands::fault::draw_seed;
 use cli::error::{CliError, Failure};
 use cli::output::{duration, print};
 use cli::past::source::Source;
+use cli::privileged::PrivilegedFlag;
 use serde_json::json;
 
 use self::draft::Draft;
@@ -70,6 +71,8 @@ pub struct Search {
     shrinking: Shrinking,
     #[command(flatten)]
     out: Out,
+    #[command(flatten)]
+    privileged: PrivilegedFlag,
 }
 
 /// The flags that `experiment search` and `experiment run --shrink` share.
@@ -101,8 +104,9 @@ async fn conclude(runner: Runner, has_found: Result<bool, CliError>) -> Result<(
 pub(crate) async fn run(args: &Search, namespace: &str, is_named: bool) -> Result<(), CliError> {
     let open = || Draft::new(&open_source(&args.file, &args.parameters)?, args.shrinking.save.as_deref(), is_named);
     let draft = open().map_err(with_code(Failure::Usage))?;
+    let out = args.out.out.as_deref();
     let runner_for =
-        |draft| Runner::new(draft, &args.shrinking, args.out.out.as_deref()).map_err(with_code(Failure::Usage));
+        |draft| Runner::new(draft, &args.shrinking, out, args.privileged).map_err(with_code(Failure::Usage));
     if let Some(account) = &args.account {
         let order = account::Order::new(args, account, namespace, &draft).map_err(with_code(Failure::Usage))?;
         let mut runner = runner_for(draft)?;
@@ -177,12 +181,13 @@ pub(crate) async fn shrink(
     seed: Option<u64>,
     out: Option<&Path>,
     is_named: bool,
+    privileged: PrivilegedFlag,
 ) -> Result<(), CliError> {
     let prepare = || {
         let draft = Draft::new(&source?, shrinking.save.as_deref(), is_named)?;
         let plan = Plan::new(draft.steps().to_vec(), seed.or(draft.seed).map_or_else(draw_seed, Ok)?);
         draft.parse(&plan)?;
-        Ok((Runner::new(draft, shrinking, out)?, plan))
+        Ok((Runner::new(draft, shrinking, out, privileged)?, plan))
     };
     let (mut runner, plan) = prepare().map_err(with_code(Failure::Usage))?;
     let has_found = reproduce(&mut runner, &plan, shrinking).await;

@@ -11,6 +11,7 @@ use anyhow::Context as _;
 use cli::error::CliError;
 use cli::output::{duration, print};
 use cli::past::kept;
+use cli::privileged::PrivilegedFlag;
 use futures_util::future::LocalBoxFuture;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Map, Value};
@@ -53,6 +54,7 @@ pub(super) struct Runner {
     pub(super) keeps_volumes: bool,
     pub(super) is_interrupted: bool,
     program: PathBuf,
+    allows_privileged: bool,
     out: Option<PathBuf>,
     /// Has the runs that are not kept. It lies beside the kept ones, so that a run can be moved there.
     scratch: PathBuf,
@@ -66,12 +68,18 @@ pub(super) struct Runner {
 
 impl Runner {
     /// From here on, a signal does not end this process: [`Self::finish`] must be called.
-    pub(super) fn new(draft: Draft, flags: &Shrinking, out: Option<&Path>) -> Result<Self, CliError> {
+    pub(super) fn new(
+        draft: Draft,
+        flags: &Shrinking,
+        out: Option<&Path>,
+        privileged: PrivilegedFlag,
+    ) -> Result<Self, CliError> {
         Ok(Self {
             draft,
             best: "nothing found".to_owned(),
             keeps_volumes: false,
             is_interrupted: false,
+            allows_privileged: privileged.consent()?,
             signal: Box::pin(cli::terminal::wait_for_signal()),
             program: std::env::current_exe().context("finding this program")?,
             out: out.map(Path::to_owned),
@@ -112,6 +120,7 @@ impl Runner {
             fs::write(&text_file, &source.text)?;
             let mut command = Command::new(&self.program);
             command.args(["experiment", "run", "--keep-volumes", if self.keeps_volumes { "failed" } else { "never" }]);
+            command.args(self.allows_privileged.then_some("--allow-privileged"));
             command.arg("--out").arg(&dir).arg("--named").arg(&source.path).arg(text_file);
             command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(dir.join(OUTPUT_FILE))?);
             // Ctrl-C must reach only this process, or the end of a run would be taken for its result.

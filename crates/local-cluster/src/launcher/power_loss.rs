@@ -1,6 +1,6 @@
 //! The power loss of nodes: their processes end, and their volumes lose all data that was not synced.
 
-use agent::volume::UsedVolume;
+use agent::volume::{CsiLink, UsedVolume};
 use anyhow::Context as _;
 
 use super::Launcher;
@@ -53,7 +53,7 @@ impl Launcher {
     }
 
     fn has_host_paths(&self, node: ProcessName) -> bool {
-        agent::layout::host_paths_dir(&self.parts.layout.process_dir(node)).exists()
+        agent::privileged::has_host_paths_of_pods(&self.parts.layout.process_dir(node))
     }
 
     /// Refuses a node that would keep its unsynced data.
@@ -68,7 +68,13 @@ impl Launcher {
                 "a power loss needs a cluster that runs as root, because only loop volumes can lose unsynced data";
             return Err(Refused::new(text).hint(format!("holdfast fault restart {node} --new-boot keeps that data")));
         }
-        let volumes = UsedVolume::of_node(&self.parts.layout.process_dir(node));
+        let dir = self.parts.layout.process_dir(node);
+        let mut links = agent::layout::pods(&dir).into_iter().flat_map(|pod| CsiLink::of_pod(&dir, pod));
+        if let Some(CsiLink { name, .. }) = links.find(|link| link.is_mounted().unwrap_or(true)) {
+            let text = format!("volume {name} of a pod on {node} may keep its unsynced data: it has a CSI driver");
+            return Err(Refused::new(text).hint("give its claim `storageClassName: loop`"));
+        }
+        let volumes = UsedVolume::of_node(&dir);
         if volumes.is_empty() && self.has_host_paths(node) {
             let text =
                 format!("{node} would lose no data: it has only hostPath volumes, which keep their unsynced data");

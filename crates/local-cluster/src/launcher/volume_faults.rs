@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use agent::layout::{attempt_dirs, pod_dir, volume_link};
-use agent::volume::UsedVolume;
+use agent::volume::{CsiLink, UsedVolume};
 use anyhow::Context as _;
 use container_runtime::container_dir::ShimFile;
 use container_runtime::processes;
@@ -18,7 +18,13 @@ use crate::{Damage, Endpoint, Refused};
 impl Launcher {
     /// Refuses a pod whose volumes cannot be made full or failing.
     pub(super) fn check_volumes(&self, target: &Endpoint, name: Option<&str>) -> anyhow::Result<()> {
-        for (name, volume) in some_volumes_of(&self.started(target)?, target, name)? {
+        let pod = self.started(target)?;
+        let names = volume_names(&pod, target, name)?;
+        if let Some(CsiLink { name, .. }) = csi_link(&pod, &names) {
+            let text = format!("volume {name} of {target} cannot have this fault, because it has a CSI driver");
+            return Err(Refused::new(text).hint("give its claim `storageClassName: loop`").into());
+        }
+        for (name, volume) in volumes_of(&pod, name)? {
             if !volume.is_image() {
                 let text = format!(
                     "volume {name} of {target} is not a file system of its own, because its driver is {}",
@@ -44,17 +50,20 @@ impl Launcher {
         seed: u64,
     ) -> anyhow::Result<Damaged> {
         let pod = self.started(target)?;
-        let volumes = some_volumes_of(&pod, target, name)?;
-        let [(name, _)] = &volumes[..] else {
-            let refused = Refused::new(format!("{target} has several volumes: {}", names(&volumes)));
+        let names = volume_names(&pod, target, name)?;
+        let [name] = &names[..] else {
+            let refused = Refused::new(format!("{target} has several volumes: {}", names.join(", ")));
             return Err(refused.hint("name one with --volume").into());
         };
+        if let Some(link) = csi_link(&pod, &names) {
+            link.check_usable().with_context(|| format!("opening volume {name} of {target}"))?;
+        }
         damage::damage(&volume_link(&pod.dir(), name), path, kind, seed)
             .with_context(|| format!("damaging {} in volume {name} of {target}", path.display()))
     }
 }
 
-/// The volumes of the claims of a pod, each with its name in the pod: all of them, or the one with this name.
+/// The volumes that a pod has from built-in drivers, each with its name in the pod: all of them, or the one with this name.
 pub(super) fn volumes_of(pod: &StartedPod, wanted: Option<&str>) -> anyhow::Result<Vec<(String, UsedVolume)>> {
     let mut found = Vec::new();
     for volume in UsedVolume::of_node(&pod.node_dir) {
@@ -64,28 +73,22 @@ pub(super) fn volumes_of(pod: &StartedPod, wanted: Option<&str>) -> anyhow::Resu
     Ok(found)
 }
 
-/// The same, but one at least.
-fn some_volumes_of(
-    pod: &StartedPod,
-    target: &Endpoint,
-    wanted: Option<&str>,
-) -> anyhow::Result<Vec<(String, UsedVolume)>> {
-    let found = volumes_of(pod, wanted)?;
-    if !found.is_empty() {
-        return Ok(found);
-    }
-    let all = volumes_of(pod, None)?;
+/// The names of the volumes of a pod's claims, of any driver: all of them, or the wanted one. Refuses if there is none.
+fn volume_names(pod: &StartedPod, target: &Endpoint, wanted: Option<&str>) -> anyhow::Result<Vec<String>> {
+    let mut all: Vec<String> = volumes_of(pod, None)?.into_iter().map(|(name, _)| name).collect();
+    all.extend(CsiLink::of_pod(&pod.node_dir, pod.uid).into_iter().map(|link| link.name));
     let text = match wanted {
-        Some(name) if !all.is_empty() => {
-            format!("{target} has no volume {name:?} from a claim: it has {}", names(&all))
-        }
-        _ => format!("{target} has no volume from a claim"),
+        _ if all.is_empty() => format!("{target} has no volume from a claim"),
+        None => return Ok(all),
+        Some(name) if all.iter().any(|own| own == name) => return Ok(vec![name.to_owned()]),
+        Some(name) => format!("{target} has no volume {name:?} from a claim: it has {}", all.join(", ")),
     };
     Err(Refused::new(text).into())
 }
 
-fn names(volumes: &[(String, UsedVolume)]) -> String {
-    volumes.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ")
+/// The first of these volumes that has a CSI driver.
+fn csi_link(pod: &StartedPod, names: &[String]) -> Option<CsiLink> {
+    CsiLink::of_pod(&pod.node_dir, pod.uid).into_iter().find(|link| names.contains(&link.name))
 }
 
 /// Ends the failure of a volume. A stopped file system never works again, so the containers that have it are killed.

@@ -38,6 +38,7 @@ pub(super) fn of_content(kind: ObjectKind, object: &Value) -> Vec<String> {
         ObjectKind::Stored(StoredKind::EndpointSlice) if object["addressType"] != "IPv4" => {
             vec!["this EndpointSlice is stored, and has no effect: services lead only to addresses of IPv4".to_owned()]
         }
+        ObjectKind::Stored(StoredKind::CSIDriver) => unserved_settings(&object["spec"]),
         ObjectKind::Pod => repeated_variables(object),
         ObjectKind::CronJob
         | ObjectKind::DaemonSet
@@ -49,6 +50,17 @@ pub(super) fn of_content(kind: ObjectKind, object: &Value) -> Vec<String> {
         }
         _ => Vec::new(),
     }
+}
+
+/// The warnings for the settings of a CSIDriver that have no effect.
+fn unserved_settings(spec: &Value) -> Vec<String> {
+    let settings = [
+        ("storageCapacity", "placement does not track the capacity of storage"),
+        ("tokenRequests", "the driver receives no tokens of pods"),
+        ("requiresRepublish", "a volume is published once for each pod"),
+    ];
+    let asked = settings.into_iter().filter(|(field, _)| spec[field] == true || !elements(&spec[field]).is_empty());
+    asked.map(|(field, why)| format!("spec.{field} has no effect: {why}")).collect()
 }
 
 /// The warnings for a deployment whose rolling update gives a claim two writers. Its new pod starts on the node that has the volume.
@@ -132,6 +144,11 @@ fn forced(state: &State, key: &Key, pod: &Pod) -> Vec<String> {
     let storage = storage(state, pod);
     if pod.hold.is_some() {
         return vec![format!("you assert that pod {name} is dead, and it may still run on node {node}: {storage}")];
+    }
+    if state.awaits_unmount(pod) {
+        return vec![format!(
+            "pod {name} has ended, and its volumes are detached although node {node} has not unmounted them"
+        )];
     }
     let stays = format!("pod {name} stays until node {node} reports its end, or becomes unreachable");
     let later = (!pod.claims.is_empty()).then(|| format!("if {node} becomes unreachable: {storage}"));

@@ -4,7 +4,7 @@ use super::refusal::{Causes, cause, cause_of};
 use super::typed::Converted;
 use super::{Part, Planning, facts, status};
 use crate::json::{elements, has_same_body, into_body, take, text, to_blob};
-use crate::{metadata, objects, posted, spelling};
+use crate::{metadata, objects, posted, resize, spelling};
 use api::convert::{Desired, finalizers_of, marks_of, owners_from_wire, tolerations_of};
 use api::v1;
 use domain::config::Blob;
@@ -65,6 +65,11 @@ impl Planning<'_> {
         if let Some(Typed::Pod(pod)) = self.stored_value() {
             commands.extend(self.gates_command(pod, object));
             commands.extend(self.tolerations_command(pod, object)?);
+        }
+        if self.is_of_resizer()
+            && let Some(size_bytes) = resize::storage_bytes(&object["status"]["capacity"])
+        {
+            commands.push(Command::ConfirmGrowth { claim: self.key.clone(), size_bytes });
         }
         commands.extend(self.metadata_commands(object, spelling)?);
         Ok(commands)
@@ -162,12 +167,18 @@ impl Planning<'_> {
             }
             _ => Blob::default(),
         };
+        let resize = match &self.live {
+            Some(_) if self.is_of_resizer() => resize::stored(&object["status"]),
+            Some(live) => live.record.meta().extra().details.resize.clone(),
+            None => Blob::default(),
+        };
         let details = Details {
             generate_name: if is_pod_of_set { Name::default() } else { text(&given["generateName"]).into() },
             spelling,
             managed: to_blob(&given["managedFields"]),
             conditions: if has_added { to_blob(&added.into()) } else { Blob::default() },
             endpoints,
+            resize,
         };
         Ok([
             Command::SetOwners { kind, object: self.key.clone(), owners },

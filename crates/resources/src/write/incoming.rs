@@ -353,7 +353,11 @@ impl Planning<'_> {
             for field in managed::status_metadata(self.write.resource.object_type()).iter().chain(&["managedFields"]) {
                 copy(&given["metadata"], &mut object["metadata"], field);
             }
-            let status = super::status::merged(self.kind, take(&mut given, "status"), &former["status"], warnings);
+            let status = if self.is_of_resizer() {
+                crate::resize::merged(take(&mut given, "status"), &former["status"])
+            } else {
+                super::status::merged(self.kind, take(&mut given, "status"), &former["status"], warnings)
+            };
             put(object, "status", status);
             return;
         }

@@ -281,7 +281,13 @@ impl Write {
         let kind = resource.kind.ok_or_else(|| Refusal::derived(resource))?;
         let key = identity::key(self, state);
         let stored = resource.find_record(state, &key);
+        let is_update = !matches!(self.content, Content::Create(..) | Content::Delete(_) | Content::Evict(_));
+        if kind == domain::csi::ATTACHMENT && !is_update {
+            let why = "only Holdfast creates and deletes attachments: one goes when its pods have left the node";
+            return Err(Refusal::new(Class::NotAllowed, why));
+        }
         match (self.expected, &stored) {
+            (_, Some(record)) if record.store() == Store::Attachments => Err(Refusal::derived(resource)),
             (_, Some(record)) if record.store() == Store::Revisions && !matches!(self.content, Content::Create(..)) => {
                 let why = format!("revision {} belongs to a statefulset, and cannot be changed or deleted", key.name);
                 Err(Refusal::new(Class::NotAllowed, why))
@@ -342,6 +348,12 @@ impl Planning<'_> {
             Some(custom) => custom.version().is_new_generation(object, former),
             None => !has_same_body(former, object),
         })
+    }
+
+    /// Whether the write is one of the status of a claim that the resizer of a CSI driver looks after.
+    fn is_of_resizer(&self) -> bool {
+        let (Part::Status, Some(Typed::Claim(claim))) = (self.write.part, self.stored_value()) else { return false };
+        claim.volume.as_ref().and_then(|name| self.state.volumes.get(name)).is_some_and(|volume| volume.is_csi())
     }
 
     fn invalid(&self, causes: Vec<Cause>) -> Refusal {

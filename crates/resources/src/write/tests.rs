@@ -14,6 +14,7 @@ use proptest::test_runner::RngSeed;
 use serde_json::json;
 
 mod both_apis;
+mod csi;
 mod operators;
 
 /// Its typed fields give nearly every part of it back in another form.

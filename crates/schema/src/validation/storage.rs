@@ -96,3 +96,12 @@ pub(crate) fn check_driver(spec: &Field<'_>) {
     let modes = spec.at("volumeLifecycleModes");
     modes.elements().for_each(|mode| modes.with(mode).one_of(&["Persistent", "Ephemeral"]));
 }
+
+pub(crate) fn check_node(spec: &Field<'_>) {
+    let drivers = spec.at("drivers");
+    drivers.unique_by("name");
+    for driver in drivers.items() {
+        driver.at("name").require_as(DRIVER_NAME);
+        driver.at("nodeID").require();
+    }
+}

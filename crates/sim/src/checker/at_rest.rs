@@ -4,7 +4,7 @@
 
 use super::ownership::{awaits_dependents, is_leaving};
 use super::replicas::count;
-use super::{Checker, fit, is_available, member};
+use super::{Checker, csi_order, fit, is_available, member};
 use crate::history::{Fact, What};
 use crate::scene::Scene;
 use domain::id::{Key, NodeName, Ordinal};
@@ -155,6 +155,11 @@ fn judge_pod(scene: &Scene, key: &Key, pod: &Pod) -> Result<bool, String> {
     if pod.is_ready() {
         return judge_ripening(state, key, pod).map(|()| false);
     }
+    // A claim that was deleted before its provisioner finished gets no volume, and stays until a person deletes the pod.
+    let mut claims = pod.claims.iter().filter_map(|used| state.claims.get(&used.claim));
+    if claims.any(|claim| claim.volume.is_none() && claim.deleting_at_ms.is_some()) {
+        return Ok(false);
+    }
     let is_live = scene.live.contains_key(&(pod.meta.uid, node.clone()));
     let is_probed = pod.template.containers.iter().any(|container| container.readiness.is_some());
     let is_ours = REASONS_OF_OUR_OWN.contains(&pod.status.reason.as_str());
@@ -300,6 +305,9 @@ impl NothingLeaks {
                     claim.volume
                 ));
             }
+        }
+        if let Some(stray) = csi_order::attachments(state).find(|one| csi_order::user_of(state, one).is_none()) {
+            return Err(format!("volume {} has an attachment for {}, where no pod uses it", stray.volume, stray.node));
         }
         let are_all_well = state.nodes.keys().all(|node| is_well(scene, node)) && !state.nodes.is_empty();
         for (name, volume) in &state.volumes {

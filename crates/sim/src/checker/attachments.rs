@@ -72,6 +72,11 @@ impl Checker for Attachments {
                         self.needs.insert(record.meta.uid, needs(step.after, record));
                     }
                 }
+                // A CSI driver may provision a volume after its pod was bound.
+                Event::ClaimBound { claim, .. } => {
+                    let bound = step.after.users(claim).filter(|(_, pod)| pod.binding.is_some());
+                    self.needs.extend(bound.map(|(_, pod)| (pod.meta.uid, needs(step.after, pod))));
+                }
                 Event::PodEnded { uid, cause, .. } | Event::PodRemoved { uid, cause, .. } if is_evidence(cause) => {
                     self.needs.remove(uid);
                 }
@@ -143,9 +148,11 @@ impl Attachments {
     /// Checks that the storage refuses a superseded holder, even if no message could reach that holder.
     fn judge_storage(&mut self, scene: &Scene, node: &NodeName, name: &VolumeName, fence: Fence) -> Result<(), String> {
         let volume = scene.log.state().volumes.get(name);
-        // Storage with clients lets a late node mount, and `client-fence` judges what it writes.
+        // Storage with clients lets a late node mount, and `client-fence` judges what it writes. CSI has no fence.
         if volume.is_none_or(|volume| {
-            volume.spec.access.is_shared() || domain::driver::DriverInfo::of(&volume.spec.driver).has_clients
+            volume.spec.access.is_shared()
+                || volume.is_csi()
+                || domain::driver::DriverInfo::of(&volume.spec.driver).has_clients
         }) {
             return Ok(());
         }

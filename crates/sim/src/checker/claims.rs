@@ -39,7 +39,7 @@ impl Checker for Claims {
         self.judged_count += 1;
         match scene.log.state().volumes.get(volume) {
             _ if self.given_up_before_loss.contains(volume) => Ok(()),
-            Some(record) if record.phase != VolumePhase::Deleting => {
+            Some(record) if record.phase != VolumePhase::Deleting && !is_left_to_provisioner(record) => {
                 Err(format!("the storage of volume {volume} was removed, and it is {:?}", record.phase))
             }
             None if !self.given_up.contains(volume) => {
@@ -156,10 +156,24 @@ impl Claims {
                 self.given_up.insert(volume.clone());
                 judge_giving_up(step, volume)
             }
+            Event::VolumeReleased { volume }
+                if step.after.volumes.get(volume).is_some_and(|record| is_left_to_provisioner(record)) =>
+            {
+                self.judged_count += 1;
+                self.given_up.insert(volume.clone());
+                // A volume that came too late for its claim is released at once.
+                let was_bound = step.before.volumes[volume].claim.is_some();
+                if was_bound { judge_giving_up(step, volume) } else { Ok(()) }
+            }
             Event::VolumeRemoved { volume } => judge_removal(step.before, volume),
             _ => Ok(()),
         }
     }
+}
+
+/// Whether the provisioner of a CSI driver is to delete the storage of a volume.
+fn is_left_to_provisioner(volume: &Volume) -> bool {
+    volume.is_csi() && volume.phase == VolumePhase::Released && volume.spec.reclaim == Reclaim::Delete
 }
 
 /// Checks that the claim and the volume were both free, and not reserved for others.

@@ -7,6 +7,7 @@ use super::{Checker, Committed, Step};
 use crate::history::{Fact, What};
 use crate::scene::Scene;
 use domain::StoredKind;
+use domain::csi::ATTACHMENT;
 use domain::event::RemovalCause;
 use domain::extra::{ORPHAN, Owner};
 use domain::id::Key;
@@ -114,7 +115,7 @@ fn judge_removal(state: &State, kind: ObjectKind, key: &Key, is_planned: bool) -
 fn has_other_planner(state: &State, kind: ObjectKind, key: &Key, meta: &Meta) -> bool {
     let is_managed_by = |kind| meta.controller().is_some_and(|owner| owner.known == Some(kind));
     match kind {
-        ObjectKind::PersistentVolumeClaim | ObjectKind::PersistentVolume => true,
+        ObjectKind::PersistentVolumeClaim | ObjectKind::PersistentVolume | ATTACHMENT => true,
         ObjectKind::Pod => {
             state.pods[key].owner.is_some()
                 || [ObjectKind::DaemonSet, ObjectKind::Job, ObjectKind::ReplicaSet].into_iter().any(is_managed_by)

@@ -12,6 +12,7 @@ mod collection;
 mod cordon;
 pub(crate) mod counter;
 mod creation;
+mod csi_order;
 mod daemons;
 mod data_continuity;
 mod deleted_set_inert;
@@ -61,6 +62,7 @@ pub use collection::Collection;
 pub use cordon::Cordon;
 pub use counter::NoLostUpdate;
 pub use creation::{ClaimsFirst, Scope, TemplatePurity};
+pub use csi_order::CsiOrder;
 pub use daemons::Daemons;
 pub use data_continuity::DataContinuity;
 pub use deleted_set_inert::DeletedSetInert;
@@ -120,6 +122,7 @@ pub fn all() -> Vec<Box<dyn Checker>> {
         Box::<ReplacementNeedsEvidence>::default(),
         Box::<PartitionAloneChangesNothing>::default(),
         Box::<ClientFence>::default(),
+        Box::<CsiOrder>::default(),
         Box::<SingleWriter>::default(),
         Box::<DataContinuity>::default(),
         Box::<OrderedCreate>::default(),
@@ -173,12 +176,13 @@ pub fn all() -> Vec<Box<dyn Checker>> {
 pub(crate) fn after_loss(before: Vec<Box<dyn Checker>>) -> Vec<Box<dyn Checker>> {
     const REMEMBER: [&str; 3] = ["claims", "roll-call", "shown-pods-run"];
     /// These compare processes and storage with the log, and would object to everything that the lost log had ordered.
-    const END: [&str; 7] = [
+    const END: [&str; 8] = [
         "one-live-pod",
         "single-writer",
         "partition-alone-changes-nothing",
         "data-continuity",
         "attachments",
+        "csi-order",
         "grace",
         "stale-agents-obey",
     ];

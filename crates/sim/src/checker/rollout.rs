@@ -113,6 +113,12 @@ fn victims<'a>(committed: &'a Committed<'_>) -> impl Iterator<Item = Victim<'a>>
 
 pub(super) fn victim<'a>(state: &'a State, key: &'a Key, uid: Uid) -> Option<Victim<'a>> {
     let pod = state.pod(key, uid).filter(|pod| !is_pod_collected(state, key, pod))?;
+    // A pod that was placed before its volume existed is also deleted if its node cannot use that volume.
+    if let Some(binding) = &pod.binding
+        && state.volumes_of(pod).any(|(_, volume)| volume.is_csi() && !volume.attachments.contains_key(&binding.node))
+    {
+        return None;
+    }
     let (set_key, set) = owner(state, key, pod)?;
     set.spec.keeps(pod.ordinal).then_some(Victim { state, key, pod, set_key, set })
 }

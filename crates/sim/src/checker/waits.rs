@@ -6,10 +6,12 @@ use super::lasting::Lasting;
 use super::writable::has_writable_mount;
 use super::{Checker, Committed, fit, ownership};
 use crate::scene::Scene;
-use domain::State;
+use domain::affinity::NodeTerm;
+use domain::csi::PROVISIONER;
 use domain::driver::{self, DRIVER_DIR, DRIVER_LOOP, NO_PROVISIONER};
 use domain::id::{Key, Name, NodeName};
 use domain::object::{Claim, Class, Node, Pod, Set, Volume, VolumePhase};
+use domain::{State, uid_text};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -81,12 +83,25 @@ fn is_claim_in_the_way(state: &State, pod: &Pod, key: &Key) -> bool {
     }
     match &claim.volume {
         Some(name) => state.volumes.get(name).is_none_or(|volume| volume.phase != VolumePhase::Bound),
+        // Further pods wait for the volume that is being provisioned for the node of the first.
+        None if is_requested(claim) => true,
+        None if claim.spec.volume.is_some() => true,
         None => {
             let waits = |class: &&Arc<Class>| class.spec.waits_for_consumer;
             let class = class_of(state, claim).filter(waits);
             class.is_none_or(|class| !makes(class, claim))
         }
     }
+}
+
+/// Whether the provisioner of a CSI driver was asked for the volume of a claim. It may take any time.
+fn is_requested(claim: &Claim) -> bool {
+    claim.meta.annotations.contains_key(&Name::new(PROVISIONER))
+}
+
+/// Whether a node is sure to take a volume of a driver. The limits of CSI drivers are not counted here.
+fn serves(node: &Node, name: &Name) -> bool {
+    driver::refusal(node, name).is_none() && node.csi_driver(name).is_none_or(|found| found.volumes_max == 0)
 }
 
 /// The pods that have a node, and may write to a claim.
@@ -150,9 +165,10 @@ fn takes(state: &State, name: &NodeName, node: &Node, key: &Key, pod: &Pod) -> b
         pod.claims.iter().filter_map(|used| state.claims.get_key_value(&used.claim)).all(|(key, claim)| {
             match claim.volume.as_ref().and_then(|volume| state.volumes.get(volume)) {
                 Some(volume) => reaches(name, node, volume) && !has_writer_elsewhere(state, name, pod, key, volume),
-                None => {
-                    class_of(state, claim).is_some_and(|class| driver::refusal(node, &class.spec.provisioner).is_none())
-                }
+                None => class_of(state, claim).is_some_and(|class| {
+                    let has_topologies = class.spec.kept.iter().any(|(path, _)| path.as_str() == "allowedTopologies");
+                    !has_topologies && serves(node, &class.spec.provisioner)
+                }),
             }
         });
     let has_free_ports = template
@@ -165,7 +181,8 @@ fn reaches(name: &NodeName, node: &Node, volume: &Volume) -> bool {
     let is_near = volume.spec.nodes.is_empty() || volume.spec.nodes.contains(name);
     let is_shared = volume.spec.access.is_shared() && volume.spec.driver.as_str() != DRIVER_LOOP;
     let is_free = is_shared || volume.attachments.keys().all(|other| other == name);
-    is_near && is_free && driver::refusal(node, &volume.spec.driver).is_none()
+    let is_allowed = NodeTerm::allow(&volume.spec.node_affinity, name, &node.meta.labels);
+    is_near && is_allowed && is_free && serves(node, &volume.spec.driver)
 }
 
 fn judge_claim(state: &State, key: &Key, claim: &Claim) -> Result<(), String> {
@@ -181,7 +198,7 @@ fn judge_claim(state: &State, key: &Key, claim: &Claim) -> Result<(), String> {
     let makes = |class: &&Arc<Class>| {
         !class.spec.waits_for_consumer && makes(class, claim) && has_driver(&class.spec.provisioner)
     };
-    match class_of(state, claim).filter(makes).filter(|_| claim.spec.volume.is_none()) {
+    match class_of(state, claim).filter(makes).filter(|_| claim.spec.volume.is_none() && !is_requested(claim)) {
         Some(_) => Err(format!("claim {key} waits, and its class {:?} would make a volume", claim.spec.class)),
         None => Ok(()),
     }
@@ -189,13 +206,15 @@ fn judge_claim(state: &State, key: &Key, claim: &Claim) -> Result<(), String> {
 
 fn fits(state: &State, key: &Key, claim: &Claim, volume: &Volume) -> bool {
     let (wish, spec) = (&claim.spec, &volume.spec);
-    let is_kept = spec.claim.as_ref() == Some(key);
+    let has_uid =
+        || spec.claim_uid.as_str().is_empty() || spec.claim_uid.as_str() == uid_text(&state.cluster, claim.meta.uid);
+    let is_kept = spec.claim.as_ref() == Some(key) && has_uid();
     let default = || state.classes.iter().find(|(_, class)| class.spec.is_default).map(|(name, _)| name.clone());
     let has_class = || spec.class == wish.class.clone().or_else(default).unwrap_or_default();
     let has_labels = || wish.selector.iter().all(|(label, value)| volume.meta.labels.get(label) == Some(value));
     volume.phase == VolumePhase::Available
         && !volume.meta.is_deleting()
-        && (is_kept || spec.claim.is_none())
+        && (is_kept || spec.claim.is_none() && !is_requested(claim))
         && wish.request_bytes <= spec.capacity_bytes
         && spec.access.cover(wish.access)
         && (is_kept || (has_class() && (wish.volume.is_some() || has_labels())))

@@ -188,6 +188,9 @@ impl World<'_> {
     pub(super) fn begin_agent(&mut self, node: u64, life: u64) {
         self.after(0, Event::Agent(node, life, AgentEvent::Connect { attempt: 0 }));
         self.plan_mount_check(node, life);
+        if self.setup.has_csi {
+            self.register_driver(node, life);
+        }
         self.run_agent(node);
     }
 

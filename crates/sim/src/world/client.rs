@@ -5,7 +5,7 @@ use super::answers::{Asked, Outcome};
 use super::links::Place;
 use super::server::ServerEvent;
 use super::workload::Truth;
-use super::{Event, World, workload};
+use super::{Event, World, csi, workload};
 use crate::history::{Question, Response, What};
 use crate::scenario::Operation;
 use domain::Command;
@@ -97,7 +97,11 @@ impl World<'_> {
     }
 
     pub(super) fn are_clients_idle(&self) -> bool {
-        self.clients.values().all(|client| client.active.is_none() && client.waiting.is_empty())
+        self.clients.keys().all(|number| self.is_client_idle(*number))
+    }
+
+    pub(super) fn is_client_idle(&self, number: u64) -> bool {
+        self.clients.get(&number).is_none_or(|client| client.active.is_none() && client.waiting.is_empty())
     }
 
     /// Whether a client is removing a server, or has stopped waiting for a removal, which may still be in a log.
@@ -155,6 +159,8 @@ impl World<'_> {
             let Some(mut question) = workload::question(&operation, &state, &truth, number, count) else { continue };
             if self.setup.has_blocklist {
                 workload::use_blocklist(&mut question);
+            } else if self.setup.has_csi {
+                csi::use_driver(&mut question, self.setup.seed);
             }
             client.operation_count = count;
             client.active = Some(Active { operation: count, question: question.clone(), call: 0, until_ms });

@@ -9,6 +9,7 @@ mod calm;
 mod client;
 mod clock;
 mod connection;
+pub(crate) mod csi;
 mod directories;
 mod founding;
 mod informers;
@@ -90,6 +91,7 @@ enum Event {
     /// On a connection between an agent and a server.
     Connection(u64, ConnectionEvent),
     Client(u64, ClientEvent),
+    Csi(csi::CsiEvent),
     Watcher(u64, WatcherEvent),
     /// Something that ended by itself is started again.
     Supervise(Process),
@@ -106,6 +108,7 @@ struct Chances {
     pods: Chance,
     clients: Chance,
     processes: Chance,
+    csi: Chance,
 }
 
 impl Chances {
@@ -118,6 +121,7 @@ impl Chances {
             pods: stream(Stream::Pods),
             clients: stream(Stream::Clients),
             processes: stream(Stream::Processes),
+            csi: stream(Stream::Csi),
         }
     }
 }
@@ -137,6 +141,7 @@ pub struct World<'w> {
     last_number: u64,
     storage: Storage,
     storage_clients: mounts::Clients,
+    csi: csi::Csi,
     backups: backups::Backups,
     tokens: tokens::Tokens,
     clients: BTreeMap<u64, Client>,
@@ -197,6 +202,7 @@ impl<'w> World<'w> {
             last_number: 0,
             storage: Storage::default(),
             storage_clients: mounts::Clients::default(),
+            csi: csi::Csi::default(),
             backups: backups::Backups::default(),
             tokens: tokens::Tokens::default(),
             clients: BTreeMap::new(),
@@ -241,6 +247,9 @@ impl<'w> World<'w> {
         for number in 1..=self.setup.watchers {
             self.add_watcher(number);
         }
+        if self.setup.has_csi {
+            self.add_sidecars();
+        }
     }
 
     /// Runs to the end, or to the first broken promise.
@@ -274,6 +283,7 @@ impl<'w> World<'w> {
             Event::Pod(node, boot, pid, event) => self.on_pod(node, boot, pid, event),
             Event::Connection(number, event) => self.on_connection(number, event),
             Event::Client(number, event) => self.on_client(number, event),
+            Event::Csi(event) => self.on_csi(event),
             Event::Watcher(number, event) => self.on_watcher(number, event),
             Event::Supervise(Process::Server(number)) => self.start_server(number),
             Event::Supervise(Process::Node(number)) => self.start_agent(number),
@@ -337,6 +347,7 @@ fn concerned(event: &Event, connections: &BTreeMap<u64, Connection>) -> Option<P
         | Event::Pod(..)
         | Event::Cache(_)
         | Event::Client(..)
+        | Event::Csi(_)
         | Event::Watcher(..)
         | Event::Supervise(_)
         | Event::Boot(_) => None,

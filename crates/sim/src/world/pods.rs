@@ -116,6 +116,8 @@ impl World<'_> {
         }
         if volume.has_clients() {
             self.mount(node, pod.uid, volume)?;
+        } else if volume.csi.is_some() {
+            self.stage_volume(node, volume)?;
         } else if let Err(message) = self.storage.attach(&volume.handle, volume.fence) {
             self.tally("stale fence refused");
             return Err(Failure { reason: Name::new("StaleFence"), message });

@@ -126,6 +126,7 @@ fn command(operation: &Operation, state: &State, truth: &Truth) -> Option<Comman
             Command::RemoveServer { server: removable(state, &truth.lost_servers, *pick)? }
         }
         Operation::RemoveNamedServer { server } => Command::RemoveServer { server: ServerId(*server) },
+        Operation::Send(command) => Command::clone(command),
         Operation::ChangeLate(change) => late_changes::command(change, state)?,
         Operation::ChangeObject(change) => object_changes::command(change, state)?,
         Operation::ChangeWriter(change) => writer_changes::command(change, state)?,

@@ -1,9 +1,9 @@
 //! Whole runs of the world: seeds that once failed, and a few others. A failure names the command that shows it.
 
 use codec::Variants;
-use domain::Event;
+use domain::{Event, Rejection};
 use sim::checker::SteadyLeader;
-use sim::history::What;
+use sim::history::{Response, What};
 use sim::{focus, generate, judged, judged_quiet};
 use std::collections::BTreeSet;
 
@@ -141,6 +141,39 @@ fn storage_with_a_blocklist_takes_no_data_from_clients_that_were_given_up() {
     }
     for event in ["ClientMounted", "ClientFenced", "ClientEnded", "ClientRemoved"] {
         assert!(seen.contains(event), "no seed has {event}");
+    }
+}
+
+#[test]
+fn csi_volumes_keep_every_promise_with_late_and_deposed_attachers() {
+    let mut seen = BTreeSet::new();
+    for seed in 1..=6 {
+        let judged = judged(&focus::csi(seed), |fact| {
+            seen.insert(match &fact.what {
+                What::Wrote { .. } => "write",
+                What::StorageRemoved { .. } => "deleted storage",
+                What::Answered {
+                    answer: Response::Rejected { rejection: Rejection::NotFound { kind: "volumeattachment", .. } },
+                    ..
+                } => "change of a former attachment",
+                _ => return,
+            });
+        });
+        assert_eq!(judged.ended.violation, None, "seed {seed} of the CSI driver");
+        assert!(judged.counts.iter().any(|(name, count)| *name == "csi-order" && *count > 10), "seed {seed}");
+        seen.extend(judged.ended.tallies.into_keys());
+    }
+    let faults = ["late CSI driver", "late attacher", "deposed attacher"];
+    for expected in faults.into_iter().chain(["write", "deleted storage", "change of a former attachment"]) {
+        assert!(seen.contains(expected), "no seed has a {expected}");
+    }
+}
+
+#[test]
+fn ordinary_seeds_have_csi_volumes() {
+    for seed in [68, 71, 84] {
+        assert!(generate::scenario(seed).setup.has_csi, "seed {seed}");
+        passes(seed, "nothing");
     }
 }
 

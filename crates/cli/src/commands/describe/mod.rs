@@ -332,8 +332,9 @@ async fn show_node(client: &Client, node: &v1::Node) -> Result<(), CliError> {
 }
 
 async fn show_events(client: &Client, kind: &Kind, object: &AnyObject) -> Result<(), CliError> {
-    // The events of a set's revision are those of the set.
-    if domain::ObjectKind::from_name(kind.name()).is_none() || kind.name() == api::kinds::REVISION.kind {
+    // The events of a set's revision are those of the set, and a derived attachment has those of its volume.
+    let is_derived = kind.name() == api::kinds::REVISION.kind || kind.as_typed() == Some(Resource::Attachment);
+    if domain::ObjectKind::from_name(kind.name()).is_none() || is_derived {
         return Ok(());
     }
     let uid = object.uid();

@@ -13,6 +13,7 @@ use crate::commands::kubeconfig::unmerge;
 use crate::commands::up::data_dir;
 use crate::error::CliError;
 use crate::output::print;
+use crate::past::logs::newest_state;
 
 #[derive(Debug, Args)]
 pub struct Down {
@@ -62,6 +63,11 @@ pub(crate) async fn run(args: &Down, address: &ClusterAddress) -> Result<(), Cli
 pub fn purge(data_dir: &Path) -> BoxFuture<'_, Result<Stopped, CliError>> {
     Box::pin(async move {
         let found = Layout::open(data_dir).ok().and_then(|layout| Some((ClusterFile::read(&layout).ok()??, layout)));
+        if let Some((file, layout)) = &found
+            && file.nodes.keys().any(|&node| agent::layout::csi_drivers_file(&layout.process_dir(node)).exists())
+        {
+            tokio::task::block_in_place(|| note_csi_volumes(data_dir));
+        }
         let on_ceph = found.as_ref().and_then(|(file, layout)| Some((layout, file, file.ceph.as_ref()?)));
         let Some((layout, file, ceph)) = on_ceph else { return Ok(local_cluster::down(data_dir, true).await?) };
         let stopped = local_cluster::down(data_dir, false).await?;
@@ -70,4 +76,17 @@ pub fn purge(data_dir: &Path) -> BoxFuture<'_, Result<Stopped, CliError>> {
         local_cluster::down(data_dir, removed.is_ok()).await?;
         removed.map(|()| stopped)
     })
+}
+
+/// Lists the volumes of CSI drivers. Only their provisioners can delete them, and these stop with the cluster.
+fn note_csi_volumes(data_dir: &Path) {
+    const STAYS: &str = "is not deleted, unless it is in the data directory";
+    match newest_state(data_dir) {
+        Ok(state) => {
+            for volume in state.volumes.values().filter(|volume| volume.is_csi()) {
+                print::note(format!("volume {} of CSI driver {} {STAYS}", volume.spec.handle, volume.spec.driver));
+            }
+        }
+        Err(error) => print::note(format!("warning: the storage of CSI drivers {STAYS}; listing it: {error:#}")),
+    }
 }

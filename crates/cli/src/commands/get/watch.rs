@@ -32,10 +32,10 @@ fn filter(
     selector: &str,
     needs_pods: bool,
 ) -> v1::WatchRequest {
-    // gRPC shows only the revisions of sets, and older servers do not know the kind of the written ones.
+    // gRPC shows only the derived revisions and attachments, and older servers do not know the kinds of the stored ones.
     let own = resources
         .iter()
-        .filter(|resource| **resource != Resource::Revision)
+        .filter(|resource| !matches!(resource, Resource::Attachment | Resource::Revision))
         .filter_map(|resource| ObjectKind::from_name(resource.kind()));
     let sources = resources.iter().flat_map(|resource| derived::sources(*resource)).copied();
     let others: Vec<_> = sources.chain(needs_pods.then_some(ObjectKind::Pod)).collect();
@@ -225,6 +225,7 @@ mod tests {
             ("sts/web", vec![Resource::StatefulSet], true, ("Pod StatefulSet", "db", "", "")),
             ("pods,nodes", vec![Resource::Pod, Resource::Node], false, ("Node Pod", "", "", "a=b")),
             ("endpoints/web", vec![Resource::Endpoints], false, ("Endpoints Node Pod Service", "", "", "")),
+            ("volumeattachments", vec![Resource::Attachment], false, ("PersistentVolume Pod", "", "", "")),
             ("pods,events", vec![Resource::Pod, Resource::Event], false, ("", "db", "", "")),
         ];
         for (words, resources, needs_pods, expected) in table {

@@ -99,6 +99,7 @@ fn is_compared(kind: ObjectKind) -> bool {
         kind,
         ObjectKind::Node
             | ObjectKind::PersistentVolume
+            | ObjectKind::Stored(StoredKind::CSINode | StoredKind::VolumeAttachment)
             | ObjectKind::Stored(ControllerRevision | CustomResourceDefinition | EndpointSlice | Event | Lease)
     )
 }

@@ -30,9 +30,9 @@ spec:
 {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: c}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}
 ---
 {apiVersion: v1, kind: PersistentVolume, metadata: {name: v},
- spec: {csi: {driver: dir, volumeHandle: v}, capacity: {storage: 1Gi}, accessModes: [ReadWriteOnce]}}
+ spec: {csi: {driver: dir.holdfast.dev, volumeHandle: v}, capacity: {storage: 1Gi}, accessModes: [ReadWriteOnce]}}
 ---
-{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: s}, provisioner: dir}
+{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: s}, provisioner: dir.holdfast.dev}
 ";
 
 /// The places at which the objects above can keep a field. gRPC takes any place, so some of them are wrong.

@@ -11,7 +11,7 @@ fn pod_with(field: &str, value: Value) -> Value {
     pod
 }
 
-fn command_of(cluster: &Cluster, object: &Value, part: Part, content: Content) -> Command {
+pub(super) fn command_of(cluster: &Cluster, object: &Value, part: Part, content: Content) -> Command {
     let (resource, key) = place(object);
     let write = Write {
         resource: Arc::clone(resource),

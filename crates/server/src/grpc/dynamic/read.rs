@@ -7,6 +7,7 @@ use crate::registry::{At, Context, Registry, parse_selector};
 use api::ApiError;
 use api::kinds::Verb;
 use api::v1;
+use domain::ObjectKind;
 use domain::id::Key;
 use prost::Message as _;
 use resources::{Filter, Item, Resource};
@@ -27,11 +28,16 @@ pub(super) async fn kinds(registry: &Registry, context: &Context) -> Result<v1::
         plural: row.plural.to_string(),
         short_names: row.short_names.iter().map(ToString::to_string).collect(),
         namespaced: row.scope == api::kinds::Scope::Namespaced,
-        verbs: Verb::ALL.iter().filter(|verb| verb.is_read_only() || kind.is_some()).map(ToString::to_string).collect(),
+        verbs: Verb::ALL.iter().filter(|verb| supports(*kind, **verb)).map(ToString::to_string).collect(),
     };
     Ok(v1::ListKindsReply {
         items: make_room(|| registry.resources(&state)).iter().map(|resource| served(resource)).collect(),
     })
+}
+
+/// Only the cluster deletes attachments, and derived objects cannot be changed.
+fn supports(kind: Option<ObjectKind>, verb: Verb) -> bool {
+    verb.is_read_only() || kind.is_some_and(|kind| kind != domain::csi::ATTACHMENT || verb != Verb::Delete)
 }
 
 pub(super) async fn get(

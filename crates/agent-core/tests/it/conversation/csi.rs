@@ -1,0 +1,67 @@
+//! Pods with volumes of CSI drivers, and the pods of these drivers.
+
+use super::*;
+use domain::csi::NodeDriver;
+use domain::spec::{Labels, LocalSource, LocalVolume};
+
+fn user() -> AssignedPod {
+    let mut pod = web(7, 1);
+    pod.volumes[0].csi = Some(Arc::default());
+    pod
+}
+
+fn driver() -> AssignedPod {
+    let mut pod = AssignedPod { pod: Key::new("default", "driver"), ..web(8, 0) };
+    let source = LocalSource::HostPath { path: "/var/lib/kubelet/pods".into(), kind: Name::default() };
+    Arc::make_mut(&mut pod.template).local_volumes.push(LocalVolume { name: "pods".into(), source });
+    pod
+}
+
+#[test]
+fn a_new_driver_is_registered_once_without_a_new_session() {
+    let mut agent = Agent::running(&user());
+    let changed = Input::DriversChanged { drivers: vec![NodeDriver::default()], labels: Labels::new() };
+    let out = agent.step(changed.clone());
+    let [Output::Send(FromAgent::Register { registration, .. })] = &out[..] else { panic!("{out:?}") };
+    assert_eq!(registration.csi_drivers.len(), 1);
+    agent.hear(ToAgent::Registered { incarnation: Incarnation(1) });
+    agent.assign(100, &[user()]);
+    assert_eq!(agent.step(changed), []);
+}
+
+#[test]
+fn no_volume_is_mounted_before_the_control_plane_allows_it() {
+    let mut agent = Agent::registered();
+    let mounts = |out: Vec<Output>| out.iter().any(|output| matches!(output, Output::AttachVolume { .. }));
+    assert!(!mounts(agent.assign(100, &[AssignedPod { volume_wait: "not attached".into(), ..user() }])));
+    assert!(mounts(agent.assign(101, &[user()])));
+}
+
+#[test]
+fn an_exit_ends_the_wait_of_a_pod_for_its_driver() {
+    let mut agent = Agent::running(&user());
+    agent.assign(100, &[stopping(user(), 1_000)]);
+    assert!(agent.exited(7, 0).contains(&Output::CleanPod { uid: Uid(7) }));
+    assert!(agent.assign(101, &[]).contains(&Output::KillPod { uid: Uid(7) }));
+}
+
+#[test]
+fn a_shutdown_stops_a_driver_after_the_pods_that_need_it() {
+    let mut agent = Agent::new("b1", ledger("b1", 1, &[user(), driver()]), vec![live(7, RUNNING), live(8, RUNNING)]);
+    let mut out = agent.step(Input::ShutDown { grace_ms: 1_000 });
+    out.extend(agent.exited(7, 0));
+    assert!(out.contains(&stop(7, 1_000)) && !out.contains(&stop(8, 1_000)), "{out:?}");
+    assert!(agent.cleaned(7).contains(&stop(8, 1_000)));
+}
+
+#[test]
+fn a_pod_starts_before_its_volume_has_grown() {
+    let mut agent = Agent::registered();
+    let mut pod = user();
+    pod.volumes[0].is_growing = true;
+    let grows =
+        |out: &[Output]| out.iter().any(|one| matches!(one, Output::AttachVolume { volume, .. } if volume.is_growing));
+    assert!(!grows(&agent.assign(100, std::slice::from_ref(&pod))));
+    let out = agent.step(Input::AttachDone { uid: Uid(7), volume: "v0".into(), result: Ok(0) });
+    assert!(grows(&out) && out.contains(&start(&pod, 0)), "{out:?}");
+}

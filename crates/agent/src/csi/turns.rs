@@ -1,0 +1,122 @@
+//! The two rules of the specification for repeated calls: one at a time for each volume, and an exponential backoff after a failure.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use prost::Message;
+use tokio::sync::OwnedMutexGuard;
+use tokio::time::Instant;
+
+use super::CsiError;
+use super::socket::Socket;
+use super::uses::Use;
+
+const BACKOFF_MIN: Duration = Duration::from_millis(500);
+const BACKOFF_MAX: Duration = Duration::from_secs(30);
+
+/// The direction of an attempt. The failures of one do not delay the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Work {
+    Mount,
+    Unmount,
+}
+
+#[derive(Debug)]
+struct Backoff {
+    pause: Duration,
+    until: Instant,
+    error: String,
+}
+
+#[derive(Debug, Default)]
+struct Slot {
+    turn: Arc<tokio::sync::Mutex<()>>,
+    /// The method of the call that is running.
+    calling: Option<&'static str>,
+    /// The failed attempts, by their pods.
+    backoffs: BTreeMap<(u64, Work), Backoff>,
+}
+
+/// The volumes that have a running or a recently failed attempt, by their storage.
+#[derive(Debug, Default)]
+pub(super) struct Turns(Mutex<BTreeMap<String, Slot>>);
+
+/// The right to call the driver of one volume.
+#[derive(Debug)]
+pub(super) struct Turn<'a> {
+    turns: &'a Turns,
+    storage: String,
+    attempt: (u64, Work),
+    _guard: OwnedMutexGuard<()>,
+}
+
+impl Turns {
+    /// Waits for the other attempts on a volume. Fails while the last attempt of this kind has failed too recently.
+    pub(super) async fn take(&self, record: &Use, work: Work) -> Result<Turn<'_>, CsiError> {
+        let storage = record.storage();
+        let attempt = (record.pod, work);
+        let turn = {
+            let now = Instant::now();
+            let mut slots = self.lock();
+            slots.retain(|_, slot| {
+                if Arc::strong_count(&slot.turn) > 1 {
+                    return true;
+                }
+                slot.backoffs.retain(|_, backoff| now < backoff.until + BACKOFF_MAX);
+                !slot.backoffs.is_empty()
+            });
+            let slot = slots.entry(storage.clone()).or_default();
+            if let Some(backoff) = slot.backoffs.get(&attempt).filter(|backoff| now < backoff.until) {
+                return Err(CsiError::BackingOff(backoff.error.clone()));
+            }
+            Arc::clone(&slot.turn)
+        };
+        Ok(Turn { turns: self, storage, attempt, _guard: turn.lock_owned().await })
+    }
+
+    /// The method of the call that is running for a volume.
+    pub(super) fn calling(&self, record: &Use) -> Option<&'static str> {
+        self.lock().get(&record.storage())?.calling
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Slot>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Turn<'_> {
+    pub(super) async fn call<Response: Message + Default + 'static>(
+        &self,
+        driver: &Socket,
+        method: &'static str,
+        request: impl Message + 'static,
+        limit: Duration,
+    ) -> Result<Response, CsiError> {
+        self.change_slot(|slot| slot.calling = Some(method));
+        let result = driver.call(method, request, limit).await;
+        self.change_slot(|slot| slot.calling = None);
+        result
+    }
+
+    /// Ends the attempt with this result.
+    pub(super) fn finish<T>(self, result: Result<T, CsiError>) -> Result<T, CsiError> {
+        self.change_slot(|slot| {
+            let former = slot.backoffs.remove(&self.attempt);
+            match &result {
+                // A driver that is not there has no load, and is called as soon as it is back.
+                Ok(_) | Err(CsiError::NotRegistered | CsiError::Unreachable { .. }) => {}
+                Err(error) => {
+                    let pause = former.map_or(BACKOFF_MIN, |former| BACKOFF_MAX.min(2 * former.pause));
+                    let backoff = Backoff { pause, until: Instant::now() + pause, error: error.to_string() };
+                    slot.backoffs.insert(self.attempt, backoff);
+                }
+            }
+        });
+        result
+    }
+
+    fn change_slot(&self, change: impl FnOnce(&mut Slot)) {
+        change(self.turns.lock().get_mut(&self.storage).expect("invariant: a slot stays during a turn"));
+    }
+}

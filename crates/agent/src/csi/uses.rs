@@ -1,0 +1,105 @@
+//! The records of the volumes that drivers may have mounted. A record is durable before the first call, and is deleted after the last
+//! one, so the next agent can undo the work of one that was killed at any point.
+
+use std::fmt::Write as _;
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use container_runtime::files;
+use domain::agent::{AssignedPod, AssignedVolume};
+use domain::csi::KUBELET_DIR;
+use domain::id::Uid;
+use serde::{Deserialize, Serialize};
+
+use crate::layout;
+
+/// A pod's use of a volume.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Use {
+    pub(super) pod: u64,
+    pub(super) volume: String,
+    pub(super) driver: String,
+    pub(super) handle: String,
+    /// The host path at which it is published.
+    pub(super) target: String,
+    /// Whether the driver has published it, and its files belong to the pod's `fsGroup`.
+    pub(super) is_ready: bool,
+}
+
+impl Use {
+    pub(super) fn of(pod: &AssignedPod, volume: &AssignedVolume) -> Self {
+        Self {
+            pod: pod.uid.0,
+            volume: volume.volume.to_string(),
+            driver: volume.driver.to_string(),
+            handle: volume.handle.to_string(),
+            target: format!("{KUBELET_DIR}/pods/{}/volumes/kubernetes.io~csi/{}/mount", pod.uid_text, volume.volume),
+            is_ready: false,
+        }
+    }
+
+    /// The host path at which it is staged for all pods. A handle may have any characters.
+    pub(super) fn staging(&self) -> String {
+        format!("{KUBELET_DIR}/plugins/kubernetes.io/csi/{}/{}/globalmount", self.driver, sha256(&self.handle))
+    }
+
+    /// A name for its storage.
+    pub(super) fn storage(&self) -> String {
+        storage_name(&self.driver, &self.handle)
+    }
+}
+
+pub(super) fn storage_name(driver: &str, handle: &str) -> String {
+    sha256(&format!("{driver}/{handle}"))
+}
+
+fn sha256(text: &str) -> String {
+    let digest = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
+    digest.as_ref().iter().fold(String::new(), |mut hex, byte| {
+        write!(hex, "{byte:02x}").expect("invariant: a string takes any text");
+        hex
+    })
+}
+
+/// The directory of the records. The name of each is `STORAGE-POD`.
+#[derive(Clone, Debug)]
+pub(super) struct Uses(PathBuf);
+
+impl Uses {
+    pub(super) fn new(data_dir: &Path) -> Self {
+        Self(layout::csi_uses_dir(data_dir))
+    }
+
+    /// The records whose storage and pod are wanted.
+    pub(super) fn select(&self, is_wanted: impl Fn(&str, Uid) -> bool) -> io::Result<Vec<Use>> {
+        let entries = match fs::read_dir(&self.0) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries?,
+        };
+        let mut found = Vec::new();
+        for entry in entries {
+            let name = entry?.file_name();
+            if let Some((storage, pod)) = name.to_str().and_then(|name| name.split_once('-'))
+                && pod.parse().is_ok_and(|pod| is_wanted(storage, Uid(pod)))
+            {
+                found.extend(files::read_json::<Use>(&self.0.join(name))?);
+            }
+        }
+        Ok(found)
+    }
+
+    pub(super) fn write(&self, record: &Use) -> io::Result<()> {
+        fs::create_dir_all(&self.0)?;
+        files::sync_parent(&self.0)?;
+        files::write_json(&self.path(record), record)
+    }
+
+    pub(super) fn remove(&self, record: &Use) -> io::Result<()> {
+        files::remove_file(&self.path(record))
+    }
+
+    fn path(&self, record: &Use) -> PathBuf {
+        self.0.join(format!("{}-{}", record.storage(), record.pod))
+    }
+}

@@ -1,0 +1,140 @@
+//! The volumes of CSI drivers that one pod has. The calls run in tasks of their own, so a driver that hangs delays neither the probes of
+//! the pod nor the end of its containers. No call is cancelled: the driver would go on with it beside the next one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent_core::{Failure, Input};
+use container_runtime::files;
+use domain::agent::AssignedPod;
+use domain::driver::REASON_NOT_CLEANED;
+use domain::id::{Uid, VolumeName};
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, Shared, join_all};
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use super::CLEAN_PAUSE;
+use super::run_spec::failure;
+use crate::csi::{CsiError, CsiVolumes, Publication};
+use crate::layout;
+use crate::node_context::NodeContext;
+
+/// After this time, the status of a pod names the call that it waits for, and a killed pod waits no longer.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// The reason, in the word of Kubernetes, of a pod whose volume is not mounted.
+const REASON_NOT_MOUNTED: &str = "FailedMount";
+
+/// An attempt to mount a volume. Its result is the size, or a sentence.
+type Attempt = Shared<BoxFuture<'static, Result<u64, String>>>;
+
+/// The last attempt for each volume.
+#[derive(Debug, Default)]
+pub(super) struct CsiMounts(BTreeMap<VolumeName, Attempt>);
+
+impl CsiMounts {
+    /// Mounts or enlarges a volume. The future sends the core the result, or a failure if there is none yet.
+    pub(super) fn attach(
+        &mut self,
+        context: &Arc<NodeContext>,
+        wanted: Publication,
+    ) -> impl Future<Output = ()> + use<> {
+        let attempt = self.attempt(context, &wanted);
+        let context = Arc::clone(context);
+        async move {
+            let result = match timeout(PATIENCE, attempt).await {
+                Ok(Ok(size_bytes)) if size_bytes == 0 || size_bytes >= wanted.volume.capacity_bytes => Ok(size_bytes),
+                Ok(Err(message)) => Err(failure(REASON_NOT_MOUNTED, message)),
+                // An attempt may have begun before the volume got its present size.
+                Ok(Ok(_)) | Err(_) => Err(failure(REASON_NOT_MOUNTED, context.csi.describe_mount(&wanted))),
+            };
+            context.send_input(Input::AttachDone { uid: wanted.pod.uid, volume: wanted.volume.volume, result }).await;
+        }
+    }
+
+    /// Prepares the start of a container, and refuses it while a volume is not mounted. A lost mount is made again.
+    pub(super) async fn check(&mut self, context: &NodeContext, pod: &Arc<AssignedPod>) -> Result<(), Failure> {
+        for wanted in pod.volumes.iter().filter_map(|volume| Publication::new(pod, volume)) {
+            // The attempt reports an error of this check.
+            if !context.csi.is_published(&wanted).unwrap_or(false) {
+                let result = timeout(PATIENCE, self.attempt(context, &wanted)).await;
+                let result = result.unwrap_or_else(|_| Err(context.csi.describe_mount(&wanted)));
+                result.map_err(|message| failure(REASON_NOT_MOUNTED, message))?;
+                // The result may be that of an attempt from before the mount was lost.
+                if !context.csi.is_published(&wanted).unwrap_or(false) {
+                    return Err(failure(REASON_NOT_MOUNTED, context.csi.describe_mount(&wanted)));
+                }
+            }
+            link(context, &wanted)?;
+        }
+        Ok(())
+    }
+
+    /// The attempt whose result has not been read yet, or else a new one.
+    fn attempt(&mut self, context: &NodeContext, wanted: &Publication) -> Attempt {
+        let name = wanted.volume.volume.clone();
+        if let Some(unread) = self.0.get(&name).filter(|attempt| attempt.peek().is_none()) {
+            return unread.clone();
+        }
+        let former_error = self.0.get(&name).and_then(|attempt| attempt.peek()?.clone().err());
+        let csi = Arc::clone(&context.csi);
+        let wanted = wanted.clone();
+        // Otherwise any pod with a host path could listen in place of a former driver, and receive its secrets.
+        let is_allowed = context.allows_privileged;
+        let task = tokio::spawn(async move {
+            let result = if is_allowed { csi.mount(&wanted).await } else { Err(CsiError::NotAllowed) };
+            let result = result.map_err(|error| CsiVolumes::describe_failure(&wanted, &error));
+            match &result {
+                Ok(_) => tracing::info!(pod = %wanted.pod.pod, volume = %wanted.volume.volume, "attached"),
+                Err(reason) if former_error.as_ref() == Some(reason) => {}
+                Err(reason) => tracing::warn!(pod = %wanted.pod.pod, reason, "attaching"),
+            }
+            result
+        });
+        let attempt = task.map(|ended| ended.unwrap_or_else(|error| Err(error.to_string()))).boxed().shared();
+        self.0.insert(name, attempt.clone());
+        attempt
+    }
+
+    /// Unmounts the volumes of a pod without processes, however long that takes. Once the pod is killed, a failure or a delay leaves the
+    /// rest to [`CsiVolumes::sweep`]: no pod starts before a killed one is gone, not even that of the driver.
+    pub(super) async fn unmount(&mut self, context: &NodeContext, uid: Uid, killed: &CancellationToken) {
+        let mut mounting = std::mem::take(&mut self.0);
+        let mut reported = String::new();
+        let mut report = async |message: String| {
+            if reported != message {
+                tracing::warn!(pod = %uid, reason = message, "removing the pod");
+                reported.clone_from(&message);
+                context.send_input(Input::CleanFailed { uid, failure: failure(REASON_NOT_CLEANED, message) }).await;
+            }
+        };
+        while !mounting.is_empty() || context.csi.is_used_by(uid) {
+            let csi = Arc::clone(&context.csi);
+            let earlier = join_all(std::mem::take(&mut mounting).into_values());
+            let mut task = tokio::spawn(async move {
+                earlier.await;
+                csi.unmount_all(uid).await
+            });
+            let result = loop {
+                match timeout(PATIENCE, &mut task).await {
+                    Ok(ended) => break ended.unwrap_or_else(|error| Err(error.to_string())),
+                    Err(_) if killed.is_cancelled() => return,
+                    Err(_) => report(context.csi.describe_unmount(uid)).await,
+                }
+            };
+            match result {
+                Err(message) if !killed.is_cancelled() => report(message).await,
+                Ok(()) | Err(_) => return,
+            }
+            tokio::time::sleep(CLEAN_PAUSE).await;
+        }
+    }
+}
+
+/// Makes a mounted volume known under the name that the mounts of the pod use.
+fn link(context: &NodeContext, wanted: &Publication) -> Result<(), Failure> {
+    let pod_dir = layout::pod_dir(&context.data_dir, wanted.pod.uid);
+    let linked = files::link(&context.csi.content(wanted), &layout::volume_link(&pod_dir, wanted.volume.name.as_str()));
+    linked.map_err(|error| failure(REASON_NOT_MOUNTED, format!("linking volume {}: {error}", wanted.volume.volume)))
+}

@@ -1,0 +1,351 @@
+//! Volumes of a CSI driver. The tests play its sidecars.
+
+use crate::story::objects::{apply_stored, deletion, object};
+use crate::story::{Story, key, labels, node_name, set};
+use domain::agent::AssignedPod;
+use domain::command::PodReport;
+use domain::config::{ConfigKind, ConfigSpec};
+use domain::csi::{ATTACHMENT, CsiAttachment, NodeDriver, PROVISIONER};
+use domain::event::Registration;
+use domain::extra::Propagation;
+use domain::id::{Key, VolumeName};
+use domain::object::{Claim, PodStatus, Volume, VolumePhase};
+use domain::spec::{ClaimSpec, ClassSpec, Labels, PodManagement, Resources, SetSpec, VolumeSpec};
+use domain::{Command, EventLevel, ObjectKind, Rejection, StoredKind, uid_text};
+use std::sync::Arc;
+
+const DRIVER: &str = "disk.example.com";
+const CLAIM: &str = "www-web-0";
+
+/// Registers a node with the driver, in a zone of its own, and with room for one volume.
+fn boot(story: &mut Story, node: &str, boot: &str) {
+    let topology = labels(&[("zone", node)]);
+    let registration = Registration {
+        boot_id: boot.into(),
+        former_boot: "boot-1".into(),
+        capacity: Resources { cpu_milli: 4_000, memory_bytes: 1 << 33 },
+        pods_max: 110,
+        labels: topology.clone(),
+        csi_drivers: vec![NodeDriver { name: DRIVER.into(), node_id: node.into(), topology, volumes_max: 1 }],
+        ..Registration::default()
+    };
+    story.change(Command::RegisterNode { node: node.into(), registration, running: Vec::new() });
+}
+
+/// Three nodes, of which `n1` and `n2` have the driver of the default class.
+fn cluster(class: ClassSpec) -> Story {
+    let mut story = Story::at_newest_level();
+    let spec = ClassSpec { provisioner: DRIVER.into(), is_default: true, may_expand: true, ..class };
+    story.change(Command::ApplyClass { class: "disk".into(), spec, labels: Labels::new(), annotations: Labels::new() });
+    boot(&mut story, "n1", "boot-1");
+    boot(&mut story, "n2", "boot-1");
+    story
+}
+
+fn claim(story: &Story) -> Arc<Claim> {
+    Arc::clone(&story.draft.state().claims[&key(CLAIM)])
+}
+
+fn volume(story: &Story) -> Arc<Volume> {
+    Arc::clone(&story.draft.state().volumes[&VolumeName::new("pv")])
+}
+
+fn apply_claim(spec: ClaimSpec) -> Command {
+    Command::ApplyClaim {
+        claim: key(CLAIM),
+        spec,
+        labels: Labels::new(),
+        annotations: Labels::new(),
+        finalizers: Vec::new(),
+    }
+}
+
+fn apply_volume(story: &mut Story, spec: VolumeSpec) {
+    story.change(Command::ApplyVolume {
+        volume: "pv".into(),
+        spec,
+        labels: Labels::new(),
+        annotations: Labels::new(),
+        drops_claim: false,
+    });
+}
+
+/// The volume that a provisioner would make for the claim.
+fn provisioned(story: &Story) -> VolumeSpec {
+    let claim = claim(story);
+    assert_eq!(claim.meta.annotations.get(&PROVISIONER.into()), Some(&DRIVER.into()));
+    VolumeSpec {
+        capacity_bytes: claim.spec.request_bytes,
+        access: claim.spec.access,
+        class: "disk".into(),
+        driver: DRIVER.into(),
+        handle: "a/b#c".into(),
+        claim: Some(key(CLAIM)),
+        claim_uid: uid_text(&story.draft.state().cluster, claim.meta.uid).into(),
+        ..VolumeSpec::default()
+    }
+}
+
+#[track_caller]
+fn attachment(story: &Story) -> CsiAttachment {
+    let all: Vec<_> = story.draft.state().csi_attachments(&volume(story)).collect();
+    assert_eq!(all.len(), 1, "{all:?}");
+    all[0].clone()
+}
+
+fn write_status(story: &Story, status: &str) -> Command {
+    let object = attachment(story).key;
+    let kind = StoredKind::VolumeAttachment;
+    let body = story.draft.state().stored[&(kind, object.clone())].body.clone();
+    let status = status.to_owned().into();
+    Command::ApplyStored {
+        kind,
+        object,
+        body,
+        status,
+        labels: Labels::new(),
+        annotations: Labels::new(),
+        facts: Default::default(),
+    }
+}
+
+fn attach(story: &mut Story) {
+    story.set_finalizers(&(ATTACHMENT, attachment(story).key), &["external-attacher/disk"]);
+    story.change(write_status(story, r#"{"attached":true,"attachmentMetadata":{"device":"sdb"}}"#));
+}
+
+fn detach(story: &mut Story) {
+    assert!(attachment(story).is_deleting);
+    story.set_finalizers(&(ATTACHMENT, attachment(story).key), &[]);
+}
+
+fn assigned(story: &Story) -> Arc<AssignedPod> {
+    let all = domain::assignment(story.draft.state(), &node_name(&story.node_of("web-0")));
+    Arc::clone(&all.expect("the node exists").pods[0])
+}
+
+/// `web-0` is on `n1`, and waits for the attacher.
+fn placed(kept: &[(&str, &str)]) -> Story {
+    let mut story = unprovisioned();
+    let spec = VolumeSpec { kept: labels(kept), ..provisioned(&story) };
+    apply_volume(&mut story, spec);
+    assert_eq!(story.node_of("web-0"), "n1");
+    story
+}
+
+fn running() -> Story {
+    let mut story = placed(&[]);
+    attach(&mut story);
+    story.rest();
+    story
+}
+
+/// A cluster whose claim `www-web-0` waits for its provisioner.
+pub(crate) fn unprovisioned() -> Story {
+    let mut story = cluster(ClassSpec::default());
+    story.apply("web", set(1));
+    story
+}
+
+/// A cluster whose claim `www-web-0` is deleted, and waits for the attacher.
+pub(crate) fn detaching() -> Story {
+    let mut story = running();
+    story.scale("web", 0);
+    story.change(Command::DeleteClaim { claim: key(CLAIM) });
+    assert!(!attachment(&story).is_deleting, "the node has not unmounted it yet");
+    story.rest();
+    story
+}
+
+#[test]
+fn a_node_mounts_a_volume_once_it_is_attached_and_its_secret_exists() {
+    let mut story = placed(&[("csi/nodeStageSecretRef", r#"{"name":"key","namespace":"default"}"#)]);
+    story.change(write_status(&story, r#"{"attached":false,"attachError":{"message":"no slot"}}"#));
+    assert!(assigned(&story).volume_wait.as_str().ends_with(": no slot"));
+    attach(&mut story);
+    assert!(assigned(&story).volume_wait.as_str().contains("needs secret default/key"));
+
+    let spec = Arc::new(ConfigSpec { data: [("user".into(), "a".to_owned().into())].into(), ..ConfigSpec::default() });
+    story.change(Command::ApplyConfig {
+        kind: ConfigKind::Secret,
+        config: key("key"),
+        spec: Arc::clone(&spec),
+        labels: Labels::new(),
+        annotations: Labels::new(),
+    });
+    let pod = assigned(&story);
+    let csi = pod.volumes[0].csi.as_ref().unwrap();
+    assert_eq!(pod.volume_wait.as_str(), "");
+    assert_eq!((&csi.publish_context, &csi.stage_secrets), (&labels(&[("device", "sdb")]), &spec.data));
+}
+
+#[test]
+fn only_an_exit_detaches_a_held_volume_and_the_successor_waits_for_the_attacher() {
+    let exits: [fn(&mut Story); 3] = [
+        |story| story.force_delete("web-0"),
+        |story| story.change(Command::RemoveNode { node: "n1".into() }),
+        |story| boot(story, "n1", "boot-2"),
+    ];
+    for exit in exits {
+        let mut story = running();
+        let first = attachment(&story);
+        let late_write = write_status(&story, r#"{"attached":true}"#);
+        story.partition("n1");
+        story.pass(86_400_000);
+        assert_eq!(attachment(&story), first);
+        let why = story.why(&object(ObjectKind::Pod, "web-0"));
+        assert!(why.evidence.concat().contains("is not known to refuse its old writer"), "{why:?}");
+
+        exit(&mut story);
+        assert!(assigned(&story).volume_wait.as_str().contains("has not detached volume pv from node n1"));
+        detach(&mut story);
+        assert!(story.submit(late_write).is_err());
+        assert!(assigned(&story).volume_wait.as_str().contains("has not attached"));
+        attach(&mut story);
+        assert_eq!(assigned(&story).volume_wait.as_str(), "");
+    }
+}
+
+#[test]
+fn a_pod_whose_driver_does_not_unmount_goes_only_by_force() {
+    let mut story = running();
+    story.delete_pod("web-0");
+    let status = PodStatus { reason: domain::driver::REASON_NOT_CLEANED.into(), ..PodStatus::default() };
+    let reports = vec![PodReport { pod: key("web-0"), uid: story.uid("web-0"), status, ..PodReport::default() }];
+    let incarnation = story.draft.state().nodes[&node_name("n1")].incarnation;
+    story.change(Command::Report {
+        node: "n1".into(),
+        incarnation,
+        reports,
+        ended: Vec::new(),
+        removed_volumes: Vec::new(),
+    });
+    story.pass(86_400_000);
+    assert!(!attachment(&story).is_deleting);
+    story.force_delete("web-0");
+    assert!(attachment(&story).is_deleting);
+}
+
+#[test]
+fn no_user_creates_moves_or_deletes_an_attachment() {
+    let mut story = running();
+    let own = (ATTACHMENT, attachment(&story).key);
+    let owners = vec![story.reference(&object(ObjectKind::Pod, "web-0"))];
+    for command in [
+        apply_stored(&object(ATTACHMENT, "mine"), "{}"),
+        apply_stored(&own, r#"{"spec":{"nodeName":"n2"}}"#),
+        deletion(&own, Propagation::Unsaid),
+        Command::SetOwners { kind: ATTACHMENT, object: own.1.clone(), owners },
+    ] {
+        assert!(matches!(story.submit(command), Err(Rejection::Invalid { .. })));
+    }
+}
+
+#[test]
+fn a_driver_without_an_attacher_gets_no_attachment() {
+    let mut story = cluster(ClassSpec::default());
+    let driver = object(ObjectKind::Stored(StoredKind::CSIDriver), DRIVER);
+    story.change(apply_stored(&driver, r#"{"spec":{"attachRequired":false}}"#));
+    story.apply("web", set(1));
+    let spec = provisioned(&story);
+    apply_volume(&mut story, spec);
+    assert_eq!(assigned(&story).volume_wait.as_str(), "");
+    assert_eq!(story.draft.state().csi_attachments(&volume(&story)).count(), 0);
+}
+
+#[test]
+fn a_volume_is_released_when_it_is_detached_and_stays_for_its_provisioner() {
+    let mut story = detaching();
+    assert_eq!(volume(&story).phase, VolumePhase::Bound);
+    detach(&mut story);
+    story.rest();
+    assert_eq!(volume(&story).phase, VolumePhase::Released);
+    story.change(Command::DeleteVolume { volume: "pv".into() });
+    assert!(story.draft.state().volumes.is_empty());
+}
+
+#[test]
+fn a_volume_for_a_deleted_claim_is_released_and_no_later_claim_gets_it() {
+    let mut story = cluster(ClassSpec::default());
+    let spec = set(1).claim_templates[0].spec.clone();
+    story.change(apply_claim(spec.clone()));
+    let late = provisioned(&story);
+    story.change(Command::DeleteClaim { claim: key(CLAIM) });
+    story.change(apply_claim(spec));
+    apply_volume(&mut story, late);
+    assert_eq!((volume(&story).phase, &claim(&story).volume), (VolumePhase::Released, &None));
+}
+
+#[test]
+fn a_class_that_waits_for_a_pod_provisions_within_its_topologies_and_the_limits_of_nodes() {
+    let kept = labels(&[("allowedTopologies", r#"[{"matchLabelExpressions":[{"key":"zone","values":["n2"]}]}]"#)]);
+    let mut story = cluster(ClassSpec { waits_for_consumer: true, kept, ..ClassSpec::default() });
+    story.apply("web", SetSpec { policy: PodManagement::Parallel, ..set(2) });
+    assert_eq!(claim(&story).selected_node(), Some(node_name("n2")));
+    assert!(assigned(&story).volume_wait.as_str().contains("has no volume"));
+    let why = story.why(&object(ObjectKind::Pod, "web-1")).sentence;
+    for reason in ["allowed topologies", "cannot have more volumes", "has no volume driver"] {
+        assert!(why.contains(reason), "{why}");
+    }
+    let spec = provisioned(&story);
+    apply_volume(&mut story, spec);
+    assert_eq!(attachment(&story).node, node_name("n2"));
+}
+
+#[test]
+fn a_volume_grows_when_its_resizer_says_so() {
+    let mut story = running();
+    story.change(apply_claim(ClaimSpec { request_bytes: 2 << 30, ..claim(&story).spec.clone() }));
+    assert!(!assigned(&story).volumes[0].is_growing);
+    let spec = VolumeSpec { capacity_bytes: 2 << 30, ..volume(&story).spec.clone() };
+    apply_volume(&mut story, spec);
+    for size_bytes in [1 << 30, 2 << 30] {
+        assert!(assigned(&story).volumes[0].is_growing);
+        story.change(Command::ConfirmGrowth { claim: key(CLAIM), size_bytes });
+        assert_eq!(volume(&story).size_bytes(), size_bytes);
+    }
+}
+
+#[test]
+fn a_built_in_driver_never_gives_an_empty_volume_in_place_of_a_data_source() {
+    let mut story = cluster(ClassSpec::default());
+    let kept = labels(&[("dataSource", r#"{"kind":"PersistentVolumeClaim","name":"a"}"#)]);
+    let of_class = |class: &str| ClaimSpec {
+        class: Some(class.into()),
+        kept: kept.clone(),
+        ..set(1).claim_templates[0].spec.clone()
+    };
+    assert!(matches!(story.submit(apply_claim(of_class("standard"))), Err(Rejection::Invalid { .. })));
+    story.change(apply_claim(of_class("later")));
+    let spec = ClassSpec { provisioner: domain::driver::DRIVER_DIR.into(), ..ClassSpec::default() };
+    story.change(Command::ApplyClass {
+        class: "later".into(),
+        spec,
+        labels: Labels::new(),
+        annotations: Labels::new(),
+    });
+    assert!(story.why(&object(ObjectKind::PersistentVolumeClaim, CLAIM)).sentence.contains("needs a CSI driver"));
+
+    let mut older = Story::with_nodes(1);
+    older.ask(Command::RaiseEventLevel { level: EventLevel(3) });
+    assert!(matches!(older.submit(apply_claim(of_class("disk"))), Err(Rejection::ServersOutdated { .. })));
+}
+
+#[test]
+fn a_node_has_a_csi_node_from_its_first_driver_until_its_removal() {
+    let mut story = cluster(ClassSpec::default());
+    let has = |story: &Story| {
+        ["n1", "n2", "n3"].map(|node| story.has(&(ObjectKind::Stored(StoredKind::CSINode), Key::cluster_wide(node))))
+    };
+    assert_eq!(has(&story), [true, true, false]);
+    story.change(Command::RemoveNode { node: "n1".into() });
+    assert_eq!(has(&story), [false, true, false]);
+}
+
+#[test]
+fn a_copy_of_a_cluster_neither_uses_nor_detaches_the_volumes_of_the_original() {
+    let story = running();
+    let copy = story.draft.state().clone().in_new_cluster("copy".into()).unwrap();
+    assert!(copy.volumes.is_empty() && copy.claims[&key(CLAIM)].is_lost);
+    assert_eq!(copy.csi_attachment(&attachment(&story).key), None);
+}
