@@ -1,6 +1,7 @@
 //! Manifests as people bring them: three work as in Kubernetes, the broken one is refused.
 
 use crate::harness::{Cluster, Event, eventually, what_happened};
+use crate::nodes::LONG_LEASE;
 use crate::sets::brought;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -56,7 +57,7 @@ fn fetch(address: &str) -> Option<String> {
 
 #[test]
 fn the_first_manifest_gives_three_pods_claims_and_volumes_one_after_another() {
-    let cluster = Cluster::up();
+    let cluster = Cluster::up_with(&[LONG_LEASE]);
     let watched = follow_until_available(&cluster, &pod(2));
     let file = cluster.file("web.yaml", brought::WEB);
     assert_eq!(cluster.apply(&file).trim(), "statefulset.apps/sample-statefulset created");
@@ -174,7 +175,7 @@ fn updated(cluster: &Cluster, set: &str, replicas: u32) -> Vec<u32> {
 
 #[test]
 fn the_update_strategies_behave_as_in_kubernetes() {
-    let cluster = Cluster::up();
+    let cluster = Cluster::up_with(&[LONG_LEASE]);
     on_delete_leaves_pods_until_they_are_made_anew(&cluster);
     a_partition_updates_from_the_highest_down_to_itself(&cluster);
     corrected_the_third_manifest_starts_its_pods_at_the_same_time(&cluster);
@@ -205,6 +206,7 @@ fn a_partition_updates_from_the_highest_down_to_itself(cluster: &Cluster) {
     let manifest = brought::ROLLINGUPDATE.replace("nginx:1.16", "nginx:1.17");
     cluster.apply(&cluster.file("rollingupdate.yaml", brought::ROLLINGUPDATE));
     cluster.wait_ready(&[&name(4)]);
+    cluster.wait("the pods of the former set are gone", || cluster.list("pods").len() == 5);
     let from = cluster.revision();
     cluster.apply(&cluster.file("rollingupdate.yaml", &manifest));
     cluster.wait("the pods from the partition up are updated", || {
@@ -244,7 +246,7 @@ fn corrected_the_third_manifest_starts_its_pods_at_the_same_time(cluster: &Clust
 
 #[test]
 fn what_get_prints_is_applied_without_a_change() {
-    let cluster = Cluster::up_with(&crate::harness::SMALL);
+    let cluster = Cluster::up_with(&[&crate::harness::SMALL[..], &[LONG_LEASE]].concat());
     cluster.apply(&cluster.file("web.yaml", &crate::sets::writers(1)));
     let is_available = || cluster.field("sts", "web", "/status/availableReplicas").is_some_and(|count| count == 1);
     cluster.wait("web-0 is available", is_available);

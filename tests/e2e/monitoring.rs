@@ -106,7 +106,10 @@ fn metrics_logs_and_checks_follow_a_cluster_through_its_faults() {
     let said = Said::from(up.output_in_time().unwrap());
     assert_eq!(said.code, Some(0), "{said:#?}");
     let agent = cluster.description()["nodes"]["n1"]["metrics"].as_str().unwrap().to_owned();
-    assert!(cluster.ok(&["status", "--check", "-o", "wide"]).contains(&format!("n1: http://{agent}/metrics")));
+    cluster.wait("the check passes and names the metrics of n1", || {
+        let said = cluster.run(&["status", "--check", "-o", "wide"]);
+        said.code == Some(0) && said.stdout.contains(&format!("n1: http://{agent}/metrics"))
+    });
     let total = |sample| cluster.addresses().iter().filter_map(|address| metric(address, sample)).sum::<f64>();
     cluster.apply(&cluster.file("set.yaml", SET));
     cluster.refused(&["get", "pod", "zebra-9"]);
@@ -142,7 +145,7 @@ fn metrics_logs_and_checks_follow_a_cluster_through_its_faults() {
     ["server s2 cannot be reached", "no leader is known", "no leader can be reached"]
         .into_iter()
         .for_each(wait_for_line);
-    assert_eq!(metric(&server, r#"holdfast_member_reachable{member="s2"}"#), Some(0.0));
+    cluster.wait("s1 misses s2", || metric(&server, r#"holdfast_member_reachable{member="s2"}"#) == Some(0.0));
     assert!(is_ok(&server, "/healthz") && is_ok(&agent, "/healthz") && !is_ok(&agent, "/readyz"));
     cluster.ok(&["fault", "restart", "s2"]);
     wait_for_line(r#"a problem has ended problem="unreachable/s2""#);

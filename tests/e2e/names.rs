@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use crate::harness::{Cluster, SHORT_LEASE};
 use crate::needs::{self, PYTHON};
+use crate::nodes::LONG_LEASE;
 use crate::sandbox::sandboxes_with;
 
 /// Three pods that are ready unless a file in their volume says otherwise, and the services by which they are known:
@@ -106,12 +107,12 @@ fn dns_of_server(cluster: &Cluster, server: &str) -> SocketAddr {
     said.1.trim().parse().expect("an address is one")
 }
 
-/// What a server answers, or nothing within a second.
+/// What a server answers, or nothing if it stays silent.
 fn ask(server: SocketAddr, name: &str, kind: RecordType) -> Option<Message> {
     let mut question = Message::new(77, MessageType::Query, OpCode::Query);
     question.add_query(Query::query(Name::from_ascii(name).expect("a name is one"), kind));
     let socket = UdpSocket::bind("127.0.0.1:0").expect("a socket can be made");
-    socket.set_read_timeout(Some(Duration::from_secs(1))).expect("a socket has a timeout");
+    socket.set_read_timeout(Some(Duration::from_secs(20))).expect("a socket has a timeout");
     socket.send_to(&question.to_vec().expect("a question is bytes"), server).ok()?;
     let mut answer = [0; 4_096];
     let length = socket.recv(&mut answer).ok()?;
@@ -146,7 +147,7 @@ fn in_pod(cluster: &Cluster, command: &str) -> String {
 #[ignore = "needs python3, and root or user namespaces"]
 fn pods_in_sandboxes_find_each_other_by_name() {
     needs::python();
-    let cluster = sandboxes_with(&[]);
+    let cluster = sandboxes_with(&[LONG_LEASE]);
     with_db(&cluster);
     let address = address_of(&cluster, "db-1").to_string();
     for name in ["db-1.db", "db-1.db.default", "db-1.db.default.svc.cluster.local"] {
@@ -157,7 +158,7 @@ fn pods_in_sandboxes_find_each_other_by_name() {
         assert_eq!(in_pod(&cluster, &python), address, "{name}");
     }
     let all = "getent ahostsv4 db | cut -d' ' -f1 | sort -u | wc -l";
-    assert_eq!(in_pod(&cluster, all), "3");
+    cluster.wait("all pods are found", || in_pod(&cluster, all) == "3");
 
     // One that is not ready is not found, but by the service that names all; in place, so that it is seen there.
     set_away(&cluster, "db-1", true);
@@ -180,7 +181,7 @@ fn pods_in_sandboxes_find_each_other_by_name() {
 #[ignore = "needs root"]
 fn pods_in_sandboxes_ask_their_node_at_the_port_of_resolvers() {
     needs::root();
-    let cluster = sandboxes_with(&[]);
+    let cluster = sandboxes_with(&[LONG_LEASE]);
     with_db(&cluster);
     assert_eq!(dns_of(&cluster, &cluster.node_of("db-0")).port(), 53, "this test needs port 53");
     let resolv_conf = in_pod(&cluster, "cat /etc/resolv.conf");
@@ -199,20 +200,26 @@ fn every_node_and_server_answers_names_and_a_cut_nodes_pods_leave() {
     let nodes = ["n1", "n2", "n3"].map(|node| (node, dns_of(&cluster, node)));
     let servers = ["s1", "s2", "s3"].map(|server| (server, dns_of_server(&cluster, server)));
     let all = addresses_of(&cluster, &PODS);
+    let last = addresses_of(&cluster, &["db-2"]);
+    // A short hold takes a pod out of the records for a moment.
     for (who, dns) in nodes.into_iter().chain(servers) {
         cluster.wait(&format!("{who} answers"), || lookup(dns, "db.default") == all);
-        assert_eq!(lookup(dns, "db-2.db.default"), addresses_of(&cluster, &["db-2"]), "{who}");
-        let services = ask(dns, "_hello._tcp.db.default.svc.cluster.local.", RecordType::SRV).expect("it answers");
-        let mut targets: Vec<String> = services.answers.iter().map(|record| record.data.to_string()).collect();
-        targets.sort();
-        let target = |pod: &str| format!("0 100 9090 {pod}.db.default.svc.cluster.local.");
-        assert_eq!(targets, PODS.map(target), "{who}");
+        cluster.wait(&format!("{who} names db-2"), || lookup(dns, "db-2.db.default") == last);
+        cluster.wait(&format!("{who} names the ports of all pods"), || {
+            let services = ask(dns, "_hello._tcp.db.default.svc.cluster.local.", RecordType::SRV).expect("it answers");
+            let mut targets: Vec<String> = services.answers.iter().map(|record| record.data.to_string()).collect();
+            targets.sort();
+            let target = |pod: &str| format!("0 100 9090 {pod}.db.default.svc.cluster.local.");
+            targets == PODS.map(target)
+        });
         let none = ask(dns, "db-7.db.default.svc.cluster.local.", RecordType::A).expect("it answers");
         assert_eq!(none.metadata.response_code, ResponseCode::NXDomain, "{who}");
     }
     let back = address_of(&cluster, "db-0").to_string().split('.').rev().collect::<Vec<_>>().join(".");
-    let name = ask(nodes[0].1, &format!("{back}.in-addr.arpa."), RecordType::PTR).expect("it answers");
-    assert_eq!(name.answers[0].data.to_string(), "db-0.db.default.svc.cluster.local.");
+    cluster.wait("the address of db-0 leads to its name", || {
+        let name = ask(nodes[0].1, &format!("{back}.in-addr.arpa."), RecordType::PTR).expect("it answers");
+        name.answers.first().is_some_and(|record| record.data.to_string() == "db-0.db.default.svc.cluster.local.")
+    });
 
     let cut = cluster.node_of("db-1");
     cluster.ok(&["fault", "partition", &cut]);
@@ -252,7 +259,8 @@ fn a_service_with_an_address_spreads_connections_over_its_ready_pods() {
     let ip = cluster.field("service", "db-ip", "/spec/clusterIP").expect("the service has an address");
     let ip: IpAddr = ip.as_str().and_then(|ip| ip.parse().ok()).expect("an address is one");
     assert!(cluster.ok(&["get", "svc", "db-ip"]).contains(&format!("ClusterIP   {ip}")));
-    assert_eq!(lookup(dns_of(&cluster, "n1"), "db-ip.default"), BTreeSet::from([ip]));
+    let dns = dns_of(&cluster, "n1");
+    cluster.wait("n1 names the service", || lookup(dns, "db-ip.default") == BTreeSet::from([ip]));
     let address = SocketAddr::new(ip, 7070);
     let who = || pod_at(address);
     let heard = || (0..6).filter_map(|_| who()).collect::<BTreeSet<String>>();

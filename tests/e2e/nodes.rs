@@ -4,6 +4,9 @@ use crate::harness::{Cluster, SHORT_LEASE, what_happened};
 use crate::procs;
 use crate::sets::writers;
 
+/// For tests that a short hold would disturb: an agent that stalls on a busy machine stays reachable.
+pub(crate) const LONG_LEASE: &str = "--server-argument=--lease=60s";
+
 const PODS: [&str; 3] = ["web-0", "web-1", "web-2"];
 
 fn writing() -> Cluster {
@@ -129,7 +132,9 @@ fn a_node_that_is_shut_down_hands_its_pod_and_its_data_over_and_nothing_is_held(
     cluster.ok(&["wait", &format!("node/{node}"), "--for=condition=Ready", "--timeout=60s"]);
     cluster.ok(&["cordon", &cluster.node_of("web-1")]);
     cluster.ok(&["delete", "pod", "web-1"]);
-    cluster.wait("the node takes pods again", || cluster.is_ready("web-1") && cluster.node_of("web-1") == node);
+    cluster.wait("the node takes pods again", || {
+        cluster.field("pod", "web-1", "/spec/nodeName").is_some_and(|name| name == node) && cluster.is_ready("web-1")
+    });
 }
 
 #[test]

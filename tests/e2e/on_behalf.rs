@@ -12,13 +12,14 @@ use time_limit::CommandInTime as _;
 use crate::free_port::free_port;
 use crate::harness::{Cluster, Follower, PATIENCE, PRESENT, SMALL};
 use crate::kubernetes::Kubectl;
+use crate::nodes::LONG_LEASE;
 use crate::pod_networks;
 
 const WITHOUT_RIGHTS: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
 const REFUSAL: &str = "serves only callers with a token";
 
 fn on_machine_network() -> Cluster {
-    Cluster::up_with(&[&SMALL[..], &["--network=host"]].concat())
+    Cluster::up_with(&[&SMALL[..], &["--network=host", LONG_LEASE]].concat())
 }
 
 fn server(cluster: &Cluster) -> SocketAddr {

@@ -1,6 +1,7 @@
 //! Connections through ports here to ports of pods.
 
 use crate::harness::{Cluster, Follower};
+use crate::nodes::LONG_LEASE;
 use crate::procs;
 use crate::sets::{set, writers};
 use rustix::process::{Pid, Signal};
@@ -60,10 +61,10 @@ fn echo(listener: TcpListener) {
 
 /// A cluster with one pod, and what listens at a port of that.
 fn cluster_with_listener() -> (Cluster, TcpListener, u16) {
-    cluster_with_listener_and(&[])
+    cluster_with_listener_and(&[LONG_LEASE])
 }
 
-/// The same with more flags of `up`.
+/// The same with other flags of `up`.
 fn cluster_with_listener_and(flags: &[&str]) -> (Cluster, TcpListener, u16) {
     let cluster = Cluster::up_with(&[&["--network=host"], flags].concat());
     cluster.apply(&cluster.file("web.yaml", &writers(1)));
@@ -183,7 +184,7 @@ fn fetch(forward: &Forward) -> String {
 }
 
 fn web_of_ordinary_user() -> Cluster {
-    let cluster = Cluster::prepared(&[]).of_ordinary_user();
+    let cluster = Cluster::prepared(&[LONG_LEASE]).of_ordinary_user();
     cluster.up_again();
     cluster.apply(&cluster.file("web.yaml", &set("web", 1, WEB)));
     cluster.wait_ready(&["web-0"]);
@@ -217,7 +218,7 @@ fn a_local_port_that_is_not_permitted_is_replaced_or_refused() {
 
 #[test]
 fn a_connection_that_fails_says_so_and_the_next_one_works() {
-    let (cluster, listener, port) = cluster_with_listener();
+    let (cluster, listener, port) = cluster_with_listener_and(&[]);
     drop(listener);
     let (leader, followers) = cluster.leader();
     // The server that is called is not the one that is killed: the way that breaks is the one behind it.
@@ -298,8 +299,7 @@ fn connections_go_on_while_another_server_takes_the_lead() {
 #[test]
 fn connections_that_clients_have_closed_keep_nobody_out() {
     // A connection fails if it begins during an election, or while its pod is held. A busy machine must cause neither.
-    let (cluster, listener, port) =
-        cluster_with_listener_and(&["--servers=1", "--agents=1", "--server-argument=--lease=60s"]);
+    let (cluster, listener, port) = cluster_with_listener_and(&["--servers=1", "--agents=1", LONG_LEASE]);
     let (accepted, arrivals) = std::sync::mpsc::channel();
     std::thread::spawn(move || listener.incoming().flatten().try_for_each(|stream| accepted.send(stream)));
     let forward = Forward::start(&cluster, &["web-0", &format!(":{port}")]);

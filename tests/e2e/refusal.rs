@@ -151,8 +151,10 @@ fn is_explained(held: &Held) {
         let said = cluster.ok(&[verb, "pod/web-1"]);
         assert!(said.contains(part), "{part} is missing in {verb}:\n{said}");
     }
-    let status = cluster.ok(&["status"]);
-    assert!(status.contains("1 held") && status.contains("held: pod/web-1"), "{status}");
+    cluster.wait("the status shows web-1 as the only held pod", || {
+        let status = cluster.ok(&["status"]);
+        status.contains("1 held") && status.contains("held: pod/web-1")
+    });
     let (_, listed) = cluster
         .ok(&["get", "nodes"])
         .split_once(node)

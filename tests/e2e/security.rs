@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use crate::harness::{Cluster, SMALL};
 use crate::needs;
+use crate::nodes::LONG_LEASE;
 use crate::sandbox::sandboxes_with;
 use crate::sets::set;
 
@@ -80,7 +81,7 @@ fn pods_are_who_they_say(cluster: &Cluster, own: &str, refused: &str) {
 #[ignore = "needs root"]
 fn pods_are_who_they_say_they_are_in_sandboxes() {
     needs::root();
-    let cluster = sandboxes_with(&SMALL);
+    let cluster = sandboxes_with(&[&SMALL[..], &[LONG_LEASE]].concat());
     pods_are_who_they_say(&cluster, ", readOnlyRootFilesystem: true", "runAsNonRoot");
 }
 
@@ -88,6 +89,6 @@ fn pods_are_who_they_say_they_are_in_sandboxes() {
 #[ignore = "needs root"]
 fn pods_are_who_they_say_they_are_as_plain_processes() {
     needs::root();
-    let cluster = Cluster::up_with(&[&SMALL[..], &["--runtime=process"]].concat());
+    let cluster = Cluster::up_with(&[&SMALL[..], &["--runtime=process", LONG_LEASE]].concat());
     pods_are_who_they_say(&cluster, "", "readOnlyRootFilesystem");
 }

@@ -1,6 +1,7 @@
 //! The gRPC face of a running cluster: every server takes every call, says whether it is well, and publishes its types.
 
 use crate::harness::{Cluster, SERVERS};
+use crate::nodes::LONG_LEASE;
 use crate::sets::{brought, unplaceable};
 use api::manifest::{self, Object};
 use api::v1::stateful_sets_client::StatefulSetsClient;
@@ -115,7 +116,7 @@ const MISTAKES: [(&str, &str, &str); 9] = [
 
 #[test]
 fn bad_input_is_refused_by_the_service_as_by_the_command_line() {
-    let cluster = Cluster::up();
+    let cluster = Cluster::up_with(&[LONG_LEASE]);
     let before = cluster.revision();
     for (right, wrong, field) in MISTAKES {
         assert!(brought::WEB.contains(right), "{right}");

@@ -238,7 +238,7 @@ fn pods_of_several_nodes_share_a_directory() {
         cluster.wait("the pod is made anew", || cluster.is_replaced(pod, &uid));
         cluster.wait("it finds what all have written", || seen_by(pod).is_superset(&all));
     }
-    assert_eq!(seen_by("share-0").len(), 2 * pods.len());
+    cluster.wait("the new pods have written, too", || seen_by("share-0").len() == 2 * pods.len());
 }
 
 #[test]

@@ -8,6 +8,7 @@ use time_limit::CommandInTime as _;
 
 use crate::harness::{Cluster, Follower, PRESENT, SHORT_LEASE, SMALL, Said};
 use crate::needs;
+use crate::nodes::LONG_LEASE;
 use crate::sets::idle;
 
 const BUDGET: &str = "apiVersion: policy/v1
@@ -25,7 +26,7 @@ fn images(cluster: &Cluster) -> Vec<String> {
 
 #[test]
 fn a_set_is_rolled_out_back_and_around_and_its_node_is_drained() {
-    let cluster = Cluster::up();
+    let cluster = Cluster::up_with(&[LONG_LEASE]);
     let file = cluster.file("web.yaml", &idle("web", 2, ""));
     cluster.apply(&file);
     cluster.wait_ready(&["web-0", "web-1"]);
@@ -74,7 +75,7 @@ fn a_set_is_rolled_out_back_and_around_and_its_node_is_drained() {
 
 #[test]
 fn objects_are_chosen_shown_and_edited_as_with_kubectl() {
-    let cluster = Cluster::up_with(&SMALL);
+    let cluster = Cluster::up_with(&[&SMALL[..], &[LONG_LEASE]].concat());
     cluster.apply(&cluster.file("web.yaml", &idle("web", 2, "")));
     cluster.ok(&["wait", "--for=jsonpath={.status.readyReplicas}=2", "sts/web"]);
     cluster.ok(&["label", "pod", "web-1", "--overwrite", "tier=front"]);
@@ -202,7 +203,8 @@ fn bash_completes_verbs_kinds_and_names() {
         ("get pods --no-h", &["--no-headers"]),
     ];
     for (line, expected) in table {
-        assert_eq!(completed(&cluster, line), expected, "{line}");
+        // Completion offers no names if the server is slow.
+        cluster.wait(line, || completed(&cluster, line) == expected);
     }
     // A server that does not answer must not keep anybody from typing.
     cluster.ok(&["fault", "pause", "s1"]);

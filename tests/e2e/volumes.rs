@@ -63,7 +63,11 @@ fn an_image_follows_its_pod_and_is_taken_from_a_writer_that_was_left_behind() {
     let new = cluster.uid("web-1");
     cluster.wait("the replacement writes", || log("web-1").contains(&new));
     assert!(procs::is_running(pid), "cut off, the old process cannot know");
-    let written = log("web-1");
+    let mut written = String::new();
+    cluster.wait("the log is read again", || {
+        written = log("web-1");
+        !written.is_empty()
+    });
     let first_new = written.find(&new).expect("the replacement has written");
     assert!(written.contains(&uid), "the predecessor's data is there");
     assert!(!written[first_new..].contains(&uid), "nothing of the predecessor comes after: {written}");

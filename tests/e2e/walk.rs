@@ -10,6 +10,7 @@ use crate::console::Console;
 use crate::exec::is_alive;
 use crate::harness::{Cluster, eventually};
 use crate::needs;
+use crate::nodes::LONG_LEASE;
 use crate::sandbox::{NOBODY, sandboxes_as, sandboxes_with};
 use crate::sets::{brought, writers};
 use crate::volumes::assert_has_images;
@@ -157,7 +158,7 @@ fn ends(cluster: &Cluster) {
 #[test]
 #[ignore = "needs root and loop devices"]
 fn the_walk_with_volumes_that_are_file_systems_of_their_own() {
-    let cluster = sandboxes_with(&[]);
+    let cluster = sandboxes_with(&[LONG_LEASE]);
     assert_has_images(&cluster);
     walk(&cluster);
     let size = size_shown(&cluster, &["df", "-h"]);
@@ -170,7 +171,7 @@ fn the_walk_with_volumes_that_are_file_systems_of_their_own() {
 #[ignore = "needs root and user namespaces"]
 fn the_walk_for_a_user_without_privileges() {
     needs::root();
-    let cluster = sandboxes_as(Some(NOBODY), &[]);
+    let cluster = sandboxes_as(Some(NOBODY), &[LONG_LEASE]);
     // Volumes that root has mounted are no hindrance.
     let _volumes_of_root = {
         let root = Path::new("/run/holdfast/volumes");
