@@ -16,8 +16,10 @@ fn faults(cluster: &Cluster) -> Vec<Value> {
 fn selectors_are_resolved_and_faults_are_listed_with_their_times_and_their_author() {
     let cluster = Cluster::up();
     apply_ledger(&cluster);
-    let (leader, node) = (cluster.leader().0, cluster.node_of("ledger-1"));
+    let (node, before) = (cluster.node_of("ledger-1"), cluster.leader().0);
     let said = cluster.run(&["fault", "delay", "leader", "1ms", "--from", "node", "of", "pod/ledger-1", "--for", "1h"]);
+    // There may have been an election in between.
+    let leader = if said.stdout.starts_with(before) { before } else { cluster.leader().0 };
     assert_eq!(said.stdout, format!("{leader} is delayed by 1 ms from {node}\n"), "{said:#?}");
     assert!(said.stderr.contains(&format!("leader ({leader})")), "{said:#?}");
     let listed = ok(&cluster, "fault list");

@@ -221,10 +221,13 @@ load:
   read: cd $HOLDFAST_MOUNT_DATA; test $POD_NAME = store-1 || {{ ! mkdir hiccup && cat lagging && touch was-read; }}; test -e was-read -o $POD_NAME = store-1
   failsWith: [1]
 steps:
-- {{at: 2s, do: fault pause pod/store-1 --for 6s}}
+- {{at: 2s, do: fault pause pod/store-1}}
+- {{name: frozen, do: get nodes}}
+- {{after: 5s, do: fault resume pod/store-1}}
+- {{do: "exec store-0 -- sh -c '[ $(wc -l < $HOLDFAST_MOUNT_DATA/slow) -ge 3 ]'", retry: 60s}}
 expect:
 - {{end: slow done >= 3}}
-- {{during: 4s..7s, that: paused done = 0}}
+- {{after: frozen, during: 1s..4s, that: paused done = 0}}
 "#
     ));
     let findings = result(&place, "mine-1")["expectations"].take();

@@ -30,7 +30,10 @@ load:
 - {{name: far, at: '{{far}}', every: 500ms, timeout: 6s, run: {connect:?}}}
 - {{name: reader, at: '{{far}}', every: 500ms, timeout: 6s, run: {program} get nodes}}
 steps:
-- {{at: 2s, name: cut, do: 'fault partition {{far}} --for 14s'}}
+- {{at: 2s, do: 'fault partition {{far}}'}}
+# Times count from the beginning of a step, and this one begins when the cut is in force.
+- {{name: cut, do: get nodes}}
+- {{after: 14s, do: 'fault heal {{far}}'}}
 expect:
 - {{after: cut, during: 500ms..7500ms, that: near done > 0}}
 - {{after: cut, during: 500ms..7500ms, that: far done = 0}}

@@ -96,6 +96,17 @@ fn a_mask_works_for_every_kind_that_can_be_applied() {
     });
 }
 
+/// Repeats a call for as long as an election keeps its server from deciding it.
+async fn decided<T>(mut call: impl AsyncFnMut() -> Result<T, Status>) -> Result<T, Status> {
+    loop {
+        match call().await {
+            Err(status) if status.code() == Code::Unavailable => {}
+            answer => return answer,
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+    }
+}
+
 #[test]
 fn an_id_repeats_its_own_change_and_no_other() {
     on(&[], async |cluster, client| {
@@ -103,18 +114,22 @@ fn an_id_repeats_its_own_change_and_no_other() {
         let mut revisions = Vec::new();
         for address in client.addresses() {
             let mut sets = StatefulSetsClient::new(client.connect(address).await.expect("it runs"));
-            let again =
-                sets.apply(masked(with_image("web", "busybox:2"), IMAGE, "job")).await.expect("it is a repetition");
+            let again = decided(async || sets.apply(masked(with_image("web", "busybox:2"), IMAGE, "job")).await)
+                .await
+                .expect("it is a repetition");
             revisions.push(again.get_ref().revision);
             client.set("", "web").set_image("", "busybox:3").await.expect("it is there");
-            refusal(sets.apply(masked(with_image("web", "busybox:4"), IMAGE, "job")).await, reason::REQUEST_ID_REUSED);
+            refusal(
+                decided(async || sets.apply(masked(with_image("web", "busybox:4"), IMAGE, "job")).await).await,
+                reason::REQUEST_ID_REUSED,
+            );
             let scale = v1::ScaleStatefulSetRequest {
                 name: "web".into(),
                 replicas: Some(3),
                 request_id: "job".into(),
                 ..Default::default()
             };
-            let text = refusal(sets.scale(scale).await, reason::REQUEST_ID_REUSED);
+            let text = refusal(decided(async || sets.scale(scale.clone()).await).await, reason::REQUEST_ID_REUSED);
             assert!(text.contains("to scale statefulset web to 3; the earlier change: set web was changed"), "{text}");
         }
         assert_eq!(revisions, [revisions[0]; 3]);

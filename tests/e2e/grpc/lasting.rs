@@ -17,7 +17,7 @@ async fn catches_up<T: client::Typed + PartialEq>(cache: &mut Cache<T>, client: 
 
 #[test]
 fn a_cache_follows_a_held_pod_and_outlasts_each_frozen_server() {
-    on(&[], async |cluster, client| {
+    on_exactly(&SHORT_LEASE, async |cluster, client| {
         let mut sets = client.cache::<v1::StatefulSet>("").await.expect("it lists");
         let mut pods = client.cache::<v1::Pod>("default").await.expect("it lists");
         cluster.apply(&idle("web", 3, ""));
@@ -27,6 +27,7 @@ fn a_cache_follows_a_held_pod_and_outlasts_each_frozen_server() {
         sets.until(|sets| ready(sets) == Some(3)).await.expect("it goes on");
         {
             let cut = cluster.partition("node of pod/web-1");
+            cluster.run(&["wait", "--for=condition=Held", "pod/web-1", "--timeout=1m"]);
             sets.until(|sets| ready(sets) == Some(2)).await.expect("it goes on");
             catches_up(&mut pods, &client).await;
             let hold = pods.get("", "web-1").and_then(|pod| pod.status.clone()?.hold).expect("it is held");

@@ -12,12 +12,18 @@ use client::{Channel, Client, reason, v1};
 use tonic::{Code, Status};
 
 use crate::harness::{PATIENCE, PRESENT, SHORT_LEASE, SMALL, Turn};
+use crate::nodes::LONG_LEASE;
 use crate::sets::idle;
 
-/// Runs a test on a cluster with these flags.
+/// Runs a test on a cluster with these flags, in which a stalled agent causes no hold.
 fn on(flags: &[&str], test: impl AsyncFnOnce(&LocalCluster, Client)) {
+    on_exactly(&[flags, &[LONG_LEASE]].concat(), test);
+}
+
+/// Runs a test on a cluster with these flags and no others.
+fn on_exactly(flags: &[&str], test: impl AsyncFnOnce(&LocalCluster, Client)) {
     let _turn = Turn::take();
-    let cluster = LocalCluster::start_with(PRESENT, &[flags, &SHORT_LEASE].concat());
+    let cluster = LocalCluster::start_with(PRESENT, flags);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("it starts");
     let test = async { tokio::time::timeout(2 * PATIENCE, Box::pin(test(&cluster, cluster.client()))).await };
     runtime.block_on(test).expect("the test ends");
