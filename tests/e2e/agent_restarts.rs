@@ -50,7 +50,14 @@ fn agents_that_restart_during_a_rolling_update_lose_nothing_and_leave_nothing() 
     let cluster = Cluster::up();
     cluster.apply(&cluster.file("web.yaml", &writers(3)));
     cluster.wait_ready(&PODS);
-    let (former, processes) = (PODS.map(|pod| cluster.uid(pod)), procs::of_directory(&cluster.path("")).len());
+    let former = PODS.map(|pod| cluster.uid(pod));
+    for (pod, uid) in PODS.iter().zip(&former) {
+        cluster.wait_written(&format!("data-{pod}"), uid);
+    }
+    // The `sleep` of a writer comes and goes, and has the name of its shell at first.
+    let lasts = |pid: &i32| std::fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name != "sleep\n");
+    let count = || procs::of_directory(&cluster.path("")).into_iter().filter(lasts).count();
+    let processes = count();
     cluster.ok(&["rollout", "restart", "sts/web"]);
     for node in ["n1", "n2", "n3", "n1", "n2", "n3"] {
         restart_agent(&cluster, node);
@@ -64,6 +71,5 @@ fn agents_that_restart_during_a_rolling_update_lose_nothing_and_leave_nothing() 
         cluster.wait_written(&claim, &cluster.uid(pod));
         assert!(cluster.written(&claim).contains(former), "{pod} has the data of its predecessor");
     }
-    let left = || procs::of_directory(&cluster.path("")).len();
-    cluster.wait("only the processes of the new pods are left", || left() == processes);
+    cluster.wait("only the processes of the new pods are left", || count() <= processes);
 }

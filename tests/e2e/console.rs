@@ -35,8 +35,8 @@ impl Console {
         let other = File::from(rustix::pty::ioctl_tiocgptpeer(&own, flags).expect("a terminal has two sides"));
         rustix::termios::tcsetwinsize(&own, size(rows, columns)).expect("a terminal has a size");
         let side = || other.try_clone().expect("a terminal can be handed on");
-        let child = command.stdin(side()).stdout(side()).stderr(side()).spawn().expect("the binary starts");
         let before = rustix::termios::tcgetattr(&other).expect("a terminal has attributes");
+        let child = command.stdin(side()).stdout(side()).stderr(side()).spawn().expect("the binary starts");
         let own = File::from(own);
         let seen = Arc::new(Mutex::new(Vec::new()));
         let (mut reader, reading) = (own.try_clone().expect("a terminal can be read"), Arc::clone(&seen));

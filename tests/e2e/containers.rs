@@ -169,7 +169,7 @@ fn probes_say_when_a_container_is_ready_and_when_it_must_start_again() {
     let inside = |script: &str| cluster.ok(&["exec", "probed-0", "-c", "main", "--", "sh", "-c", script]);
     inside("touch $HOLDFAST_ROOT/ready");
     cluster.wait_ready(&["probed-0"]);
-    assert!(cluster.ok(&["get", "pod", "probed-0"]).contains("3/3"));
+    cluster.wait("all three count as ready", || cluster.ok(&["get", "pod", "probed-0"]).contains("3/3"));
 
     let process = container(&cluster, "probed-0", "/containerID");
     let said = cluster.run(&["exec", "probed-0", "-c", "main", "--", "sh", "-c", "touch $HOLDFAST_ROOT/ill"]);
@@ -220,11 +220,13 @@ fn a_container_that_keeps_failing_is_started_again_ever_later() {
         matches!(cells.as_slice(), [_, "0/1", "CrashLoopBackOff", restarts, _] if 2 <= restarts.parse::<u32>().unwrap_or(0))
     });
     assert_eq!(container(&cluster, "crash-0", "/lastState/terminated/exitCode"), Some(3.into()));
-    let said = cluster.ok(&["describe", "pod", "crash-0"]);
-    for part in ["container main ended with exit code 3; it starts again", "Terminated, exit code 3"] {
-        assert!(said.contains(part), "{part} is missing:\n{said}");
-    }
-    assert_eq!(cluster.ok(&["logs", "crash-0"]), "about to fail\n");
+    // A run that has just begun has neither the message nor a log.
+    cluster.wait("the exit is described", || {
+        let said = cluster.ok(&["describe", "pod", "crash-0"]);
+        said.contains("container main ended with exit code 3; it starts again")
+            && said.contains("Terminated, exit code 3")
+    });
+    cluster.wait("the last run has its log", || cluster.run(&["logs", "crash-0"]).stdout == "about to fail\n");
     assert_eq!(cluster.ok(&["logs", "-p", "crash-0"]), "about to fail\n");
 }
 

@@ -37,6 +37,7 @@ pub(crate) fn run_with_input(cluster: &Cluster, arguments: &[&str], input: &[u8]
 }
 
 /// Whether a process with this text among its arguments lives; that of the client itself does not count.
+/// It looks at the whole machine, so each test needs texts of its own.
 pub(crate) fn is_alive(marker: &str) -> bool {
     let processes = fs::read_dir("/proc").expect("/proc is there").flatten();
     processes.filter_map(|entry| fs::read_to_string(entry.path().join("cmdline")).ok()).any(|arguments| {
@@ -48,6 +49,7 @@ pub(crate) fn is_alive(marker: &str) -> bool {
 #[test]
 fn a_command_runs_beside_its_container_through_every_server() {
     let cluster = cluster();
+    cluster.wait_written("data-web-0", &cluster.uid("web-0"));
     for address in cluster.addresses() {
         let exec = |command: &[&str]| {
             cluster.run(&[&["--cluster", &address, "exec", "web-0", "-c", "writer", "--"], command].concat())
@@ -95,7 +97,7 @@ fn a_command_ends_with_its_reader_and_with_the_way_to_its_node() {
     client.wait_in_time().expect("a child can be waited for");
     assert!(eventually(PATIENCE, || !is_alive("86411")), "the command outlives its reader");
     let (leader, others) = cluster.leader();
-    for (server, marker) in [(leader, "86415"), (others[0], "86416")] {
+    for (server, marker) in [(leader, "86417"), (others[0], "86416")] {
         abandon_unread_input(&cluster, &cluster.address(server), marker);
     }
 
@@ -131,14 +133,14 @@ fn abandon_unread_input(cluster: &Cluster, address: &str, marker: &str) {
 #[test]
 fn a_command_can_have_a_terminal() {
     let cluster = Cluster::up();
-    has_a_terminal(&cluster);
+    has_a_terminal(&cluster, "86413");
 }
 
 #[test]
 #[ignore = "needs root or user namespaces"]
 fn a_command_in_a_sandbox_can_have_a_terminal() {
     let cluster = sandboxes();
-    has_a_terminal(&cluster);
+    has_a_terminal(&cluster, "86418");
 }
 
 /// A command that says what becomes of its terminal, until it reads `end`.
@@ -147,7 +149,7 @@ const SPEAKER: &str = "test -t 0 && test -t 1 && echo terminal $TERM $(tty); stt
     trap 'echo caught' INT
     while :; do read word && echo got $word && [ $word = end ] && exit 5; done";
 
-fn has_a_terminal(cluster: &Cluster) {
+fn has_a_terminal(cluster: &Cluster, marker: &str) {
     cluster.apply(&cluster.file("web.yaml", &writers(1)));
     cluster.wait_ready(&["web-0"]);
     for address in cluster.addresses() {
@@ -165,11 +167,11 @@ fn has_a_terminal(cluster: &Cluster) {
         assert_eq!(console.end(), Some(5));
     }
     // Whoever ends the client gets the terminal back, and no command is left.
-    let console = Console::start(cluster, &["exec", "-it", "web-0", "--", "sleep", "86413"], [24, 80]);
-    cluster.wait("the command runs", || is_alive("86413"));
+    let console = Console::start(cluster, &["exec", "-it", "web-0", "--", "sleep", marker], [24, 80]);
+    cluster.wait("the command runs", || is_alive(marker));
     console.signal(Signal::TERM);
     assert_eq!(console.end(), Some(143));
-    assert!(eventually(PATIENCE, || !is_alive("86413")), "the command outlives its terminal");
+    assert!(eventually(PATIENCE, || !is_alive(marker)), "the command outlives its terminal");
 }
 
 #[test]
@@ -200,9 +202,10 @@ fn a_session_through_a_server_that_dies_says_so_and_others_go_on() {
         cluster.leader()
     };
     let address = cluster.address(leader);
-    let shell = "read word; echo got $word; exit 6";
+    let shell = "echo started; read word; echo got $word; exit 6";
     let command = ["--cluster", &address, "exec", "-it", "web-0", "--", "sh", "-c", shell];
     let mut console = Console::start(&cluster, &command, [24, 80]);
+    console.expect("started");
     cluster.ok(&["fault", "kill", others[0]]);
     console.press("on\r");
     console.expect("got on");
@@ -221,8 +224,10 @@ fn sessions_go_on_while_another_server_takes_the_lead() {
     let mut consoles = [start(leader), start(others[0]), start(others[1])];
     consoles.iter().for_each(|console| console.expect("started"));
     for next in others.into_iter().chain([leader]) {
-        cluster.ok(&["member", "transfer-leader", next]);
-        assert_eq!(cluster.leader().0, next);
+        // An election may come in between.
+        cluster.wait(&format!("{next} leads"), || {
+            cluster.run(&["member", "transfer-leader", next]).code == Some(0) && cluster.leader().0 == next
+        });
         for console in &mut consoles {
             console.press(&format!("under-{next}\r"));
             console.expect(&format!("got under-{next}\r\n"));

@@ -3,7 +3,6 @@
 use crate::harness::{Cluster, Follower, SMALL};
 use crate::sandbox::sandboxes_with;
 use crate::sets::set;
-use time_limit::ChildInTime as _;
 
 /// Every turn leaves a line in the scratch volume, which the sidecar keeps saying.
 const TURNS: &str = "      terminationGracePeriodSeconds: 20
@@ -41,8 +40,10 @@ const TURNS: &str = "      terminationGracePeriodSeconds: 20
 fn a_pod_takes_its_turns(cluster: &Cluster) {
     cluster.apply(&cluster.file("turns.yaml", &set("turns", 1, TURNS)));
     cluster.wait_ready(&["turns-0"]);
-    let listed = cluster.ok(&["get", "pod", "turns-0"]);
-    assert!(listed.contains("2/2") && listed.contains("Running"), "a sidecar counts: {listed}");
+    cluster.wait("a sidecar counts", || {
+        let listed = cluster.ok(&["get", "pod", "turns-0"]);
+        listed.contains("2/2") && listed.contains("Running")
+    });
     let init = cluster.field("pod", "turns-0", "/status/initContainerStatuses/0").expect("it is told");
     assert_eq!((&init["state"]["terminated"]["reason"], &init["restartCount"]), (&"Completed".into(), &1.into()));
     let described = cluster.ok(&["describe", "pod", "turns-0"]);
@@ -50,6 +51,9 @@ fn a_pod_takes_its_turns(cluster: &Cluster) {
 
     assert!(cluster.ok(&["describe", "sts", "turns"]).contains("twice: busybox"));
     assert_eq!(cluster.ok(&["logs", "turns-0", "-c", "twice"]), "tried\n", "an init container's last run");
+    cluster.wait("the sidecar has written", || {
+        cluster.run(&["logs", "turns-0", "-c", "beside"]).stdout.contains("here\n")
+    });
     let all = cluster.ok(&["logs", "turns-0", "--all-containers", "--prefix"]);
     assert!(
         all.starts_with("[pod/turns-0/twice] tried\n[pod/turns-0/beside] here\n"),
@@ -61,14 +65,10 @@ fn a_pod_takes_its_turns(cluster: &Cluster) {
     drop(attached);
 
     // The sidecar ends last, and says what the others have written.
-    let follow = cluster
-        .command(&["logs", "turns-0", "-c", "beside", "-f"])
-        .stdout(std::process::Stdio::piped())
-        .spawn()
-        .expect("the binary starts");
+    let follower = Follower::start(cluster, &["logs", "turns-0", "-c", "beside", "-f"]);
+    follower.expect("here");
     cluster.ok(&["delete", "pod", "turns-0"]);
-    let said = follow.wait_with_output_in_time().expect("it ends with the container");
-    let said = String::from_utf8_lossy(&said.stdout).into_owned();
+    let said = follower.end(cluster).stdout;
     let mut turns: Vec<&str> = said.lines().filter(|line| !line.is_empty() && *line != "here").collect();
     // Nothing orders the first words of containers that have started, and of a hook.
     turns.get_mut(3..6).expect("all have written").sort_unstable();

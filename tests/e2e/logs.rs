@@ -43,7 +43,7 @@ fn logs_are_read_through_every_server() {
         assert!(said.stdout.replacen("oops\n", "", 1).starts_with("hello\nline 1\nline 2\n"), "{said:#?}");
         assert_eq!(logs(&["--tail=2"]).stdout.lines().count(), 2);
         assert_eq!(logs(&["--tail", "0"]).stdout, "");
-        assert_eq!(logs(&["-c", "side", "--tail=-1"]).stdout, "aside\n");
+        cluster.wait("the other container has written", || logs(&["-c", "side", "--tail=-1"]).stdout == "aside\n");
         let timed = logs(&["--timestamps", "--since=1h"]).stdout;
         let (time, text) = timed.lines().last().and_then(|line| line.split_once(' ')).expect("a time and a text");
         assert!(time.len() == "2024-05-01T12:00:00.000000000Z".len() && text.starts_with("line "), "{timed}");
@@ -69,7 +69,7 @@ fn logs_are_read_through_every_server() {
         assert!(said.code == Some(0) && said.stdout.ends_with("goodbye"), "{said:#?}");
     }
     cluster.wait("the next pod", || cluster.is_replaced("talker-0", &uid));
-    assert!(has_log(&cluster, "talker-0"));
+    cluster.wait("it has a log", || has_log(&cluster, "talker-0"));
 }
 
 #[test]
@@ -126,7 +126,9 @@ fn logs_are_followed_from_run_to_run_and_of_many_containers_at_once() {
     one.expect("run of runner-0");
     let arguments = ["logs", "-f", "-l", "app=runner", "--all-containers", "--prefix"];
     let many = Follower::start(&cluster, &arguments);
-    many.expect("[pod/runner-1/side] aside");
+    // Each of the four containers writes one line, which shows that its first run is followed.
+    let first: Vec<String> = (0..4).map(|_| many.next_line("[pod/runner-")).collect();
+    assert!(first.iter().any(|line| line == "[pod/runner-1/side] aside"), "{first:?}");
     let end = |pod: &str| {
         let said = cluster.run(&["exec", pod, "--", "touch", "go"]);
         // The container may see the file and end before `touch` has, which is then killed with it.
@@ -170,7 +172,7 @@ const FLOOD: &str = "      terminationGracePeriodSeconds: 1
         command:
         - sh
         - -c
-        - until [ -e go ]; do sleep 0.05; done; seq 300000 | sed 's/$/ is the number of a line that is rather long/'; touch done; exec sleep 100000
+        - echo 0 is the number of a line that is rather long; until [ -e go ]; do sleep 0.05; done; seq 300000 | sed 's/$/ is the number of a line that is rather long/'; touch done; exec sleep 100000
 ";
 
 #[test]
@@ -187,6 +189,8 @@ fn a_slow_reader_gets_every_line_also_when_the_agent_starts_again() {
             assert_eq!(line, format!("{number} is the number of a line that is rather long"));
         }
     };
+    // Lines are kept only for a reader that is there already.
+    read_to(0, 0);
     cluster.ok(&["exec", "flood-0", "--", "touch", "go"]);
     read_to(1, 1);
     // It reads nothing while everything else is written.

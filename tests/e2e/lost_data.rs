@@ -245,7 +245,7 @@ fn a_copy_becomes_a_cluster_of_its_own_beside_the_original() {
     assert!(said.code == Some(0) && said.stderr.contains("is a cluster of its own now"), "{said:#?}");
     assert_eq!(copy.run(&["member", "list", "-o", "name"]).stdout, "s4\ns5\ns6\n");
 
-    let is_written = || copy.uid("web-0").is_some_and(|uid| copy.written("data-web-0").contains(&uid));
+    let is_written = || copy.uid("web-0").is_some_and(|uid| uid != first && copy.written("data-web-0").contains(&uid));
     cluster.wait("the pod of the copy writes to its own volume", is_written);
     assert!(copy.written("data-web-0").contains(&first), "its volume has the copied data");
     let uid = copy.uid("web-0").expect("the pod was there");
