@@ -5,7 +5,7 @@ use time_limit::CommandInTime as _;
 
 /// A set with two pods and a volume each, which its steps and loads use as a database.
 pub(super) const STORE: &str = "
-cluster: {servers: 1, nodes: 2}
+cluster: {server-argument: '--lease=60s', servers: 1, nodes: 2}
 apply:
 - {apiVersion: v1, kind: ConfigMap, metadata: {name: words}, data: {of-verdicts: acknowledged}}
 - apiVersion: apps/v1

@@ -5,7 +5,7 @@ use super::programs::has_verdict;
 use super::*;
 
 const STORES: &str = "
-cluster: {servers: 1, nodes: 1}
+cluster: {server-argument: '--lease=60s', servers: 1, nodes: 1}
 apply:
 - {apiVersion: example.com/v1, kind: Store, metadata: {name: orders, labels: {tier: gold}}, spec: {size: 3}}
 - apiVersion: apiextensions.k8s.io/v1
