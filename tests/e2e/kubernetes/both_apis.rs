@@ -2,8 +2,9 @@
 
 use super::driver::{Kubectl, assert_has};
 use super::{SHOP, apply_shop};
-use crate::harness::{Cluster, SMALL, what_happened};
+use crate::harness::{Cluster, what_happened};
 use crate::other_kinds::WRITTEN_ENDPOINTS;
+use crate::pod_networks::SMALL_WITHOUT_HOLDS;
 use crate::sandbox::sandboxes_with;
 use serde_json::{Value, json};
 
@@ -118,7 +119,7 @@ fn assert_includes(shown: &Value, written: &Value, path: &str) {
 #[test]
 #[ignore = "needs kubectl"]
 fn a_set_that_is_applied_by_one_program_after_the_other_keeps_its_pods() {
-    let cluster = Cluster::up_with(&SMALL);
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
     apply_shop(&cluster);
     let (kubectl, from) = (Kubectl::newest(&cluster), cluster.revision());
     let pods = kubectl.each("pods", "metadata.uid");

@@ -1,7 +1,8 @@
 //! The rollouts of a deployment, with kubectl.
 
 use super::driver::Kubectl;
-use crate::harness::{Cluster, SMALL, what_happened};
+use crate::harness::{Cluster, what_happened};
+use crate::pod_networks::SMALL_WITHOUT_HOLDS;
 
 const STEPS: [&str; 3] = ["OwnedPodCreated", "PodBecameAvailable", "PodRemoved"];
 
@@ -26,7 +27,7 @@ fn images(kubectl: Kubectl<'_>) -> Vec<String> {
 #[ignore = "needs kubectl"]
 fn a_deployment_is_updated_rolled_back_restarted_and_recreated() {
     let [created, available, removed] = STEPS;
-    let cluster = Cluster::up_with(&SMALL);
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
     let kubectl = Kubectl::newest(&cluster);
     roll(kubectl, "create deployment web --image=pause:1 --replicas=2");
     kubectl.ok("annotate deploy web kubernetes.io/change-cause=first");

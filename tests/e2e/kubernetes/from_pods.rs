@@ -3,6 +3,7 @@
 use super::driver::{Kubectl, assert_has};
 use crate::harness::{Cluster, SHORT_LEASE, SMALL};
 use crate::needs;
+use crate::pod_networks::{LONG_LEASE, SMALL_WITHOUT_HOLDS};
 use std::process::Command;
 use time_limit::CommandInTime as _;
 
@@ -33,7 +34,12 @@ fn a_pod_has_the_rights_of_its_account_until_it_is_cut_off_or_gone() {
     wait_answers(&cluster, "403 403 5432");
     cluster.ok(&["fault", "restart", leader]);
 
-    let token = cluster.ok(&["exec", "caller", "--", "cat", "/var/run/secrets/kubernetes.io/serviceaccount/token"]);
+    let mut token = String::new();
+    cluster.wait("the token is read", || {
+        let said = cluster.run(&["exec", "caller", "--", "cat", "/var/run/secrets/kubernetes.io/serviceaccount/token"]);
+        token = said.stdout;
+        said.code == Some(0)
+    });
     let who = format!("auth whoami --token={token}");
     cluster
         .wait("the server is back", || kubectl.run(&who, &[]).stdout.contains("system:serviceaccount:default:caller"));
@@ -57,7 +63,7 @@ fn a_pod_in_the_network_of_the_machine_reaches_the_api_too() {
 fn a_webhook_is_called_through_its_service_and_a_dead_one_blocks_only_this_api() {
     needs::program("openssl");
     needs::python();
-    let cluster = Cluster::up_with(&["--servers=3", "--agents=1"]);
+    let cluster = Cluster::up_with(&["--servers=3", "--agents=1", LONG_LEASE]);
     let kubectl = Kubectl::newest(&cluster);
     let line = "req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out cert.pem -subj /CN=hook -addext subjectAltName=DNS:hook.default.svc";
     assert!(
@@ -75,7 +81,7 @@ fn a_webhook_is_called_through_its_service_and_a_dead_one_blocks_only_this_api()
     let bundle = &kubectl.get("secret/tls")["data"]["tls.crt"];
     kubectl.apply(&format!(
         "{{apiVersion: admissionregistration.k8s.io/v1, kind: MutatingWebhookConfiguration, metadata: {{name: hook}}, webhooks: [{{
-            name: hook.example.com, sideEffects: None, admissionReviewVersions: [v1], timeoutSeconds: 5,
+            name: hook.example.com, sideEffects: None, admissionReviewVersions: [v1], timeoutSeconds: 30,
             clientConfig: {{service: {{namespace: default, name: hook, path: /label}}, caBundle: {bundle}}},
             rules: [{{operations: ['*'], apiGroups: ['*'], apiVersions: ['*'], resources: [configmaps, mutatingwebhookconfigurations]}}]}}]}}"
     ));
@@ -83,6 +89,8 @@ fn a_webhook_is_called_through_its_service_and_a_dead_one_blocks_only_this_api()
     assert_eq!(kubectl.get("configmap/good")["metadata"]["labels"]["seen"], "yes");
     kubectl.fails("create configmap bad", "denied the request: not today");
 
+    let shorter = r#"[{"op":"replace","path":"/webhooks/0/timeoutSeconds","value":4}]"#;
+    kubectl.ok(&format!("patch mutatingwebhookconfiguration hook --type=json -p {shorter}"));
     kubectl.fault("cut", "action: partition, target: n1");
     kubectl.fails("create configmap late", "failed calling webhook \"hook.example.com\"");
     cluster.ok(&["create", "configmap", "bad"]);
@@ -94,7 +102,7 @@ fn a_webhook_is_called_through_its_service_and_a_dead_one_blocks_only_this_api()
 #[ignore = "needs curl"]
 fn a_service_without_a_selector_leads_to_the_addresses_that_are_written_for_it() {
     needs::program("curl");
-    let cluster = Cluster::up_with(&SMALL);
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
     let pod = |name: &str, image: &str| {
         format!(
             "{{apiVersion: v1, kind: Pod, metadata: {{name: {name}}}, spec: {{containers: [{{name: c, image: {image}}}]}}}}"

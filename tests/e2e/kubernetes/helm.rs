@@ -3,6 +3,7 @@
 use super::driver::{Kubectl, assert_has};
 use crate::harness::{Cluster, PATIENCE, Said};
 use crate::needs;
+use crate::pod_networks::LONG_LEASE;
 use std::process::{Command, Stdio};
 use time_limit::CommandInTime as _;
 
@@ -39,7 +40,7 @@ fn helm_4_installs_upgrades_rolls_back_tests_and_uninstalls() {
 
 fn manages_a_release(program: &str) {
     needs::program(program);
-    let cluster = Cluster::up_with(&["--agents=1"]);
+    let cluster = Cluster::up_with(&["--agents=1", LONG_LEASE]);
     let (kubectl, timeout) = (Kubectl::newest(&cluster), format!("--timeout={}s", PATIENCE.as_secs()));
     let helm = |arguments: &[&str]| run(&cluster, program, arguments);
     let helm_and_wait = |arguments: &[&str]| helm(&[arguments, &["--wait", &timeout]].concat());

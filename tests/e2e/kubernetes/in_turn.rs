@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::Kubectl;
 use crate::harness::{Cluster, SMALL};
 use crate::other_kinds::deployment;
+use crate::pod_networks::SMALL_WITHOUT_HOLDS;
 use crate::sets::idle;
 
 /// A field that only the Kubernetes API shows, one that Holdfast keeps without effect, and a spelling of its own.
@@ -72,7 +73,7 @@ fn an_object_loses_nothing_between_kubectl_holdfast_and_grpc() {
 #[test]
 #[ignore = "needs kubectl"]
 fn the_export_of_each_program_is_applied_by_the_other() {
-    let cluster = Cluster::up_with(&SMALL);
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
     let kubectl = Kubectl::newest(&cluster);
     let spec = "{automountServiceAccountToken: false, serviceAccountName: app, terminationGracePeriodSeconds: 1, \
                 containers: [{name: idle, image: busybox, imagePullPolicy: Never, command: [sleep, '100000']}]}";

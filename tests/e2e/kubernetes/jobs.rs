@@ -2,6 +2,7 @@
 
 use super::driver::Kubectl;
 use crate::harness::{Cluster, SHORT_LEASE, SMALL};
+use crate::pod_networks::LONG_LEASE;
 
 /// Two pods that append to one file in turn.
 const SHARDS: &str = include_str!("manifests/shards.yaml");
@@ -18,8 +19,11 @@ fn finished_pods_release_their_volume_keep_their_logs_and_are_not_held() {
     kubectl.shows("describe job shards", &["0 Active (0 Ready) / 2 Succeeded / 0 Failed", "Completed Indexes: 0,1"]);
     cluster.wait("the volume is released", || kubectl.ok("get volumeattachments -o name").is_empty());
     let last = "logs -l job-name=shards,batch.kubernetes.io/job-completion-index=1";
-    assert_eq!(kubectl.ok(last), "0\n1\n");
-    assert_eq!(cluster.ok(&["logs", "job/shards", "--all-pods"]), "0\n0\n1\n");
+    cluster.wait("the last pod has its log", || kubectl.run(last, &[]).stdout == "0\n1\n");
+    cluster.wait("all pods have their logs", || {
+        let said = cluster.run(&["logs", "job/shards", "--all-pods"]);
+        said.code == Some(0) && said.stdout == "0\n0\n1\n"
+    });
     kubectl.shows("get pods -o wide", &["Completed", "n1"]);
 
     cluster.ok(&["fault", "kill", "n1"]);
@@ -57,7 +61,7 @@ fn a_job_fails_and_the_stand_in_of_a_cron_job_completes() {
 #[test]
 #[ignore = "needs kubectl"]
 fn a_daemon_set_is_rolled_out_and_outlasts_a_drain() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=2"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--agents=2", LONG_LEASE]);
     let kubectl = Kubectl::newest(&cluster);
     kubectl.apply(DAEMONS);
     kubectl.wait("rollout status ds/logs");

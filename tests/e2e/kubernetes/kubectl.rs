@@ -3,7 +3,8 @@
 use super::apply_shop;
 use super::driver::{Kubectl, NEWEST, OLDEST};
 use crate::console::Console;
-use crate::harness::{Cluster, Follower, PATIENCE, SMALL};
+use crate::harness::{Cluster, Follower, PATIENCE};
+use crate::pod_networks::{LONG_LEASE, SMALL_WITHOUT_HOLDS};
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -27,7 +28,7 @@ fn the_newest_kubectl_reads_and_streams() {
 }
 
 fn reads_and_streams(program: &'static str) {
-    let cluster = Cluster::up();
+    let cluster = Cluster::up_with(&[LONG_LEASE]);
     apply_shop(&cluster);
     let kubectl = Kubectl::new(&cluster, program);
     reads(kubectl);
@@ -209,7 +210,7 @@ fn sees_a_partition(program: &'static str) {
 #[test]
 #[ignore = "needs kubectl"]
 fn streams_end_with_their_token() {
-    let cluster = Cluster::up_with(&SMALL);
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
     apply_shop(&cluster);
     let kubectl = Kubectl::newest(&cluster);
     let token = format!("--token={}", cluster.ok(&["token", "create", "anna", "--role=admin"]).trim());

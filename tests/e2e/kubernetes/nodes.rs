@@ -2,12 +2,13 @@
 
 use super::driver::{Kubectl, assert_has};
 use crate::harness::{Cluster, Follower};
+use crate::pod_networks::LONG_LEASE;
 use crate::sets::idle;
 
 #[test]
 #[ignore = "needs kubectl"]
 fn cordons_and_taints_keep_pods_away_and_a_drain_respects_budgets() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=2"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--agents=2", LONG_LEASE]);
     let kubectl = Kubectl::newest(&cluster);
     let nodes = |app: &str| kubectl.each(&format!("pods -l app={app}"), "spec.nodeName");
 
@@ -20,7 +21,8 @@ fn cordons_and_taints_keep_pods_away_and_a_drain_respects_budgets() {
     kubectl.shows("uncordon n2", &["node/n2 uncordoned"]);
 
     kubectl.ok("create poddisruptionbudget db --selector=app=db --min-available=2");
-    let said = kubectl.run("drain n1 --pod-selector=app=db --timeout=1s", &[]);
+    // The time limit ends during the 5 s that kubectl pauses after a refusal.
+    let said = kubectl.run("drain n1 --pod-selector=app=db --timeout=4s", &[]);
     assert_eq!(said.code, Some(1), "{said:#?}");
     assert_has(&said.stderr, &["disruption budget"]);
     assert_eq!(nodes("db"), ["n1"; 2]);

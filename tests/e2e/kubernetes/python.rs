@@ -3,6 +3,7 @@
 use super::apply_shop;
 use crate::harness::{Cluster, Follower, Said};
 use crate::needs;
+use crate::pod_networks::LONG_LEASE;
 use std::process::Command;
 use time_limit::CommandInTime as _;
 
@@ -20,7 +21,7 @@ pub(super) fn python(cluster: &Cluster, script: &str) -> Command {
 #[test]
 #[ignore = "needs the Python package kubernetes"]
 fn python_lists_and_watches_every_kind_and_opens_streams() {
-    let cluster = Cluster::up();
+    let cluster = Cluster::up_with(&[LONG_LEASE]);
     apply_shop(&cluster);
     cluster.apply(&cluster.file("lost.yaml", &crate::sets::unplaceable("lost")));
     let said = Said::from(python(&cluster, include_str!("every_kind.py")).output_in_time().unwrap());

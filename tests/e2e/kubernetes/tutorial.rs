@@ -4,8 +4,9 @@
 
 use super::driver::{Kubectl, OLDEST, assert_has};
 use crate::console::Console;
-use crate::harness::{Cluster, SMALL, what_happened};
+use crate::harness::{Cluster, what_happened};
 use crate::manifests::is_updated_one_at_a_time;
+use crate::pod_networks::{LONG_LEASE, SMALL_WITHOUT_HOLDS};
 use crate::sandbox::sandboxes_with;
 use crate::sets::brought;
 use crate::volumes::assert_has_images;
@@ -27,7 +28,7 @@ fn pod(ordinal: u32) -> String {
 #[test]
 #[ignore = "needs kubectl, root and loop devices"]
 fn a_set_is_created_scaled_and_deleted_and_its_volumes_outlive_it() {
-    let cluster = sandboxes_with(&["--servers=1"]);
+    let cluster = sandboxes_with(&["--servers=1", LONG_LEASE]);
     assert_has_images(&cluster);
     let kubectl = Kubectl::newest(&cluster);
     cluster.file("web.yaml", brought::WEB);
@@ -131,7 +132,7 @@ fn volumes_stay_until_their_claims_are_deleted(kubectl: Kubectl<'_>) {
 #[test]
 #[ignore = "needs kubectl-1.30"]
 fn the_policies_of_a_set_decide_how_pods_start_and_are_updated() {
-    let cluster = Cluster::up_with(&SMALL);
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
     let kubectl = Kubectl::new(&cluster, OLDEST);
     the_broken_manifest_is_refused_whole(kubectl);
     parallel_pods_start_together_and_are_updated_one_at_a_time(kubectl);

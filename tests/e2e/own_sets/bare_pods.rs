@@ -11,7 +11,7 @@ fn phase(cluster: &Cluster, pod: &str) -> String {
 
 #[test]
 fn containers_start_again_as_the_restart_policy_says_also_under_a_new_agent() {
-    let cluster = Cluster::up_with(&crate::harness::SMALL);
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
     let pod = |name: &str, policy: &str, script: &str, more: &str| {
         let container = format!(
             "{{name: main, image: busybox, command: [sh, -c, '{script}'], volumeMounts: [{{name: own, mountPath: /own}}]}}"

@@ -61,7 +61,7 @@ fn safe_sysctls_hold_for_their_pod_alone() {
         )
     };
     let read = "cat /proc/sys/net/ipv4/tcp_keepalive_time /proc/sys/kernel/shm_rmid_forced";
-    as_user_and_root(&SMALL, |cluster| {
+    as_user_and_root(&SMALL_WITHOUT_HOLDS, |cluster| {
         let sysctls = "{name: net.ipv4.tcp_keepalive_time, value: '45'}, {name: kernel.shm_rmid_forced, value: '1'}, \
                        {name: net/ipv4/ping_group_range, value: 0 2147483647}";
         apply(cluster, &format!("{}\n---\n{}", with("tuned", sysctls), with("plain", "")));

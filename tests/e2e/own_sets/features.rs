@@ -39,7 +39,7 @@ const FILES: &str = r#"      shareProcessNamespace: true
 #[test]
 #[ignore = "needs root, user namespaces and python3"]
 fn containers_have_host_paths_projected_files_and_shared_processes() {
-    as_user_and_root(&SMALL, |cluster| {
+    as_user_and_root(&SMALL_WITHOUT_HOLDS, |cluster| {
         apply(cluster, &set("db", 1, FILES));
         cluster.wait_ready(&["db-0"]);
         let script = "touch /own/file; cat /all/mode /all/name; ls /node/of-db-0; getent hosts old.example | cut -d' ' -f1; grep CapBnd /proc/self/status";

@@ -25,7 +25,7 @@ const SHELL_SET: &str = "      containers: [{name: main, image: 'docker.io/libra
 #[test]
 #[ignore = "needs root, user namespaces and python3"]
 fn a_loaded_image_is_the_root_of_its_containers() {
-    as_user_and_root(&SMALL, |cluster| {
+    as_user_and_root(&SMALL_WITHOUT_HOLDS, |cluster| {
         cluster.file("set.yaml", &set("db", 1, SHELL_SET));
         let said = cluster.run(&["apply", "--dry-run", "-f", "set.yaml"]);
         assert!(
@@ -88,7 +88,7 @@ fn the_volumes_and_the_stop_signal_of_an_image_apply_and_its_container_never_run
         securityContext: {readOnlyRootFilesystem: true}
         volumeMounts: [{name: node, mountPath: /data}]
       volumes: [{name: node, hostPath: {path: /data}}]";
-    as_user_and_root(&SMALL, |cluster| {
+    as_user_and_root(&SMALL_WITHOUT_HOLDS, |cluster| {
         let layer = json!({"programs": ["/bin/sh", "/bin/sleep", "/bin/cat", "/bin/ls"], "files": {"/scratch/seed": ""},
             "entries": [{"path": "dev/sda", "type": "4"}]});
         let config = json!({"Volumes": {"/scratch": {}, "/data/below": {}}, "StopSignal": "SIGRTMIN+3"});
@@ -139,7 +139,7 @@ fn a_container_that_fails_names_the_wrong_owners_of_its_image() {
 #[ignore = "needs root, user namespaces and python3"]
 fn a_pod_that_waits_for_its_image_names_the_store_and_starts_before_its_back_off_ends() {
     needs::python();
-    let cluster = crate::pod_networks::of_user(&SMALL);
+    let cluster = crate::pod_networks::of_user(&SMALL_WITHOUT_HOLDS);
     make_image(&cluster, "shell.tar", &shell_image("shell:1", false));
     apply(&cluster, &set("db", 1, SHELL_SET));
     let log = || std::fs::read_to_string(cluster.path("logs/n1.log")).expect("the agent has a log");

@@ -5,7 +5,7 @@ use std::process::Stdio;
 use time_limit::{ChildInTime as _, CommandInTime as _};
 
 use super::*;
-use crate::harness::{PRESENT, SMALL, Said};
+use crate::harness::{PRESENT, Said};
 
 const NESTED: &str = "      containers:
       - name: main
@@ -25,7 +25,7 @@ const NESTED: &str = "      containers:
 #[test]
 #[ignore = "needs root and user namespaces"]
 fn volumes_lie_below_volumes_and_below_dev_and_over_the_files_of_the_node() {
-    as_user_and_root(&SMALL, |cluster| {
+    as_user_and_root(&SMALL_WITHOUT_HOLDS, |cluster| {
         ok(cluster, "create configmap settings --from-literal mode=one");
         ok(cluster, "create secret generic tls --from-literal key=secret");
         apply(cluster, &set("db", 1, NESTED));
@@ -45,7 +45,7 @@ fn containers_of_a_pod_share_their_memory_and_keep_their_lines_in_the_hosts_file
     const POD: &str = "      dnsConfig: {options: [{name: ndots, value: '2'}]}
       initContainers: [{name: first, image: busybox, command: [sh, -c, 'echo early > /dev/shm/file']}]
       containers: [{name: main, image: pause}, {name: other, image: pause}]";
-    as_user_and_root(&SMALL, |cluster| {
+    as_user_and_root(&SMALL_WITHOUT_HOLDS, |cluster| {
         apply(cluster, &(set("db", 1, POD) + "\n---\n" + &set("apart", 1, POD)));
         cluster.wait_ready(&["db-0", "apart-0"]);
         let in_other =
@@ -76,7 +76,8 @@ fn another_user_reads_and_writes_its_files_whatever_the_umask_of_the_cluster() {
     needs::root();
     let cluster = Cluster::prepared(&[]);
     let mut up = Command::new("sh");
-    up.args(["-c", r#"umask 077; exec "$0" up --detach "$@""#, PRESENT, "--data-dir", &cluster.data_dir()]).args(SMALL);
+    up.args(["-c", r#"umask 077; exec "$0" up --detach "$@""#, PRESENT, "--data-dir", &cluster.data_dir()])
+        .args(SMALL_WITHOUT_HOLDS);
     assert!(up.output_in_time().expect("sh starts").status.success());
     ok(&cluster, "create configmap settings --from-literal mode=one");
     apply(&cluster, &set("db", 1, POD));
@@ -100,7 +101,7 @@ spec:
      volumeMounts: [{name: scratch, mountPath: /tmp}]}
   - {name: log, image: busybox, command: [sh, -c, 'seq 100; exit 1'], terminationMessagePolicy: FallbackToLogsOnError}
   - {name: none, image: busybox, command: [sh, -c, 'echo text; exit 1']}";
-    as_user_and_root(&SMALL, |cluster| {
+    as_user_and_root(&SMALL_WITHOUT_HOLDS, |cluster| {
         cluster.file("pod.yaml", POD);
         let warnings = cluster.run(&["apply", "-f", "pod.yaml"]).stderr;
         assert!(warnings.lines().all(|line| line.contains("image busybox is not loaded")), "{warnings}");
@@ -124,7 +125,7 @@ spec:
 
 #[test]
 fn run_with_input_shows_all_output_from_the_first_byte() {
-    let cluster = Cluster::up_with(&SMALL);
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
     let many: String = (1..=1_000_000).map(|number| format!("{number}\n")).collect();
     let cases = [("echo one; cat", "one\ntwo\n"), ("echo short", "short\n"), ("seq 1000000", &many), ("true", "")];
     for (number, (script, expected)) in cases.into_iter().enumerate() {

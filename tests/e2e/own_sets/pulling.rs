@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::registries::Registries;
 use super::*;
-use crate::harness::{SMALL, Said};
+use crate::harness::Said;
 
 /// Pushes an image with a shell, whose file `/version` has the tag. Returns its digest.
 pub(super) fn push(registries: &Registries, place: &Cluster, tag: &str, flags: &str) -> String {
@@ -49,7 +49,7 @@ fn fails(place: &Cluster, words: &str, reason: &str) -> Said {
 #[ignore = "needs root, user namespaces, docker-registry, skopeo, openssl and python3"]
 fn the_images_of_manifests_are_pulled_through_a_mirror_and_run() {
     let registries = Registries::start();
-    as_user_and_root(&SMALL, |cluster| {
+    as_user_and_root(&SMALL_WITHOUT_HOLDS, |cluster| {
         let digests = [("oci", ""), ("docker", "--format v2s2"), ("zstd", "--dest-compress-format zstd")]
             .map(|(tag, flags)| push(&registries, cluster, tag, flags));
         let pod = format!(

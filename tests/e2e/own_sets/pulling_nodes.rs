@@ -9,7 +9,9 @@ use crate::harness::{SMALL, Said};
 fn with_pulling_nodes(test: impl Fn(&Cluster, &Registries)) {
     let registries = Registries::start();
     let mirror = format!("--registry-mirror=docker.io=http://{}", registries.plain);
-    as_user_and_root(&["--servers=1", "--agents=2", "--pull", &mirror], |cluster| test(cluster, &registries));
+    as_user_and_root(&["--servers=1", "--agents=2", LONG_LEASE, "--pull", &mirror], |cluster| {
+        test(cluster, &registries);
+    });
 }
 
 fn pod(name: &str, container: &str, more: &str) -> String {
@@ -47,7 +49,9 @@ fn nodes_pull_an_image_once_and_keep_it_apart_from_loaded_ones() {
         assert_ne!(cluster.node_of("db-0"), cluster.node_of("db-1"));
         assert_eq!(sh(cluster, "db-1", "cat /version; test -e /usr/bin/env || echo ' alone'"), "1 alone");
         assert_eq!(registries.downloads() - downloads, 3, "the configuration and two layers");
-        assert!(ok(cluster, "describe pod db-0").contains(&format!("pulled image db:1 ({digest})")));
+        // A node that comes late finds the copy of the other one, and reports no pull.
+        let pulled = format!("pulled image db:1 ({digest})");
+        assert!(["db-0", "db-1"].into_iter().any(|name| cluster.ok(&["describe", "pod", name]).contains(&pulled)));
         assert!(ok(cluster, "image ls --pulled").contains("db:1") && !ok(cluster, "image ls").contains("db:1"));
 
         // The cluster remembers the switch, and a copy needs no registry.
@@ -81,7 +85,9 @@ fn a_pod_says_why_it_has_no_image_and_starts_when_that_is_loaded() {
         apply(cluster, &pods.concat());
         let message = waits_for(cluster, "absent", "ImagePullBackOff");
         assert!(message.contains(&format!("{} does not have", registries.plain)), "{message}");
-        assert!(cluster.run(&["why", "pod/absent"]).stdout.contains("cannot pull image redis:7"));
+        cluster.wait("why names the image", || {
+            cluster.run(&["why", "pod/absent"]).stdout.contains("cannot pull image redis:7")
+        });
         assert!(waits_for(cluster, "never", "ErrImageNeverPull").contains("holdfast image load"));
         assert!(waits_for(cluster, "invalid", "InvalidImageName").contains("lower-case"));
         cluster.wait_ready(&["built-in"]);

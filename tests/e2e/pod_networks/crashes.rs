@@ -38,7 +38,8 @@ fn namespaces(cluster: &Cluster) -> BTreeSet<PathBuf> {
 #[test]
 #[ignore = "needs root, user namespaces and python3"]
 fn a_connection_between_pods_survives_the_death_of_everything_else() {
-    with_peers(|cluster| {
+    // The connection has to outlast the holds of its pods, too.
+    with_peers_in(&[], |cluster| {
         assert_eq!(peer(cluster, "web-0", "hold web-1.web"), "");
         let through_connection = format!("ask {}", reached_at(cluster, "web-0", "90/TCP"));
         let is_open = |after: &str| cluster.wait(after, || peer_here(&through_connection) == "web-1");

@@ -11,12 +11,16 @@ mod services;
 use std::process::Command;
 use time_limit::CommandInTime as _;
 
-use crate::harness::Cluster;
+use crate::harness::{Cluster, SMALL};
 use crate::needs::{self, PYTHON};
 use crate::sets::set;
 
 pub(crate) const PEER: &str = include_str!("peer.py");
 const PODS: [&str; 3] = ["web-0", "web-1", "web-2"];
+
+/// For tests that expect no hold, even if an agent stalls. A held pod is not ready, leaves its services, and refuses `exec` and `logs`.
+pub(crate) const LONG_LEASE: &str = "--server-argument=--lease=10m";
+pub(crate) const SMALL_WITHOUT_HOLDS: [&str; 3] = [SMALL[0], SMALL[1], LONG_LEASE];
 
 /// Starts a cluster whose pods have networks and sandboxes.
 pub(crate) fn started(cluster: Cluster) -> Cluster {
@@ -44,10 +48,10 @@ pub(crate) fn as_user_and_root(flags: &[&str], test: impl Fn(&Cluster)) {
 
 /// Runs a test as an ordinary user and as root. `web-0` and `web-2` are on n1, and `web-1` is on n2.
 fn with_peers(test: impl Fn(&Cluster)) {
-    with_peers_in(&[], test);
+    with_peers_in(&[LONG_LEASE], test);
 }
 
-/// The same in clusters with more flags.
+/// The same in clusters with these flags in place of the long lease.
 fn with_peers_in(flags: &[&str], test: impl Fn(&Cluster)) {
     as_user_and_root(&[&["--servers=1", "--agents=2"], flags].concat(), |cluster| {
         apply_peers(cluster, 3, "");

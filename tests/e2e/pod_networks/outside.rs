@@ -5,7 +5,7 @@ use std::process::{Child, Stdio};
 use time_limit::ChildInTime as _;
 
 use super::*;
-use crate::harness::{PRESENT, SMALL};
+use crate::harness::PRESENT;
 use crate::sandbox::NOBODY;
 
 /// Gives the machine an address, a resolver on its localhost, and a user with subordinate ids.
@@ -61,7 +61,7 @@ pub(crate) fn on_machine(flags: &[&str], test: impl Fn(&Cluster)) {
 #[ignore = "needs root, user namespaces, python3 and ip"]
 fn pods_reach_other_addresses_and_learn_the_real_result() {
     for runtime in ["--runtime=auto", "--runtime=process"] {
-        on_machine(&[&SMALL[..], &[runtime]].concat(), |cluster| {
+        on_machine(&[&SMALL_WITHOUT_HOLDS[..], &[runtime]].concat(), |cluster| {
             apply_peers(cluster, 1, "");
             cluster.wait_ready(&["web-0"]);
             let localhost =
@@ -86,7 +86,7 @@ fn pods_reach_other_addresses_and_learn_the_real_result() {
 #[ignore = "needs root, user namespaces, python3, ip and newuidmap"]
 fn with_subordinate_ids_pods_run_as_other_users_and_their_files_are_purged() {
     needs::file("/usr/bin/newuidmap");
-    on_machine(&SMALL, |cluster| {
+    on_machine(&SMALL_WITHOUT_HOLDS, |cluster| {
         apply_peers(cluster, 1, AS_999);
         cluster.wait_ready(&["web-0"]);
         let script = "mkdir -m 700 /data/own && touch /data/own/file && stat -c %u:%g /data/own && id -g";

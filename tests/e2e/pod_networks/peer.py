@@ -74,11 +74,11 @@ def say(word, host, port="80"):
     ask(host, port, word=word)
 
 
-def ask_again(host):
+def ask_again(host, seconds="0.5"):
     """Prints the answer to a datagram that always comes from the same port."""
     client = socket.socket(type=socket.SOCK_DGRAM)
     client.bind(("", 4000))
-    client.settimeout(0.5)
+    client.settimeout(float(seconds))
     client.sendto(b"again", (host, 80))
     print(client.recv(99).decode())
 

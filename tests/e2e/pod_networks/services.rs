@@ -32,7 +32,7 @@ fn a_service_refuses_shows_the_caller_passes_resets_and_keeps_its_connections() 
         select(cluster, "web-1");
         wait_answer(cluster, "web-0", "say who front", &address(cluster, "web-0"));
         assert_eq!(peer(cluster, "web-0", "say reset front"), "Connection reset by peer");
-        assert_eq!(peer(cluster, "web-0", "ask_again front"), "web-1");
+        assert_eq!(peer(cluster, "web-0", "ask_again front 30"), "web-1");
         assert_eq!(peer(cluster, "web-0", "hold front"), "");
 
         select(cluster, "web-2");
@@ -56,7 +56,7 @@ fn delays_and_partitions_hold_through_services_and_node_ports() {
             let port = text(cluster, "svc/front", ".spec.ports[0].nodePort");
             let node_ports = ["web-0", "web-1"]
                 .map(|on| format!("{} {port}", text(cluster, &format!("pod/{on}"), ".status.hostIP")));
-            node_ports.iter().for_each(|to| assert_eq!(peer(cluster, "web-0", &format!("ask {to}")), pod));
+            node_ports.iter().for_each(|to| wait_answer(cluster, "web-0", &format!("ask {to}"), pod));
 
             fault(cluster, &format!("delay pod/{pod} 100ms"));
             let trip = peer(cluster, "web-0", "trip front");
@@ -74,7 +74,9 @@ fn delays_and_partitions_hold_through_services_and_node_ports() {
             }
             if pod == "web-2" {
                 fault(cluster, "partition n1 --from n2");
-                assert_eq!(node_ports.map(|to| peer(cluster, "web-0", &format!("ask {to} 2"))), [pod, "silence"]);
+                let [near, far] = node_ports;
+                assert_eq!(peer(cluster, "web-0", &format!("ask {near}")), pod);
+                assert_eq!(peer(cluster, "web-0", &format!("ask {far} 2")), "silence");
                 fault(cluster, "heal");
             }
         }

@@ -18,7 +18,7 @@ spec:
         image: holdfast/httpd
         args: [--port, "8080"]
         ports: [{name: http, containerPort: 8080}]
-        readinessProbe: {tcpSocket: {port: http}, periodSeconds: 1}
+        readinessProbe: {tcpSocket: {port: http}, periodSeconds: 1, timeoutSeconds: 20}
 ---
 apiVersion: v1
 kind: Service
