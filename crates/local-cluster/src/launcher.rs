@@ -302,6 +302,11 @@ impl Launcher {
                 () = self.accounts.next_turn() => self.crash_victims(),
                 () = self.pod_changes.next_turn() => self.follow_pods(),
                 Some(Asked { request, by, answer }) = asked.recv() => {
+                    // A timer may fire after a request that was sent later.
+                    if self.faults.next_end_ms().is_some_and(|at_ms| at_ms <= self.clock.now_ms()) {
+                        self.end_due_faults().await;
+                        self.record_ends();
+                    }
                     self.faults.by = by;
                     let result = self.on_request(request).await;
                     self.record_ends();

@@ -212,7 +212,7 @@ impl Steps {
             let outcome = self.inject(injection, &namespace, place, 0).await;
             repetitions.spawn(async move {
                 for round in 1..timing.times.unwrap_or(1) {
-                    tokio::time::sleep_until(first + Duration::from_millis(timing.every.unwrap_or(0)) * round).await;
+                    tokio::time::sleep(repeated.pause_before(round, first.elapsed())).await;
                     steps.announce(&format!("{text} (time {})", round + 1));
                     if let Err(error) = steps.inject(&repeated, &namespace, place, round).await {
                         steps.fail(place, may_fail, error, None).await?;

@@ -1,6 +1,7 @@
 //! The verbs of `fault` that begin and end faults, and the requests to the launcher that they stand for.
 
 use std::path::{Component, Path, PathBuf};
+use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 use instruments::{DiskFault, WritePattern};
@@ -392,6 +393,16 @@ impl Injection {
         }
     }
 
+    /// How long to wait for a repetition, when the one before has just been injected. `elapsed` counts from the first one. Repetitions
+    /// that are late catch up, but overlap only if they were planned to.
+    #[must_use]
+    pub fn pause_before(&self, round: u32, elapsed: Duration) -> Duration {
+        let every_ms = self.timing().every.unwrap_or(0);
+        let former_ms = self.for_ms().filter(|for_ms| round > 0 && *for_ms < every_ms).unwrap_or(0);
+        let planned = Duration::from_millis(every_ms).saturating_mul(round);
+        planned.saturating_sub(elapsed).max(Duration::from_millis(former_ms))
+    }
+
     /// The time after which the fault ends by itself.
     const fn for_ms(&self) -> Option<u64> {
         match self.schedule() {
@@ -597,4 +608,24 @@ fn parse_offset(text: &str) -> Result<i64, String> {
     let (sign, time) = text.strip_prefix('-').map_or((1, text.strip_prefix('+').unwrap_or(text)), |time| (-1, time));
     let ms = Some(duration::parse_ms(time)?).filter(|ms| *ms <= CLOCK_MS_MAX).ok_or("expected a year at most")?;
     Ok(sign * ms.cast_signed())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::FromArgMatches as _;
+
+    #[test]
+    fn a_late_repetition_waits_for_the_end_of_the_one_before() {
+        for (lasts, round, elapsed, pause) in
+            [("2s", 0, 0, 0), ("2s", 1, 1, 9), ("2s", 1, 9, 2), ("2s", 2, 60, 2), ("15s", 1, 1, 9)]
+        {
+            let command = Injection::augment_subcommands(clap::Command::new("fault"));
+            let matches =
+                command.try_get_matches_from(["fault", "pause", "n1", "--every=10s", "--for", lasts]).unwrap();
+            let found =
+                Injection::from_arg_matches(&matches).unwrap().pause_before(round, Duration::from_secs(elapsed));
+            assert_eq!(found, Duration::from_secs(pause), "{lasts}, round {round}, after {elapsed} s");
+        }
+    }
 }

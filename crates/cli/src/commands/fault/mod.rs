@@ -49,7 +49,7 @@ pub fn run<'a>(
                 let (timing, began) = (injection.timing(), Instant::now());
                 let times = timing.times.unwrap_or(if timing.every.is_some() { u32::MAX } else { 1 });
                 for round in 0..times {
-                    tokio::time::sleep_until(began + Duration::from_millis(timing.every.unwrap_or(0)) * round).await;
+                    tokio::time::sleep(injection.pause_before(round, began.elapsed())).await;
                     injector.inject(injection, draw_seed()?).await?.print();
                 }
                 Ok(())
