@@ -81,6 +81,11 @@ pub(crate) const SHORT_LEASE: [&str; 4] = [
 /// For tests in which the number of servers and nodes does not matter. Such a cluster takes a third of the processor time.
 pub(crate) const SMALL: [&str; 2] = ["--servers=1", "--agents=1"];
 
+/// For tests that expect no hold, even if an agent stalls. A held pod is not ready, leaves its services, and refuses `exec` and `logs`.
+pub(crate) const LONG_LEASE: &str = "--server-argument=--lease=10m";
+
+pub(crate) const SMALL_WITHOUT_HOLDS: [&str; 3] = [SMALL[0], SMALL[1], LONG_LEASE];
+
 pub(crate) const SERVERS: [&str; 3] = ["s1", "s2", "s3"];
 
 /// The binary of this source.

@@ -1,7 +1,6 @@
 //! Manifests as people bring them: three work as in Kubernetes, the broken one is refused.
 
-use crate::harness::{Cluster, Event, eventually, what_happened};
-use crate::nodes::LONG_LEASE;
+use crate::harness::{Cluster, Event, LONG_LEASE, SMALL_WITHOUT_HOLDS, eventually, what_happened};
 use crate::sets::brought;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -246,7 +245,7 @@ fn corrected_the_third_manifest_starts_its_pods_at_the_same_time(cluster: &Clust
 
 #[test]
 fn what_get_prints_is_applied_without_a_change() {
-    let cluster = Cluster::up_with(&[&crate::harness::SMALL[..], &[LONG_LEASE]].concat());
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
     cluster.apply(&cluster.file("web.yaml", &crate::sets::writers(1)));
     let is_available = || cluster.field("sts", "web", "/status/availableReplicas").is_some_and(|count| count == 1);
     cluster.wait("web-0 is available", is_available);

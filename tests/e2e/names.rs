@@ -10,9 +10,8 @@ use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};
 use serde_json::Value;
 
-use crate::harness::{Cluster, SHORT_LEASE};
+use crate::harness::{Cluster, LONG_LEASE, SHORT_LEASE};
 use crate::needs::{self, PYTHON};
-use crate::nodes::LONG_LEASE;
 use crate::sandbox::sandboxes_with;
 
 /// Three pods that are ready unless a file in their volume says otherwise, and the services by which they are known:

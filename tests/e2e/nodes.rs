@@ -4,9 +4,6 @@ use crate::harness::{Cluster, SHORT_LEASE, what_happened};
 use crate::procs;
 use crate::sets::writers;
 
-/// For tests that a short hold would disturb: an agent that stalls on a busy machine stays reachable.
-pub(crate) const LONG_LEASE: &str = "--server-argument=--lease=60s";
-
 const PODS: [&str; 3] = ["web-0", "web-1", "web-2"];
 
 fn writing() -> Cluster {

@@ -10,9 +10,8 @@ use serde_json::json;
 use time_limit::CommandInTime as _;
 
 use crate::free_port::free_port;
-use crate::harness::{Cluster, Follower, PATIENCE, PRESENT, SMALL};
+use crate::harness::{Cluster, Follower, LONG_LEASE, PATIENCE, PRESENT, SMALL};
 use crate::kubernetes::Kubectl;
-use crate::nodes::LONG_LEASE;
 use crate::pod_networks;
 
 const WITHOUT_RIGHTS: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));

@@ -4,8 +4,7 @@
 use serde_json::json;
 use time_limit::CommandInTime as _;
 
-use crate::harness::{Cluster, Follower, SMALL, Said};
-use crate::nodes::LONG_LEASE;
+use crate::harness::{Cluster, Follower, SMALL, SMALL_WITHOUT_HOLDS, Said};
 use crate::sets::idle;
 
 /// A Deployment whose pods do nothing.
@@ -59,7 +58,7 @@ fn fails(cluster: &Cluster, line: &str, part: &str) {
 
 #[test]
 fn a_deployment_is_applied_shown_scaled_and_restarted() {
-    let cluster = Cluster::up_with(&[&SMALL[..], &[LONG_LEASE]].concat());
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
     cluster.apply(&cluster.file("db.yaml", &idle("db", 0, "")));
     assert_eq!(ok(&cluster, "get all -o name"), "statefulset.apps/db\n");
     cluster.file("web.yaml", &deployment("web", 1));

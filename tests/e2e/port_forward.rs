@@ -1,7 +1,6 @@
 //! Connections through ports here to ports of pods.
 
-use crate::harness::{Cluster, Follower};
-use crate::nodes::LONG_LEASE;
+use crate::harness::{Cluster, Follower, LONG_LEASE, SMALL_WITHOUT_HOLDS};
 use crate::procs;
 use crate::sets::{set, writers};
 use rustix::process::{Pid, Signal};
@@ -299,7 +298,7 @@ fn connections_go_on_while_another_server_takes_the_lead() {
 #[test]
 fn connections_that_clients_have_closed_keep_nobody_out() {
     // A connection fails if it begins during an election, or while its pod is held. A busy machine must cause neither.
-    let (cluster, listener, port) = cluster_with_listener_and(&["--servers=1", "--agents=1", LONG_LEASE]);
+    let (cluster, listener, port) = cluster_with_listener_and(&SMALL_WITHOUT_HOLDS);
     let (accepted, arrivals) = std::sync::mpsc::channel();
     std::thread::spawn(move || listener.incoming().flatten().try_for_each(|stream| accepted.send(stream)));
     let forward = Forward::start(&cluster, &["web-0", &format!(":{port}")]);

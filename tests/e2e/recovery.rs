@@ -1,7 +1,6 @@
 //! How a server comes back: by the log, by a snapshot, from a damaged journal, or not at all, and it says which.
 
-use crate::harness::Cluster;
-use crate::nodes::LONG_LEASE;
+use crate::harness::{Cluster, LONG_LEASE};
 use crate::sets::{idle, unplaceable};
 use std::fs;
 use std::path::PathBuf;

@@ -3,9 +3,8 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 
-use crate::harness::{Cluster, SMALL};
+use crate::harness::{Cluster, LONG_LEASE, SMALL, SMALL_WITHOUT_HOLDS};
 use crate::needs;
-use crate::nodes::LONG_LEASE;
 use crate::sandbox::sandboxes_with;
 use crate::sets::set;
 
@@ -81,7 +80,7 @@ fn pods_are_who_they_say(cluster: &Cluster, own: &str, refused: &str) {
 #[ignore = "needs root"]
 fn pods_are_who_they_say_they_are_in_sandboxes() {
     needs::root();
-    let cluster = sandboxes_with(&[&SMALL[..], &[LONG_LEASE]].concat());
+    let cluster = sandboxes_with(&SMALL_WITHOUT_HOLDS);
     pods_are_who_they_say(&cluster, ", readOnlyRootFilesystem: true", "runAsNonRoot");
 }
 

@@ -1,7 +1,6 @@
 //! The gRPC face of a running cluster: every server takes every call, says whether it is well, and publishes its types.
 
-use crate::harness::{Cluster, SERVERS};
-use crate::nodes::LONG_LEASE;
+use crate::harness::{Cluster, LONG_LEASE, SERVERS};
 use crate::sets::{brought, unplaceable};
 use api::manifest::{self, Object};
 use api::v1::stateful_sets_client::StatefulSetsClient;

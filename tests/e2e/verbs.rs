@@ -6,9 +6,8 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use time_limit::CommandInTime as _;
 
-use crate::harness::{Cluster, Follower, PRESENT, SHORT_LEASE, SMALL, Said};
+use crate::harness::{Cluster, Follower, LONG_LEASE, PRESENT, SHORT_LEASE, SMALL, SMALL_WITHOUT_HOLDS, Said};
 use crate::needs;
-use crate::nodes::LONG_LEASE;
 use crate::sets::idle;
 
 const BUDGET: &str = "apiVersion: policy/v1
@@ -75,7 +74,7 @@ fn a_set_is_rolled_out_back_and_around_and_its_node_is_drained() {
 
 #[test]
 fn objects_are_chosen_shown_and_edited_as_with_kubectl() {
-    let cluster = Cluster::up_with(&[&SMALL[..], &[LONG_LEASE]].concat());
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
     cluster.apply(&cluster.file("web.yaml", &idle("web", 2, "")));
     cluster.ok(&["wait", "--for=jsonpath={.status.readyReplicas}=2", "sts/web"]);
     cluster.ok(&["label", "pod", "web-1", "--overwrite", "tier=front"]);

@@ -8,9 +8,8 @@ use time_limit::CommandInTime as _;
 
 use crate::console::Console;
 use crate::exec::is_alive;
-use crate::harness::{Cluster, eventually};
+use crate::harness::{Cluster, LONG_LEASE, eventually};
 use crate::needs;
-use crate::nodes::LONG_LEASE;
 use crate::sandbox::{NOBODY, sandboxes_as, sandboxes_with};
 use crate::sets::{brought, writers};
 use crate::volumes::assert_has_images;

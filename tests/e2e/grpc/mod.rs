@@ -11,8 +11,7 @@ use client::testing::LocalCluster;
 use client::{Channel, Client, reason, v1};
 use tonic::{Code, Status};
 
-use crate::harness::{PATIENCE, PRESENT, SHORT_LEASE, SMALL, Turn};
-use crate::nodes::LONG_LEASE;
+use crate::harness::{LONG_LEASE, PATIENCE, PRESENT, SHORT_LEASE, SMALL, Turn};
 use crate::sets::idle;
 
 /// Runs a test on a cluster with these flags, in which a stalled agent causes no hold.

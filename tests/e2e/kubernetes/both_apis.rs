@@ -2,9 +2,8 @@
 
 use super::driver::{Kubectl, assert_has};
 use super::{SHOP, apply_shop};
-use crate::harness::{Cluster, what_happened};
+use crate::harness::{Cluster, SMALL_WITHOUT_HOLDS, what_happened};
 use crate::other_kinds::WRITTEN_ENDPOINTS;
-use crate::pod_networks::SMALL_WITHOUT_HOLDS;
 use crate::sandbox::sandboxes_with;
 use serde_json::{Value, json};
 

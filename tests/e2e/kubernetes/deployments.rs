@@ -1,8 +1,7 @@
 //! The rollouts of a deployment, with kubectl.
 
 use super::driver::Kubectl;
-use crate::harness::{Cluster, what_happened};
-use crate::pod_networks::SMALL_WITHOUT_HOLDS;
+use crate::harness::{Cluster, SMALL_WITHOUT_HOLDS, what_happened};
 
 const STEPS: [&str; 3] = ["OwnedPodCreated", "PodBecameAvailable", "PodRemoved"];
 

@@ -39,7 +39,7 @@ impl<'a> Kubectl<'a> {
         command
     }
 
-    pub(super) fn run(self, line: &str, more: &[&str]) -> Said {
+    pub(crate) fn run(self, line: &str, more: &[&str]) -> Said {
         self.command(line, more).output_in_time().expect("kubectl starts").into()
     }
 

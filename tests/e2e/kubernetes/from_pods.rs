@@ -1,9 +1,8 @@
 //! Pods that call the API, pods that the API calls, and services that lead where a program says.
 
 use super::driver::{Kubectl, assert_has};
-use crate::harness::{Cluster, SHORT_LEASE, SMALL};
+use crate::harness::{Cluster, LONG_LEASE, SHORT_LEASE, SMALL, SMALL_WITHOUT_HOLDS};
 use crate::needs;
-use crate::pod_networks::{LONG_LEASE, SMALL_WITHOUT_HOLDS};
 use std::process::Command;
 use time_limit::CommandInTime as _;
 

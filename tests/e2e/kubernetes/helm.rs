@@ -1,9 +1,8 @@
 //! Helm 3 and Helm 4, with the chart in `chart/`.
 
 use super::driver::{Kubectl, assert_has};
-use crate::harness::{Cluster, PATIENCE, Said};
+use crate::harness::{Cluster, LONG_LEASE, PATIENCE, Said};
 use crate::needs;
-use crate::pod_networks::LONG_LEASE;
 use std::process::{Command, Stdio};
 use time_limit::CommandInTime as _;
 

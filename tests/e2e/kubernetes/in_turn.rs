@@ -5,9 +5,8 @@ use client::{Client, ClusterAddress, v1};
 use serde_json::{Value, json};
 
 use super::Kubectl;
-use crate::harness::{Cluster, SMALL};
+use crate::harness::{Cluster, SMALL, SMALL_WITHOUT_HOLDS};
 use crate::other_kinds::deployment;
-use crate::pod_networks::SMALL_WITHOUT_HOLDS;
 use crate::sets::idle;
 
 /// A field that only the Kubernetes API shows, one that Holdfast keeps without effect, and a spelling of its own.

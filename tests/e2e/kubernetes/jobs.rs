@@ -1,8 +1,7 @@
 //! Jobs, cron jobs and daemon sets, with kubectl.
 
 use super::driver::Kubectl;
-use crate::harness::{Cluster, SHORT_LEASE, SMALL};
-use crate::pod_networks::LONG_LEASE;
+use crate::harness::{Cluster, LONG_LEASE, SHORT_LEASE, SMALL};
 
 /// Two pods that append to one file in turn.
 const SHARDS: &str = include_str!("manifests/shards.yaml");

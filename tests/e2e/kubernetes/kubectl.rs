@@ -3,8 +3,7 @@
 use super::apply_shop;
 use super::driver::{Kubectl, NEWEST, OLDEST};
 use crate::console::Console;
-use crate::harness::{Cluster, Follower, PATIENCE};
-use crate::pod_networks::{LONG_LEASE, SMALL_WITHOUT_HOLDS};
+use crate::harness::{Cluster, Follower, LONG_LEASE, PATIENCE, SMALL_WITHOUT_HOLDS};
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;

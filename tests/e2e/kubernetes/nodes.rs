@@ -1,8 +1,7 @@
 //! `cordon`, `drain` and `taint`.
 
 use super::driver::{Kubectl, assert_has};
-use crate::harness::{Cluster, Follower};
-use crate::pod_networks::LONG_LEASE;
+use crate::harness::{Cluster, Follower, LONG_LEASE};
 use crate::sets::idle;
 
 #[test]

@@ -1,9 +1,8 @@
 //! The Python client, which checks the required fields of every object.
 
 use super::apply_shop;
-use crate::harness::{Cluster, Follower, Said};
+use crate::harness::{Cluster, Follower, LONG_LEASE, Said};
 use crate::needs;
-use crate::pod_networks::LONG_LEASE;
 use std::process::Command;
 use time_limit::CommandInTime as _;
 

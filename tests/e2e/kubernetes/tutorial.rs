@@ -4,9 +4,8 @@
 
 use super::driver::{Kubectl, OLDEST, assert_has};
 use crate::console::Console;
-use crate::harness::{Cluster, what_happened};
+use crate::harness::{Cluster, LONG_LEASE, SMALL_WITHOUT_HOLDS, what_happened};
 use crate::manifests::is_updated_one_at_a_time;
-use crate::pod_networks::{LONG_LEASE, SMALL_WITHOUT_HOLDS};
 use crate::sandbox::sandboxes_with;
 use crate::sets::brought;
 use crate::volumes::assert_has_images;

@@ -1,7 +1,7 @@
 //! Pods that belong to no set.
 
 use super::*;
-use crate::harness::SHORT_LEASE;
+use crate::harness::{SHORT_LEASE, SMALL_WITHOUT_HOLDS};
 
 fn phase(cluster: &Cluster, pod: &str) -> String {
     ok(cluster, &format!("get pod {pod} -o jsonpath={{.status.phase}},{{.status.containerStatuses[0].restartCount}}"))

@@ -1,7 +1,7 @@
 //! The fields of pods that published charts rely on.
 
 use super::*;
-use crate::harness::SMALL;
+use crate::harness::{SMALL, SMALL_WITHOUT_HOLDS};
 
 #[test]
 fn pods_spread_over_the_zones_of_up_and_a_fault_cuts_one_zone_off() {

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::free_port::free_port;
-use crate::harness::SMALL;
+use crate::harness::{SMALL, SMALL_WITHOUT_HOLDS};
 use crate::pod_networks::{PEER, peer, peer_here};
 use time_limit::CommandInTime as _;
 

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::harness::SMALL;
+use crate::harness::{SMALL, SMALL_WITHOUT_HOLDS};
 
 fn shell_image(name: &str, is_oci: bool) -> serde_json::Value {
     let start = "#!/bin/sh\ntrap 'echo asked > /srv/data/end; exit' INT\necho \"$@ $GREETING $PWD\"\nwhile :; do sleep 0.1; done\n";

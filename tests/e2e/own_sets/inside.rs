@@ -5,7 +5,7 @@ use std::process::Stdio;
 use time_limit::{ChildInTime as _, CommandInTime as _};
 
 use super::*;
-use crate::harness::{PRESENT, Said};
+use crate::harness::{PRESENT, SMALL_WITHOUT_HOLDS, Said};
 
 const NESTED: &str = "      containers:
       - name: main

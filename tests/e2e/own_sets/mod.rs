@@ -17,7 +17,7 @@ use time_limit::CommandInTime as _;
 
 use crate::harness::Cluster;
 use crate::needs::{self, PYTHON};
-use crate::pod_networks::{LONG_LEASE, SMALL_WITHOUT_HOLDS, as_user_and_root};
+use crate::pod_networks::as_user_and_root;
 use crate::sets::set;
 
 #[track_caller]

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::registries::Registries;
 use super::*;
-use crate::harness::Said;
+use crate::harness::{SMALL_WITHOUT_HOLDS, Said};
 
 /// Pushes an image with a shell, whose file `/version` has the tag. Returns its digest.
 pub(super) fn push(registries: &Registries, place: &Cluster, tag: &str, flags: &str) -> String {

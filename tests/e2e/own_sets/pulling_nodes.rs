@@ -3,7 +3,7 @@
 use super::pulling::push;
 use super::registries::Registries;
 use super::*;
-use crate::harness::{SMALL, Said};
+use crate::harness::{LONG_LEASE, SMALL, Said};
 
 /// A cluster with two nodes, whose mirror of `docker.io` is on loopback.
 fn with_pulling_nodes(test: impl Fn(&Cluster, &Registries)) {

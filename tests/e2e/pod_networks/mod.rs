@@ -11,16 +11,12 @@ mod services;
 use std::process::Command;
 use time_limit::CommandInTime as _;
 
-use crate::harness::{Cluster, SMALL};
+use crate::harness::{Cluster, LONG_LEASE};
 use crate::needs::{self, PYTHON};
 use crate::sets::set;
 
 pub(crate) const PEER: &str = include_str!("peer.py");
 const PODS: [&str; 3] = ["web-0", "web-1", "web-2"];
-
-/// For tests that expect no hold, even if an agent stalls. A held pod is not ready, leaves its services, and refuses `exec` and `logs`.
-pub(crate) const LONG_LEASE: &str = "--server-argument=--lease=10m";
-pub(crate) const SMALL_WITHOUT_HOLDS: [&str; 3] = [SMALL[0], SMALL[1], LONG_LEASE];
 
 /// Starts a cluster whose pods have networks and sandboxes.
 pub(crate) fn started(cluster: Cluster) -> Cluster {

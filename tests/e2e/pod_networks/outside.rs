@@ -5,7 +5,7 @@ use std::process::{Child, Stdio};
 use time_limit::ChildInTime as _;
 
 use super::*;
-use crate::harness::PRESENT;
+use crate::harness::{PRESENT, SMALL_WITHOUT_HOLDS};
 use crate::sandbox::NOBODY;
 
 /// Gives the machine an address, a resolver on its localhost, and a user with subordinate ids.

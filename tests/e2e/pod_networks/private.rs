@@ -2,12 +2,13 @@
 
 use super::services::{select, text, wait_answer};
 use super::*;
+use crate::harness::LONG_LEASE;
 
 #[test]
 #[ignore = "needs root, user namespaces and python3"]
 fn pods_nodes_and_services_have_private_addresses_and_faults_hold_for_them() {
     // A pod that is held leaves its service, which then refuses connections.
-    with_peers_in(&["--pod-addresses=private", "--server-argument=--lease=10m"], |cluster| {
+    with_peers_in(&["--pod-addresses=private", LONG_LEASE], |cluster| {
         select(cluster, "web-1");
         let [first, second] = ["web-0", "web-1"].map(|pod| address(cluster, pod));
         let (node, service) =
