@@ -11,6 +11,7 @@ use crate::value_sources::ValueSources;
 use domain::agent::AssignedPod;
 use domain::command::PodReport;
 use domain::config::ConfigKind;
+use domain::csi::VolumeWait;
 use domain::id::{Fence, Key, Name, Uid, VolumeName};
 use domain::object::{COMPLETED, ContainerStatus, Phase, PodStatus};
 use domain::spec::Container;
@@ -445,8 +446,8 @@ impl Pod {
         fences: &BTreeMap<VolumeName, Fence>,
         out: &mut Vec<Output>,
     ) {
-        if let Some(message) = volume_wait(pod) {
-            self.failure = Failure { reason: Name::new("WaitingForVolume"), message };
+        if let Some(VolumeWait { reason, message }) = volume_wait(pod) {
+            self.failure = Failure { reason, message };
             return;
         }
         let stale = pod.volumes.iter().find(|v| {
@@ -672,11 +673,8 @@ fn find<'a>(containers: &'a mut [ContainerRun], name: &Name) -> Option<&'a mut C
 }
 
 /// Why the volumes of a pod may not be attached yet.
-fn volume_wait(pod: &AssignedPod) -> Option<String> {
-    if !pod.volume_wait.as_str().is_empty() {
-        return Some(pod.volume_wait.to_string());
-    }
-    unassigned_volume(pod).map(|volume| format!("volume {volume} is not attached to this node yet"))
+fn volume_wait(pod: &AssignedPod) -> Option<VolumeWait> {
+    pod.volume_wait.clone().or_else(|| Some(VolumeWait::unattached(unassigned_volume(pod)?.as_str())))
 }
 
 /// The name of a volume that a container mounts and that is not in the assignment, because the control plane has not

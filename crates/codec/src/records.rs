@@ -15,7 +15,7 @@ use domain::api_access::ApiAccess;
 use domain::command::{Command, PodReport, Request, VolumeSize};
 use domain::config::{Config, ConfigKind, ConfigRef, ConfigSpec};
 use domain::cron::{Concurrency, CronSpec, Schedule};
-use domain::csi::{CsiVolume, NodeDriver};
+use domain::csi::{CsiVolume, NodeDriver, VolumeWait};
 use domain::event::{Batch, Event, Registration, RemovalCause};
 use domain::extra::{Details, Extra, Owner, Propagation, TemplateMeta};
 use domain::facts::{Backend, Backends, Facts};
@@ -549,6 +549,7 @@ record! {
         1: access, 2: fs_type, 3: mount_options, 4: attributes, 5: publish_context, 6: stage_secrets, 7: publish_secrets,
         8: expand_secrets, 9: is_read_only, 10: needs_pod_info, 11: takes_fs_group,
     }
+    VolumeWait { 1: reason, 2: message }
     FormerClient { 1: address, 2: is_fenced, 3: has_ended }
     VolumeRemoval { 1: volume, 2: driver, 3: handle, 4: parameters, 5: unfenced }
     NamesUpdate { 1: revision, 2: is_whole, 3: services, 4: removed, 5: has_more, 6: pods, 7: gone_pods }

@@ -3,7 +3,7 @@
 
 use crate::command::PodReport;
 use crate::config::{ConfigKind, ConfigSpec};
-use crate::csi::CsiVolume;
+use crate::csi::{CsiVolume, VolumeWait};
 use crate::event::Registration;
 use crate::id::{BootId, Fence, Incarnation, Key, Name, NodeName, Ordinal, Revision, Uid, VolumeName};
 use crate::roll_call::Seen;
@@ -199,8 +199,8 @@ pub struct AssignedPod {
     pub pull_secrets: Vec<Name>,
     /// On such a node, the `imagePullPolicy` of the containers that have one.
     pub pull_policies: Labels,
-    /// Why the node may not mount its volumes yet, or empty. It does not concern a pod that has them.
-    pub volume_wait: Name,
+    /// Why the node may not mount its volumes yet. It does not concern a pod that has them.
+    pub volume_wait: Option<VolumeWait>,
 }
 
 impl AssignedPod {

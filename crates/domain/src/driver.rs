@@ -30,6 +30,12 @@ pub const REASON_NOT_MADE: &str = "ProvisioningFailed";
 /// The reason that an agent reports for a pod that has ended if something of it cannot be removed from the node, such as a
 /// volume that is still in use.
 pub const REASON_NOT_CLEANED: &str = "CleanupFailed";
+/// The reason that an agent reports for a pod whose volume is being provisioned or attached, without an error so far.
+pub const REASON_VOLUME_PENDING: &str = "WaitingForVolume";
+/// The reason that an agent reports for a pod if the attacher of a CSI driver has failed.
+pub const REASON_NOT_ATTACHED: &str = "FailedAttachVolume";
+/// The reason that an agent reports for a pod if a volume of a CSI driver cannot be mounted.
+pub const REASON_NOT_MOUNTED: &str = "FailedMount";
 /// The reason that an agent reports for a pod if its node lacks the storage of one of its volumes, or has an older copy.
 pub const REASON_STORAGE_MISSING: &str = "StorageMissing";
 /// The reason that an agent reports for a pod that waits until former clients of a volume are fenced, and its own is recorded.

@@ -209,6 +209,19 @@ impl VolumeSpec {
         Some(Key::new(reference["namespace"].as_str()?, reference["name"].as_str()?))
     }
 
+    /// Whether a CSI driver attaches and mounts both with the same arguments, apart from the mount options.
+    pub(crate) fn has_source_of(&self, other: &Self) -> bool {
+        let secrets = [
+            "csi/controllerPublishSecretRef",
+            "csi/nodeStageSecretRef",
+            "csi/nodePublishSecretRef",
+            "csi/nodeExpandSecretRef",
+        ];
+        self.fs_type() == other.fs_type()
+            && self.attributes() == other.attributes()
+            && secrets.iter().all(|path| value(&self.kept, path) == value(&other.kept, path))
+    }
+
     /// Whether a node needs this secret for the volume.
     pub(crate) fn names_secret(&self, secret: &Key) -> bool {
         let calls = [NodeCall::Stage, NodeCall::Publish, NodeCall::Expand];

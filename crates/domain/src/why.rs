@@ -61,6 +61,8 @@ pub enum Exit {
     EndFormerCopies(NodeName),
     /// The agent of the node gets a token in place of its revoked one, and is heard again.
     JoinAgain(NodeName),
+    /// A CSI driver works on the node again, and unmounts its volumes.
+    RepairDriver(Name, NodeName),
     /// The pod that is in the way is stopped.
     DeletePod(Key),
     /// The node takes pods again.
@@ -101,7 +103,7 @@ impl Exit {
             Self::DeleteInBackground(kind, key) => {
                 Some(format!("{} --cascade=background", pod(&format!("delete {kind}"), key)))
             }
-            Self::RestartNode(_) | Self::Heal(_) | Self::EndFormerCopies(_) => None,
+            Self::RestartNode(_) | Self::Heal(_) | Self::EndFormerCopies(_) | Self::RepairDriver(..) => None,
         }
     }
 
@@ -128,6 +130,9 @@ impl Exit {
                     "heal the link to {node}: its agent ends the former copy before it starts anything (in a local cluster: \
                      holdfast fault heal {node})"
                 )
+            }
+            Self::RepairDriver(driver, node) => {
+                format!("start or repair driver {driver} on node {node}: it then unmounts the volume")
             }
             Self::JoinAgain(node) => format!("restart the agent of {node} with this token"),
             Self::EndRollCall => {

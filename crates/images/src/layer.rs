@@ -30,7 +30,7 @@ const BLOCK_BYTES: u64 = 512;
 const PADDING_BLOCKS_MAX: usize = 64;
 
 pub(crate) fn hex(digest: ring::digest::Digest) -> String {
-    digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+    data_encoding::HEXLOWER.encode(digest.as_ref())
 }
 
 /// The bytes of an archive without compression.

@@ -29,7 +29,7 @@ impl Digest {
 
 impl From<Context> for Digest {
     fn from(hasher: Context) -> Self {
-        Self(hasher.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect())
+        Self(data_encoding::HEXLOWER.encode(hasher.finish().as_ref()))
     }
 }
 

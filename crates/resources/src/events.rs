@@ -4,6 +4,7 @@ use crate::pod::hold_message;
 use api::convert::{DEFAULT_NAMESPACE, sentence};
 use api::kinds::api_version_of;
 use api::time::format_ms;
+use domain::driver::REASON_VOLUME_PENDING;
 use domain::id::{Key, Revision, Uid};
 use domain::images::{CREATING, INVALID_NAME, PULL_BACK_OFF, PULL_FAILED, PULLED, PULLING};
 use domain::job::{Step, Verdict};
@@ -205,12 +206,26 @@ fn sort_of_report(status: &PodStatus) -> Option<(&'static str, &str)> {
         "" if status.message.as_str().is_empty() => None,
         "" => Some((WARNING, "Unhealthy")),
         INITIALIZING | CREATING => None,
-        reason @ (PULLING | PULLED) => Some((NORMAL, reason)),
+        reason @ (PULLING | PULLED | REASON_VOLUME_PENDING) => Some((NORMAL, reason)),
         PULL_FAILED => Some((WARNING, "Failed")),
         PULL_BACK_OFF => Some((NORMAL, "BackOff")),
         INVALID_NAME => Some((WARNING, "InspectFailed")),
         CRASHING => Some((WARNING, "BackOff")),
         COMPLETED => Some((NORMAL, COMPLETED)),
         reason => Some((WARNING, reason)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_wait_for_a_volume_is_a_warning_only_after_an_error() {
+        for (reason, sort) in [("WaitingForVolume", NORMAL), ("FailedAttachVolume", WARNING), ("FailedMount", WARNING)]
+        {
+            let status = PodStatus { reason: reason.into(), ..PodStatus::default() };
+            assert_eq!(sort_of_report(&status), Some((sort, reason)));
+        }
     }
 }

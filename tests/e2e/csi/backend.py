@@ -3,7 +3,7 @@
 disks/N       a file system for each volume
 volumes.json  the volumes by their handles
 log           all calls, and each violation of the rules of CSI
-METHOD        a fault: `fail` for all calls; `before` or `after` for the next call, which hangs there
+METHOD        a fault: `fail` or `reject` for all calls; `before` or `after` for the next call, which hangs there
 METHOD.hangs  the same file while that call hangs; its removal ends the hang
 NODE.exit     the node was given up, so its volumes may be detached while they are staged
 """
@@ -65,6 +65,9 @@ def call(method, handle):
     if fault == "fail":
         log(f"{method} fails: {handle}")
         raise CallError("INTERNAL", "the array is offline")
+    if fault == "reject":
+        log(f"{method} rejects: {handle}")
+        raise CallError("INVALID_ARGUMENT", "unknown option")
     if fault == "before":
         hang(method, handle)
     with (ROOT / "lock").open("w") as lock:

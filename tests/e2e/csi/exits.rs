@@ -10,7 +10,7 @@ use crate::other_kinds::{ok, run};
 use crate::procs;
 
 const DETACH: &str = "ControllerUnpublishVolume";
-const NO_FENCE: &str = "not known to refuse its old writer";
+pub(super) const NO_FENCE: &str = "not known to refuse its old writer";
 /// A short lease that outlasts the start of the drivers on a busy machine.
 const LEASE: [&str; 4] = [
     "--server-argument=--heartbeat=250ms",

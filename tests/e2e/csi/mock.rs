@@ -20,6 +20,8 @@ const DISKS: u32 = 4;
 pub(super) enum Fault {
     /// All calls fail with the message "the array is offline".
     Fail,
+    /// All calls fail with `INVALID_ARGUMENT`.
+    Reject,
     /// The next call hangs before its effect.
     HangBefore,
     /// The next call hangs after its effect.
@@ -97,6 +99,7 @@ impl Mock {
     pub(super) fn inject(&self, method: &str, fault: Fault) {
         let word = match fault {
             Fault::Fail => "fail",
+            Fault::Reject => "reject",
             Fault::HangBefore => "before",
             Fault::HangAfter => "after",
         };

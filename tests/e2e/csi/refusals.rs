@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::{DRIVER, apply, claim, guest, replace_class, wait_shown};
 use crate::harness::{Cluster, SMALL};
-use crate::other_kinds::run;
+use crate::other_kinds::{ok, run};
 
 const SOURCE: &str = "dataSource: {apiGroup: snapshot.storage.k8s.io, kind: VolumeSnapshot, name: nightly}";
 const CAPACITY: &str =
@@ -38,4 +38,25 @@ fn a_missing_driver_and_unsupported_features_are_named() {
     }
     assert_eq!(cluster.list("pvc").len(), 1);
     assert!(cluster.list("pv").is_empty());
+}
+
+#[test]
+fn a_volume_that_is_applied_with_the_uid_of_a_former_claim_is_not_released() {
+    let cluster = Cluster::up_with(&SMALL);
+    replace_class(&cluster, "");
+    let manifest = claim("data", "storageClassName: csi-fs-sc");
+    apply(&cluster, &manifest);
+    let uid = cluster.field("pvc", "data", "/metadata/uid").unwrap();
+    ok(&cluster, "delete pvc data");
+    let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "pv"},
+        "spec": {"storageClassName": "csi-fs-sc", "accessModes": ["ReadWriteOncePod"], "capacity": {"storage": "16Mi"},
+            "persistentVolumeReclaimPolicy": "Delete", "claimRef": {"namespace": "default", "name": "data", "uid": uid},
+            "csi": {"driver": DRIVER, "volumeHandle": "a"}}});
+    for _ in 0..2 {
+        apply(&cluster, &volume.to_string());
+        assert_eq!(cluster.field("pv", "pv", "/status/phase"), Some(json!("Available")));
+    }
+    apply(&cluster, &manifest);
+    cluster
+        .wait("the new claim has the volume", || cluster.field("pvc", "data", "/spec/volumeName") == Some(json!("pv")));
 }

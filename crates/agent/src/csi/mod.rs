@@ -34,6 +34,8 @@ pub(crate) enum CsiError {
     Unreachable { socket: String, cause: String },
     #[error("{method} has failed with {code:?}: {message}")]
     Failed { method: &'static str, code: Code, message: String },
+    #[error("{0}; the call is repeated when its arguments change, or the driver restarts")]
+    Final(String),
     #[error("it has not responded to {method} within {seconds} s")]
     TimedOut { method: &'static str, seconds: u64 },
     /// The last attempt has failed with this error, and the next one is not due yet.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
+use std::os::unix::fs::FileTypeExt as _;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::messages::{NodeInfo, PluginInfo, RegistrationStatus, Texts};
-use super::socket::{ASK_WITHIN, Socket};
+use super::socket::{ASK_WITHIN, Socket, SocketId};
 use super::{CsiError, on_machine};
 use crate::layout;
 
@@ -43,12 +43,11 @@ struct Driver {
     volumes_max: u32,
 }
 
-/// A socket in `plugins_registry`. A registrar that is restarted makes another file of the same name.
+/// A socket in `plugins_registry`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Registrar {
     file_name: String,
-    inode: u64,
-    changed_at: (i64, i64),
+    socket: SocketId,
 }
 
 /// The drivers by their names. They are saved, so a restart of the agent does not change the description of its node.
@@ -132,7 +131,7 @@ impl Drivers {
         let registrar = |file_name: String| {
             let found =
                 fs::symlink_metadata(dir.join(&file_name)).ok().filter(|found| found.file_type().is_socket())?;
-            Some(Registrar { file_name, inode: found.ino(), changed_at: (found.ctime(), found.ctime_nsec()) })
+            Some(Registrar { file_name, socket: SocketId::of(&found) })
         };
         let names = layout::names(&dir).into_iter().filter(|name| !name.starts_with('.'));
         names.filter_map(registrar).take(REGISTRARS_MAX).collect()

@@ -1,8 +1,9 @@
 //! Calls a driver or its registrar. Each call has a connection of its own, so a driver that was restarted needs no attention.
 
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io;
 use std::os::fd::AsRawFd as _;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -32,6 +33,19 @@ pub(super) struct Socket {
     service: &'static str,
 }
 
+/// Tells the files of one name apart. A process that is restarted makes a new socket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct SocketId {
+    inode: u64,
+    changed_at: (i64, i64),
+}
+
+impl SocketId {
+    pub(super) fn of(file: &Metadata) -> Self {
+        Self { inode: file.ino(), changed_at: (file.ctime(), file.ctime_nsec()) }
+    }
+}
+
 impl Socket {
     pub(super) fn of_driver(data_dir: &Path, host_path: String) -> Self {
         Self { tree: layout::host_paths_dir(data_dir), host_path, service: "csi.v1.Node" }
@@ -48,9 +62,7 @@ impl Socket {
         limit: Duration,
     ) -> Result<Response, CsiError> {
         let call = async {
-            let unreachable =
-                |error: io::Error| CsiError::Unreachable { socket: self.host_path.clone(), cause: with_causes(&error) };
-            let mut client = self.connect().await.map_err(unreachable)?;
+            let mut client = self.connect().await.map_err(|error| self.unreachable(&error))?;
             let path = format!("/{}/{method}", self.service).parse().expect("invariant: both names are constants");
             let mut request = tonic::Request::new(message);
             // The driver gives up, too. Its limit is later, so that the error is always the same.
@@ -62,8 +74,11 @@ impl Socket {
                 }
             }
         };
-        let timed_out = |_| CsiError::TimedOut { method, seconds: limit.as_secs() };
-        tokio::time::timeout(limit, Box::pin(call)).await.map_err(timed_out)?
+        tokio::select! {
+            biased;
+            () = tokio::time::sleep(limit) => Err(CsiError::TimedOut { method, seconds: limit.as_secs() }),
+            result = Box::pin(call) => result,
+        }
     }
 
     /// Whether the process behind the socket has ended. One that is paused or busy has not.
@@ -71,11 +86,25 @@ impl Socket {
         self.open().await.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
     }
 
-    async fn open(&self) -> io::Result<UnixStream> {
-        // No link leads out of the tree. The whole path may also be too long for the address of a socket.
+    pub(super) fn id(&self) -> Result<SocketId, CsiError> {
+        let found = self.file().and_then(|file| file.metadata());
+        Ok(SocketId::of(&found.map_err(|error| self.unreachable(&error))?))
+    }
+
+    fn unreachable(&self, error: &io::Error) -> CsiError {
+        CsiError::Unreachable { socket: self.host_path.clone(), cause: with_causes(error) }
+    }
+
+    /// No link leads out of the tree.
+    fn file(&self) -> io::Result<File> {
         let flags = OFlags::PATH | OFlags::CLOEXEC;
-        let file =
-            rustix::fs::openat2(File::open(&self.tree)?, &self.host_path, flags, Mode::empty(), ResolveFlags::IN_ROOT)?;
+        let tree = File::open(&self.tree)?;
+        Ok(rustix::fs::openat2(tree, &self.host_path, flags, Mode::empty(), ResolveFlags::IN_ROOT)?.into())
+    }
+
+    async fn open(&self) -> io::Result<UnixStream> {
+        // The whole path may be too long for the address of a socket.
+        let file = self.file()?;
         UnixStream::connect(format!("/proc/self/fd/{}", file.as_raw_fd())).await
     }
 
@@ -88,5 +117,19 @@ impl Socket {
         let mut client = Grpc::new(channel.map_err(io::Error::other)?).max_decoding_message_size(RESPONSE_BYTES_MAX);
         client.ready().await.map_err(io::Error::other)?;
         Ok(client)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_call_without_a_response_ends_at_its_time_limit() {
+        let dir = tempfile::tempdir().unwrap();
+        let _silent = tokio::net::UnixListener::bind(dir.path().join("csi.sock")).unwrap();
+        let socket = Socket { tree: dir.path().to_owned(), host_path: "/csi.sock".to_owned(), service: "csi.v1.Node" };
+        let error = socket.call::<()>("NodeStageVolume", (), Duration::from_secs(1)).await.unwrap_err();
+        assert_eq!(error.to_string(), "it has not responded to NodeStageVolume within 1 s");
     }
 }

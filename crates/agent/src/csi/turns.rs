@@ -1,19 +1,24 @@
-//! The two rules of the specification for repeated calls: one at a time for each volume, and an exponential backoff after a failure.
+//! The rules of the specification for repeated calls: one at a time for each volume, an exponential backoff after a failure, and no
+//! repetition of a request that the driver has rejected.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use prost::Message;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
+use tonic::Code;
 
 use super::CsiError;
-use super::socket::Socket;
+use super::socket::{Socket, SocketId};
 use super::uses::Use;
 
 const BACKOFF_MIN: Duration = Duration::from_millis(500);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
+/// After these errors, the specification forbids to send the same request again.
+const FINAL_CODES: [Code; 4] = [Code::InvalidArgument, Code::AlreadyExists, Code::OutOfRange, Code::Unimplemented];
 
 /// The direction of an attempt. The failures of one do not delay the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,6 +34,14 @@ struct Backoff {
     error: String,
 }
 
+/// A request to one process of a driver.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Call {
+    socket: SocketId,
+    method: &'static str,
+    request_hash: u64,
+}
+
 #[derive(Debug, Default)]
 struct Slot {
     turn: Arc<tokio::sync::Mutex<()>>,
@@ -36,6 +49,8 @@ struct Slot {
     calling: Option<&'static str>,
     /// The failed attempts, by their pods.
     backoffs: BTreeMap<(u64, Work), Backoff>,
+    /// The last call of such an attempt that has failed with one of [`FINAL_CODES`], and its error.
+    rejections: BTreeMap<(u64, Work), (Call, String)>,
 }
 
 /// The volumes that have a running or a recently failed attempt, by their storage.
@@ -64,6 +79,7 @@ impl Turns {
                     return true;
                 }
                 slot.backoffs.retain(|_, backoff| now < backoff.until + BACKOFF_MAX);
+                slot.rejections.retain(|attempt, _| slot.backoffs.contains_key(attempt));
                 !slot.backoffs.is_empty()
             });
             let slot = slots.entry(storage.clone()).or_default();
@@ -93,15 +109,27 @@ impl Turn<'_> {
         request: impl Message + 'static,
         limit: Duration,
     ) -> Result<Response, CsiError> {
-        self.change_slot(|slot| slot.calling = Some(method));
+        let request_hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(request.encode_to_vec());
+        let call = Call { socket: driver.id()?, method, request_hash };
+        let rejection = self.with_slot(|slot| slot.rejections.get(&self.attempt).cloned());
+        if let Some((_, error)) = rejection.filter(|(rejected, _)| *rejected == call) {
+            return Err(CsiError::Final(error));
+        }
+        self.with_slot(|slot| slot.calling = Some(method));
         let result = driver.call(method, request, limit).await;
-        self.change_slot(|slot| slot.calling = None);
-        result
+        self.with_slot(|slot| slot.calling = None);
+        match result {
+            Err(error) if FINAL_CODES.into_iter().any(|code| error.has_code(code)) => {
+                self.with_slot(|slot| slot.rejections.insert(self.attempt, (call, error.to_string())));
+                Err(CsiError::Final(error.to_string()))
+            }
+            result => result,
+        }
     }
 
     /// Ends the attempt with this result.
     pub(super) fn finish<T>(self, result: Result<T, CsiError>) -> Result<T, CsiError> {
-        self.change_slot(|slot| {
+        self.with_slot(|slot| {
             let former = slot.backoffs.remove(&self.attempt);
             match &result {
                 // A driver that is not there has no load, and is called as soon as it is back.
@@ -116,7 +144,7 @@ impl Turn<'_> {
         result
     }
 
-    fn change_slot(&self, change: impl FnOnce(&mut Slot)) {
-        change(self.turns.lock().get_mut(&self.storage).expect("invariant: a slot stays during a turn"));
+    fn with_slot<T>(&self, change: impl FnOnce(&mut Slot) -> T) -> T {
+        change(self.turns.lock().get_mut(&self.storage).expect("invariant: a slot stays during a turn"))
     }
 }

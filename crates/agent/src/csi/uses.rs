@@ -1,7 +1,6 @@
 //! The records of the volumes that drivers may have mounted. A record is durable before the first call, and is deleted after the last
 //! one, so the next agent can undo the work of one that was killed at any point.
 
-use std::fmt::Write as _;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -55,11 +54,7 @@ pub(super) fn storage_name(driver: &str, handle: &str) -> String {
 }
 
 fn sha256(text: &str) -> String {
-    let digest = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
-    digest.as_ref().iter().fold(String::new(), |mut hex, byte| {
-        write!(hex, "{byte:02x}").expect("invariant: a string takes any text");
-        hex
-    })
+    data_encoding::HEXLOWER.encode(ring::digest::digest(&ring::digest::SHA256, text.as_bytes()).as_ref())
 }
 
 /// The directory of the records. The name of each is `STORAGE-POD`.

@@ -128,12 +128,7 @@ impl CsiVolumes {
         self.check_wanted(&wanted.record)?;
         match driver.change("NodeExpandVolume", wanted.expand(&driver.capabilities)?).await {
             // The specification forbids to repeat the call after these.
-            Err(
-                error @ CsiError::Failed {
-                    code: Code::FailedPrecondition | Code::InvalidArgument | Code::OutOfRange | Code::Unimplemented,
-                    ..
-                },
-            ) => {
+            Err(CsiError::Final(error) | CsiError::Failed { code: Code::FailedPrecondition, message: error, .. }) => {
                 tracing::warn!(volume = %wanted.volume.volume, %error, "the volume keeps its size until it is mounted again");
                 Ok(false)
             }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use agent_core::{Failure, Input};
 use container_runtime::files;
 use domain::agent::AssignedPod;
-use domain::driver::REASON_NOT_CLEANED;
+use domain::driver::REASON_NOT_MOUNTED;
 use domain::id::{Uid, VolumeName};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Shared, join_all};
@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::CLEAN_PAUSE;
+use super::clean_failures::CleanFailures;
 use super::run_spec::failure;
 use crate::csi::{CsiError, CsiVolumes, Publication};
 use crate::layout;
@@ -23,8 +24,6 @@ use crate::node_context::NodeContext;
 
 /// After this time, the status of a pod names the call that it waits for, and a killed pod waits no longer.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// The reason, in the word of Kubernetes, of a pod whose volume is not mounted.
-const REASON_NOT_MOUNTED: &str = "FailedMount";
 
 /// An attempt to mount a volume. Its result is the size, or a sentence.
 type Attempt = Shared<BoxFuture<'static, Result<u64, String>>>;
@@ -101,14 +100,7 @@ impl CsiMounts {
     /// rest to [`CsiVolumes::sweep`]: no pod starts before a killed one is gone, not even that of the driver.
     pub(super) async fn unmount(&mut self, context: &NodeContext, uid: Uid, killed: &CancellationToken) {
         let mut mounting = std::mem::take(&mut self.0);
-        let mut reported = String::new();
-        let mut report = async |message: String| {
-            if reported != message {
-                tracing::warn!(pod = %uid, reason = message, "removing the pod");
-                reported.clone_from(&message);
-                context.send_input(Input::CleanFailed { uid, failure: failure(REASON_NOT_CLEANED, message) }).await;
-            }
-        };
+        let mut failures = CleanFailures::new(context, uid);
         while !mounting.is_empty() || context.csi.is_used_by(uid) {
             let csi = Arc::clone(&context.csi);
             let earlier = join_all(std::mem::take(&mut mounting).into_values());
@@ -120,11 +112,11 @@ impl CsiMounts {
                 match timeout(PATIENCE, &mut task).await {
                     Ok(ended) => break ended.unwrap_or_else(|error| Err(error.to_string())),
                     Err(_) if killed.is_cancelled() => return,
-                    Err(_) => report(context.csi.describe_unmount(uid)).await,
+                    Err(_) => failures.report(context.csi.describe_unmount(uid)).await,
                 }
             };
             match result {
-                Err(message) if !killed.is_cancelled() => report(message).await,
+                Err(message) if !killed.is_cancelled() => failures.report(message).await,
                 Ok(()) | Err(_) => return,
             }
             tokio::time::sleep(CLEAN_PAUSE).await;

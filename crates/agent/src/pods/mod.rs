@@ -1,6 +1,7 @@
 //! One task per pod, which executes the core's outputs for this pod in order. Decides nothing: each result becomes an
 //! input of the core.
 
+mod clean_failures;
 pub(crate) mod cleanup;
 pub(crate) mod containers;
 mod csi_mounts;
@@ -37,7 +38,7 @@ use container_runtime::errors::with_causes;
 use container_runtime::files;
 use container_runtime::runtime::{RuntimeError, WaitingShim};
 use domain::agent::{AssignedPod, AssignedVolume, VolumeRemoval};
-use domain::driver::{REASON_FENCE_PENDING, REASON_NOT_CLEANED, REASON_NOT_MADE, REASON_STORAGE_MISSING};
+use domain::driver::{REASON_FENCE_PENDING, REASON_NOT_MADE, REASON_STORAGE_MISSING};
 use domain::id::{Name, Uid, VolumeName};
 use domain::spec::{Hook, Probe};
 use pod_network::relay::OpenPort;
@@ -47,6 +48,7 @@ use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
+use self::clean_failures::CleanFailures;
 use self::containers::Container;
 use self::csi_mounts::CsiMounts;
 use self::environment::mirrored;
@@ -655,16 +657,11 @@ impl PodTask {
 
     async fn remove_until_done(&mut self, directory: Directory) {
         self.csi_mounts.unmount(&self.context, self.uid, &self.killed).await;
-        let mut said = String::new();
+        let mut failures = CleanFailures::new(&self.context, self.uid);
         loop {
             cleanup::kill_pod(&self.dir).await;
             let Err(Failure { message, .. }) = self.remove(directory).await else { break };
-            tracing::warn!(pod = %self.uid, reason = message, "removing the pod");
-            if said != message {
-                said.clone_from(&message);
-                let failure = Failure { reason: Name::new(REASON_NOT_CLEANED), message };
-                self.context.send_input(Input::CleanFailed { uid: self.uid, failure }).await;
-            }
+            failures.report(message).await;
             tokio::time::sleep(CLEAN_PAUSE).await;
         }
     }

@@ -431,8 +431,6 @@ fn claims_volumes_and_classes_that_were_read_can_be_applied_again() {
     assert_eq!(shown.status.as_ref().unwrap().phase, "Bound");
     let Desired { key: again, labels, spec, .. } = volume_from_wire(&shown).unwrap();
     assert_eq!((again, &labels), (Key::cluster_wide("pv-1"), &volume.meta.labels));
-    // The decision ignores the uid of the claim while the volume is bound.
-    let spec = domain::spec::VolumeSpec { claim_uid: volume.spec.claim_uid.clone(), ..spec };
     assert_eq!(volume_onto(volume, spec, false), volume.spec);
 
     let name = ClassName::new("fast");

@@ -933,7 +933,7 @@ fn assignment() -> Assignment {
         links_since: None,
         pull_secrets: vec!["login".into()],
         pull_policies: labels(&[("web", "Always")]),
-        volume_wait: "".into(),
+        volume_wait: None,
         pod: pod(),
         uid: Uid(12),
         uid_text: "uid-12".to_owned(),

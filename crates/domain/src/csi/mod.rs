@@ -6,8 +6,7 @@ mod settings;
 mod volume;
 
 pub use attachment::CsiAttachment;
-pub use volume::CsiVolume;
-pub(crate) use volume::volume_wait;
+pub use volume::{CsiVolume, VolumeWait};
 
 use crate::driver::{DriverInfo, REASON_NOT_CLEANED};
 use crate::id::{Key, Name, NodeName};

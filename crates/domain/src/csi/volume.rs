@@ -3,9 +3,10 @@
 use super::settings::GroupPolicy;
 use crate::config::{Blob, ConfigKind};
 use crate::draft::display_name;
+use crate::driver::{REASON_NOT_ATTACHED, REASON_NOT_MOUNTED, REASON_VOLUME_PENDING};
 use crate::id::{Key, Name, NodeName, VolumeName};
 use crate::kept::NodeCall;
-use crate::object::{Pod, PodClaim, Volume};
+use crate::object::{Pod, Volume};
 use crate::spec::{AccessModes, Labels};
 use crate::state::State;
 use std::collections::BTreeMap;
@@ -71,29 +72,59 @@ impl CsiVolume {
 }
 
 /// Why a node may not mount the volumes of a pod yet.
-pub(crate) fn volume_wait(state: &State, pod: &Pod, node: &NodeName) -> Option<String> {
-    pod.claims.iter().find_map(|PodClaim { claim: key, .. }| {
-        let claim = state.claims.get(key)?;
-        let Some(name) = &claim.volume else {
-            return Some(format!("claim {} has no volume from its provisioner yet", display_name(key)));
-        };
-        let volume = state.volumes.get(name).filter(|volume| volume.is_csi())?;
-        let unusable_secret =
-            || [NodeCall::Stage, NodeCall::Publish].into_iter().find_map(|call| secret(state, volume, call).err());
-        attachment_wait(state, name, volume, node).or_else(|| Some(format!("volume {name} {}", unusable_secret()?)))
-    })
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct VolumeWait {
+    /// The reason for the status of the pod.
+    pub reason: Name,
+    /// A sentence for people.
+    pub message: String,
 }
 
-fn attachment_wait(state: &State, name: &VolumeName, volume: &Volume, node: &NodeName) -> Option<String> {
-    if !state.driver_settings(&volume.spec.driver).needs_attachment {
-        return None;
+impl VolumeWait {
+    fn new(reason: &str, message: String) -> Self {
+        Self { reason: reason.into(), message }
     }
-    let all: Vec<_> = state.csi_attachments(volume).collect();
-    let own = all.iter().find(|one| one.node == *node && !one.is_leaving(volume));
-    match all.iter().find(|one| one.blocks(volume, node)).or(own) {
-        Some(awaited) if awaited.is_leaving(volume) || !awaited.is_attached => Some(awaited.awaited_work(volume)),
-        Some(_) => None,
-        None => Some(format!("volume {name} is not attached to this node yet")),
+
+    /// The wait for a volume that the node has not received yet.
+    #[must_use]
+    pub fn unattached(volume: &str) -> Self {
+        Self::new(REASON_VOLUME_PENDING, format!("volume {volume} is not attached to this node yet"))
+    }
+
+    pub(crate) fn of(state: &State, pod: &Pod, node: &NodeName) -> Option<Self> {
+        let waits = pod.claims.iter().filter_map(|used| Self::of_claim(state, &used.claim, node));
+        // An error comes before a volume that is only slow.
+        waits.min_by_key(|wait| wait.reason.as_str() == REASON_VOLUME_PENDING)
+    }
+
+    fn of_claim(state: &State, key: &Key, node: &NodeName) -> Option<Self> {
+        let Some(name) = &state.claims.get(key)?.volume else {
+            let message = format!("claim {} has no volume from its provisioner yet", display_name(key));
+            return Some(Self::new(REASON_VOLUME_PENDING, message));
+        };
+        let volume = state.volumes.get(name).filter(|volume| volume.is_csi())?;
+        Self::of_attachment(state, name, volume, node).or_else(|| {
+            let error =
+                [NodeCall::Stage, NodeCall::Publish].into_iter().find_map(|call| secret(state, volume, call).err())?;
+            Some(Self::new(REASON_NOT_MOUNTED, format!("volume {name} {error}")))
+        })
+    }
+
+    fn of_attachment(state: &State, name: &VolumeName, volume: &Volume, node: &NodeName) -> Option<Self> {
+        if !state.driver_settings(&volume.spec.driver).needs_attachment {
+            return None;
+        }
+        let all: Vec<_> = state.csi_attachments(volume).collect();
+        let own = all.iter().find(|one| one.node == *node && !one.is_leaving(volume));
+        match all.iter().find(|one| one.blocks(volume, node)).or(own) {
+            Some(awaited) if awaited.is_leaving(volume) || !awaited.is_attached => {
+                let reason =
+                    if awaited.error.as_str().is_empty() { REASON_VOLUME_PENDING } else { REASON_NOT_ATTACHED };
+                Some(Self::new(reason, awaited.awaited_work(volume)))
+            }
+            Some(_) => None,
+            None => Some(Self::unattached(name.as_str())),
+        }
     }
 }
 

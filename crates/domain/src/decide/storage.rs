@@ -106,10 +106,7 @@ pub(super) fn apply_volume(
         let released = is_surplus.then(|| Event::VolumeReleased { volume: name.clone() });
         return Ok([Event::VolumeCreated { volume, labels, spec, annotations }].into_iter().chain(released).collect());
     };
-    let mut spec = VolumeSpec { parameters: known.spec.parameters.clone(), alias: known.spec.alias.clone(), ..spec };
-    if known.phase != VolumePhase::Available && !drops_claim {
-        spec.claim_uid.clone_from(&known.spec.claim_uid);
-    }
+    let spec = VolumeSpec { parameters: known.spec.parameters.clone(), alias: known.spec.alias.clone(), ..spec };
     refuse_volume_change(name, known, &spec, drops_claim)?;
     if drops_claim && known.phase == VolumePhase::Released && known.meta.is_deleting() {
         let rule = "the volume is being deleted".to_owned();
@@ -192,7 +189,7 @@ fn refuse_volume_change(
     }
     let claim = known.claim.as_ref().map(|(claim, _)| claim.to_string()).unwrap_or_default();
     let mut fixed = VolumeSpec { reclaim: old.reclaim, capacity_bytes: old.capacity_bytes, ..spec.clone() };
-    if known.is_csi() && old.attributes() == spec.attributes() {
+    if known.is_csi() && old.has_source_of(spec) {
         fixed.kept.clone_from(&old.kept);
     }
     let has_changed = *old != fixed;
@@ -200,10 +197,13 @@ fn refuse_volume_change(
         // Its deletion was decided under the policy that it has.
         _ if known.awaits_fence() && *old != *spec => refuse("spec", "the volume is being deleted".to_owned()),
         VolumePhase::Available => Ok(()),
-        VolumePhase::Bound if has_changed => refuse(
-            "spec",
-            format!("only persistentVolumeReclaimPolicy may be changed while the volume is bound to claim {claim}"),
-        ),
+        VolumePhase::Bound if has_changed => {
+            let more = if known.is_csi() { " and mountOptions" } else { "" };
+            let rule = format!(
+                "only persistentVolumeReclaimPolicy{more} may be changed while the volume is bound to claim {claim}"
+            );
+            refuse("spec", rule)
+        }
         VolumePhase::Released if old.claim != spec.claim && !drops_claim => refuse(
             "spec.claimRef",
             format!("names claim {claim}, which had the volume: read it again, and remove the field"),

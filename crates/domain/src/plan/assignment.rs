@@ -4,7 +4,7 @@ use super::touched::Touch;
 use crate::agent::{AssignedConfig, AssignedPod, AssignedVolume, Assignment, AssignmentChange, VolumeRemoval};
 use crate::api_access::{self, ApiAccess};
 use crate::config::ConfigKind;
-use crate::csi::{self, CsiVolume};
+use crate::csi::{CsiVolume, VolumeWait};
 use crate::driver;
 use crate::id::{Incarnation, Key, Name, NodeName, Revision};
 use crate::names::in_namespace;
@@ -207,7 +207,7 @@ pub(crate) fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> 
         labels: pod.meta.labels.clone(),
         template,
         volumes,
-        volume_wait: csi::volume_wait(state, pod, node).map(Name::from).unwrap_or_default(),
+        volume_wait: VolumeWait::of(state, pod, node),
         is_finished: state.is_finished(pod),
         stop_within_ms: pod.deletion.as_ref().map(|d| d.grace_ms),
         annotations: pod.meta.annotations.clone(),

@@ -84,13 +84,14 @@ pub(super) fn reconcile_attachments(draft: &mut Draft, name: &VolumeName) {
     }
 }
 
-/// Why the CSI drivers of a node keep a pod from it: the topologies of a class, or the number of volumes.
-pub(super) fn node_refusal(state: &State, pod: &Pod, name: &NodeName, node: &Node) -> Option<String> {
-    let claims = pod.claims.iter().filter_map(|used| state.claims.get(&used.claim));
-    let mut classes = claims.filter_map(|claim| state.provisioning_class(claim));
-    if !classes.all(|class| NodeTerm::allow(&class.spec.allowed_topologies(), name, &node.meta.labels)) {
-        return Some("node does not match the allowed topologies of the storage class".to_owned());
-    }
+/// The allowed topologies of each class that has yet to provision a volume for a pod.
+pub(super) fn allowed_topologies(state: &State, pod: &Pod) -> Vec<Vec<NodeTerm>> {
+    let classes = pod.claims.iter().filter_map(|used| state.provisioning_class(state.claims.get(&used.claim)?));
+    classes.map(|class| class.spec.allowed_topologies()).collect()
+}
+
+/// Refuses a node on which a pod would exceed a driver's limit of volumes.
+pub(super) fn limit_refusal(state: &State, pod: &Pod, name: &NodeName, node: &Node) -> Option<String> {
     let driver_of = |claim: &Key| {
         let claim = state.claims.get(claim)?;
         match &claim.volume {

@@ -233,6 +233,8 @@ struct Search<'a> {
     exclusive_nodes: BTreeSet<&'a NodeName>,
     /// The drivers of its volumes, including those that will be provisioned once it has a node.
     drivers: BTreeSet<&'a Name>,
+    /// The nodes for which each missing volume can be provisioned.
+    topologies: Vec<Vec<NodeTerm>>,
 }
 
 impl<'a> Search<'a> {
@@ -269,6 +271,7 @@ impl<'a> Search<'a> {
             volumes,
             exclusive_nodes,
             drivers,
+            topologies: csi::allowed_topologies(state, pod),
         }
     }
 
@@ -379,8 +382,11 @@ impl<'a> Search<'a> {
         if self.exclusive_nodes.iter().any(|other| *other != node) && !is_on(Mutant::AttachedTwice) {
             return Some("the pod's volume is attached to another node".into());
         }
+        if !self.topologies.iter().all(|terms| NodeTerm::allow(terms, node, &record.meta.labels)) {
+            return Some("node does not match the allowed topologies of the storage class".into());
+        }
         if self.has_csi_driver() {
-            return csi::node_refusal(self.state, self.pod, node, record).map(Cow::from);
+            return csi::limit_refusal(self.state, self.pod, node, record).map(Cow::from);
         }
         None
     }

@@ -37,7 +37,6 @@ impl Touched {
     pub fn note(&mut self, state: &State, batch: &Batch) {
         for event in &batch.events {
             self.note_event(state, event);
-            self.note_csi(state, event);
         }
     }
 
@@ -110,8 +109,10 @@ impl Touched {
                 let finished = state.pods.iter().filter(|(_, pod)| state.is_finished(pod));
                 finished.for_each(|(pod, _)| self.note_bound_pod(state, pod));
             }
-            // The client of the node becomes a former one for all others.
-            Event::AttachmentReleased { volume, .. } if state.volumes.get(volume).is_some_and(|v| !v.clients.is_empty()) => {
+            // The client of the node becomes a former one for all others, and so does its VolumeAttachment.
+            Event::AttachmentReleased { volume, .. }
+                if state.volumes.get(volume).is_some_and(|one| !one.clients.is_empty() || one.is_csi()) =>
+            {
                 self.note_users_everywhere(state, volume);
             }
             Event::AttachmentRequested { volume, node, .. } | Event::AttachmentReleased { volume, node, .. } => {
@@ -136,8 +137,24 @@ impl Touched {
                 }
             }
             Event::RollCallEnded { .. } => self.have_removals_changed = true,
-            // Its drivers may have changed.
-            Event::NodeUpdated { .. } => self.have_removals_changed |= state.removals().next().is_some(),
+            // Its drivers may have changed, and the secrets of volumes while it had no driver.
+            Event::NodeUpdated { node, .. } => {
+                self.have_removals_changed |= state.removals().next().is_some();
+                self.note_pods_with(state, node, Volume::is_csi);
+            }
+            Event::StoredApplied { kind: StoredKind::VolumeAttachment, object, .. }
+            | Event::StoredRemoved { kind: StoredKind::VolumeAttachment, object }
+            | Event::DeletionRequested { kind: ATTACHMENT, object } => {
+                if let Some(attachment) = state.csi_attachment(object) {
+                    self.note_users_everywhere(state, &attachment.volume);
+                }
+            }
+            Event::StoredApplied { kind: StoredKind::CSIDriver, object, .. }
+            | Event::StoredRemoved { kind: StoredKind::CSIDriver, object } => {
+                for (name, _) in state.volumes.iter().filter(|(_, volume)| volume.spec.driver == object.name) {
+                    self.note_users_everywhere(state, name);
+                }
+            }
             Event::VolumeDeletionRequested { .. }
             | Event::VolumeRemoved { .. }
             | Event::VolumeReleased { .. }
@@ -149,10 +166,13 @@ impl Touched {
             | Event::VolumeGrown { volume } => self.note_users_everywhere(state, volume),
             Event::ConfigApplied { kind, config, .. } | Event::ConfigRemoved { kind, config } => {
                 self.note_readers(state, (*kind, config.clone()));
-                // The index does not know the pods that have it among their `imagePullSecrets`.
+                // The index does not know the pods that have it among their `imagePullSecrets`, or whose volumes need it.
                 if *kind == ConfigKind::Secret {
                     for (node, _) in state.nodes.iter().filter(|(_, node)| node.pulls()) {
                         self.note_node(node).configs.insert((*kind, config.clone()));
+                    }
+                    for (node, _) in state.nodes.iter().filter(|(_, node)| !node.csi_drivers.is_empty()) {
+                        self.note_pods_with(state, node, |volume| volume.spec.names_secret(config));
                     }
                 }
             }
@@ -244,37 +264,6 @@ impl Touched {
             | Event::TokenUsed { .. }
             | Event::TokenForgotten { .. }
             | Event::TokensRequired => {}
-        }
-    }
-
-    /// Adds the pods whose volumes of CSI drivers get other arguments, or another reason to wait.
-    fn note_csi(&mut self, state: &State, event: &Event) {
-        match event {
-            Event::StoredApplied { kind: StoredKind::VolumeAttachment, object, .. }
-            | Event::StoredRemoved { kind: StoredKind::VolumeAttachment, object }
-            | Event::DeletionRequested { kind: ATTACHMENT, object } => {
-                if let Some(attachment) = state.csi_attachment(object) {
-                    self.note_users_everywhere(state, &attachment.volume);
-                }
-            }
-            Event::AttachmentReleased { volume, .. } if state.volumes.get(volume).is_some_and(|one| one.is_csi()) => {
-                self.note_users_everywhere(state, volume);
-            }
-            Event::StoredApplied { kind: StoredKind::CSIDriver, object, .. }
-            | Event::StoredRemoved { kind: StoredKind::CSIDriver, object } => {
-                for (name, _) in state.volumes.iter().filter(|(_, volume)| volume.spec.driver == object.name) {
-                    self.note_users_everywhere(state, name);
-                }
-            }
-            Event::ConfigApplied { kind: ConfigKind::Secret, config, .. }
-            | Event::ConfigRemoved { kind: ConfigKind::Secret, config } => {
-                for (node, _) in state.nodes.iter().filter(|(_, node)| !node.csi_drivers.is_empty()) {
-                    self.note_pods_with(state, node, |volume| volume.spec.names_secret(config));
-                }
-            }
-            // Secrets may have changed while it had no driver.
-            Event::NodeUpdated { node, .. } => self.note_pods_with(state, node, Volume::is_csi),
-            _ => {}
         }
     }
 

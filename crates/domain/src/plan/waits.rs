@@ -84,7 +84,6 @@ pub(crate) struct Dirty {
 #[allow(clippy::too_many_lines, reason = "a table")]
 pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Awaited>) {
     note_relatives(state, event, changes);
-    note_csi(state, event, changes);
     match event {
         Event::EventLevelRaised { .. } => changes.push(Awaited::Level),
         Event::SetUpdated { set, spec, .. } => note_set(state, set, spec, changes),
@@ -136,10 +135,20 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         Event::VolumeCreated { volume, .. } | Event::VolumeUpdated { volume, .. } => {
             changes.push(Awaited::FreeVolume(volume.clone()));
         }
-        Event::AttachmentReleased { volume, .. } => changes.push(Awaited::Attachments(volume.clone())),
+        Event::AttachmentRequested { volume, .. } => changes.extend(csi_attachments_of(state, volume)),
+        Event::AttachmentReleased { volume, .. } => {
+            changes.extend(csi_attachments_of(state, volume));
+            changes.push(Awaited::Attachments(volume.clone()));
+        }
+        Event::StoredRemoved { kind: StoredKind::VolumeAttachment, object } => {
+            changes.extend(state.csi_attachment(object).map(|attachment| Awaited::CsiAttachments(attachment.volume)));
+        }
+        Event::StoredApplied { kind: StoredKind::CSIDriver, .. }
+        | Event::StoredRemoved { kind: StoredKind::CSIDriver, .. } => changes.extend(all_csi_attachments(state)),
+        Event::RollCallEnded { .. } => changes.extend(all_csi_attachments(state).chain([Awaited::Nodes])),
         Event::ClassApplied { class, spec, .. } => note_class(state, class, spec, changes),
         Event::ClassRemoved { class } => changes.push(Awaited::Class(class.clone())),
-        Event::NodeRegistered { .. } | Event::NodeUpdated { .. } => {
+        Event::NodeRegistered { .. } | Event::NodeUpdated { .. } | Event::NodeRemoved { .. } => {
             changes.extend([Awaited::Drivers, Awaited::Nodes]);
         }
         Event::NodeUnreachable { .. }
@@ -151,12 +160,9 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::NodeShutdownEnded { .. }
         | Event::NodeMarked { .. }
         | Event::NodeTainted { .. }
-        | Event::RollCallBegan { .. }
-        | Event::RollCallEnded { .. }
-        | Event::NodeRemoved { .. } => changes.push(Awaited::Nodes),
+        | Event::RollCallBegan { .. } => changes.push(Awaited::Nodes),
         // A volume that gets a claim or a node only takes something away from others.
         Event::PodUnplaced { .. }
-        | Event::AttachmentRequested { .. }
         | Event::VolumeAttached { .. }
         | Event::VolumeStorageKept { .. }
         // Agents wait for these.
@@ -218,26 +224,12 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
     }
 }
 
-fn note_csi(state: &State, event: &Event, changes: &mut Vec<Awaited>) {
-    match event {
-        Event::AttachmentRequested { volume, .. } | Event::AttachmentReleased { volume, .. }
-            if state.volumes.get(volume).is_some_and(|record| record.is_csi()) =>
-        {
-            changes.push(Awaited::CsiAttachments(volume.clone()));
-        }
-        Event::StoredRemoved { kind: StoredKind::VolumeAttachment, object } => {
-            changes.extend(state.csi_attachment(object).map(|attachment| Awaited::CsiAttachments(attachment.volume)));
-        }
-        Event::StoredApplied { kind: StoredKind::CSIDriver, .. }
-        | Event::StoredRemoved { kind: StoredKind::CSIDriver, .. }
-        | Event::RollCallEnded { .. } => {
-            let volumes = state.volumes.iter().filter(|(_, volume)| volume.is_csi());
-            changes.extend(volumes.map(|(name, _)| Awaited::CsiAttachments(name.clone())));
-        }
-        // A claim may have waited for a volume for this node.
-        Event::NodeRemoved { .. } => changes.push(Awaited::Drivers),
-        _ => {}
-    }
+fn csi_attachments_of(state: &State, volume: &VolumeName) -> Option<Awaited> {
+    state.volumes.get(volume)?.is_csi().then(|| Awaited::CsiAttachments(volume.clone()))
+}
+
+fn all_csi_attachments(state: &State) -> impl Iterator<Item = Awaited> {
+    state.volumes.iter().filter(|(_, volume)| volume.is_csi()).map(|(name, _)| Awaited::CsiAttachments(name.clone()))
 }
 
 fn note_set(state: &State, set: &Key, spec: &SetSpec, changes: &mut Vec<Awaited>) {

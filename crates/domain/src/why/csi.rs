@@ -1,13 +1,14 @@
-//! The work that the sidecars of a CSI driver have yet to do.
+//! The work that a CSI driver and its sidecars have yet to do.
 
-use super::{Explanation, Reason};
+use super::{Exit, Explanation, Reason};
 use crate::csi::{ATTACHMENT, PROVISIONER};
 use crate::draft::display_name;
-use crate::id::{ClassName, Key, VolumeName};
-use crate::object::{Claim, Class, VolumePhase};
+use crate::id::{ClassName, Key, NodeName, VolumeName};
+use crate::object::{Claim, Class, Pod, VolumePhase};
 use crate::plan::claim::has_driver;
 use crate::spec::Reclaim;
 use crate::state::State;
+use std::collections::BTreeSet;
 
 /// Why a claim of a class with a CSI driver has no volume.
 pub(super) fn not_provisioned(state: &State, claim: &Claim, name: &ClassName, class: &Class) -> (Reason, String) {
@@ -25,6 +26,25 @@ pub(super) fn not_provisioned(state: &State, claim: &Claim, name: &ClassName, cl
         );
         (Reason::WaitsForProvisioner, why)
     }
+}
+
+/// Completes the explanation of a stopping pod that waits for an unmount. The exit that asserts nothing comes first.
+pub(super) fn explain_unmount(
+    state: &State,
+    key: &Key,
+    pod: &Pod,
+    node: &NodeName,
+    mut why: Explanation,
+) -> Explanation {
+    let mut drivers = BTreeSet::new();
+    for (name, volume) in state.volumes_of(pod).filter(|(_, volume)| volume.is_csi()) {
+        let driver = &volume.spec.driver;
+        why.evidence.push(format!("driver {driver} of volume {name} {}", state.old_writer(volume, node).words));
+        drivers.insert(driver);
+    }
+    why.exits.extend(drivers.into_iter().map(|driver| Exit::RepairDriver(driver.clone(), node.clone())));
+    why.exits.push(Exit::ForceDelete(key.clone()));
+    why
 }
 
 /// Explains a deleted claim that no pod uses, if the state of its volume keeps it.

@@ -1,6 +1,6 @@
 //! Why a pod is as it is.
 
-use super::{Exit, Explanation, Reason, claim, listed, roll_call, seconds, volume, workload};
+use super::{Exit, Explanation, Reason, claim, csi, listed, roll_call, seconds, volume, workload};
 use crate::draft::display_name;
 use crate::driver::REASON_NOT_CLEANED;
 use crate::id::{Key, NodeName};
@@ -9,6 +9,7 @@ use crate::object::{CRASHING, ContainerStatus, Hold, Pod, PodEnd};
 use crate::object_kind::ObjectKind;
 use crate::plan::stateful_set::is_over;
 use crate::state::State;
+use std::collections::BTreeSet;
 
 pub(super) fn explain(state: &State, key: &Key, pod: &Pod) -> Explanation {
     let name = display_name(key);
@@ -32,13 +33,17 @@ pub(super) fn explain(state: &State, key: &Key, pod: &Pod) -> Explanation {
         } else {
             format!("pod {name} is stopping: node {node}{because} has {time} to end it")
         };
-        return Explanation {
+        let stopping = Explanation {
             reason: Reason::Stopping,
             sentence,
             blocking: Some((ObjectKind::Node, Key::cluster_wide(node.as_str()))),
             since_ms: Some(deletion.at_ms),
-            exits: state.awaits_unmount(pod).then(|| Exit::ForceDelete(key.clone())).into_iter().collect(),
             ..Explanation::default()
+        };
+        return if state.awaits_unmount(pod) {
+            csi::explain_unmount(state, key, pod, &node, stopping)
+        } else {
+            stopping
         };
     }
     let Some(binding) = pod.last_binding() else {
@@ -60,8 +65,8 @@ pub(super) fn explain(state: &State, key: &Key, pod: &Pod) -> Explanation {
     if pod.is_ready() {
         return explain_ready(state, key, pod);
     }
-    let claims = pod.claims.iter().map(|used| &used.claim);
-    let unbound = claims.filter(|key| state.claims.get(*key).is_some_and(|claim| claim.volume.is_none()));
+    let claims: BTreeSet<&Key> = pod.claims.iter().map(|used| &used.claim).collect();
+    let unbound = claims.into_iter().filter(|key| state.claims.get(*key).is_some_and(|claim| claim.volume.is_none()));
     Explanation {
         reason: Reason::NotReady,
         sentence: format!("pod {name} is not Ready on node {node}: {}", words_of(pod)),

@@ -2,6 +2,7 @@
 
 use super::{Exit, Explanation, Reason, claim, pod};
 use crate::draft::display_name;
+use crate::driver::REASON_VOLUME_PENDING;
 use crate::id::{Key, Ordinal};
 use crate::images::{CREATING, PULLED, PULLING};
 use crate::object::{COMPLETED, INITIALIZING, Pod, Set};
@@ -11,7 +12,7 @@ use crate::state::State;
 
 /// The reasons of agents for pods that are on their way. All others are failures.
 const PASSING: [&str; 8] =
-    ["", COMPLETED, INITIALIZING, PULLING, CREATING, PULLED, "WaitingForVolume", "EndingLeftovers"];
+    ["", COMPLETED, INITIALIZING, PULLING, CREATING, PULLED, REASON_VOLUME_PENDING, "EndingLeftovers"];
 
 /// A pod that its set wants, and has not made yet.
 pub(super) fn explain_owed_pod(state: &State, key: &Key) -> Option<Explanation> {

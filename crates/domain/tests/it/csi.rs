@@ -10,7 +10,8 @@ use domain::event::Registration;
 use domain::extra::Propagation;
 use domain::id::{Key, VolumeName};
 use domain::object::{Claim, PodStatus, Volume, VolumePhase};
-use domain::spec::{ClaimSpec, ClassSpec, Labels, PodManagement, Resources, SetSpec, VolumeSpec};
+use domain::spec::{AccessModes, ClaimSpec, ClassSpec, Labels, PodManagement, Resources, SetSpec, VolumeSpec};
+use domain::why::Exit;
 use domain::{Command, EventLevel, ObjectKind, Rejection, StoredKind, uid_text};
 use std::sync::Arc;
 
@@ -60,14 +61,18 @@ fn apply_claim(spec: ClaimSpec) -> Command {
     }
 }
 
-fn apply_volume(story: &mut Story, spec: VolumeSpec) {
-    story.change(Command::ApplyVolume {
+fn volume_command(spec: VolumeSpec) -> Command {
+    Command::ApplyVolume {
         volume: "pv".into(),
         spec,
         labels: Labels::new(),
         annotations: Labels::new(),
         drops_claim: false,
-    });
+    }
+}
+
+fn apply_volume(story: &mut Story, spec: VolumeSpec) {
+    story.change(volume_command(spec));
 }
 
 /// The volume that a provisioner would make for the claim.
@@ -124,6 +129,12 @@ fn assigned(story: &Story) -> Arc<AssignedPod> {
     Arc::clone(&all.expect("the node exists").pods[0])
 }
 
+#[track_caller]
+fn assert_waits(story: &Story, reason: &str, part: &str) {
+    let wait = assigned(story).volume_wait.clone().expect("the pod waits");
+    assert!(wait.reason.as_str() == reason && wait.message.contains(part), "{wait:?}");
+}
+
 /// `web-0` is on `n1`, and waits for the attacher.
 fn placed(kept: &[(&str, &str)]) -> Story {
     let mut story = unprovisioned();
@@ -161,9 +172,9 @@ pub(crate) fn detaching() -> Story {
 fn a_node_mounts_a_volume_once_it_is_attached_and_its_secret_exists() {
     let mut story = placed(&[("csi/nodeStageSecretRef", r#"{"name":"key","namespace":"default"}"#)]);
     story.change(write_status(&story, r#"{"attached":false,"attachError":{"message":"no slot"}}"#));
-    assert!(assigned(&story).volume_wait.as_str().ends_with(": no slot"));
+    assert_waits(&story, "FailedAttachVolume", ": no slot");
     attach(&mut story);
-    assert!(assigned(&story).volume_wait.as_str().contains("needs secret default/key"));
+    assert_waits(&story, "FailedMount", "needs secret default/key");
 
     let spec = Arc::new(ConfigSpec { data: [("user".into(), "a".to_owned().into())].into(), ..ConfigSpec::default() });
     story.change(Command::ApplyConfig {
@@ -175,7 +186,7 @@ fn a_node_mounts_a_volume_once_it_is_attached_and_its_secret_exists() {
     });
     let pod = assigned(&story);
     let csi = pod.volumes[0].csi.as_ref().unwrap();
-    assert_eq!(pod.volume_wait.as_str(), "");
+    assert_eq!(pod.volume_wait, None);
     assert_eq!((&csi.publish_context, &csi.stage_secrets), (&labels(&[("device", "sdb")]), &spec.data));
 }
 
@@ -197,12 +208,12 @@ fn only_an_exit_detaches_a_held_volume_and_the_successor_waits_for_the_attacher(
         assert!(why.evidence.concat().contains("is not known to refuse its old writer"), "{why:?}");
 
         exit(&mut story);
-        assert!(assigned(&story).volume_wait.as_str().contains("has not detached volume pv from node n1"));
+        assert_waits(&story, "WaitingForVolume", "has not detached volume pv from node n1");
         detach(&mut story);
         assert!(story.submit(late_write).is_err());
-        assert!(assigned(&story).volume_wait.as_str().contains("has not attached"));
+        assert_waits(&story, "WaitingForVolume", "has not attached");
         attach(&mut story);
-        assert_eq!(assigned(&story).volume_wait.as_str(), "");
+        assert_eq!(assigned(&story).volume_wait, None);
     }
 }
 
@@ -221,9 +232,54 @@ fn a_pod_whose_driver_does_not_unmount_goes_only_by_force() {
         removed_volumes: Vec::new(),
     });
     story.pass(86_400_000);
+    let why = story.why(&object(ObjectKind::Pod, "web-0"));
+    assert_eq!(why.exits, [Exit::RepairDriver(DRIVER.into(), "n1".into()), Exit::ForceDelete(key("web-0"))]);
+    assert!(why.evidence.concat().contains("is not known to refuse its old writer"), "{why:?}");
     assert!(!attachment(&story).is_deleting);
     story.force_delete("web-0");
     assert!(attachment(&story).is_deleting);
+}
+
+#[test]
+fn the_policy_of_a_driver_decides_whether_files_go_to_the_group_of_the_pod() {
+    let once = AccessModes { read_write_once: true, ..AccessModes::default() };
+    let many = AccessModes { read_write_many: true, ..AccessModes::default() };
+    let typed = labels(&[("csi/fsType", r#""ext4""#)]);
+    for (settings, expected) in [
+        ("{}", [true, false, false]),
+        (r#"{"fsGroupPolicy":"ReadWriteOnceWithFSType"}"#, [true, false, false]),
+        (r#"{"fsGroupPolicy":"File"}"#, [true; 3]),
+        (r#"{"fsGroupPolicy":"None"}"#, [false; 3]),
+    ] {
+        let found = [(once, typed.clone()), (once, Labels::new()), (many, typed.clone())].map(|(access, kept)| {
+            let mut story = cluster(ClassSpec::default());
+            let driver = object(ObjectKind::Stored(StoredKind::CSIDriver), DRIVER);
+            story.change(apply_stored(&driver, &format!(r#"{{"spec":{settings}}}"#)));
+            story.change(apply_claim(ClaimSpec { access, ..set(1).claim_templates[0].spec.clone() }));
+            story.apply("web", set(1));
+            let spec = VolumeSpec { kept, ..provisioned(&story) };
+            apply_volume(&mut story, spec);
+            assigned(&story).volumes[0].csi.as_ref().unwrap().takes_fs_group
+        });
+        assert_eq!(found, expected, "{settings}");
+    }
+}
+
+#[test]
+fn a_bound_volume_takes_other_mount_options_but_no_other_source() {
+    let secret = r#"{"name":"key","namespace":"default"}"#;
+    for (path, json, is_accepted) in [
+        ("mountOptions", r#"["noatime"]"#, true),
+        ("csi/controllerExpandSecretRef", secret, true),
+        ("csi/fsType", r#""xfs""#, false),
+        ("csi/volumeAttributes", r#"{"pool":"b"}"#, false),
+        ("csi/nodeStageSecretRef", secret, false),
+        ("csi/controllerPublishSecretRef", secret, false),
+    ] {
+        let mut story = running();
+        let spec = VolumeSpec { kept: labels(&[(path, json)]), ..volume(&story).spec.clone() };
+        assert_eq!(story.submit(volume_command(spec)).is_ok(), is_accepted, "{path}");
+    }
 }
 
 #[test]
@@ -249,7 +305,7 @@ fn a_driver_without_an_attacher_gets_no_attachment() {
     story.apply("web", set(1));
     let spec = provisioned(&story);
     apply_volume(&mut story, spec);
-    assert_eq!(assigned(&story).volume_wait.as_str(), "");
+    assert_eq!(assigned(&story).volume_wait, None);
     assert_eq!(story.draft.state().csi_attachments(&volume(&story)).count(), 0);
 }
 
@@ -282,7 +338,7 @@ fn a_class_that_waits_for_a_pod_provisions_within_its_topologies_and_the_limits_
     let mut story = cluster(ClassSpec { waits_for_consumer: true, kept, ..ClassSpec::default() });
     story.apply("web", SetSpec { policy: PodManagement::Parallel, ..set(2) });
     assert_eq!(claim(&story).selected_node(), Some(node_name("n2")));
-    assert!(assigned(&story).volume_wait.as_str().contains("has no volume"));
+    assert_waits(&story, "WaitingForVolume", "has no volume");
     let why = story.why(&object(ObjectKind::Pod, "web-1")).sentence;
     for reason in ["allowed topologies", "cannot have more volumes", "has no volume driver"] {
         assert!(why.contains(reason), "{why}");

@@ -146,9 +146,9 @@ fn forced(state: &State, key: &Key, pod: &Pod) -> Vec<String> {
         return vec![format!("you assert that pod {name} is dead, and it may still run on node {node}: {storage}")];
     }
     if state.awaits_unmount(pod) {
-        return vec![format!(
-            "pod {name} has ended, and its volumes are detached although node {node} has not unmounted them"
-        )];
+        let detached =
+            format!("pod {name} has ended, and its volumes are detached although node {node} has not unmounted them");
+        return vec![detached, storage];
     }
     let stays = format!("pod {name} stays until node {node} reports its end, or becomes unreachable");
     let later = (!pod.claims.is_empty()).then(|| format!("if {node} becomes unreachable: {storage}"));

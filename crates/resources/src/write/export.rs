@@ -14,6 +14,7 @@ use serde_json::Value;
 impl Planning<'_> {
     /// Removes the differences that only the export has made, if `given` is one.
     pub(super) fn adapt_export(&self, given: &mut Value) {
+        self.protect_restored_volume(given);
         let Write { resource, part, .. } = self.write;
         let has_message = Kinds::built_in().get(&resource.row.kind).is_some() && !resource.is_custom();
         if !has_message || *part != Part::Object || !given["metadata"]["uid"].is_string() {
@@ -29,6 +30,23 @@ impl Planning<'_> {
         {
             let exported = objects::to_json(&record_to_wire(&self.empty, &live.record));
             self.keep_unedited(spec, &exported["spec"], &live.normal["spec"]);
+        }
+    }
+
+    /// With the uid of a former claim, a new volume is released at once, and its provisioner deletes it. That is right only for a
+    /// volume which the provisioner itself has created too late.
+    fn protect_restored_volume(&self, given: &mut Value) {
+        if self.kind != ObjectKind::PersistentVolume || self.live.is_some() {
+            return;
+        }
+        let may_be_provisioned = matches!(self.write.content, Content::Create(..))
+            && given["metadata"]["uid"].as_str().is_none_or(str::is_empty)
+            && self.write.manager.as_deref().is_some_and(|name| !name.starts_with("kubectl"));
+        if !may_be_provisioned
+            && given["spec"]["persistentVolumeReclaimPolicy"] == "Delete"
+            && let Some(Value::Object(claim)) = given.pointer_mut("/spec/claimRef")
+        {
+            claim.remove("uid");
         }
     }
 

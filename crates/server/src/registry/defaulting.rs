@@ -2,7 +2,7 @@
 
 use api::ApiError;
 use api::convert::{claim_onto, drops_claim, volume_onto};
-use domain::id::Revision;
+use domain::id::{Name, Revision};
 use domain::{Command, Rejection, State};
 use std::sync::Arc;
 
@@ -78,6 +78,9 @@ impl Defaulting {
                     read_at = Some(known.meta.modified);
                     *drops = drops_claim(state, known, claim.as_ref(), has_precondition);
                     *spec = volume_onto(known, spec.clone(), *drops);
+                } else {
+                    // No provisioner uses this API, so the uid is that of an export. With it, the volume could be deleted at once.
+                    spec.claim_uid = Name::default();
                 }
             }
             (

@@ -14,7 +14,8 @@ use domain::workload::WorkloadKind;
 use domain::{ObjectKind, Reason, State};
 
 /// Pods that are there, and neither ready nor in the way of anything that is known.
-const REASONS_OF_OUR_OWN: [&str; 4] = ["", "WaitingForVolume", "EndingLeftovers", "StaleFence"];
+const REASONS_OF_OUR_OWN: [&str; 6] =
+    ["", "WaitingForVolume", "FailedAttachVolume", "FailedMount", "EndingLeftovers", "StaleFence"];
 /// How long a node may take to carry out its assignment.
 const SLACK_MS: u64 = 30_000;
 

@@ -1,7 +1,7 @@
 //! Pods with volumes of CSI drivers, and the pods of these drivers.
 
 use super::*;
-use domain::csi::NodeDriver;
+use domain::csi::{NodeDriver, VolumeWait};
 use domain::spec::{Labels, LocalSource, LocalVolume};
 
 fn user() -> AssignedPod {
@@ -33,7 +33,7 @@ fn a_new_driver_is_registered_once_without_a_new_session() {
 fn no_volume_is_mounted_before_the_control_plane_allows_it() {
     let mut agent = Agent::registered();
     let mounts = |out: Vec<Output>| out.iter().any(|output| matches!(output, Output::AttachVolume { .. }));
-    assert!(!mounts(agent.assign(100, &[AssignedPod { volume_wait: "not attached".into(), ..user() }])));
+    assert!(!mounts(agent.assign(100, &[AssignedPod { volume_wait: Some(VolumeWait::unattached("pv")), ..user() }])));
     assert!(mounts(agent.assign(101, &[user()])));
 }
 

@@ -64,3 +64,29 @@ fn the_claim_of_an_ephemeral_volume_gets_its_data_source() {
     cluster.put(&pod).unwrap();
     assert_eq!(cluster.get(&claim)["spec"]["dataSource"], claim["spec"]["dataSource"]);
 }
+
+#[test]
+fn a_late_volume_of_a_provisioner_is_released_and_an_export_is_not() {
+    let create: fn(Value) -> Content = |object| Content::Create(object, 0);
+    let apply: fn(Value) -> Content = |object| Content::Apply { object, force: false };
+    for (manager, content, has_uid, phase) in [
+        ("csi-provisioner", create, false, "Released"),
+        ("restore", create, true, "Available"),
+        ("restore", apply, false, "Available"),
+        ("kubectl-create", create, false, "Available"),
+    ] {
+        let mut cluster = with_class();
+        cluster.put(&claim()).unwrap();
+        let uid = cluster.get(&claim())["metadata"]["uid"].clone();
+        cluster.submit(Command::DeleteClaim { claim: Key::new("default", "one-data") });
+        let mut volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "pv"},
+            "spec": {"storageClassName": "disk", "accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"},
+                "persistentVolumeReclaimPolicy": "Delete", "claimRef": {"namespace": "default", "name": "one-data", "uid": uid},
+                "csi": {"driver": "disk.example.com", "volumeHandle": "a"}}});
+        if has_uid {
+            volume["metadata"]["uid"] = uid;
+        }
+        cluster.write_as(Some(manager), &volume, content(volume.clone())).unwrap();
+        assert_eq!(cluster.get(&volume)["status"]["phase"], phase, "{manager}");
+    }
+}
