@@ -71,7 +71,7 @@ setup:
     -e 'create database t; create table t.kv (k int primary key, v int); insert into t.kv values (1, null)'
 - {do: exec db-2 -- mariadb -uroot --socket=/tmp/db.sock -e 'select k from t.kv', prints: '1', retry: 30s}
 load:
-- {name: keys, model: register, keys: 1, in: pods -l app=db, clients: 2, every: 50ms, timeout: 5s, operations: [read, write], run: /usr/bin/python3 /client/client.py}
+- {name: keys, model: register, keys: 1, in: pods -l app=db, clients: 2, every: 5ms, timeout: 5s, operations: [read, write], run: /usr/bin/python3 /client/client.py}
 steps:
 - {at: 2s, do: fault cpu pod/db-2 10% --for 25s}
 expect:
