@@ -54,9 +54,7 @@ fn agents_that_restart_during_a_rolling_update_lose_nothing_and_leave_nothing() 
     for (pod, uid) in PODS.iter().zip(&former) {
         cluster.wait_written(&format!("data-{pod}"), uid);
     }
-    // The `sleep` of a writer comes and goes, and has the name of its shell at first.
-    let lasts = |pid: &i32| std::fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name != "sleep\n");
-    let count = || procs::of_directory(&cluster.path("")).into_iter().filter(lasts).count();
+    let count = || procs::of_directory(&cluster.path("")).len();
     let processes = count();
     cluster.ok(&["rollout", "restart", "sts/web"]);
     for node in ["n1", "n2", "n3", "n1", "n2", "n3"] {
@@ -71,5 +69,5 @@ fn agents_that_restart_during_a_rolling_update_lose_nothing_and_leave_nothing() 
         cluster.wait_written(&claim, &cluster.uid(pod));
         assert!(cluster.written(&claim).contains(former), "{pod} has the data of its predecessor");
     }
-    cluster.wait("only the processes of the new pods are left", || count() <= processes);
+    cluster.wait("only the processes of the new pods are left", || count() == processes);
 }

@@ -59,7 +59,5 @@ fn a_broken_manifest_is_refused_whole_and_its_faults_are_named() {
     let file = cluster.file("unmounted.yaml", &format!("{GOOD}---\n{unmounted}"));
     let said = cluster.refused(&["apply", "-f", &file.display().to_string()]);
     assert!(said.contains("unmounted.yaml:") && said.contains("volumeMounts[0].name"), "{said}");
-    // The node may have missed its lease meanwhile.
-    let events = cluster.events_since(before);
-    assert!(events.iter().all(|event| event.event.starts_with("Node")), "nothing was applied: {events:#?}");
+    assert_eq!(cluster.revision(), before, "nothing was applied");
 }

@@ -58,7 +58,5 @@ fn acknowledged_changes_survive_kill_9_of_each_server_and_none_is_applied_twice(
     // A repeated request is answered as the first time, also by servers that have all been started anew since.
     let revision = cluster.revision();
     cluster.ok(&["scale", "statefulset", "loop", "--replicas=2", "--request-id=scale-2"]);
-    // Nodes may still be coming back.
-    let events = cluster.events_since(revision);
-    assert!(events.iter().all(|event| event.name != "loop"), "{events:#?}");
+    assert_eq!(cluster.revision(), revision);
 }

@@ -224,10 +224,8 @@ fn sessions_go_on_while_another_server_takes_the_lead() {
     let mut consoles = [start(leader), start(others[0]), start(others[1])];
     consoles.iter().for_each(|console| console.expect("started"));
     for next in others.into_iter().chain([leader]) {
-        // An election may come in between.
-        cluster.wait(&format!("{next} leads"), || {
-            cluster.run(&["member", "transfer-leader", next]).code == Some(0) && cluster.leader().0 == next
-        });
+        cluster.ok(&["member", "transfer-leader", next]);
+        assert_eq!(cluster.leader().0, next);
         for console in &mut consoles {
             console.press(&format!("under-{next}\r"));
             console.expect(&format!("got under-{next}\r\n"));

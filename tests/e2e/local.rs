@@ -210,7 +210,7 @@ fn a_foreground_cluster_suggests_commands_that_work_and_reports_holds_and_faults
     let suggested: Vec<&str> = said.iter().filter_map(|line| line.strip_prefix("  holdfast ")).collect();
     let [get, forward, partition] = suggested.as_slice() else { panic!("{said:#?}") };
     assert_eq!((*get, *partition), ("get pods", "fault partition n1"));
-    cluster.wait("the pod is listed as ready", || cluster.ok(&["get", "pods"]).contains("web-0   1/1"));
+    assert!(cluster.ok(&["get", "pods"]).contains("web-0   1/1"));
     let forward: Vec<&str> = forward.split(' ').collect();
     let ["port-forward", "pod/web-0", ports] = forward.as_slice() else { panic!("{forward:?}") };
     let port = ports.strip_suffix(":18475").expect("the port of the pod");
@@ -231,11 +231,6 @@ fn a_foreground_cluster_suggests_commands_that_work_and_reports_holds_and_faults
         let count = || reported().lines().filter(|reported| *reported == line).count();
         cluster.wait(&format!("{line:?} is reported"), || count() == 1);
     };
-    // With the short lease, a busy machine adds holds of its own.
-    let expect_hold = |line: &str| {
-        let is_last = || reported().lines().rfind(|reported| reported.contains("held")) == Some(line);
-        cluster.wait(&format!("{line:?} is reported"), is_last);
-    };
     // Whichever server the reports come from: another one goes on with them.
     let (leader, _) = cluster.leader();
     cluster.ok(&["fault", "kill", leader]);
@@ -243,18 +238,17 @@ fn a_foreground_cluster_suggests_commands_that_work_and_reports_holds_and_faults
     let node = cluster.node_of("web-0");
     cluster.ok(&["fault", "partition", &node]);
     expect(&format!("{node} is partitioned"));
-    expect_hold(&format!("pod web-0 is held: node {node} is unreachable"));
+    expect(&format!("pod web-0 is held: node {node} is unreachable"));
     cluster.ok(&["fault", "heal"]);
     expect(&format!("{node} is no longer partitioned"));
-    expect_hold(&format!("pod web-0 is no longer held: node {node} is back"));
+    expect(&format!("pod web-0 is no longer held: node {node} is back"));
     cluster.ok(&["fault", "restart", leader]);
     expect(&format!("{leader} is started again"));
-    let holds = cluster.events().iter().filter(|event| event.what() == ("PodHeld", "web-0")).count();
     signal(i32::try_from(child.id()).expect("a process number fits"), Signal::INT);
     assert_eq!(child.wait_in_time().expect("it ends").code(), Some(0));
     let reported = reported();
     assert!(reported.ends_with("stopping the cluster\nthe cluster is stopped; its data is kept\n"), "{reported}");
-    assert!(reported.matches("held").count() <= 2 * holds, "a node that is stopped is no news: {reported}");
+    assert_eq!(reported.matches("held").count(), 2, "a node that is stopped is no news: {reported}");
 }
 
 #[test]

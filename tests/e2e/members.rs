@@ -70,9 +70,7 @@ fn three_servers_become_five_lose_two_replace_one_and_are_three_again() {
     wait_same_digest(&cluster, &five);
 
     // Shrink, the one that leads among them.
-    if leader(&cluster) != "s4" {
-        cluster.ok(&["member", "transfer-leader", "s4"]);
-    }
+    assert_eq!(leader(&cluster), "s4");
     cluster.ok(&["member", "remove", "s4", "s1"]);
     let three = servers(&cluster);
     assert_eq!(three, ["s3", "s5", "s6"]);

@@ -116,9 +116,9 @@ fn the_successor_of_a_force_deleted_pod_shows_it_under_another_name() {
     assert_eq!(former(), Some(json!(pod)));
     shows(&cluster, &format!("why pod/{next}"), &format!("pod {pod}, may still run on node {node}"));
     shows(&cluster, "why deploy/db", "both copies may write to volume");
-    cluster.wait("the check finds two copies", || run(&cluster, "status --check --fail-on-two-copies").code == Some(6));
+    assert_eq!(run(&cluster, "status --check --fail-on-two-copies").code, Some(6));
 
     ok(&cluster, "fault heal");
     cluster.wait("the former copy has ended", || former().is_none());
-    cluster.wait("the check passes", || run(&cluster, "status --check --fail-on-two-copies").code == Some(0));
+    assert_eq!(run(&cluster, "status --check --fail-on-two-copies").code, Some(0));
 }
