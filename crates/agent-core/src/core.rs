@@ -29,6 +29,10 @@ pub const SHUTDOWN_REPORT_MS_MAX: u64 = 5_000;
 /// The ledger is saved at most so often only because the control plane has a newer state.
 const SEEN_SAVE_MS: u64 = 300_000;
 
+/// How long a new node waits for its first registration at a server that has answered. It does not know the size of the cluster yet,
+/// and thousands of agents may be ahead of it. If they all gave up and connected again, none would get through.
+const FIRST_REGISTRATION_MS_MAX: u64 = 15_000;
+
 /// The control logic of an agent.
 #[derive(Clone, Debug)]
 pub struct AgentCore {
@@ -42,6 +46,8 @@ pub struct AgentCore {
     lookout: Lookout,
     /// The time between two heartbeats: the configured one, or a longer one that the leader has asked for.
     heartbeat_ms: u64,
+    /// The present session does not time out before this time.
+    waits_until_ms: u64,
     /// The pods that the last registration listed as running. The control plane waits for the end of those that are not
     /// assigned.
     registered_pods: BTreeSet<Uid>,
@@ -134,6 +140,7 @@ impl AgentCore {
         Self {
             heartbeat_ms: config.heartbeat_ms,
             lookout: Lookout::GivenUp,
+            waits_until_ms: 0,
             config,
             ledger: Arc::new(ledger),
             pods,
@@ -151,10 +158,23 @@ impl AgentCore {
     /// Processes an input, and returns the outputs in the order in which they must be executed.
     #[must_use]
     pub fn step(&mut self, now_ms: u64, input: Input) -> Vec<Output> {
+        self.step_before(now_ms, input, None)
+    }
+
+    /// The same, for a caller that will process `next` at once. Inputs about different pods then share one report, which is one
+    /// change for the servers. Two inputs about one pod do not, so that the servers see both states.
+    #[must_use]
+    pub fn step_before(&mut self, now_ms: u64, input: Input, next: Option<&Input>) -> Vec<Output> {
         let mut out = Vec::new();
         match input {
             Input::Tick => {}
-            Input::SessionOpened => self.session = SessionState::Open,
+            Input::SessionOpened => {
+                self.session = SessionState::Open;
+                self.waits_until_ms = 0;
+            }
+            // A known node has a lease, which would expire while it waits at a server whose disk hangs.
+            Input::ServerAnswered if self.ledger.incarnation != Incarnation::default() => {}
+            Input::ServerAnswered => self.waits_until_ms = now_ms + FIRST_REGISTRATION_MS_MAX,
             Input::SessionClosed => self.session = SessionState::Closed,
             Input::Receiving => {
                 if let SessionState::Registering { last_message_at_ms }
@@ -173,28 +193,15 @@ impl AgentCore {
                 registration.labels = labels;
             }
             Input::PodCleaned { uid } => self.on_pod_cleaned(now_ms, uid),
-            Input::AttachDone { uid, .. }
-            | Input::Mounted { uid, .. }
-            | Input::MountLost { uid, .. }
-            | Input::Unmounted { uid, .. }
-            | Input::VolumePlaced { uid, .. }
-            | Input::VolumeMeasured { uid, .. }
-            | Input::ContainerStarted { uid, .. }
-            | Input::StartFailed { uid, .. }
-            | Input::PullReported { uid, .. }
-            | Input::ImageArrived { uid, .. }
-            | Input::ContainerExited { uid, .. }
-            | Input::ProbeDone { uid, .. }
-            | Input::HookDone { uid, .. }
-            | Input::PodReleased { uid }
-            | Input::CleanFailed { uid, .. } => {
-                if let Some(pod) = self.pods.wake(uid) {
+            _ => {
+                if let Some(pod) = input.pod().and_then(|uid| self.pods.wake(uid)) {
                     pod.on_change(now_ms, input);
                 }
             }
         }
         self.advance(now_ms, &mut out);
-        self.update_session(now_ms, &mut out);
+        let delays_report = next.and_then(Input::pod).is_some_and(|uid| !self.outbox.has_unsent(uid));
+        self.update_session(now_ms, delays_report, &mut out);
         self.lookout.advance(now_ms, self.heartbeat_ms, &mut out);
         self.end_if_shut_down(now_ms, &mut out);
         self.stepped_at_ms = now_ms;
@@ -260,6 +267,7 @@ impl AgentCore {
             Arc::make_mut(&mut self.ledger).incarnation = incarnation;
             self.save_ledger(out);
         }
+        self.waits_until_ms = 0;
         self.outbox.on_session();
         self.lookout.end(Lookout::Answered, out);
         self.session = SessionState::Registered { last_message_at_ms: now_ms, heartbeat_at_ms: now_ms, assigned: None };
@@ -517,7 +525,7 @@ impl AgentCore {
         }
     }
 
-    fn update_session(&mut self, now_ms: u64, out: &mut Vec<Output>) {
+    fn update_session(&mut self, now_ms: u64, delays_report: bool, out: &mut Vec<Output>) {
         let is_assigned = matches!(self.session, SessionState::Registered { assigned: Some(_), .. });
         if self.session == SessionState::Open && self.is_former_boot_over()
             || is_assigned && self.is_registration_outdated
@@ -538,7 +546,9 @@ impl AgentCore {
                     let heartbeat_at_ms = now_ms + self.heartbeat_ms.max(1);
                     self.session = SessionState::Registered { last_message_at_ms, heartbeat_at_ms, assigned };
                 }
-                out.extend(self.outbox.take_due(now_ms, self.ledger.incarnation).map(Output::Send));
+                if !delays_report {
+                    out.extend(self.outbox.take_due(now_ms, self.ledger.incarnation).map(Output::Send));
+                }
                 self.close_if_silent(now_ms, last_message_at_ms, out);
             }
         }
@@ -605,8 +615,8 @@ impl AgentCore {
             || is_on(Mutant::FormerBootResumed)
     }
 
-    const fn times_out_at_ms(&self, last_message_at_ms: u64) -> u64 {
-        last_message_at_ms + silence_ms_max(self.heartbeat_ms)
+    fn times_out_at_ms(&self, last_message_at_ms: u64) -> u64 {
+        self.waits_until_ms.max(last_message_at_ms + silence_ms_max(self.heartbeat_ms))
     }
 
     fn close_if_silent(&mut self, now_ms: u64, last_message_at_ms: u64, out: &mut Vec<Output>) {

@@ -187,6 +187,8 @@ pub enum Input {
     Tick,
     /// The connection to a server is open.
     SessionOpened,
+    /// The server of this session has answered a first call, so it runs. The registration is on its way from now on.
+    ServerAnswered,
     /// The connection has ended.
     SessionClosed,
     /// A long message of the server is arriving. That counts as a sign of life.
@@ -233,6 +235,39 @@ pub enum Input {
     DriversChanged { drivers: Vec<NodeDriver>, labels: Labels },
     /// The result of [`Output::RemoveVolume`].
     VolumeRemoved { volume: VolumeName, result: Result<(), Failure> },
+}
+
+impl Input {
+    /// The pod that this input is about.
+    pub(crate) const fn pod(&self) -> Option<Uid> {
+        match self {
+            Self::AttachDone { uid, .. }
+            | Self::Mounted { uid, .. }
+            | Self::MountLost { uid, .. }
+            | Self::Unmounted { uid, .. }
+            | Self::VolumePlaced { uid, .. }
+            | Self::VolumeMeasured { uid, .. }
+            | Self::ContainerStarted { uid, .. }
+            | Self::StartFailed { uid, .. }
+            | Self::PullReported { uid, .. }
+            | Self::ImageArrived { uid, .. }
+            | Self::ContainerExited { uid, .. }
+            | Self::ProbeDone { uid, .. }
+            | Self::HookDone { uid, .. }
+            | Self::PodReleased { uid }
+            | Self::CleanFailed { uid, .. }
+            | Self::PodCleaned { uid } => Some(*uid),
+            Self::Tick
+            | Self::SessionOpened
+            | Self::ServerAnswered
+            | Self::SessionClosed
+            | Self::Receiving
+            | Self::ShutDown { .. }
+            | Self::FromServer(_)
+            | Self::VolumeRemoved { .. }
+            | Self::DriversChanged { .. } => None,
+        }
+    }
 }
 
 /// Every effect that an agent has. The shell executes the outputs in order; actions for one pod must also start in

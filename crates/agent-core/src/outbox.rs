@@ -9,6 +9,9 @@ use std::collections::BTreeMap;
 /// The time after which an unacknowledged report is sent again.
 pub const RESEND_AFTER_MS: u64 = 2_000;
 
+/// So many reports with the same content are remembered: the first one, and the latest ones.
+const NUMBERS_MAX: usize = 16;
+
 /// The content of all unacknowledged reports.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outbox {
@@ -25,11 +28,11 @@ struct Item<T> {
     sent: Option<Sent>,
 }
 
-/// The numbers of the reports with this content: an acknowledgement of any of them is enough.
-#[derive(Clone, Copy, Debug)]
+/// The numbers of the reports with this content: an acknowledgement of any of them is enough. The reports between them
+/// lack it, and an overloaded leader may drop any report.
+#[derive(Clone, Debug, Default)]
 struct Sent {
-    first: u64,
-    last: u64,
+    numbers: Vec<u64>,
     at_ms: u64,
 }
 
@@ -39,16 +42,20 @@ impl<T> Item<T> {
     }
 
     fn is_due(&self, now_ms: u64) -> bool {
-        self.sent.is_none_or(|sent| sent.at_ms + RESEND_AFTER_MS <= now_ms)
+        self.sent.as_ref().is_none_or(|sent| sent.at_ms + RESEND_AFTER_MS <= now_ms)
     }
 
     fn is_acked_by(&self, number: u64) -> bool {
-        self.sent.is_some_and(|sent| sent.first <= number && number <= sent.last)
+        self.sent.as_ref().is_some_and(|sent| sent.numbers.contains(&number))
     }
 
     fn sent_in(&mut self, number: u64, now_ms: u64) {
-        let first = self.sent.map_or(number, |sent| sent.first);
-        self.sent = Some(Sent { first, last: number, at_ms: now_ms });
+        let sent = self.sent.get_or_insert_default();
+        if sent.numbers.len() == NUMBERS_MAX {
+            sent.numbers.remove(1);
+        }
+        sent.numbers.push(number);
+        sent.at_ms = now_ms;
     }
 }
 
@@ -56,6 +63,11 @@ impl Outbox {
     /// Adds a report about a pod, which replaces any older one.
     pub(crate) fn put_pod(&mut self, report: PodReport) {
         self.pods.insert(report.uid, Item::new(report));
+    }
+
+    /// Whether a report about this pod waits to be sent for the first time.
+    pub(crate) fn has_unsent(&self, uid: Uid) -> bool {
+        self.pods.get(&uid).is_some_and(|item| item.sent.is_none())
     }
 
     /// Drops the report about a pod that is no longer assigned; returns whether there was one.
@@ -107,9 +119,9 @@ impl Outbox {
 
     /// When the next report is due.
     pub(crate) fn next_at_ms(&self) -> Option<u64> {
-        let pods = self.pods.values().map(|item| item.sent);
-        let ended = self.ended.values().map(|item| item.sent);
-        let removed = self.removed_volumes.values().map(|item| item.sent);
+        let pods = self.pods.values().map(|item| item.sent.as_ref());
+        let ended = self.ended.values().map(|item| item.sent.as_ref());
+        let removed = self.removed_volumes.values().map(|item| item.sent.as_ref());
         pods.chain(ended).chain(removed).map(|sent| sent.map_or(0, |sent| sent.at_ms + RESEND_AFTER_MS)).min()
     }
 }
@@ -126,4 +138,29 @@ fn take<K: Ord, T, R>(
         due.push(content(key, &item.content));
     }
     due
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_report_that_had_the_content_acknowledges_it() {
+        let mut outbox = Outbox::default();
+        let send = |outbox: &mut Outbox, now_ms| assert!(outbox.take_due(now_ms, Incarnation(1)).is_some());
+        outbox.put_ended(Uid(7));
+        send(&mut outbox, 0);
+        outbox.put_ended(Uid(8));
+        send(&mut outbox, 1);
+        send(&mut outbox, RESEND_AFTER_MS);
+        outbox.on_acked(2);
+        assert!(outbox.ended.keys().eq([&Uid(7)]), "reports 1 and 3 may be lost");
+
+        (2..100).for_each(|round| send(&mut outbox, round * RESEND_AFTER_MS));
+        for number in [1, outbox.number - 1] {
+            let mut acked = outbox.clone();
+            acked.on_acked(number);
+            assert_eq!(acked.next_at_ms(), None, "report {number}");
+        }
+    }
 }

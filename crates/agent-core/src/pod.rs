@@ -307,6 +307,7 @@ impl Pod {
             }
             Input::Tick
             | Input::SessionOpened
+            | Input::ServerAnswered
             | Input::SessionClosed
             | Input::Receiving
             | Input::ShutDown { .. }

@@ -51,6 +51,8 @@ use crate::volume::VolumeHandle;
 
 /// If this many inputs are waiting, the tasks of the pods wait for the core.
 pub(crate) const INPUTS_MAX: usize = 1_024;
+/// At most this many waiting inputs share one report.
+const REPORT_INPUTS_MAX: usize = 64;
 /// If this many messages are waiting, the session waits for the core.
 const SESSION_EVENTS_MAX: usize = 64;
 /// The size of a file in the journal of the ledger.
@@ -323,10 +325,10 @@ impl<R: Runtime> Node<R> {
     ) -> Result<(), AgentError> {
         let (mut leave, mut going_down) = (std::pin::pin!(leave), std::pin::pin!(going_down));
         let mut is_going_down = false;
-        self.step(Input::Tick).await?;
+        self.step(Input::Tick, None).await?;
         while !self.is_over {
             let next_tick = self.core.next_tick_at_ms().map(|at_ms| self.started + Duration::from_millis(at_ms));
-            let input = tokio::select! {
+            let mut input = tokio::select! {
                 biased;
                 () = &mut leave => return Ok(()),
                 grace_ms = &mut going_down, if !is_going_down => {
@@ -340,7 +342,11 @@ impl<R: Runtime> Node<R> {
                     Input::Tick
                 }
             };
-            self.step(input).await?;
+            for next in std::iter::from_fn(|| inbox.try_recv().ok()).take(REPORT_INPUTS_MAX - 1) {
+                self.step(input, Some(&next)).await?;
+                input = next;
+            }
+            self.step(input, None).await?;
         }
         tracing::info!("the node is shut down");
         Ok(())
@@ -356,6 +362,7 @@ impl<R: Runtime> Node<R> {
                 log_received(&message);
                 Input::FromServer(*message)
             }
+            SessionEvent::Answered => Input::ServerAnswered,
             SessionEvent::Receiving => Input::Receiving,
             SessionEvent::Closed => {
                 self.session = None;
@@ -364,13 +371,13 @@ impl<R: Runtime> Node<R> {
         }
     }
 
-    async fn step(&mut self, input: Input) -> Result<(), AgentError> {
+    async fn step(&mut self, input: Input, next: Option<&Input>) -> Result<(), AgentError> {
         if let Input::PodCleaned { uid } = input {
             self.pods.forget(uid);
         }
         let now_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.monitor.before_step(&input);
-        for output in self.core.step(now_ms, input) {
+        for output in self.core.step_before(now_ms, input, next) {
             self.monitor.on_output(&output);
             self.execute(output).await?;
         }

@@ -767,6 +767,66 @@ fn a_silent_server_is_left() {
 }
 
 #[test]
+fn only_the_first_registration_waits_long_and_only_for_a_server_that_has_answered() {
+    let wait_ms = |agent: &mut Agent, has_answered| {
+        agent.step(Input::SessionOpened);
+        if has_answered {
+            agent.step(Input::ServerAnswered);
+        }
+        let is_close = |output: &Output| matches!(output, Output::CloseSession { .. });
+        (1_000..60_000).step_by(1_000).find(|_| agent.after(1_000).iter().any(is_close))
+    };
+    let mut agent = Agent::new("b1", Ledger::default(), Vec::new());
+    assert_eq!(wait_ms(&mut agent, true), Some(15_000));
+    agent.step(Input::SessionOpened);
+    agent.step(Input::ServerAnswered);
+    agent.step(Input::SessionClosed);
+    assert_eq!(wait_ms(&mut agent, false), Some(3_000));
+    let mut restarted = Agent::new("b1", Ledger { incarnation: Incarnation(1), ..ledger("b1", 0, &[]) }, Vec::new());
+    assert_eq!(wait_ms(&mut restarted, true), Some(3_000));
+}
+
+#[test]
+fn an_interval_that_comes_before_the_registration_counts_for_the_first_heartbeat() {
+    let mut agent = Agent::new("b1", ledger("b1", 0, &[]), Vec::new());
+    agent.step(Input::SessionOpened);
+    agent.hear(ToAgent::HeartbeatAcked { sent_at_ms: 0, seen: Default::default(), heartbeat_ms: 10_000 });
+    assert_eq!(agent.hear(ToAgent::Registered { incarnation: Incarnation(1) }), [heartbeat(1_000)]);
+    assert_eq!(agent.core.next_tick_at_ms(), Some(6_000), "the other servers are asked after half an interval");
+}
+
+#[test]
+fn waiting_inputs_share_a_report_unless_they_are_about_one_pod() {
+    let mut agent = Agent::registered();
+    agent.assign(5, &[web(7, 0), AssignedPod { pod: Key::new("default", "web-1"), ..web(8, 0) }]);
+    let started = |uid| Input::ContainerStarted {
+        uid: Uid(uid),
+        container: "main".into(),
+        pid: 41,
+        runs: String::new(),
+        started_at_ms: 1,
+    };
+    let exited = Input::ContainerExited {
+        uid: Uid(7),
+        container: "main".into(),
+        code: 1,
+        message: String::new(),
+        is_out_of_memory: false,
+    };
+    let mut reported = |input, next: Option<&Input>| -> Vec<u64> {
+        let pods = agent.core.step_before(agent.now_ms, input, next).into_iter().flat_map(|output| match output {
+            Output::Send(FromAgent::Report { pods, .. }) => pods,
+            _ => Vec::new(),
+        });
+        pods.map(|pod| pod.uid.0).collect()
+    };
+    assert!(reported(started(7), Some(&started(8))).is_empty());
+    assert_eq!(reported(started(8), Some(&exited)), [7, 8]);
+    assert!(reported(exited, None).is_empty(), "an immediate restart is reported when it is done");
+    assert_eq!(reported(started(7), None), [7]);
+}
+
+#[test]
 fn a_redirect_closes_the_session() {
     let mut agent = Agent::registered();
     let out = agent.hear(ToAgent::Redirect { leader: Some(2) });

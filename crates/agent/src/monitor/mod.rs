@@ -159,7 +159,10 @@ impl Observed {
                 "the leader has stopped answering".clone_into(&mut self.failure);
             }
             Input::FromServer(ToAgent::HeartbeatAcked { heartbeat_ms, .. }) => {
-                self.counts.missed_heartbeats += self.pulse.beat(now, Duration::from_millis(self.heartbeat_ms));
+                // Before the registration, it only names the interval.
+                if self.is_registered {
+                    self.counts.missed_heartbeats += self.pulse.beat(now, Duration::from_millis(self.heartbeat_ms));
+                }
                 self.heartbeat_ms = self.configured_heartbeat_ms.max(*heartbeat_ms);
             }
             Input::SessionClosed => self.is_registered = false,

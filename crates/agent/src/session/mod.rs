@@ -44,6 +44,8 @@ const FRAME_BYTES_MAX: usize = 1 << 30;
 pub(crate) enum SessionEvent {
     /// The connection is open. Messages sent with this [`Session`] go to this server only.
     Opened(Session),
+    /// The server has answered the first call on the connection.
+    Answered,
     /// The server sent a message.
     Received(Box<ToAgent>),
     /// A long message is arriving, and the next ones wait behind it.
@@ -191,7 +193,11 @@ async fn run_session(
         registered.notify_one();
     };
     let receiving_messages = async {
-        match membership.ask(channel.clone(), address).await {
+        let asked = membership.ask(channel.clone(), address).await;
+        if asked.is_ok() && events.send(SessionEvent::Answered).await.is_err() {
+            return;
+        }
+        match asked {
             Ok(receiving_servers) => tokio::select! {
                 biased;
                 status = receiving_servers => log_status("the session broke", &status),

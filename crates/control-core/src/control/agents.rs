@@ -110,6 +110,14 @@ impl Control {
         if let Some(former) = self.sessions.register(session, node, incarnation) {
             self.close(former);
         }
+        if let Some(heartbeat_ms) = self.slower_heartbeat_ms() {
+            // Otherwise the agent would expect its first answer as soon as in a small cluster, and then connect to all servers.
+            // After the registration, it would take this for the answer to its first heartbeat.
+            self.send_to_agent(
+                session,
+                ToAgent::HeartbeatAcked { sent_at_ms: 0, seen: self.state.seen(), heartbeat_ms },
+            );
+        }
         self.send_to_agent(session, ToAgent::Registered { incarnation });
         self.touched.note_node(node);
     }

@@ -14,6 +14,11 @@ impl Control {
         Timing::of(&self.config, self.state.nodes.len().max(self.sessions.len()))
     }
 
+    /// The interval of heartbeats, if the cluster is too large for the configured one.
+    pub(super) fn slower_heartbeat_ms(&self) -> Option<u64> {
+        Some(self.timing().heartbeat_ms).filter(|ms| self.config.heartbeat_ms < *ms)
+    }
+
     pub(super) fn renew_lease(&mut self, node: &NodeName) {
         let timing = self.timing();
         if let Some(leader) = &mut self.leader {
@@ -28,8 +33,7 @@ impl Control {
         } else {
             self.heartbeats.forget(node);
         }
-        let slower_ms = Some(self.timing().heartbeat_ms).filter(|ms| self.config.heartbeat_ms < *ms);
-        let waiter = Waiter::Heartbeat { session, sent_at_ms, heartbeat_ms: slower_ms.unwrap_or(0) };
+        let waiter = Waiter::Heartbeat { session, sent_at_ms, heartbeat_ms: self.slower_heartbeat_ms().unwrap_or(0) };
         self.answer_confirmed(waiter, Ok(Reply { revision: self.state.revision, changed: false }));
     }
 

@@ -46,7 +46,7 @@ impl Leader {
         leader
     }
 
-    pub(crate) fn register(&mut self, session: u64, node: &str, pods_max: u32) {
+    pub(crate) fn register(&mut self, session: u64, node: &str, pods_max: u32) -> Vec<Output> {
         let registration = Registration {
             boot_id: "b1".into(),
             machine_id: node.into(),
@@ -56,7 +56,7 @@ impl Leader {
         };
         self.step(Input::AgentOpened { session, caller: AgentCaller::default() });
         let frame = FromAgent::Register { node: node.into(), registration, running: Vec::new(), takes_changes: true };
-        self.step(Input::AgentFrame { session, frame });
+        self.step(Input::AgentFrame { session, frame })
     }
 
     pub(crate) fn pods_on(&self, node: &str) -> usize {
@@ -88,7 +88,7 @@ impl Leader {
         said.collect()
     }
 
-    fn step(&mut self, input: Input) -> Vec<Output> {
+    pub(crate) fn step(&mut self, input: Input) -> Vec<Output> {
         self.now_ms += TICK_MS;
         self.control.step(self.now_ms, self.now_ms, vec![input])
     }

@@ -6,6 +6,7 @@ mod leader;
 
 use allocation_counter::{AllocationInfo, measure};
 use control_core::testing::{TestCluster, request, set_of};
+use control_core::{AgentCaller, Input, Output};
 use domain::agent::ToAgent;
 use domain::config::{ConfigKind, ConfigRef, ConfigSpec};
 use domain::id::Key;
@@ -180,4 +181,20 @@ fn pods_that_found_no_room_go_at_once_however_many_others_wait() {
     submit(Command::DeleteSet { set: set.clone(), orphan: false });
     assert_eq!(draft.state().pods_named_by(&set).count(), 0);
     assert_eq!(draft.state().pods.len(), 2_000);
+}
+
+#[test]
+fn an_agent_of_a_large_cluster_learns_its_interval_with_its_registration() {
+    let interval_ms = |outputs: Vec<Output>| {
+        outputs.into_iter().find_map(|output| match output {
+            Output::ToAgent { frame: ToAgent::HeartbeatAcked { heartbeat_ms, .. }, .. } => Some(heartbeat_ms),
+            _ => None,
+        })
+    };
+    let mut leader = Leader::new();
+    assert_eq!(interval_ms(leader.register(3, "third", 1)), None);
+    for session in 4..1_000 {
+        leader.step(Input::AgentOpened { session, caller: AgentCaller::default() });
+    }
+    assert_eq!(interval_ms(leader.register(1_000, "last", 1)), Some(2_000));
 }
