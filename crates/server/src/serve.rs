@@ -13,8 +13,9 @@ use crate::cluster::joining::JoiningService;
 use crate::cluster::membership;
 use crate::cluster::peers;
 use crate::cluster::peers::{Channels, PeerService};
-use crate::engine::core::{Core, CoreMessage, INPUTS_MAX, Latest};
+use crate::engine::core::{Core, CoreMessage, Latest};
 use crate::engine::forward::Forward;
+use crate::engine::queues::Inbox;
 use crate::engine::{Engine, Opened};
 use crate::grpc::envelope::Enveloped;
 use crate::grpc::{self, Api};
@@ -74,9 +75,8 @@ fn serve_boxed(
         let listener =
             listen(config.listen).await.map_err(|source| ServerError::Listen { address: config.listen, source })?;
 
-        let (commands, waiting) = mpsc::channel(INPUTS_MAX);
         let latest = opened.as_ref().map_or_else(Latest::default, Opened::latest);
-        let core = Core::new(commands, latest, batches);
+        let (core, waiting) = Core::new(latest, batches);
         let guard = Guard::new(&config, authority, core.clone());
         let tokens = OwnTokens::new(config.id, core.clone(), guard.clone());
         let channels = Channels::new(Addresses::new(&config), tokens);
@@ -113,7 +113,7 @@ async fn run_core(
     opened: Option<Opened>,
     channels: Channels,
     core: Core,
-    mut messages: mpsc::Receiver<CoreMessage>,
+    mut messages: Inbox,
 ) -> Result<(), ServerError> {
     let mut early = None;
     let opened = match opened {

@@ -6,7 +6,7 @@ use crate::access::own_tokens::OwnTokens;
 use crate::agents::tunnels::Tunnels;
 use crate::cluster::addresses::Addresses;
 use crate::cluster::peers::Channels;
-use crate::engine::core::{Core, CoreMessage, CoreResponse, INPUTS_MAX, Latest};
+use crate::engine::core::{Core, CoreMessage, CoreResponse, Latest};
 use crate::engine::forward::Forward;
 use crate::grpc::{self, Api};
 use crate::{ServerConfig, ServerError};
@@ -18,7 +18,6 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use tokio::io::DuplexStream;
-use tokio::sync::mpsc;
 use tokio_stream::StreamExt as _;
 use tonic::service::Routes;
 use tonic::transport::Server;
@@ -33,8 +32,7 @@ pub fn show(
     connection: DuplexStream,
 ) -> BoxFuture<'static, Result<(), ServerError>> {
     Box::pin(async move {
-        let (messages, mut waiting) = mpsc::channel(INPUTS_MAX);
-        let core = Core::new(messages, Latest { state: Arc::clone(&state), ..Latest::default() }, Vec::new());
+        let (core, mut waiting) = Core::new(Latest { state: Arc::clone(&state), ..Latest::default() }, Vec::new());
         *core.ring() = Ring::of(batches, state.revision, usize::MAX);
         let (api, guard) = detached(&core);
         let answering = async {

@@ -8,7 +8,6 @@ use ::access::{Grant, Role};
 use api::reason;
 use domain::{Event, State};
 use std::collections::BTreeMap;
-use tokio::sync::mpsc;
 
 const OWNER: u32 = 1_000;
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -19,7 +18,7 @@ fn guard(access: AccessConfig, own: &Authority) -> Guard {
 }
 
 fn guard_in(data_dir: PathBuf, access: AccessConfig, own: &Authority) -> Guard {
-    let core = Core::new(mpsc::channel(1).0, Latest::default(), Vec::new());
+    let (core, _) = Core::new(Latest::default(), Vec::new());
     let listen = ([127, 0, 0, 1], 7000).into();
     let config = ServerConfig { access, ..ServerConfig::new(1, listen, data_dir, BTreeMap::new(), "c") };
     Guard::new(&config, Some(own.clone()), core)

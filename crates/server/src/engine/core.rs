@@ -1,6 +1,7 @@
 //! The handle on the core, which all other tasks of the server use. Cheap to clone.
 
 use crate::engine::changes::SharedChanges;
+use crate::engine::queues::{self, Inbox, Queue, Senders, queue_of};
 use crate::monitor::metrics::Metrics;
 use api::{ApiError, reason};
 use control_core::watch::Ring;
@@ -14,9 +15,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot, watch};
-
-/// How many inputs may wait for the core; more make their senders wait.
-pub(crate) const INPUTS_MAX: usize = 16_384;
 
 /// A message to the core's thread.
 #[derive(Debug)]
@@ -98,7 +96,7 @@ pub(crate) struct Core {
 
 #[derive(Debug)]
 struct Shared {
-    messages: mpsc::Sender<CoreMessage>,
+    messages: Senders,
     state: watch::Sender<Arc<State>>,
     status: Mutex<Arc<Status>>,
     topology: watch::Sender<Topology>,
@@ -111,7 +109,8 @@ struct Shared {
 
 impl Core {
     /// `batches` are the latest ones up to the state, as far as they are known.
-    pub(crate) fn new(messages: mpsc::Sender<CoreMessage>, latest: Latest, batches: Vec<Arc<AppliedBatch>>) -> Self {
+    pub(crate) fn new(latest: Latest, batches: Vec<Arc<AppliedBatch>>) -> (Self, Inbox) {
+        let (messages, inbox) = queues::open();
         let ring = Ring::of(batches, latest.state.revision, control_core::watch::EVENTS_MAX);
         let shared = Shared {
             access: watch::Sender::new(Arc::clone(&latest.state.access)),
@@ -124,7 +123,7 @@ impl Core {
             last_session: AtomicU64::new(0),
             metrics: Metrics::default(),
         };
-        Self { shared: Arc::new(shared) }
+        (Self { shared: Arc::new(shared) }, inbox)
     }
 
     /// Sends an input to the core, and waits while the queue is full.
@@ -136,7 +135,7 @@ impl Core {
     pub(crate) async fn call(&self, request: Box<Request>) -> Result<CoreResponse, Stopped> {
         let began_at = Instant::now();
         let (reply, answer) = oneshot::channel();
-        self.reserve().await?.send(CoreMessage::Call { request, reply });
+        self.reserve(Queue::Clients).await?.send(CoreMessage::Call { request, reply });
         let answer = answer.await.map_err(|_| Stopped)?;
         self.record_result(&answer, began_at.elapsed());
         Ok(answer)
@@ -177,7 +176,7 @@ impl Core {
     /// Reads the state once from this server, without forwarding the read.
     pub(crate) async fn read(&self, stale: bool) -> Result<CoreResponse, Stopped> {
         let (reply, answer) = oneshot::channel();
-        self.reserve().await?.send(CoreMessage::Read { stale, reply });
+        self.reserve(Queue::Clients).await?.send(CoreMessage::Read { stale, reply });
         answer.await.map_err(|_| Stopped)
     }
 
@@ -268,13 +267,13 @@ impl Core {
     }
 
     pub(crate) async fn send_message(&self, message: CoreMessage) -> Result<(), Stopped> {
-        self.reserve().await?.send(message);
+        self.reserve(queue_of(&message)).await?.send(message);
         Ok(())
     }
 
     /// Waits for room for one message. Callers build the message afterwards, so that it takes no memory in their task
     /// while they wait.
-    async fn reserve(&self) -> Result<mpsc::Permit<'_, CoreMessage>, Stopped> {
-        self.shared.messages.reserve().await.map_err(|_| Stopped)
+    async fn reserve(&self, queue: Queue) -> Result<mpsc::Permit<'_, CoreMessage>, Stopped> {
+        self.shared.messages.of(queue).reserve().await.map_err(|_| Stopped)
     }
 }

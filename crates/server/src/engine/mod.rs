@@ -14,7 +14,7 @@ use crate::cluster::addresses::Addresses;
 use crate::cluster::peers::{Channels, Outboxes, PeerMessage};
 use crate::engine::core::{Core, CoreMessage, CoreResponse, Latest};
 use crate::engine::pace::Pace;
-use crate::engine::queues::{Queue, pods_compared, pods_of, queue_of};
+use crate::engine::queues::{Inbox, Queue, pods_compared, pods_of};
 use crate::engine::tickets::Tickets;
 use crate::monitor::Observer;
 use crate::storage::data_dir::{ServerStore, founders, open_store};
@@ -27,14 +27,14 @@ use domain::AppliedBatch;
 use domain::agent::ToAgent;
 use journal::DirDisk;
 use server_store::{OwnerFile, ServerLog};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
-/// How many inputs one step takes: enough to share a sync between all waiting calls, and few enough to keep the ticks
-/// on time.
+/// How many messages one step takes from each queue: enough to share a sync between all waiting calls, and few enough to
+/// keep the ticks on time.
 const STEP_INPUTS_MAX: usize = 8_192;
 
 /// While this many calls wait for an answer, each step is delayed by [`GATHERING`]. Calls that arrive during the delay
@@ -53,7 +53,7 @@ pub(crate) struct Engine {
     addresses: Addresses,
     control: Control,
     log: ServerLog<DirDisk>,
-    messages: mpsc::Receiver<CoreMessage>,
+    messages: Inbox,
     core: Core,
     snapshots: Snapshots,
     snapshots_thread: JoinHandle<()>,
@@ -108,7 +108,7 @@ impl Opened {
         config: &ServerConfig,
         channels: &Channels,
         core: Core,
-        messages: mpsc::Receiver<CoreMessage>,
+        messages: Inbox,
     ) -> Result<Engine, ServerError> {
         let ServerStore { owner, log, snapshots, history } = self.store;
         let history = SavedHistory::new(history, self.control.state().revision);
@@ -169,37 +169,26 @@ impl Engine {
     }
 
     async fn run_steps(&mut self) -> Result<(), ServerError> {
-        // Clients have a queue of their own, so that their calls do not wait behind the reports of thousands of pods.
-        let (mut of_agents, mut of_clients) = (VecDeque::new(), VecDeque::new());
-        let (mut received, mut inputs) = (Vec::new(), Vec::new());
+        let mut inputs = Vec::new();
         // The first step applies the entries after the snapshot. It takes no message, which would see the state without them.
         self.step(&mut vec![Input::Tick], 0).await?;
         let mut tick_at = tokio::time::Instant::now() + self.tick;
         loop {
             inputs.append(&mut self.own_inputs);
             // Inputs that resulted from executing outputs must not wait for a message to arrive.
-            let waiting = of_agents.len() + of_clients.len();
-            let has_work = !inputs.is_empty() || waiting != 0 || self.control.has_work();
-            if !has_work {
-                let coming = self.messages.recv_many(&mut received, STEP_INPUTS_MAX);
-                if tokio::time::timeout_at(tick_at, coming).await == Ok(0) {
-                    return Ok(());
+            if inputs.is_empty() && !self.control.has_work() {
+                match tokio::time::timeout_at(tick_at, self.messages.recv()).await {
+                    Ok(Some(message)) => self.messages.put_back(message),
+                    Ok(None) => return Ok(()),
+                    Err(_tick_is_due) => {}
                 }
             }
             if GATHERING_CALLS_MIN <= self.tickets.single_count() {
                 tokio::time::sleep(GATHERING).await;
             }
-            while waiting + received.len() < STEP_INPUTS_MAX
-                && let Ok(message) = self.messages.try_recv()
-            {
-                received.push(message);
-            }
-            for message in received.drain(..) {
-                match queue_of(&message) {
-                    Queue::Urgent => inputs.push(self.register(message)),
-                    Queue::Agents => of_agents.push_back(message),
-                    Queue::Clients => of_clients.push_back(message),
-                }
+            for _ in 0..STEP_INPUTS_MAX {
+                let Some(message) = self.messages.try_recv(Queue::Urgent) else { break };
+                inputs.push(self.register(message));
             }
             let now = tokio::time::Instant::now();
             if tick_at <= now + self.tick / 2 {
@@ -210,23 +199,21 @@ impl Engine {
                 self.core.changes().expire(self.now_ms());
                 tick_at = tick_at.max(now) + self.tick;
             }
-            let Some(reported) = self.take_share(&mut of_agents, &mut inputs)? else { return Ok(()) };
-            let Some(compared) = self.take_share(&mut of_clients, &mut inputs)? else { return Ok(()) };
+            let Some(reported) = self.take_share(Queue::Agents, &mut inputs)? else { return Ok(()) };
+            let Some(compared) = self.take_share(Queue::Clients, &mut inputs)? else { return Ok(()) };
             self.step(&mut inputs, reported + compared).await?;
         }
     }
 
     /// Moves as many messages of a queue to the inputs as fit into a step. Returns the number of pods that they concern, or `None`
     /// if the core is to stop.
-    fn take_share(
-        &mut self,
-        waiting: &mut VecDeque<CoreMessage>,
-        inputs: &mut Vec<Input>,
-    ) -> Result<Option<usize>, ServerError> {
-        let mut pods = 0;
+    fn take_share(&mut self, queue: Queue, inputs: &mut Vec<Input>) -> Result<Option<usize>, ServerError> {
+        let (mut pods, mut taken) = (0, 0);
         while pods < self.pace.pods_max(self.control.share())
-            && let Some(message) = waiting.pop_front()
+            && taken < STEP_INPUTS_MAX
+            && let Some(message) = self.messages.try_recv(queue)
         {
+            taken += 1;
             pods += pods_of(&message);
             match message {
                 CoreMessage::Stop => return Ok(None),
@@ -239,7 +226,7 @@ impl Engine {
                     if has_long {
                         // Thousands of them need several steps.
                         let calls: Vec<_> = calls.map(CoreMessage::Input).collect();
-                        calls.into_iter().rev().for_each(|call| waiting.push_front(call));
+                        calls.into_iter().rev().for_each(|call| self.messages.put_back(call));
                     } else {
                         inputs.extend(calls);
                     }

@@ -2,7 +2,7 @@
 
 use super::{Context, Registry};
 use crate::access::Guard;
-use crate::engine::core::{Core, CoreMessage, CoreResponse, INPUTS_MAX, Latest};
+use crate::engine::core::{Core, CoreMessage, CoreResponse, Latest};
 use crate::grpc::Api;
 use access::{Caller, Grant, Role};
 use control_core::{CallError, Reply};
@@ -10,7 +10,6 @@ use domain::change::Pending;
 use domain::{AppliedBatch, Draft, EventLevel, Outcome, Request, State};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 /// How long a test waits before it fails.
@@ -35,8 +34,7 @@ pub(crate) fn registry() -> Registry {
 pub(crate) fn start() -> (Api, Guard) {
     let mut state = State::default();
     state.event_level = EventLevel::NEWEST;
-    let (messages, mut waiting) = mpsc::channel(INPUTS_MAX);
-    let core = Core::new(messages, Latest { state: Arc::new(state), ..Latest::default() }, Vec::new());
+    let (core, mut waiting) = Core::new(Latest { state: Arc::new(state), ..Latest::default() }, Vec::new());
     let (api, guard) = crate::view::detached(&core);
     tokio::spawn(api.registry().clone().run());
     tokio::spawn(async move {

@@ -13,7 +13,7 @@ use domain::id::{Key, Revision};
 use domain::{AppliedBatch, Event, ObjectKind};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc};
 
 /// More watches than this are refused: each takes some 12 KiB.
 const WATCHERS_MAX: usize = 32_768;
@@ -82,6 +82,8 @@ pub(crate) struct Watchers {
     core: Core,
     table: Arc<Mutex<Table>>,
     permits: Arc<Semaphore>,
+    /// Notified when a watcher joins.
+    joined: Arc<Notify>,
 }
 
 /// The place of a watcher in the table. The watcher leaves when this is dropped.
@@ -98,6 +100,8 @@ pub(crate) struct Place {
 struct Table {
     /// All batches up to this revision have been handed out.
     cursor: Revision,
+    /// Whether no batches are handed out until a watcher joins.
+    is_paused: bool,
     last_number: u64,
     entries: HashMap<u64, Entry>,
     /// Watchers of one name. The others are checked for every batch.
@@ -118,13 +122,19 @@ impl Watchers {
     pub(crate) fn new(core: Core) -> Self {
         let table = Table {
             cursor: core.ring().revision(),
+            is_paused: false,
             last_number: 0,
             entries: HashMap::new(),
             by_name: HashMap::new(),
             broad: BTreeSet::new(),
             lagging: HashMap::new(),
         };
-        Self { core, table: Arc::new(Mutex::new(table)), permits: Arc::new(Semaphore::new(WATCHERS_MAX)) }
+        Self {
+            core,
+            table: Arc::new(Mutex::new(table)),
+            permits: Arc::new(Semaphore::new(WATCHERS_MAX)),
+            joined: Arc::default(),
+        }
     }
 
     /// A permit for one watch, which is held until the watch ends.
@@ -136,13 +146,16 @@ impl Watchers {
         })
     }
 
-    /// Hands out new batches as long as the server runs.
+    /// Hands out new batches as long as the server runs. Without watchers, a change does not wake this task.
     pub(crate) async fn run(self) {
         let mut states = self.core.states();
         loop {
+            while self.table().pause_if_empty() {
+                self.joined.notified().await;
+            }
             // This comes before the ring is read, so that a change in between wakes this task.
             states.borrow_and_update();
-            let cursor = self.skip_unwatched();
+            let cursor = self.table().cursor;
             let poll = self.core.ring().poll(cursor);
             match poll {
                 Poll::Next(batches) => batches.iter().for_each(|applied| self.table().hand_out(applied)),
@@ -156,20 +169,15 @@ impl Watchers {
         }
     }
 
-    /// The revision after which the next batch is handed out. Batches without any watcher are skipped.
-    fn skip_unwatched(&self) -> Revision {
-        let mut table = self.table();
-        if table.entries.is_empty() && table.lagging.is_empty() {
-            // The table is locked, so no watcher can join in between and miss a batch.
-            table.cursor = self.core.ring().revision();
-        }
-        table.cursor
-    }
-
     /// Joins.
     pub(crate) fn join(&self, filter: Filter) -> Place {
         let (queue, batches) = mpsc::channel(BATCHES_MAX);
         let mut table = self.table();
+        if std::mem::take(&mut table.is_paused) {
+            // Nobody wants the earlier batches. The table is locked, so no other watcher can join in between and miss one.
+            table.cursor = self.core.ring().revision();
+            self.joined.notify_one();
+        }
         table.last_number += 1;
         let number = table.last_number;
         let since = table.cursor;
@@ -217,6 +225,12 @@ impl Drop for Place {
 }
 
 impl Table {
+    /// Stops handing out batches if nobody watches. Returns whether it has.
+    fn pause_if_empty(&mut self) -> bool {
+        self.is_paused = self.entries.is_empty() && self.lagging.is_empty();
+        self.is_paused
+    }
+
     fn hand_out(&mut self, applied: &Arc<AppliedBatch>) {
         let mut concerned = HashSet::new();
         for (index, event) in applied.batch.events.iter().enumerate() {
@@ -289,8 +303,7 @@ mod tests {
     }
 
     fn watchers() -> Watchers {
-        let (commands, _) = mpsc::channel(1);
-        Watchers::new(Core::new(commands, Latest::default(), Vec::new()))
+        Watchers::new(Core::new(Latest::default(), Vec::new()).0)
     }
 
     fn of_name(name: &str) -> Filter {
@@ -360,6 +373,28 @@ mod tests {
         assert_eq!(taken(&mut slow).len(), BATCHES_MAX);
         assert!(slow.batches.try_recv().is_err() && slow.batches.is_closed());
         assert_eq!(slow.missed_after(), Some(Revision(BATCHES_MAX as u64)));
+    }
+
+    #[test]
+    fn batches_are_not_looked_at_before_the_first_watcher_who_gets_only_later_ones() {
+        let watchers = watchers();
+        let mut running = Box::pin(watchers.clone().run());
+        let mut commit = |base| {
+            watchers.core.ring().push(applied(base, vec![cordoned("n1")]));
+            watchers.core.publish_state(Arc::default());
+            assert!(futures_util::FutureExt::now_or_never(&mut running).is_none());
+        };
+        commit(0);
+        commit(1);
+        assert_eq!(watchers.table().cursor, Revision(0));
+        let mut first = watchers.join(of_name("n1"));
+        commit(2);
+        assert_eq!((first.since, taken(&mut first)), (Revision(2), vec![3]));
+        drop(first);
+        commit(3);
+        let mut second = watchers.join(of_name("n1"));
+        commit(4);
+        assert_eq!((second.since, taken(&mut second)), (Revision(4), vec![5]));
     }
 
     #[test]

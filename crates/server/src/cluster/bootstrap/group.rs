@@ -4,8 +4,8 @@
 mod stand_in;
 
 use crate::cluster::peers::Channels;
-use crate::engine::core::CoreMessage;
 use crate::engine::millis;
+use crate::engine::queues::Inbox;
 use crate::{ServerConfig, ServerError};
 use api::cluster::Detail;
 use api::internal::FoundingRequest;
@@ -16,7 +16,6 @@ use control_core::founding::{ANSWER_MS_MAX, Asker, Decision, Holder, Refusal, Re
 use domain::id::ServerId;
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
-use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Status};
@@ -26,7 +25,7 @@ use tonic::{Code, Status};
 pub(crate) async fn wait(
     config: &ServerConfig,
     channels: &Channels,
-    messages: &mut mpsc::Receiver<CoreMessage>,
+    messages: &mut Inbox,
     early: &mut Option<control_core::Input>,
 ) -> Result<Option<u64>, ServerError> {
     tokio::select! {

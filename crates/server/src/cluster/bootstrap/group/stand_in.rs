@@ -3,17 +3,14 @@
 
 use crate::ServerError;
 use crate::engine::core::{CoreMessage, CoreResponse};
+use crate::engine::queues::Inbox;
 use control_core::Input;
 use domain::State;
 use std::sync::Arc;
-use tokio::sync::mpsc;
 
 /// Answers until the server is stopped. The newest messages of a peer are kept in `early`: a founder that began a moment sooner
 /// asks for votes at once, and would ask again only after several ticks.
-pub(super) async fn answer(
-    messages: &mut mpsc::Receiver<CoreMessage>,
-    early: &mut Option<Input>,
-) -> Result<(), ServerError> {
+pub(super) async fn answer(messages: &mut Inbox, early: &mut Option<Input>) -> Result<(), ServerError> {
     const NO_LEADER: CoreResponse = CoreResponse::NotLeader { leader: None };
     while let Some(message) = messages.recv().await {
         // A caller that has gone needs no answer.
@@ -40,14 +37,15 @@ pub(super) async fn answer(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::engine::queues::{self, Queue};
 
     #[tokio::test]
     async fn the_newest_messages_of_a_peer_are_kept_for_the_core() {
-        let (sender, mut messages) = mpsc::channel(4);
+        let (sender, mut messages) = queues::open();
         let of_peer =
             |from| Input::PeerMessages { from, event_level: domain::EventLevel::NEWEST, messages: Vec::new() };
         for input in [of_peer(1), of_peer(2), Input::Tick] {
-            assert!(sender.try_send(CoreMessage::Input(input)).is_ok());
+            assert!(sender.of(Queue::Urgent).try_send(CoreMessage::Input(input)).is_ok());
         }
         drop(sender);
         let mut early = None;
