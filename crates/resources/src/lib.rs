@@ -19,6 +19,7 @@ mod posted;
 mod resize;
 mod resource;
 pub mod rights;
+mod similar_pods;
 mod spelling;
 mod stored_kinds;
 #[cfg(test)]

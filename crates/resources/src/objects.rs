@@ -22,10 +22,14 @@ use serde_json::{Value, json};
 /// An object. `bare` has the name of the cluster and no objects, so nothing but the item can have an influence.
 pub(crate) fn object(resource: &Resource, bare: &State, item: &Item) -> Value {
     let mut object = without_managers(resource, bare, item);
+    add_managers(&mut object, item);
+    object
+}
+
+pub(crate) fn add_managers(object: &mut Value, item: &Item) {
     if let Some(managers) = managers(item) {
         put(&mut object["metadata"], "managedFields", from_blob(managers));
     }
-    object
 }
 
 /// The JSON of `metadata.managedFields`, if the object has any.
@@ -38,10 +42,15 @@ pub(crate) fn managers(item: &Item) -> Option<&Blob> {
 
 /// An object without its [`managers`].
 pub(crate) fn without_managers(resource: &Resource, bare: &State, item: &Item) -> Value {
-    let mut object = match item {
+    let object = match item {
         Item::Record(record) => of_record(resource, bare, record),
         Item::Notice(notice) => notice.to_json(resource.row.group().is_empty()),
     };
+    finish(object, resource, item)
+}
+
+/// Adds the kind, the version and the labels, and removes all that the type of the object lacks.
+pub(crate) fn finish(mut object: Value, resource: &Resource, item: &Item) -> Value {
     (object["apiVersion"], object["kind"]) = (json!(resource.row.api_version), json!(resource.row.kind));
     let metadata = &mut object["metadata"];
     if let Some(Typed::Endpoints { service, .. }) = item.value() {

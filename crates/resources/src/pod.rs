@@ -6,6 +6,7 @@ use crate::objects::{condition, to_json};
 use crate::spelling;
 use api::convert::pod_to_wire;
 use api::time::format_ms;
+use api::v1;
 use domain::api_access::{self, MOUNT_PATH, ROOT_CONFIG, ROOT_FILE, TOKEN_SECONDS};
 use domain::id::{Key, NodeName};
 use domain::images::{CREATING, PULLED, PULLING};
@@ -54,16 +55,31 @@ pub(crate) fn former_message(copies: &[FormerCopy]) -> String {
 
 /// `bare` has no objects.
 pub(crate) fn pod(bare: &State, key: &Key, pod: &Pod) -> Value {
-    let mut object = to_json(&pod_to_wire(bare, key, &Pod { hold: None, ..pod.clone() }).into());
-    if let Some(deletion) = &pod.deletion {
-        object["metadata"]["generation"] = pod.meta.generation.next().0.into();
-        // A pod without a node has nothing to stop.
-        let grace_ms = if pod.binding.is_some() { deletion.grace_ms } else { 0 };
-        object["metadata"]["deletionTimestamp"] = format_ms(deletion.at_ms.saturating_add(grace_ms)).into();
-        if grace_ms == 0 {
-            object["metadata"]["deletionGracePeriodSeconds"] = 0.into();
-        }
+    let mut object = to_json(&to_wire(bare, key, pod).into());
+    complete_spec(&mut object, key, pod);
+    object["status"]["qosClass"] = quality_of_service(&object["spec"]).into();
+    complete_rest(&mut object, bare, key, pod);
+    object
+}
+
+/// The same without the spec, and without the class of service that follows from it.
+pub(crate) fn without_spec(bare: &State, key: &Key, pod: &Pod) -> Value {
+    let mut object = to_json(&v1::Pod { spec: None, ..to_wire(bare, key, pod) }.into());
+    complete_rest(&mut object, bare, key, pod);
+    object
+}
+
+/// The message of a pod as if it were not held.
+fn to_wire(bare: &State, key: &Key, pod: &Pod) -> v1::Pod {
+    if pod.hold.is_some() {
+        pod_to_wire(bare, key, &Pod { hold: None, ..pod.clone() })
+    } else {
+        pod_to_wire(bare, key, pod)
     }
+}
+
+/// [`crate::similar_pods`] must know each field of the pod that has an influence on the spec.
+fn complete_spec(object: &mut Value, key: &Key, pod: &Pod) {
     let mut template = Value::from_iter([("spec", object["spec"].take())]);
     defaults::of_pod_spec(&mut template["spec"]);
     spelling::restore(&mut template, &pod.template.spelling);
@@ -74,17 +90,29 @@ pub(crate) fn pod(bare: &State, key: &Key, pod: &Pod) -> Value {
     if !pod.is_bare() {
         object["spec"]["hostname"] = key.name.as_str().into();
         put(&mut object["spec"], "subdomain", json!(Some(pod.service_name.as_str()).filter(|name| !name.is_empty())));
+    }
+    defaults::fill(object);
+}
+
+fn complete_rest(object: &mut Value, bare: &State, key: &Key, pod: &Pod) {
+    if let Some(deletion) = &pod.deletion {
+        object["metadata"]["generation"] = pod.meta.generation.next().0.into();
+        // A pod without a node has nothing to stop.
+        let grace_ms = if pod.binding.is_some() { deletion.grace_ms } else { 0 };
+        object["metadata"]["deletionTimestamp"] = format_ms(deletion.at_ms.saturating_add(grace_ms)).into();
+        if grace_ms == 0 {
+            object["metadata"]["deletionGracePeriodSeconds"] = 0.into();
+        }
+    }
+    if !pod.is_bare() {
         object["metadata"]["generateName"] = format!("{}-", pod.set).into();
     }
-    defaults::fill(&mut object);
-    object["status"]["qosClass"] = quality_of_service(&object["spec"]).into();
     add_status(&mut object["status"], pod);
     add_conditions(&mut object["status"], key, pod);
     let uid = uid_text(&bare.cluster, pod.meta.uid);
     for list in ["containerStatuses", "initContainerStatuses"] {
         each(&mut object["status"], list).for_each(|container| identify(container, &uid));
     }
-    object
 }
 
 /// Adds the volume that the agent gives to the pod.

@@ -67,7 +67,7 @@ pub(crate) fn objects_of(state: &State, resource: &'static Arc<Resource>) -> Vec
     items.map(|item| (item.clone(), view.single(&item, item.version(), 0))).collect()
 }
 
-fn element(view: &View, item: &Item) -> Value {
+fn element(view: &mut View, item: &Item) -> Value {
     serde_json::from_str(&view.element(item, 0)).expect("an element is JSON")
 }
 
@@ -130,9 +130,9 @@ fn the_column_status_is_that_of_kubectl_and_a_hold_comes_first() {
         (ending.clone(), ["1/1", "Terminating"]),
         (Pod { hold: Some(Arc::default()), ..ending }, ["1/1", "Held"]),
     ];
-    let view = View::new(Resource::find("v1", "pods").unwrap(), Form::Table(RowObject::None), &state.cluster);
+    let mut view = View::new(Resource::find("v1", "pods").unwrap(), Form::Table(RowObject::None), &state.cluster);
     for (pod, expected) in table {
-        let row = element(&view, &Item::Record(Record { key: key.clone(), value: Stored::Pod(Arc::new(pod)) }));
+        let row = element(&mut view, &Item::Record(Record { key: key.clone(), value: Stored::Pod(Arc::new(pod)) }));
         assert_eq!([&row["cells"][1], &row["cells"][2]], expected);
     }
 }
@@ -141,14 +141,14 @@ fn the_column_status_is_that_of_kubectl_and_a_hold_comes_first() {
 fn a_run_of_a_container_keeps_its_id_after_its_end() {
     let state = state();
     let (key, placed) = state.pods.iter().next().unwrap();
-    let view = View::new(Resource::find("v1", "pods").unwrap(), Form::Object, &state.cluster);
-    let shown = |phase, is_running, restart_count, last_exit| {
+    let mut view = View::new(Resource::find("v1", "pods").unwrap(), Form::Object, &state.cluster);
+    let mut shown = |phase, is_running, restart_count, last_exit| {
         let main =
             ContainerStatus { name: "main".into(), is_running, restart_count, last_exit, ..ContainerStatus::default() };
         let pod =
             Pod { status: PodStatus { phase, containers: vec![main], ..PodStatus::default() }, ..(**placed).clone() };
         let item = Item::Record(Record { key: key.clone(), value: Stored::Pod(Arc::new(pod)) });
-        element(&view, &item)["status"]["containerStatuses"][0].take()
+        element(&mut view, &item)["status"]["containerStatuses"][0].take()
     };
     let first = shown(Phase::Running, true, 0, None)["containerID"].take();
     assert!(first.is_string() && shown(Phase::Pending, false, 0, None)["containerID"].is_null());

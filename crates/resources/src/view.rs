@@ -3,11 +3,12 @@
 use crate::columns::{self, Row};
 use crate::custom::Custom;
 use crate::json::{take, to_text};
-use crate::objects;
 use crate::resource::{Item, Resource};
+use crate::{objects, similar_pods};
 use domain::State;
 use domain::config::Blob;
 use domain::id::{Name, Revision};
+use domain::record::Store;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -42,6 +43,8 @@ pub struct View {
     form: Form,
     /// A state without objects.
     bare: State,
+    /// The last pod of a list, and its JSON, which may have lost its kind and its metadata.
+    last: Option<(Item, Value)>,
 }
 
 impl View {
@@ -50,7 +53,7 @@ impl View {
     pub fn new(resource: &Arc<Resource>, form: Form, cluster: &Name) -> Self {
         let mut bare = State::default();
         bare.cluster = cluster.clone();
-        Self { resource: Arc::clone(resource), form, bare }
+        Self { resource: Arc::clone(resource), form, bare, last: None }
     }
 
     /// One object as an answer, or in an event of a watch. `version` replaces its own. Ages count up to `now_ms`.
@@ -60,10 +63,10 @@ impl View {
         object["metadata"]["resourceVersion"] = version.to_string().into();
         match self.form {
             Form::Object => object,
-            Form::Metadata => metadata_of(object),
+            Form::Metadata => take_metadata(&mut object),
             Form::Table(with) => {
                 let mut table = self.list_head(json!({"resourceVersion": version.to_string()}));
-                table["rows"] = json!([self.row(object, with, now_ms)]);
+                table["rows"] = json!([self.row(&mut object, with, now_ms)]);
                 table
             }
         }
@@ -80,12 +83,12 @@ impl View {
     /// The subresource `scale` of an object.
     #[must_use]
     pub fn scale(&self, item: &Item, now_ms: u64) -> Value {
-        let scale = objects::scale(&self.resource, &objects::object(&self.resource, &self.bare, item));
+        let mut scale = objects::scale(&self.resource, &objects::object(&self.resource, &self.bare, item));
         let Form::Table(with) = self.form else { return scale };
         let metadata = json!({"resourceVersion": item.version().to_string()});
         let cells = columns::cells("Scale", &Row { object: &scale, now_ms });
         json!({"apiVersion": META_VERSION, "kind": "Table", "metadata": metadata,
-            "columnDefinitions": columns::definitions("Scale"), "rows": [row_of(cells, scale, with)]})
+            "columnDefinitions": columns::definitions("Scale"), "rows": [row_of(cells, &mut scale, with)]})
     }
 
     /// An object that has only this metadata, for a bookmark.
@@ -94,9 +97,9 @@ impl View {
         let row = &self.resource.row;
         match self.form {
             Form::Object => json!({"apiVersion": row.api_version, "kind": row.kind, "metadata": metadata}),
-            Form::Metadata => metadata_of(json!({"metadata": metadata})),
+            Form::Metadata => take_metadata(&mut json!({"metadata": metadata})),
             Form::Table(_) => {
-                let rows = [json!({"cells": [], "object": metadata_of(json!({"metadata": metadata}))})];
+                let rows = [json!({"cells": [], "object": take_metadata(&mut json!({"metadata": metadata}))})];
                 json!({"apiVersion": META_VERSION, "kind": "Table",
                     "metadata": {"resourceVersion": metadata["resourceVersion"]}, "rows": rows})
             }
@@ -131,52 +134,64 @@ impl View {
 
     /// One element of a list, as JSON.
     #[must_use]
-    pub fn element(&self, item: &Item, now_ms: u64) -> String {
-        let whole = || objects::object(&self.resource, &self.bare, item);
-        match self.form {
+    pub fn element(&mut self, item: &Item, now_ms: u64) -> String {
+        let (resource, bare) = (&self.resource, &self.bare);
+        let similar =
+            self.last.take().and_then(|(last, shown)| similar_pods::render(resource, bare, item, &last, shown));
+        let mut object = similar.unwrap_or_else(|| objects::without_managers(resource, bare, item));
+        let text = match self.form {
             Form::Object => {
-                let mut object = objects::without_managers(&self.resource, &self.bare, item);
-                if !self.resource.is_custom() {
+                if !resource.is_custom() {
                     // The list has both.
                     take(&mut object, "apiVersion");
                     take(&mut object, "kind");
                 }
                 match objects::managers(item) {
-                    Some(managers) => text_with_managers(object, managers),
+                    Some(managers) => text_with_managers(&mut object, managers),
                     None => to_text(&object),
                 }
             }
-            Form::Metadata => to_text(&metadata_of(whole())),
-            Form::Table(with) => to_text(&self.row(whole(), with, now_ms)),
+            Form::Metadata => {
+                objects::add_managers(&mut object, item);
+                to_text(&take_metadata(&mut object))
+            }
+            Form::Table(with) => {
+                objects::add_managers(&mut object, item);
+                to_text(&self.row(&mut object, with, now_ms))
+            }
+        };
+        if resource.row.store == Store::Pods {
+            self.last = Some((item.clone(), object));
         }
+        text
     }
 
-    fn row(&self, object: Value, with: RowObject, now_ms: u64) -> Value {
+    fn row(&self, object: &mut Value, with: RowObject, now_ms: u64) -> Value {
         let cells = match self.resource.custom() {
-            Some(custom) => custom.cells(&object, now_ms),
-            None => columns::cells(&self.resource.row.kind, &Row { object: &object, now_ms }),
+            Some(custom) => custom.cells(object, now_ms),
+            None => columns::cells(&self.resource.row.kind, &Row { object, now_ms }),
         };
         row_of(cells, object, with)
     }
 }
 
-fn row_of(cells: Vec<Value>, object: Value, with: RowObject) -> Value {
+fn row_of(cells: Vec<Value>, object: &mut Value, with: RowObject) -> Value {
     match with {
         RowObject::None => json!({"cells": cells}),
-        RowObject::Metadata => json!({"cells": cells, "object": metadata_of(object)}),
+        RowObject::Metadata => json!({"cells": cells, "object": take_metadata(object)}),
         RowObject::Whole => json!({"cells": cells, "object": object}),
     }
 }
 
-fn metadata_of(mut object: Value) -> Value {
+fn take_metadata(object: &mut Value) -> Value {
     json!({"apiVersion": META_VERSION, "kind": "PartialObjectMetadata", "metadata": object["metadata"].take()})
 }
 
 /// The JSON of an object with these managers. They are stored as JSON, and have about as many maps as the rest, so they are not parsed.
-fn text_with_managers(mut object: Value, managers: &Blob) -> String {
+fn text_with_managers(object: &mut Value, managers: &Blob) -> String {
     let managers = str::from_utf8(&managers.0).expect("invariant: only JSON is stored here");
-    let metadata = text_with_field(&take(&mut object, "metadata"), "managedFields", managers);
-    text_with_field(&object, "metadata", &metadata)
+    let metadata = text_with_field(&take(object, "metadata"), "managedFields", managers);
+    text_with_field(object, "metadata", &metadata)
 }
 
 /// The JSON of a map with one more field, whose value is JSON already.
@@ -194,7 +209,7 @@ mod tests {
     fn stored_managers_become_a_field_of_the_metadata() {
         let managers = json!([{"manager": "a \"}", "fieldsV1": {"f:data": {}}}]);
         for mut object in [json!({"metadata": {}}), json!({"data": {"metadata": "{"}, "metadata": {"name": "a"}})] {
-            let text = text_with_managers(object.clone(), &crate::json::to_blob(&managers));
+            let text = text_with_managers(&mut object.clone(), &crate::json::to_blob(&managers));
             object["metadata"]["managedFields"] = managers.clone();
             assert_eq!(serde_json::from_str::<Value>(&text).ok(), Some(object));
         }

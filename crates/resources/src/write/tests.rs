@@ -13,8 +13,10 @@ use proptest::sample::Index;
 use proptest::test_runner::RngSeed;
 use serde_json::json;
 
+mod allocations;
 mod both_apis;
 mod csi;
+mod lists;
 mod operators;
 
 /// Its typed fields give nearly every part of it back in another form.

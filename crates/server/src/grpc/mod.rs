@@ -1,5 +1,7 @@
 //! The public gRPC services. Those for objects are adapters of the [registry](crate::registry). The rules are in the domain.
 
+#[cfg(test)]
+mod allocations;
 mod backups;
 mod cluster;
 mod commit;

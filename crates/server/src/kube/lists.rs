@@ -41,7 +41,11 @@ pub(super) async fn list(call: Call, target: &Target, form: Form) -> Result<Resp
 }
 
 /// A list in pieces, each of which is made when it is asked for.
-pub(super) fn texts(view: View, metadata: Value, items: Vec<Item>) -> impl Iterator<Item = String> + Send + 'static {
+pub(super) fn texts(
+    mut view: View,
+    metadata: Value,
+    items: Vec<Item>,
+) -> impl Iterator<Item = String> + Send + 'static {
     let head = view.list_head(metadata).to_string();
     let head =
         format!("{},\"{}\":[", head.strip_suffix('}').expect("invariant: a list is an object"), view.list_field());
