@@ -28,8 +28,9 @@ apply:
             peer=store-$((1 - ${POD_NAME#store-}))
             is_silent() { [ -e $peer.ping ] && ! flock -n $peer.lock true; }
             touch numbers $peer.ping
-            for try in 1 2 3 4 5 6; do is_silent && sleep 0.5; done
-            is_silent && {repair}
+            # A member that has just started is silent for a moment, too.
+            stays_silent() { for try in 1 2 3 4 5 6; do is_silent || return; sleep 0.5; done; is_silent; }
+            stays_silent && {repair}
             exec 9>$POD_NAME.lock
             flock 9
             while sleep 0.3; do rm -f $POD_NAME.ping; done
