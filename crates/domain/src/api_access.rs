@@ -13,6 +13,7 @@ use crate::spec::{
 };
 use crate::state::State;
 use crate::status::NOTED_SINCE;
+use memchr::memmem;
 use std::sync::Arc;
 
 /// The name of the service, in the namespace `default`.
@@ -82,8 +83,9 @@ impl State {
         let authorities = self.access.authorities.iter().filter(|_| NOTED_SINCE <= self.event_level);
         authorities.filter_map(|authority| {
             let pem = authority.pem.as_str();
-            let start = pem.find("-----BEGIN CERTIFICATE-----")?;
-            Some(&pem[start..start + pem[start..].find(CERTIFICATE_END)? + CERTIFICATE_END.len()])
+            let start = memmem::find(pem.as_bytes(), b"-----BEGIN CERTIFICATE-----")?;
+            let length = memmem::find(&pem.as_bytes()[start..], CERTIFICATE_END.as_bytes())? + CERTIFICATE_END.len();
+            Some(&pem[start..start + length])
         })
     }
 

@@ -8,6 +8,8 @@ use crate::record::{Record, Store};
 use crate::state::State;
 use crate::status::{NOTED_SINCE, Status};
 use crate::workload::WorkloadKind;
+use foldhash::fast::RandomState;
+use indexmap::IndexMap;
 use mutants::{Mutant, is_on};
 
 /// One object, before and after a batch. At least one of the two is there.
@@ -55,7 +57,7 @@ impl Change {
 }
 
 /// Where the state has an object.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Place {
     Object(Store, Key),
     Attachment(VolumeName, NodeName),
@@ -64,7 +66,7 @@ enum Place {
 
 impl Place {
     fn node(node: &NodeName) -> Self {
-        Self::Object(Store::Nodes, Key { name: node.shared().into(), ..Key::default() })
+        Self::Object(Store::Nodes, Key::of_shared(node.shared()))
     }
 
     fn find(&self, state: &State) -> Option<Record> {
@@ -84,7 +86,6 @@ impl Place {
 
 #[derive(Debug)]
 struct Touched {
-    place: Place,
     /// The first event that removes an object from the place.
     removed_at: Option<Revision>,
     before: Option<Record>,
@@ -92,7 +93,7 @@ struct Touched {
 
 /// The objects that a batch is about to change.
 #[derive(Debug)]
-pub struct Pending(Vec<Touched>);
+pub struct Pending(IndexMap<Place, Touched, RandomState>);
 
 impl Pending {
     /// Looks at the state before a batch. Returns `None` if the batch has no list of changes: statuses are not noted yet, or one of
@@ -103,19 +104,14 @@ impl Pending {
         if state.event_level < NOTED_SINCE || batch.events.iter().any(changes_all) {
             return None;
         }
-        let mut touched = Vec::with_capacity(batch.events.len());
+        let mut touched = IndexMap::with_capacity_and_hasher(batch.events.len(), RandomState::default());
         for (revision, event) in revisions_of(batch) {
             places(state, event, |place, is_removed| {
-                touched.push(Touched { place, removed_at: is_removed.then_some(revision), before: None });
+                let first_touch = |place: &Place| Touched { removed_at: None, before: place.find(state) };
+                let object = touched.entry(place).or_insert_with_key(first_touch);
+                object.removed_at = object.removed_at.or(is_removed.then_some(revision));
             });
         }
-        touched.sort_by(|one, other| one.place.cmp(&other.place));
-        touched.dedup_by(|later, first| {
-            let is_same = later.place == first.place;
-            first.removed_at = first.removed_at.or(later.removed_at.filter(|_| is_same));
-            is_same
-        });
-        touched.iter_mut().for_each(|one| one.before = one.place.find(state));
         Some(Self(touched))
     }
 
@@ -123,7 +119,7 @@ impl Pending {
     #[must_use]
     pub fn into_changes(self, state: &State) -> Vec<Change> {
         let mut changes = Vec::with_capacity(self.0.len());
-        for Touched { place, removed_at, mut before } in self.0 {
+        for (place, Touched { removed_at, mut before }) in self.0 {
             let after = place.find(state);
             let is_gone = |before: &mut Record| match &after {
                 Some(after) => after.identity() != before.identity() && !is_on(Mutant::ChangeKeyedByName),
@@ -140,7 +136,7 @@ impl Pending {
                 changes.push(Change { revision, before, after });
             }
         }
-        changes.sort_by_key(|change| change.revision);
+        changes.sort_unstable_by_key(|change| (change.revision, change.record().store()));
         changes
     }
 }
@@ -160,9 +156,7 @@ fn places(state: &State, event: &Event, mut name: impl FnMut(Place, bool)) {
                 record.binding.iter().for_each(|binding| name(Place::node(&binding.node), false));
             }
         }
-        Event::ClaimBound { volume, .. } => {
-            name(Place::Object(Store::Volumes, Key::cluster_wide(volume.as_str())), false)
-        }
+        Event::ClaimBound { volume, .. } => name(Place::Object(Store::Volumes, Key::of_shared(volume.shared())), false),
         Event::AttachmentRequested { volume, node, .. }
         | Event::VolumeAttached { volume, node, .. }
         | Event::AttachmentReleased { volume, node, .. } => {

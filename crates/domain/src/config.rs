@@ -13,7 +13,7 @@ use std::sync::Arc;
 pub const CONFIG_BYTES_MAX: usize = 1 << 20;
 
 /// Which of the two kinds.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ConfigKind {
     /// Its content is public.
     #[default]

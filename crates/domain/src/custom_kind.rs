@@ -10,10 +10,10 @@ use std::sync::PoisonError;
 static SEEN: std::sync::Mutex<BTreeSet<&'static Names>> = std::sync::Mutex::new(BTreeSet::new());
 
 /// The kind of a custom resource, in all its versions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CustomKind(&'static Names);
 
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Names {
     /// `Widget.example.com`.
     name: String,

@@ -1,12 +1,13 @@
 //! Names and numbers that identify things. They carry meaning in their type and never a rule of their own.
 
 pub use arcstr::ArcStr;
+use std::cmp::Ordering;
 use std::fmt;
 
 macro_rules! text_id {
     ($($(#[$doc:meta])* $name:ident;)*) => {$(
         $(#[$doc])*
-        #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Clone, Default, PartialEq, Eq, Hash)]
         pub struct $name(
             /// One word, and nothing behind it for the empty one: a state is made of names, most of all.
             ArcStr,
@@ -29,6 +30,21 @@ macro_rules! text_id {
             #[must_use]
             pub fn shared(&self) -> ArcStr {
                 self.0.clone()
+            }
+        }
+
+        impl Ord for $name {
+            /// Equal names usually share their text, which then need not be read.
+            #[inline]
+            fn cmp(&self, other: &Self) -> Ordering {
+                if ArcStr::ptr_eq(&self.0, &other.0) { Ordering::Equal } else { self.0.cmp(&other.0) }
+            }
+        }
+
+        impl PartialOrd for $name {
+            #[inline]
+            fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+                Some(self.cmp(other))
             }
         }
 
@@ -168,16 +184,24 @@ impl Key {
         Self { namespace: Name::default(), name: name.into() }
     }
 
+    /// The same without a copy of the name.
+    #[must_use]
+    pub fn of_shared(name: ArcStr) -> Self {
+        Self { namespace: Name::default(), name: name.into() }
+    }
+
     /// The pod of `self` (a set) at `ordinal`.
     #[must_use]
     pub fn pod(&self, ordinal: Ordinal) -> Self {
-        Self { namespace: self.namespace.clone(), name: format!("{}-{ordinal}", self.name).into() }
+        let name = [self.name.as_str(), &ordinal.0.to_string()].join("-");
+        Self { namespace: self.namespace.clone(), name: name.into() }
     }
 
     /// The claim of a set's claim template at `ordinal`: `<template>-<set>-<ordinal>`.
     #[must_use]
     pub fn claim(&self, template: &Name, ordinal: Ordinal) -> Self {
-        Self { namespace: self.namespace.clone(), name: format!("{template}-{}-{ordinal}", self.name).into() }
+        let name = [template.as_str(), self.name.as_str(), &ordinal.0.to_string()].join("-");
+        Self { namespace: self.namespace.clone(), name: name.into() }
     }
 }
 

@@ -18,7 +18,7 @@ macro_rules! object_kinds {
         }
 
         /// A kind whose objects are kept as JSON.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum StoredKind {
             $(#[doc = concat!("`", stringify!($stored), "` of Kubernetes.")] $stored,)*
             /// One that a definition adds.

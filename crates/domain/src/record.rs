@@ -14,7 +14,7 @@ use std::sync::Arc;
 static NO_LABELS: Labels = Labels::new();
 
 /// The part of the state that holds the objects of a kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Store {
     /// [`State::sets`].
     Sets,

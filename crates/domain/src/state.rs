@@ -4,6 +4,7 @@
 use crate::access::Access;
 use crate::config::{Config, ConfigKind};
 use crate::custom_kind::CustomKind;
+use crate::driver::handle_not_made;
 use crate::facts::Backends;
 use crate::id::{ClassName, Incarnation, Key, Name, NodeName, Revision, RevisionName, ServerId, Uid, VolumeName};
 use crate::level::EventLevel;
@@ -155,6 +156,8 @@ pub(crate) struct Index {
     pub(crate) ready_unavailable: OrdSet<Key>,
     /// Pods that were ready, and are not ready now.
     pub(crate) failing: OrdSet<Key>,
+    /// Pods whose nodes could not make the storage of a volume.
+    pub(crate) without_storage: OrdSet<Key>,
     /// Claims without a volume.
     pub(crate) unbound_claims: OrdSet<Key>,
     /// Volumes that are being deleted.
@@ -195,6 +198,7 @@ pub(crate) struct PodKeys {
     place: PodPlace,
     is_ready_unavailable: bool,
     is_failing: bool,
+    lacks_storage: bool,
     is_counted_held: bool,
     is_held_or_ending: bool,
 }
@@ -224,6 +228,7 @@ impl PodKeys {
             },
             is_ready_unavailable: pod.is_ready() && !pod.is_available,
             is_failing: pod.is_failing(),
+            lacks_storage: handle_not_made(&pod.status).is_some(),
             is_counted_held: pod.hold.is_some() && pod.is_replica() && pod.meta.controller().is_some(),
             is_held_or_ending: pod.is_held_or_ending(),
         }
@@ -586,6 +591,7 @@ impl Index {
         let indexes = [
             keys.is_ready_unavailable.then_some(&mut self.ready_unavailable),
             keys.is_failing.then_some(&mut self.failing),
+            keys.lacks_storage.then_some(&mut self.without_storage),
             keys.is_counted_held.then_some(&mut self.counted_held),
         ];
         indexes.into_iter().flatten()

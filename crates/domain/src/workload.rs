@@ -25,7 +25,7 @@ pub const ANNOTATION_DESIRED: &str = "deployment.kubernetes.io/desired-replicas"
 pub const ANNOTATION_MAX: &str = "deployment.kubernetes.io/max-replicas";
 
 /// The kinds that have a [`Workload`] as their record.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum WorkloadKind {
     /// It makes replica sets.
     #[default]

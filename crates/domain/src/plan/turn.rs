@@ -121,6 +121,9 @@ impl Dirty {
 
     /// Adds everything in `other`, and leaves nothing there.
     pub(crate) fn append(&mut self, other: &mut Self) {
+        if other.is_empty() {
+            return;
+        }
         for ((objects, _), (others, _)) in self.by_turn().into_iter().zip(other.by_turn()) {
             // `BTreeSet::append` takes time for both sets, and one of them may stay large for many batches.
             if objects.len() < others.len() {

@@ -90,6 +90,9 @@ fn pending(name: &str, claim: &Claim, reason: Reason, why: &str) -> Explanation 
 /// it, so the volume of a claim may not exist yet although the claim has it.
 #[must_use]
 pub fn storage_refusal<'a>(state: &'a State, key: &'a Key) -> Option<&'a Name> {
+    if state.index.without_storage.is_empty() {
+        return None;
+    }
     let volume = state.volumes.get(state.claims.get(key)?.volume.as_ref()?)?;
     let mut statuses = state.users(key).map(|(_, pod)| &pod.status);
     let is_own = |handle: &str| handle == volume.spec.handle_for_nodes().as_str();
