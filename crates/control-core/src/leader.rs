@@ -22,11 +22,10 @@ pub const CALLS_MAX: usize = 16_384;
 const ENTRY_BYTES_MAX: usize = 256 * 1024;
 
 /// After this many events, the draft is replaced by a copy of the committed state, which shares its memory. Otherwise
-/// the draft would in time become a second full copy. The batches in flight have to be applied again to the new draft,
-/// so the more there are, the later this happens.
-const REFRESH_EVENTS: u64 = 1_024;
-/// This many batches in flight double the interval, twice as many triple it, and so on.
-const REFRESH_IN_FLIGHT: u64 = 16;
+/// the draft would in time become a second full copy.
+const REFRESH_EVENTS: u64 = 8_192;
+/// The events in flight have to be applied again to the new draft. So each of them postpones the refresh by this many events.
+const REFRESH_DELAY_EVENTS: u64 = 16;
 
 /// Planning takes small batches for so long after a client's change that needed none. It is longer if the change has met objects
 /// that wait to be planned.
@@ -302,8 +301,9 @@ impl Leader {
     /// object that a batch changes is stored twice until then.
     pub(crate) fn refresh_draft(&mut self, committed: &State) {
         let Some(draft) = &mut self.draft else { return };
-        let intervals = 1 + self.in_flight.len() as u64 / REFRESH_IN_FLIGHT;
-        if committed.revision.0.saturating_sub(self.refreshed_at.0) < intervals.saturating_mul(REFRESH_EVENTS) {
+        let events_in_flight = draft.state().revision.0.saturating_sub(committed.revision.0);
+        let interval = REFRESH_EVENTS.saturating_add(events_in_flight.saturating_mul(REFRESH_DELAY_EVENTS));
+        if committed.revision.0.saturating_sub(self.refreshed_at.0) < interval {
             return;
         }
         self.refreshed_at = committed.revision;
@@ -344,6 +344,24 @@ mod tests {
     use super::*;
     use crate::heartbeats::Heartbeats;
     use crate::lease::Timing;
+    use crate::testing::{TestCluster, set_of};
+
+    #[test]
+    fn the_draft_is_not_refreshed_while_a_large_batch_would_be_applied_again() {
+        let (mut committed, at) = (TestCluster::of(1_000).follower, Moment::default());
+        assert!(REFRESH_EVENTS < committed.revision.0);
+        let mut leader = Leader::new(1, Leases::new(Timing::default(), 0, None), at, 0);
+        leader.begin(&committed);
+        assert!(matches!(leader.submit(Call::own(1, "test", set_of(99, 1_000)), at), Submitted::Batch));
+        leader.refresh_draft(&committed);
+        assert_eq!(leader.refreshed_at, Revision(0));
+
+        leader.take_entry().unwrap();
+        assert!(leader.take_committed(1).unwrap().iter().all(|own| committed.apply_batch(&own.batch)));
+        assert!(!leader.draft().unwrap().pods.ptr_eq(&committed.pods));
+        leader.refresh_draft(&committed);
+        assert!(leader.draft().unwrap().pods.ptr_eq(&committed.pods));
+    }
 
     #[test]
     fn the_silence_of_a_node_does_not_depend_on_any_wall_clock() {
