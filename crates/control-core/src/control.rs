@@ -194,8 +194,8 @@ impl Control {
         }
     }
 
-    /// Processes all inputs that arrived since the last step as one group: one proposal, one record, one sync, and one
-    /// read index for all reads. `now_ms` is monotonic; `wall_ms` counts from 1970.
+    /// Processes all inputs that arrived since the last step as one group: one proposal, one record, one sync, and at most one
+    /// read index for its reads. `now_ms` is monotonic; `wall_ms` counts from 1970.
     #[must_use]
     pub fn step(&mut self, now_ms: u64, wall_ms: u64, inputs: impl IntoIterator<Item = Input>) -> Vec<Output> {
         let elapsed_ms = now_ms.saturating_sub(self.at.now_ms);
@@ -519,6 +519,11 @@ impl Control {
         }
         for call in std::mem::take(&mut self.calls) {
             self.give_up(call.waiter);
+        }
+        // These answers may be of an old state. A follower gets a read index from the new leader, which would confirm them.
+        // The replica drops the read indexes that are under way.
+        for waiter in self.reads.take_queued_answers() {
+            self.give_up(waiter);
         }
         for session in self.sessions.take_all() {
             self.redirect(session);

@@ -1,6 +1,6 @@
-//! Reads and answers that wait until a quorum confirms that this server still leads. All that are added in one step
-//! share one read index. Answers that can wait use the next read index that is needed anyway, or the next tick, when
-//! the leader sends messages to its followers anyway.
+//! Reads and answers that wait until a quorum confirms that this server still leads. All that are added in one step, or
+//! while a confirmation is under way, share the next read index. Answers that can wait use the next read index that is needed
+//! anyway, or the next tick, when the leader sends messages to its followers anyway.
 
 use crate::leader::{Response, Waiter};
 use std::collections::BTreeMap;
@@ -37,6 +37,8 @@ pub(crate) struct Reads {
     queued: Vec<PendingRead>,
     /// Whether any of them must not wait for the next tick.
     is_urgent: bool,
+    /// Whether any of them has waited for a tick. The confirmation that is under way may be lost, so they wait no longer.
+    is_overdue: bool,
     /// Requests whose read index was requested, by its context.
     requested: BTreeMap<u64, Vec<PendingRead>>,
     /// Confirmed requests, by the index that must be applied before they are answered.
@@ -58,14 +60,16 @@ impl Reads {
 
     /// Requests the read index for all that wait: a tick has come.
     pub(crate) fn on_tick(&mut self) {
-        self.is_urgent |= !self.queued.is_empty();
+        self.is_overdue = !self.queued.is_empty();
     }
 
     /// The context of a new read index for all that wait, if one is needed now.
     pub(crate) fn next_read_index(&mut self) -> Option<u64> {
-        if !std::mem::take(&mut self.is_urgent) {
+        let is_due = self.is_overdue || (self.is_urgent && !self.requested.contains_key(&self.next_context));
+        if !is_due {
             return None;
         }
+        (self.is_urgent, self.is_overdue) = (false, false);
         self.next_context += 1;
         self.requested.insert(self.next_context, std::mem::take(&mut self.queued));
         Some(self.next_context)
@@ -82,6 +86,19 @@ impl Reads {
         let waiting = self.requested.remove(&context).unwrap_or_default();
         self.count -= waiting.len();
         waiting
+    }
+
+    /// Drops the answers that wait for the next read index, and returns their receivers.
+    pub(crate) fn take_queued_answers(&mut self) -> Vec<Waiter> {
+        let mut waiters = Vec::new();
+        for pending in std::mem::take(&mut self.queued) {
+            match pending {
+                PendingRead::Read(_) => self.queued.push(pending),
+                PendingRead::Response(waiter, _) => waiters.push(waiter),
+            }
+        }
+        self.count -= waiters.len();
+        waiters
     }
 
     /// The requests that can be answered now that `applied` is applied.
@@ -118,6 +135,31 @@ mod tests {
         assert_eq!(reads.next_read_index(), None, "one read index serves all of them");
         reads.confirm(context, 7);
         assert_eq!(reads.take_ready(7).len(), 2);
+    }
+
+    #[test]
+    fn reads_behind_a_confirmation_share_the_next_one_and_wait_for_a_tick_at_most() {
+        let ends: [fn(&mut Reads, u64); 3] = [
+            |reads, context| reads.confirm(context, 7),
+            |reads, context| drop(reads.take_dropped(context)),
+            |reads, _| reads.on_tick(),
+        ];
+        for end in ends {
+            let mut reads = Reads::default();
+            assert!(reads.add(PendingRead::Read(1)));
+            let first = reads.next_read_index().expect("nothing is under way");
+            for ticket in [2, 3] {
+                assert!(reads.add(PendingRead::Read(ticket)));
+                assert_eq!(reads.next_read_index(), None);
+            }
+            end(&mut reads, first);
+            assert!(matches!(reads.take_ready(7)[..], [] | [PendingRead::Read(1)]), "the others began too late for it");
+            let second = reads.next_read_index().expect("the wait is over");
+            reads.confirm(second, 7);
+            assert!(matches!(reads.take_ready(7)[..], [PendingRead::Read(2), PendingRead::Read(3)]));
+            assert!(reads.add(PendingRead::Read(4)));
+            assert!(reads.next_read_index().is_some(), "a lost confirmation delays no later read");
+        }
     }
 
     #[test]

@@ -124,6 +124,30 @@ fn a_leader_that_is_cut_off_refuses_nothing_though_nothing_is_in_flight() {
 }
 
 #[test]
+fn a_paused_leader_does_not_answer_from_its_old_state_with_the_read_index_of_its_successor() {
+    for is_read_under_way in [false, true] {
+        let mut world = World::new(3);
+        let old = world.elect();
+        let created = world.call(old, request("r1", apply_set("web", 0)));
+        world.run_until("the set is created", |world| world.has_answer(old, created));
+        let new = world.while_paused(old, |world| {
+            let new = world.elect_other_than(old);
+            let scaled = world.call(new, request("r2", apply_set("web", 1)));
+            world.run_until("the set is scaled", |world| world.has_answer(new, scaled));
+            new
+        });
+        if is_read_under_way {
+            world.read(old);
+        }
+        world.step_raw(new, vec![Input::Tick]);
+        // In the state of the old leader, this changes nothing.
+        let scaled_back = world.call_with_messages(old, request("r3", apply_set("web", 0)));
+        world.run_until("the call is answered", |world| world.has_answer(old, scaled_back));
+        assert_eq!(world.answer(old, scaled_back), Answer::NotLeader { leader: Some(new) });
+    }
+}
+
+#[test]
 fn a_deposed_leader_says_that_it_does_not_know() {
     let mut world = World::new(3);
     let old = world.elect();

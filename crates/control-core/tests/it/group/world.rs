@@ -319,6 +319,22 @@ impl World {
         ticket
     }
 
+    /// Makes a call in the same step as the messages that wait for the server.
+    pub(crate) fn call_with_messages(&mut self, id: u64, request: Request) -> u64 {
+        let (ticket, mut inputs) = (self.next_number(), self.waiting.remove(&id).expect("messages wait"));
+        inputs.push(Input::Call { ticket, request });
+        self.step_raw(id, inputs);
+        ticket
+    }
+
+    /// Lets a server stand still meanwhile: it gets no ticks and no messages.
+    pub(crate) fn while_paused<T>(&mut self, id: u64, meanwhile: impl FnOnce(&mut Self) -> T) -> T {
+        let control = self.controls.remove(&id).unwrap();
+        let result = meanwhile(self);
+        self.controls.insert(id, control);
+        result
+    }
+
     /// Asks for both before either is decided.
     pub(crate) fn call_both(&mut self, id: u64, one: Request, two: Request) -> (u64, u64) {
         let (first, second) = (self.next_number(), self.next_number());
