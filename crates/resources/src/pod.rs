@@ -4,9 +4,8 @@
 use crate::json::{each, elements, put};
 use crate::objects::{condition, to_json};
 use crate::spelling;
-use api::convert::pod_to_wire;
+use api::convert::{pod_to_wire, pod_without_spec_to_wire};
 use api::time::format_ms;
-use api::v1;
 use domain::api_access::{self, MOUNT_PATH, ROOT_CONFIG, ROOT_FILE, TOKEN_SECONDS};
 use domain::id::{Key, NodeName};
 use domain::images::{CREATING, PULLED, PULLING};
@@ -16,6 +15,7 @@ use domain::why::Exit;
 use domain::{State, uid_text};
 use schema::defaults;
 use serde_json::{Value, json};
+use std::borrow::Cow;
 
 /// The reason of a held pod, and its condition.
 pub(crate) const HELD: &str = "Held";
@@ -55,7 +55,7 @@ pub(crate) fn former_message(copies: &[FormerCopy]) -> String {
 
 /// `bare` has no objects.
 pub(crate) fn pod(bare: &State, key: &Key, pod: &Pod) -> Value {
-    let mut object = to_json(&to_wire(bare, key, pod).into());
+    let mut object = to_json(&pod_to_wire(bare, key, &without_hold(pod)).into());
     complete_spec(&mut object, key, pod);
     object["status"]["qosClass"] = quality_of_service(&object["spec"]).into();
     complete_rest(&mut object, bare, key, pod);
@@ -64,18 +64,13 @@ pub(crate) fn pod(bare: &State, key: &Key, pod: &Pod) -> Value {
 
 /// The same without the spec, and without the class of service that follows from it.
 pub(crate) fn without_spec(bare: &State, key: &Key, pod: &Pod) -> Value {
-    let mut object = to_json(&v1::Pod { spec: None, ..to_wire(bare, key, pod) }.into());
+    let mut object = to_json(&pod_without_spec_to_wire(bare, key, &without_hold(pod)).into());
     complete_rest(&mut object, bare, key, pod);
     object
 }
 
-/// The message of a pod as if it were not held.
-fn to_wire(bare: &State, key: &Key, pod: &Pod) -> v1::Pod {
-    if pod.hold.is_some() {
-        pod_to_wire(bare, key, &Pod { hold: None, ..pod.clone() })
-    } else {
-        pod_to_wire(bare, key, pod)
-    }
+fn without_hold(pod: &Pod) -> Cow<'_, Pod> {
+    if pod.hold.is_some() { Cow::Owned(Pod { hold: None, ..pod.clone() }) } else { Cow::Borrowed(pod) }
 }
 
 /// [`crate::similar_pods`] must know each field of the pod that has an influence on the spec.

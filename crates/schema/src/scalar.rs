@@ -78,11 +78,11 @@ fn amount(value: &Value) -> Option<String> {
 pub(crate) fn time(value: &Value, digits: usize) -> Option<Value> {
     let text = value.as_str()?;
     // The parser accepts more forms than RFC 3339 has.
-    let form = text.replace(|char: char| char.is_ascii_digit(), "0");
-    let rest = form.strip_prefix("0000-00-00T00:00:00")?;
-    let fraction = ["Z", "+00:00", "-00:00"].iter().find_map(|zone| rest.strip_suffix(zone))?;
-    let given = if fraction.is_empty() { "" } else { fraction.strip_prefix('.')? };
-    if given.contains(|char| char != '0') || digits != 0 && given.len() != digits {
+    let form: Vec<u8> = text.bytes().map(|byte| if byte.is_ascii_digit() { b'0' } else { byte }).collect();
+    let rest = form.strip_prefix(b"0000-00-00T00:00:00")?;
+    let fraction = ["Z", "+00:00", "-00:00"].iter().find_map(|zone| rest.strip_suffix(zone.as_bytes()))?;
+    let given = if fraction.is_empty() { fraction } else { fraction.strip_prefix(b".")? };
+    if given.iter().any(|byte| *byte != b'0') || digits != 0 && given.len() != digits {
         return None;
     }
     let time: Timestamp = text.parse().ok()?;

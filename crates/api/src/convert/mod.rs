@@ -39,7 +39,7 @@ pub use large::check_if_large;
 pub use meta::{DEFAULT_NAMESPACE, finalizers_of, marks_of, namespace_of};
 pub use node::node_to_wire;
 pub use owners::{owners_from_wire, reference_to_wire, template_meta_from_wire};
-pub use pod::{address_text, pod_to_wire};
+pub use pod::{address_text, pod_to_wire, pod_without_spec_to_wire};
 pub use record::record_to_wire;
 pub(crate) use security::capability_name;
 pub use service::{endpoints_to_wire, service_from_wire, service_to_wire};

@@ -27,13 +27,6 @@ pub fn address_text(address: u32) -> String {
 /// Writes a pod.
 #[must_use]
 pub fn pod_to_wire(state: &State, key: &Key, pod: &Pod) -> v1::Pod {
-    let mut metadata = meta_to_wire(state, key, &pod.meta);
-    metadata.owner_references.splice(0..0, pod.owner.map(|uid| owner_to_wire(state, pod.set.as_str(), uid)));
-    metadata.finalizers = pod.finalizers.iter().map(ToString::to_string).collect();
-    if let Some(deletion) = &pod.deletion {
-        metadata.deletion_timestamp = format_ms(deletion.at_ms);
-        metadata.deletion_grace_period_seconds = Some(seconds_to_wire(deletion.grace_ms));
-    }
     let mut spec = spec_to_wire(&pod.template);
     let named = pod.claims.iter().filter(|used| !pod.template.is_ephemeral(used));
     let claims: Vec<_> = named.map(|c| claim_volume(c.volume.as_str(), c.claim.name.as_str())).collect();
@@ -43,11 +36,24 @@ pub fn pod_to_wire(state: &State, key: &Key, pod: &Pod) -> v1::Pod {
     let last_node = || pod.end.as_ref().and_then(|end| end.node.as_ref());
     let node = pod.last_binding().map(|binding| &binding.node).or_else(last_node);
     spec.node_name = node.unwrap_or(&pod.template.node_name).to_string();
+    v1::Pod { spec: Some(spec), ..pod_without_spec_to_wire(state, key, pod) }
+}
+
+/// Writes the metadata and the status of a pod.
+#[must_use]
+pub fn pod_without_spec_to_wire(state: &State, key: &Key, pod: &Pod) -> v1::Pod {
+    let mut metadata = meta_to_wire(state, key, &pod.meta);
+    metadata.owner_references.splice(0..0, pod.owner.map(|uid| owner_to_wire(state, pod.set.as_str(), uid)));
+    metadata.finalizers = pod.finalizers.iter().map(ToString::to_string).collect();
+    if let Some(deletion) = &pod.deletion {
+        metadata.deletion_timestamp = format_ms(deletion.at_ms);
+        metadata.deletion_grace_period_seconds = Some(seconds_to_wire(deletion.grace_ms));
+    }
     v1::Pod {
         api_version: "v1".to_owned(),
         kind: "Pod".to_owned(),
         metadata: Some(metadata),
-        spec: Some(spec),
+        spec: None,
         status: Some(status_to_wire(state, key, pod)),
     }
 }
