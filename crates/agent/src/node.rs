@@ -326,7 +326,7 @@ impl<R: Runtime> Node<R> {
         let (mut leave, mut going_down) = (std::pin::pin!(leave), std::pin::pin!(going_down));
         let mut is_going_down = false;
         self.step(Input::Tick, None).await?;
-        while !self.is_over {
+        'serving: while !self.is_over {
             let next_tick = self.core.next_tick_at_ms().map(|at_ms| self.started + Duration::from_millis(at_ms));
             let mut input = tokio::select! {
                 biased;
@@ -344,6 +344,9 @@ impl<R: Runtime> Node<R> {
             };
             for next in std::iter::from_fn(|| inbox.try_recv().ok()).take(REPORT_INPUTS_MAX - 1) {
                 self.step(input, Some(&next)).await?;
+                if self.is_over {
+                    break 'serving;
+                }
                 input = next;
             }
             self.step(input, None).await?;

@@ -13,7 +13,7 @@ const WAITING_MAX: usize = 16_384;
 /// The queues before the core. The messages of each keep their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Queue {
-    /// Messages that keep the Raft group and the leases of nodes alive. They all go into the next step.
+    /// Messages that keep the Raft group and the leases of nodes alive. They go into a step first.
     Urgent,
     /// Sessions, registrations and reports.
     Agents,
