@@ -34,6 +34,13 @@ fn pods_of_simulated_agents_become_ready() {
 }
 
 #[test]
+fn all_simulated_nodes_start_although_only_some_may_at_a_time() {
+    // The measurement begins only when all nodes are ready.
+    let found = measured(&["schedule", "--pods", "1", "--agents", "70"]);
+    assert_eq!(found.pointer("/schedule/0/nodes"), Some(&Value::from(70)), "{found}");
+}
+
+#[test]
 fn large_work_long_lists_many_services_and_elections_are_measured() {
     let found = measured(&["large", "--set-pods", "300", "--snapshot-pods", "300", "--seconds", "1"]);
     assert_eq!(found["large"].as_array().map(Vec::len), Some(3), "{found}");

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
 
 use agent_core::{AgentCore, Config, Input, Ledger, Milestones, ProbeResult};
 use container_runtime::sandbox_probe::Probed;
@@ -11,7 +13,7 @@ use domain::agent::VolumeRemoval;
 use domain::id::{Name, NodeName, Uid};
 use domain::spec::Resources;
 use futures_util::future::BoxFuture;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 
 use crate::config::{AgentConfig, AgentError};
@@ -27,6 +29,11 @@ use crate::tunnel::Tunnels;
 const CAPACITY: Resources = Resources { cpu_milli: 1_000_000_000, memory_bytes: 1 << 50 };
 /// The description that is reported for each image.
 const RUNS: &str = "nothing (simulated)";
+/// How many nodes may start at a time. All nodes share one thread, so thousands of starts would delay the heartbeats of the first
+/// ones until their leases expire.
+const STARTING_MAX: usize = 64;
+/// A node that is not registered after this time lets the next one start.
+const START_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs `count` simulated nodes, `<name>-0` and so on, until `shutdown` completes. The directories, images and machine
 /// in `config` are ignored.
@@ -51,6 +58,7 @@ fn run_simulated_boxed(
         let boot_id = machine::random_id()?;
         let (stop, stopped) = watch::channel(false);
         let mut nodes = JoinSet::new();
+        let starts = Arc::new(Semaphore::new(STARTING_MAX));
         for number in 0..count {
             let name = format!("{}-{number}", config.node);
             let mut own = AgentConfig::new(&name, PathBuf::new(), config.servers.clone(), PathBuf::new());
@@ -64,7 +72,7 @@ fn run_simulated_boxed(
             own.pods_max = config.pods_max;
             own.heartbeat_ms = config.heartbeat_ms;
             let mut stopped = stopped.clone();
-            nodes.spawn(run_one(own, async move {
+            nodes.spawn(run_one(own, Arc::clone(&starts), async move {
                 // An error means that the sender is gone, and the nodes must end, too.
                 let _ = stopped.wait_for(|is_over| *is_over).await;
             }));
@@ -80,7 +88,19 @@ fn run_simulated_boxed(
     })
 }
 
-async fn run_one(config: AgentConfig, shutdown: impl Future<Output = ()>) -> Result<(), AgentError> {
+async fn run_one(
+    config: AgentConfig,
+    starts: Arc<Semaphore>,
+    shutdown: impl Future<Output = ()>,
+) -> Result<(), AgentError> {
+    let mut shutdown = std::pin::pin!(shutdown);
+    let permit = tokio::select! {
+        biased;
+        () = &mut shutdown => return Ok(()),
+        permit = starts.acquire_owned() => permit.expect("invariant: the semaphore is never closed"),
+    };
+    let membership = Membership::new(&config, None);
+    let _starting = JoinSet::from_iter([hold_until_registered(permit, membership.clone())]);
     let registration = config.registration(&Probed::default(), &[], &[])?;
     let core_config = Config { node: NodeName::new(&config.node), registration, heartbeat_ms: config.heartbeat_ms };
     let core = AgentCore::recover(core_config, Ledger::default(), Vec::new());
@@ -96,7 +116,7 @@ async fn run_one(config: AgentConfig, shutdown: impl Future<Output = ()>) -> Res
     });
     let (pods, tunnels) = (NullRuntime::new(replies), Tunnels::new(None));
     let session_config = SessionConfig {
-        membership: Membership::new(&config, None),
+        membership,
         token_file: config.token_file.clone(),
         tunnels,
         names_receiver: None,
@@ -106,6 +126,13 @@ async fn run_one(config: AgentConfig, shutdown: impl Future<Output = ()>) -> Res
     let result = node::serve(core, None, pods, session_config, inbox, (shutdown, std::future::pending())).await;
     forwarding.abort();
     result
+}
+
+async fn hold_until_registered(_permit: OwnedSemaphorePermit, membership: Membership) {
+    tokio::select! {
+        () = membership.wait_for_registration() => {}
+        () = tokio::time::sleep(START_TIMEOUT) => {}
+    }
 }
 
 /// A runtime in which every action succeeds at once.
@@ -148,7 +175,7 @@ impl Runtime for NullRuntime {
                 let pid = std::process::id();
                 self.send_input(Input::ContainerStarted { uid, container, pid, runs, started_at_ms });
                 if let Some(container) = ending {
-                    self.start_action(uid, PodAction::Stop { container, grace: std::time::Duration::ZERO });
+                    self.start_action(uid, PodAction::Stop { container, grace: Duration::ZERO });
                 }
             }
             PodAction::Stop { container, .. } => {
@@ -187,5 +214,28 @@ impl Runtime for NullRuntime {
 
     fn remove_volume(&mut self, removal: VolumeRemoval) {
         self.send_input(Input::VolumeRemoved { volume: removal.volume, result: Ok(()) });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+    use tokio::time::{Instant, timeout};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn further_nodes_wait_while_the_first_ones_are_not_registered() {
+        let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let servers = [(1, server.local_addr().unwrap().to_string())].into();
+        let config = AgentConfig::new("sim", PathBuf::new(), servers, PathBuf::new());
+        let (began_at, mut connections) = (Instant::now(), Vec::new());
+        let one_too_many = async {
+            while connections.len() <= STARTING_MAX {
+                connections.push(server.accept().await.unwrap());
+            }
+        };
+        timeout(Duration::from_secs(60), run_simulated(config, 100, one_too_many)).await.unwrap().unwrap();
+        assert!(Duration::from_secs(1) <= began_at.elapsed(), "only a timeout leads to another connection");
     }
 }

@@ -76,7 +76,7 @@ struct Known {
     /// The identity that the present server has sent,
     offered: String,
     /// and whether that server has registered the agent.
-    is_registered: bool,
+    is_registered: watch::Sender<bool>,
     /// The address of the present attempt.
     address: String,
     /// The server that has registered the agent, or else all.
@@ -93,7 +93,7 @@ impl Membership {
             cluster: config.cluster.clone(),
             addresses: config.server_addresses(),
             offered: String::new(),
-            is_registered: false,
+            is_registered: watch::Sender::new(false),
             address: String::new(),
             for_pods: watch::Sender::new(config.server_addresses().current().into_values().collect()),
         })))
@@ -113,7 +113,8 @@ impl Membership {
     pub(crate) fn begin_attempt(&self, address: &str) {
         let mut known = self.lock();
         known.addresses.note_call(address);
-        (known.offered, known.is_registered, known.address) = (String::new(), false, address.to_owned());
+        (known.offered, known.address) = (String::new(), address.to_owned());
+        known.is_registered.send_replace(false);
         known.for_pods.send_replace(known.addresses.current().into_values().collect());
     }
 
@@ -165,13 +166,19 @@ impl Membership {
         self.lock().note_registration();
     }
 
+    /// Waits until a server has registered the agent.
+    pub(crate) async fn wait_for_registration(&self) {
+        let mut is_registered = self.lock().is_registered.subscribe();
+        is_registered.wait_for(|is_registered| *is_registered).await.expect("invariant: this handle keeps the sender");
+    }
+
     async fn receive(&self, frames: &mut Streaming<ServersFrame>, address: &str) -> Result<(), Status> {
         let frame = frames.message().await?.ok_or_else(|| Status::unavailable("the server is stopping"))?;
         let mut known = self.lock();
         known.check(&frame.identity, address)?;
         known.offered = frame.identity;
         known.addresses.note_answer(address, frame.id, frame.servers);
-        if known.is_registered {
+        if *known.is_registered.borrow() {
             known.note_registration();
         }
         Ok(())
@@ -199,7 +206,7 @@ impl Known {
     }
 
     fn note_registration(&mut self) {
-        self.is_registered = true;
+        self.is_registered.send_replace(true);
         self.for_pods.send_replace(vec![self.address.clone()]);
         self.addresses.note_registration();
         // Pods go on without the file, and the next registration tries again.
