@@ -66,7 +66,7 @@ enum Place {
 
 impl Place {
     fn node(node: &NodeName) -> Self {
-        Self::Object(Store::Nodes, Key::of_shared(node.shared()))
+        Self::Object(Store::Nodes, Key::cluster_wide(node.shared()))
     }
 
     fn find(&self, state: &State) -> Option<Record> {
@@ -156,7 +156,9 @@ fn places(state: &State, event: &Event, mut name: impl FnMut(Place, bool)) {
                 record.binding.iter().for_each(|binding| name(Place::node(&binding.node), false));
             }
         }
-        Event::ClaimBound { volume, .. } => name(Place::Object(Store::Volumes, Key::of_shared(volume.shared())), false),
+        Event::ClaimBound { volume, .. } => {
+            name(Place::Object(Store::Volumes, Key::cluster_wide(volume.shared())), false)
+        }
         Event::AttachmentRequested { volume, node, .. }
         | Event::VolumeAttached { volume, node, .. }
         | Event::AttachmentReleased { volume, node, .. } => {

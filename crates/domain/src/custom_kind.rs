@@ -57,7 +57,7 @@ impl CustomKind {
     /// The key of its definition.
     #[must_use]
     pub fn definition(self) -> Key {
-        Key::cluster_wide(&self.0.definition)
+        Key::cluster_wide(self.0.definition.as_str())
     }
 
     /// Whether its objects are in namespaces.

@@ -462,7 +462,7 @@ impl Event {
     pub fn object(&self) -> (ObjectKind, Key) {
         use ObjectKind as Kind;
         match self {
-            Self::ClusterFormed { cluster } => (Kind::Cluster, Key::of_shared(cluster.shared())),
+            Self::ClusterFormed { cluster } => (Kind::Cluster, Key::cluster_wide(cluster.shared())),
             Self::EventLevelRaised { .. }
             | Self::AuthorityAdded { .. }
             | Self::AuthorityRemoved { .. }
@@ -473,7 +473,7 @@ impl Event {
             Self::TokenCreated { token, .. }
             | Self::TokenRevoked { token }
             | Self::TokenUsed { token }
-            | Self::TokenForgotten { token } => (Kind::Token, Key::of_shared(token.shared())),
+            | Self::TokenForgotten { token } => (Kind::Token, Key::cluster_wide(token.shared())),
             Self::SetCreated { set, .. }
             | Self::SetUpdated { set, .. }
             | Self::SetScaled { set, .. }
@@ -527,9 +527,9 @@ impl Event {
             | Self::VolumeRemoved { volume }
             | Self::AttachmentRequested { volume, .. }
             | Self::VolumeAttached { volume, .. }
-            | Self::AttachmentReleased { volume, .. } => (Kind::PersistentVolume, Key::of_shared(volume.shared())),
+            | Self::AttachmentReleased { volume, .. } => (Kind::PersistentVolume, Key::cluster_wide(volume.shared())),
             Self::ClassApplied { class, .. } | Self::ClassRemoved { class } => {
-                (Kind::StorageClass, Key::of_shared(class.shared()))
+                (Kind::StorageClass, Key::cluster_wide(class.shared()))
             }
             Self::ServiceApplied { service, .. } | Self::ServiceRemoved { service } => (Kind::Service, service.clone()),
             Self::BudgetApplied { budget, .. } | Self::BudgetRemoved { budget } => {
@@ -550,10 +550,10 @@ impl Event {
             | Self::NodeUncordoned { node }
             | Self::NodeShutdownBegan { node, .. }
             | Self::NodeShutdownEnded { node }
-            | Self::NodeRemoved { node } => (Kind::Node, Key::of_shared(node.shared())),
+            | Self::NodeRemoved { node } => (Kind::Node, Key::cluster_wide(node.shared())),
             Self::NamespaceCreated { namespace }
             | Self::NamespaceApplied { namespace, .. }
-            | Self::NamespaceRemoved { namespace } => (Kind::Namespace, Key::of_shared(namespace.shared())),
+            | Self::NamespaceRemoved { namespace } => (Kind::Namespace, Key::cluster_wide(namespace.shared())),
             Self::BuiltInApplied { kind, object } => (*kind, object.clone()),
             Self::AccountCreated { namespace } => {
                 (Kind::Stored(ACCOUNT), Key::new(namespace.as_str(), DEFAULT_ACCOUNT))
@@ -576,7 +576,7 @@ impl Event {
             | Self::ServerPromoted { server }
             | Self::ServerAddressed { server, .. }
             | Self::ServerNamed { server, .. }
-            | Self::ServerRemoved { server } => (Kind::Server, Key::cluster_wide(&server.name())),
+            | Self::ServerRemoved { server } => (Kind::Server, Key::cluster_wide(server.name())),
         }
     }
 }

@@ -180,28 +180,20 @@ impl Key {
 
     /// The key of an object that belongs to no namespace.
     #[must_use]
-    pub fn cluster_wide(name: &str) -> Self {
-        Self { namespace: Name::default(), name: name.into() }
-    }
-
-    /// The same without a copy of the name.
-    #[must_use]
-    pub fn of_shared(name: ArcStr) -> Self {
+    pub fn cluster_wide(name: impl Into<Name>) -> Self {
         Self { namespace: Name::default(), name: name.into() }
     }
 
     /// The pod of `self` (a set) at `ordinal`.
     #[must_use]
     pub fn pod(&self, ordinal: Ordinal) -> Self {
-        let name = [self.name.as_str(), &ordinal.0.to_string()].join("-");
-        Self { namespace: self.namespace.clone(), name: name.into() }
+        Self { namespace: self.namespace.clone(), name: format!("{}-{ordinal}", self.name).into() }
     }
 
     /// The claim of a set's claim template at `ordinal`: `<template>-<set>-<ordinal>`.
     #[must_use]
     pub fn claim(&self, template: &Name, ordinal: Ordinal) -> Self {
-        let name = [template.as_str(), self.name.as_str(), &ordinal.0.to_string()].join("-");
-        Self { namespace: self.namespace.clone(), name: name.into() }
+        Self { namespace: self.namespace.clone(), name: format!("{template}-{}-{ordinal}", self.name).into() }
     }
 }
 

@@ -302,7 +302,7 @@ impl Record {
 
     pub(crate) fn attachment(name: &VolumeName, volume: &Arc<Volume>, node: &NodeName) -> Self {
         let value = Value::Attachment { name: name.clone(), volume: Arc::clone(volume), node: node.clone() };
-        Self { key: Key::cluster_wide(&format!("{name}.{node}")), value }
+        Self { key: Key::cluster_wide(format!("{name}.{node}")), value }
     }
 
     pub(crate) fn revision(owner: &Key, set: &Arc<Set>, revision: &Arc<TemplateRevision>) -> Self {
@@ -328,7 +328,7 @@ macro_rules! cluster_wide_names {
     ($($name:ty),*) => {
         $(impl MapKey for $name {
             fn to_key(&self) -> Key {
-                Key { name: self.shared().into(), ..Key::default() }
+                Key::cluster_wide(self.shared())
             }
         })*
     };

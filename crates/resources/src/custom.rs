@@ -61,7 +61,7 @@ fn find_version(
     versions_of: impl FnOnce(&Key) -> Option<Arc<Vec<Arc<Resource>>>>,
 ) -> Option<Arc<Resource>> {
     let (group, _) = api_version.split_once('/')?;
-    let versions = versions_of(&Key::cluster_wide(&format!("{plural}.{group}")))?;
+    let versions = versions_of(&Key::cluster_wide(format!("{plural}.{group}")))?;
     versions.iter().find(|resource| resource.row.api_version == api_version && resource.row.plural == plural).cloned()
 }
 

@@ -58,7 +58,7 @@ impl CsiAttachment {
             "source": {"persistentVolumeName": name.as_str()}});
         Event::StoredApplied {
             kind: StoredKind::VolumeAttachment,
-            object: Key::cluster_wide(&format!("{}{}", name_prefix(volume), state.revision)),
+            object: Key::cluster_wide(format!("{}{}", name_prefix(volume), state.revision)),
             labels: Labels::new(),
             annotations: Labels::new(),
             body: Blob::of_json(&json!({"spec": spec})),
@@ -96,7 +96,7 @@ impl State {
     pub fn csi_attachments<'a>(&'a self, volume: &Volume) -> impl Iterator<Item = CsiAttachment> + use<'a> {
         let prefix = name_prefix(volume);
         self.stored
-            .range((StoredKind::VolumeAttachment, Key::cluster_wide(&prefix))..)
+            .range((StoredKind::VolumeAttachment, Key::cluster_wide(prefix.as_str()))..)
             .take_while(move |((kind, key), _)| {
                 *kind == StoredKind::VolumeAttachment && key.name.as_str().starts_with(&prefix)
             })

@@ -56,7 +56,7 @@ impl Unnoted {
         if !key.namespace.as_str().is_empty() {
             match state.namespaces.get(&key.namespace) {
                 Some(namespace) if namespace.meta.is_deleting() => {
-                    self.objects.insert((ObjectKind::Namespace, Key::of_shared(key.namespace.shared())));
+                    self.objects.insert((ObjectKind::Namespace, Key::cluster_wide(key.namespace.shared())));
                 }
                 Some(_) if kind != ObjectKind::Stored(ACCOUNT) && !state.is_built_in(kind, &key) && !frees_name => {}
                 _ => drop(self.namespaces.insert(key.namespace.clone())),
@@ -173,7 +173,7 @@ impl Unnoted {
         self.namespaces.extend(state.namespaces.keys().cloned().chain(FIRST_NAMESPACES.map(Name::new)));
         self.objects.extend(state.keys(ObjectKind::Namespace, None).map(|key| (ObjectKind::Namespace, key)));
         self.volumes.extend(state.volumes.keys().cloned());
-        self.objects.extend(state.nodes.keys().map(|node| (ObjectKind::Node, Key::of_shared(node.shared()))));
+        self.objects.extend(state.nodes.keys().map(|node| (ObjectKind::Node, Key::cluster_wide(node.shared()))));
     }
 
     /// Adds the objects whose statuses depend on the touched ones.
@@ -207,10 +207,10 @@ impl Unnoted {
         let budgets = self.resized.iter().flat_map(|namespace| in_namespace(&state.budgets, namespace));
         objects.extend(budgets.map(|(key, _)| (ObjectKind::PodDisruptionBudget, key.clone())));
         for name in &self.volumes {
-            objects.insert((ObjectKind::PersistentVolume, Key::of_shared(name.shared())));
+            objects.insert((ObjectKind::PersistentVolume, Key::cluster_wide(name.shared())));
         }
         for ((pod, _), left) in self.left_behind.iter().flat_map(|before| before.iter().chain(&state.left_behind)) {
-            objects.extend([(ObjectKind::Pod, pod.clone()), (ObjectKind::Node, Key::of_shared(left.node.shared()))]);
+            objects.extend([(ObjectKind::Pod, pod.clone()), (ObjectKind::Node, Key::cluster_wide(left.node.shared()))]);
             objects.extend(state.successors(left).map(|successor| (ObjectKind::Pod, successor.clone())));
         }
     }

@@ -125,7 +125,7 @@ fn a_force_deleted_copy_is_shown_until_its_node_is_known_to_have_none() {
         assert_eq!(why.reason, domain::Reason::AsWanted);
         assert!(why.sentence.contains(&format!("may still run on node {node}")), "{}", why.sentence);
         assert!(why.evidence.iter().any(|line| line.contains("both copies may write")), "{why:#?}");
-        let why_node = explained(&story, ObjectKind::Node, &Key::cluster_wide(&node));
+        let why_node = explained(&story, ObjectKind::Node, &Key::cluster_wide(node.as_str()));
         assert!(why_node.evidence.iter().any(|line| line.contains("former copy of pod web-1")), "{why_node:#?}");
         end(&mut story, &node, uid);
         assert!(story.draft.state().left_behind.is_empty(), "{how}");
@@ -362,7 +362,7 @@ fn the_refusal_is_explained_with_its_exits() {
     let (story, _, node) = held();
     let why = domain::explain(story.draft.state(), ObjectKind::Pod, &key("web-1")).unwrap();
     assert!(why.sentence.contains("may still be running there"), "{}", why.sentence);
-    assert_eq!(why.blocking, Some((ObjectKind::Node, Key::cluster_wide(&node))));
+    assert_eq!(why.blocking, Some((ObjectKind::Node, Key::cluster_wide(node.as_str()))));
     assert_eq!(why.exits.len(), 4);
     assert!(why.evidence.iter().any(|line| line.contains("cannot refuse a writer")), "{why:#?}");
     let set = domain::explain(story.draft.state(), ObjectKind::StatefulSet, &key("web")).unwrap();

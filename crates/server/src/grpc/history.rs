@@ -58,7 +58,7 @@ impl history_server::History for History {
         explained.retain(|kind| ![ObjectKind::Cluster, ObjectKind::Server, ObjectKind::Token].contains(kind));
         let kind = kind_of("kind", &request.kind, &explained)?;
         let key = key_of(&request.namespace, &request.name)?;
-        let key = if kind.is_namespaced() { key } else { Key::cluster_wide(&request.name) };
+        let key = if kind.is_namespaced() { key } else { Key::cluster_wide(request.name.as_str()) };
         // A custom kind has the readers of its definition.
         let read = if matches!(kind, ObjectKind::Stored(StoredKind::Custom(_))) { DEFINITION } else { kind };
         let resource = Resource::all().iter().find(|resource| resource.kind == Some(read));

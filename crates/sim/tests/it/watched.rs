@@ -43,7 +43,7 @@ fn objects(state: &State) -> BTreeMap<(ObjectKind, Key), Object> {
         stored: _,
     } = state.maps();
     let names = nodes.keys().map(ToString::to_string).chain(volumes.keys().map(ToString::to_string));
-    let names = names.chain(classes.keys().map(ToString::to_string)).map(|name| Key::cluster_wide(&name));
+    let names = names.chain(classes.keys().map(ToString::to_string)).map(|name| Key::cluster_wide(name.as_str()));
     let keys = pods.keys().chain(sets.keys()).chain(claims.keys()).chain(budgets.keys());
     let configs = configs.keys().map(|(_, key): &(ConfigKind, Key)| key);
     let keys = keys.chain(services.keys()).chain(configs).cloned().chain(names);
