@@ -1,20 +1,19 @@
 //! The directory of a container: the names and contents of its files.
 //!
 //! Three processes work on one container: the agent, the shim, which the agent starts for each container, and
-//! `container-init`, which the shim starts and which becomes the container's command. Once the shim has begun, it and the
+//! the first process, which the shim forks and which becomes the container's command. Once the shim has begun, it and the
 //! agent talk through these files alone. So the shim outlives the agent, and the next agent finds everything here.
 //!
 //! | file | written by | when | read by |
 //! |---|---|---|---|
 //! | `shim.log` | the shim, as its stderr | when it fails | the agent, to say why a start failed |
-//! | `run.json` | the agent | before it lets the shim begin | all three, and commands that join the container |
+//! | `run.json` | the agent | before it lets the shim begin | the agent, the shim, and commands that join the container |
 //! | `lock` | the shim | held from when it begins until it ends | an agent that finds no living shim |
 //! | `log` and its like | the shim | whenever the container writes | the agent ([`crate::logs`]) |
-//! | `attach`, a socket | the shim | before the container starts | the agent, for each client that attaches |
-//! | `stdin`, a pipe | the shim | before the container starts, if clients may type and it has no terminal | `container-init` |
-//! | `start-error` | `container-init` | first, and empty; filled if the command cannot be run | the shim |
-//! | `layers/`, `rootfs/` | `container-init` | while it builds a sandbox | the container; then the agent removes them |
-//! | `shim.json` | the shim | once the container's process exists and its sandbox is built | the agent, `container-exec`, `down` |
+//! | `attach`, a socket | the shim | before `shim.json` | the agent, for each client that attaches |
+//! | `start-error` | the first process | first, and empty; filled if the command cannot be run | the shim |
+//! | `layers/`, `rootfs/` | the first process | while it builds a sandbox | the container; then the agent removes them |
+//! | `shim.json` | the shim | once the first process has executed the command, or has failed | the agent, `container-exec`, `down` |
 //! | `out-of-memory` | the launcher | before `fault memory` kills the container | the shim |
 //! | `exit.json` | the shim | once nothing of the container is left | the agent |
 //! | | the agent | if the shim was killed, or never began | the next agent |
@@ -62,8 +61,6 @@ pub(crate) const SHIM_LOG_FILE: &str = "shim.log";
 pub(crate) const START_ERROR_FILE: &str = "start-error";
 /// The container was killed for its memory, and not by the kernel.
 pub(crate) const OUT_OF_MEMORY_FILE: &str = "out-of-memory";
-/// The pipe with the input of clients for the container.
-pub(crate) const STDIN_FILE: &str = "stdin";
 /// The socket at which clients attach.
 pub(crate) const ATTACH_SOCKET: &str = "attach";
 

@@ -1,4 +1,4 @@
-//! The way of a container's variables to its command. On that way this program runs itself several times, outside of the
+//! The way of a container's variables to a command that joins it. On that way this program runs itself, outside of the
 //! container and with the agent's privileges, and there the dynamic loader must not see variables like `LD_PRELOAD`. So
 //! every variable travels with a prefix, which is removed when the process becomes the command.
 

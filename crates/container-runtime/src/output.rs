@@ -1,21 +1,19 @@
 //! The standard streams of a container. The shim writes its output to the log and to attached clients, and passes on
 //! their input.
 
-use std::fs::File;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use rustix::fs::{CWD, FileType, Mode};
 use tokio::net::unix::pipe;
 
 use crate::attach_sessions::{AttachSessions, ContainerInput};
-use crate::container_dir::{STDIN_FILE, StdioOptions};
-use crate::logs::{LOG_BYTES_MAX, LogWriter, Stream};
+use crate::container_dir::StdioOptions;
+use crate::logs::{LogWriter, Stream};
 use crate::streams::{Sink, Source};
-use crate::terminal::{MULTIPLEXER, Terminal};
+use crate::terminal::{self, MULTIPLEXER, Terminal};
 
 /// How much is read at once.
 const READ_BYTES_MAX: usize = 64 * 1024;
@@ -31,6 +29,29 @@ pub(crate) struct ContainerStreams {
 
 /// The shim's ends.
 #[derive(Debug)]
+pub(crate) enum ShimStreams {
+    Terminal(OwnedFd),
+    Pipes { stdin: Option<OwnedFd>, stdout: OwnedFd, stderr: OwnedFd },
+}
+
+/// Makes the streams of a container. Needs no runtime.
+pub(crate) fn open_streams(stdio: StdioOptions) -> io::Result<(ShimStreams, ContainerStreams)> {
+    if stdio.has_terminal {
+        let (own, other) = terminal::open_pair(Path::new(MULTIPLEXER))?;
+        let side = || other.try_clone().map(OwnedFd::from);
+        let streams = ContainerStreams { stdin: Some(side()?), stdout: side()?, stderr: side()? };
+        return Ok((ShimStreams::Terminal(own), streams));
+    }
+    let (out_reader, stdout) = io::pipe()?;
+    let (err_reader, stderr) = io::pipe()?;
+    let input = stdio.is_open.then(io::pipe).transpose()?;
+    let (stdin, in_writer) = input.map(|(reader, writer)| (reader.into(), writer.into())).unzip();
+    let own = ShimStreams::Pipes { stdin: in_writer, stdout: out_reader.into(), stderr: err_reader.into() };
+    Ok((own, ContainerStreams { stdin, stdout: stdout.into(), stderr: stderr.into() }))
+}
+
+/// Copies between the shim's ends, the log and attached clients.
+#[derive(Debug)]
 pub(crate) struct Output {
     log: LogWriter,
     stdout: Option<Source>,
@@ -40,30 +61,24 @@ pub(crate) struct Output {
 }
 
 impl Output {
-    /// Makes the streams of a container whose directory this is. Must be called in the shim's runtime.
-    pub(crate) fn open(dir: &Path, log: &Path, stdio: StdioOptions) -> io::Result<(Self, ContainerStreams)> {
-        let log = LogWriter::open(log, LOG_BYTES_MAX)?;
-        let buffers = [vec![0; READ_BYTES_MAX], vec![0; READ_BYTES_MAX]];
+    /// Must be called in the shim's runtime.
+    pub(crate) fn new(dir: &Path, log: LogWriter, streams: ShimStreams, stdio: StdioOptions) -> io::Result<Self> {
         let is_once = stdio.is_once;
-        if stdio.has_terminal {
-            let (own, other) = Terminal::open(Path::new(MULTIPLEXER))?;
-            let own = Arc::new(own);
-            let (sink, terminal) = (Sink::Terminal(Arc::clone(&own)), Some(Arc::clone(&own)));
-            let input = stdio.is_open.then_some(ContainerInput { sink, terminal, is_once });
-            let sessions = AttachSessions::new(dir, input);
-            let side = || other.try_clone().map(OwnedFd::from);
-            let streams = ContainerStreams { stdin: Some(side()?), stdout: side()?, stderr: side()? };
-            return Ok((Self { log, stdout: Some(Source::Terminal(own)), stderr: None, sessions, buffers }, streams));
-        }
-        let (out_reader, stdout) = io::pipe()?;
-        let (err_reader, stderr) = io::pipe()?;
-        let (sink, stdin) = if stdio.is_open { input_pipe(&dir.join(STDIN_FILE))? } else { (None, None) };
-        let input = sink.map(|sink| ContainerInput { sink, terminal: None, is_once });
-        let sessions = AttachSessions::new(dir, input);
-        let source = |reader: OwnedFd| pipe::Receiver::from_owned_fd(reader).map(Source::Pipe);
-        let (own_stdout, own_stderr) = (Some(source(out_reader.into())?), Some(source(err_reader.into())?));
-        let streams = ContainerStreams { stdin, stdout: stdout.into(), stderr: stderr.into() };
-        Ok((Self { log, stdout: own_stdout, stderr: own_stderr, sessions, buffers }, streams))
+        let (input, stdout, stderr) = match streams {
+            ShimStreams::Terminal(own) => {
+                let own = Arc::new(Terminal::new(own)?);
+                let (sink, terminal) = (Sink::Terminal(Arc::clone(&own)), Some(Arc::clone(&own)));
+                (stdio.is_open.then_some(ContainerInput { sink, terminal, is_once }), Source::Terminal(own), None)
+            }
+            ShimStreams::Pipes { stdin, stdout, stderr } => {
+                let sink = stdin.map(pipe::Sender::from_owned_fd).transpose()?.map(Sink::Pipe);
+                let input = sink.map(|sink| ContainerInput { sink, terminal: None, is_once });
+                let source = |reader| pipe::Receiver::from_owned_fd(reader).map(Source::Pipe);
+                (input, source(stdout)?, Some(source(stderr)?))
+            }
+        };
+        let buffers = [vec![0; READ_BYTES_MAX], vec![0; READ_BYTES_MAX]];
+        Ok(Self { log, stdout: Some(stdout), stderr, sessions: AttachSessions::new(dir, input), buffers })
     }
 
     pub(crate) const fn is_open(&self) -> bool {
@@ -104,14 +119,6 @@ impl Output {
         let _ = self.log.finish(Timestamp::now());
         self.sessions.finish().await;
     }
-}
-
-/// Creates the pipe with the input of clients for the container. It has a path, because a container in a sandbox opens
-/// its end itself. The shim opens it for reading, too: a pipe without a reader cannot be opened for writing alone.
-fn input_pipe(path: &Path) -> io::Result<(Option<Sink>, Option<OwnedFd>)> {
-    rustix::fs::mknodat(CWD, path, FileType::Fifo, Mode::from_raw_mode(0o600), 0)?;
-    let sender = pipe::OpenOptions::new().read_write(true).open_sender(path)?;
-    Ok((Some(Sink::Pipe(sender)), Some(File::open(path)?.into())))
 }
 
 async fn read(source: Option<&Source>, buffer: &mut [u8]) -> io::Result<usize> {

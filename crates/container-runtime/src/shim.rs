@@ -2,35 +2,33 @@
 //! Once it has something to run, it talks to the agent through files alone, and outlives it.
 //!
 //! It runs on one thread: the container asks the kernel to be killed when the thread that spawned it ends, and only a
-//! process with one thread may enter a user namespace.
+//! process with one thread may fork or enter a user namespace.
 //! The single-threaded event loop is tokio's, because it offers signals without unsafe code.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, Read as _};
-use std::os::fd::OwnedFd;
-use std::os::unix::process::CommandExt;
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::process::{Command, ExitCode, Stdio};
+use std::process::ExitCode;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use rustix::io::Errno;
 use rustix::process::{Signal, WaitOptions, WaitStatus};
-use tokio::io::AsyncReadExt as _;
-use tokio::net::unix::pipe::Receiver;
+use sys::process::Forked;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
 use crate::container_dir::{
     EXIT_FILE, ExitStatus, KILLED_CODE, LOCK_FILE, OUT_OF_MEMORY_FILE, RunFile, SHIM_FILE, START_ERROR_FILE, ShimFile,
 };
-use crate::environment;
+use crate::container_init::FirstProcess;
 use crate::errors::{FAILED_CODE, complain};
 use crate::files;
-use crate::marks::CONTAINER_DIR_VARIABLE;
+use crate::logs::{LOG_BYTES_MAX, LogWriter};
 use crate::mount_namespace::MountNamespace;
-use crate::output::{ContainerStreams, Output};
+use crate::output::{Output, open_streams};
 use crate::processes::{self, Disposition, Identity};
 use crate::sandbox;
 
@@ -53,22 +51,24 @@ pub(crate) fn run(args: Vec<OsString>) -> ExitCode {
         _ => return complain("usage: shim --dir DIR [--wait]", FAILED_CODE),
     };
     match shim(Path::new(dir), must_wait) {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(None) => ExitCode::SUCCESS,
+        Ok(Some(first)) => first.become_command(Path::new(dir)),
         Err(error) => complain(&format!("shim in {}: {error}", dir.display()), FAILED_CODE),
     }
 }
 
-fn shim(dir: &Path, must_wait: bool) -> io::Result<()> {
+/// Forks. In the child it returns at once with the container's process, and thereby closes all other files of the shim.
+fn shim(dir: &Path, must_wait: bool) -> io::Result<Option<FirstProcess>> {
     // Fails only for a process that leads a group already, which then has left the agent's.
     let _ = rustix::process::setsid();
     rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
     if must_wait && io::stdin().read(&mut [0])? == 0 {
-        return Ok(()); // The agent has died, or found that there is nothing to run.
+        return Ok(None); // The agent has died, or found that there is nothing to run.
     }
     let lock = File::options().create(true).append(true).open(dir.join(LOCK_FILE))?;
     lock.try_lock()?;
     if dir.join(EXIT_FILE).exists() {
-        return Ok(()); // An agent that did not see us start has written this attempt off.
+        return Ok(None); // An agent that did not see us start has written this attempt off.
     }
     let run = RunFile::read(dir)?.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "there is no run.json"))?;
     // The network can be changed only from this user namespace. If nothing but pods is left of a cluster, its next launcher
@@ -81,32 +81,53 @@ fn shim(dir: &Path, must_wait: bool) -> io::Result<()> {
     if let Some(sandbox) = &run.sandbox {
         sandbox::prepare_shim(sandbox, run.has_subordinate_ids)
             .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", sandbox::ENTERING_NAMESPACES)))?;
+    } else {
+        // Without its working directory, a plain process does not count as started.
+        fs::metadata(run.cwd.join("."))?;
     }
+    let log = LogWriter::open(&run.log, LOG_BYTES_MAX)?;
+    let (own_streams, streams) = open_streams(run.stdio)?;
+    let (started, starting) = UnixStream::pair()?;
+    let parent = rustix::process::getpid();
+    // To load this program again would take a fifth of the time of a start.
+    let Forked::Parent(child) = sys::process::fork()? else {
+        return Ok(Some(FirstProcess { run, parent, streams, starting }));
+    };
+    drop((streams, starting));
+    // Not yet reaped, so the identity is there even if it has ended already.
+    let container = Identity::of_child(child).ok_or_else(|| io::Error::other("the container has no entry in /proc"))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let status = runtime.block_on(supervise(dir, &run))?;
-    status.write(dir)
+    let status = runtime.block_on(async {
+        let output = Output::new(dir, log, own_streams, run.stdio)?;
+        supervise(dir, &run, container, started, output).await
+    })?;
+    status.write(dir)?;
+    Ok(None)
 }
 
-async fn supervise(dir: &Path, run: &RunFile) -> io::Result<ExitStatus> {
-    // Before the start, so that no signal is missed.
+async fn supervise(
+    dir: &Path,
+    run: &RunFile,
+    container: Identity,
+    started: UnixStream,
+    mut output: Output,
+) -> io::Result<ExitStatus> {
+    // Before the agent learns of the container, so that none of its signals is missed.
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut hangup = signal(SignalKind::hangup())?;
     let mut child_changed = signal(SignalKind::child())?;
-    let (mut output, streams) = Output::open(dir, &run.log, run.stdio)?;
-    let (ready_reader, ready_writer) = io::pipe()?;
-    let ready = run.sandbox.is_some().then(|| ready_writer.into());
-    let container = start(dir, run, ready, streams)?;
-    // A command that enters the container before its sandbox is complete would run on the host.
-    Receiver::from_owned_fd(ready_reader.into())?.read_to_end(&mut Vec::new()).await?;
-    // In a shared PID namespace, the other processes of a container outlive its first one. They have its mounts.
-    let is_shared = run.sandbox.as_ref().is_some_and(|sandbox| sandbox.processes_of.is_some());
-    let mounts = is_shared.then(|| MountNamespace::of_sandbox(container.pid)).flatten();
+    let mounts = wait_for_command(container, started);
     announce(dir, container)?;
     // The reaction of the container to SIGTERM, once that was sent.
     let mut answer = None;
     let mut look_at = Instant::now();
+    // It may have ended before there was a handler for the signal.
+    let mut ended = reap(container.pid);
     let ended = loop {
+        if let Some(ended) = ended {
+            break ended;
+        }
         let is_blocking = answer == Some(Disposition::Blocked);
         tokio::select! {
             biased;
@@ -117,11 +138,7 @@ async fn supervise(dir: &Path, run: &RunFile) -> io::Result<ExitStatus> {
                 look_at = Instant::now() + BLOCKED_PAUSE;
             }
             _ = hangup.recv() => {}
-            _ = child_changed.recv() => {
-                if let Some(ended) = reap(container.pid) {
-                    break ended;
-                }
-            }
+            _ = child_changed.recv() => ended = reap(container.pid),
             () = output.copy_some() => {}
         }
     };
@@ -152,6 +169,18 @@ async fn supervise(dir: &Path, run: &RunFile) -> io::Result<ExitStatus> {
     Ok(ExitStatus { code, signal, finished_at_ms, message, is_out_of_memory })
 }
 
+/// Waits until the first process has executed its command, or has ended. A command that entered the container before that could run
+/// on the host.
+///
+/// In a shared PID namespace, the other processes of a container outlive its first one. They are found by its mounts, which are returned.
+fn wait_for_command(container: Identity, mut started: UnixStream) -> Option<MountNamespace> {
+    // An error of the socket also means that the process has closed its end.
+    started.read_exact(&mut [0]).ok()?;
+    let mounts = MountNamespace::of_sandbox(container.pid);
+    let _ = started.write_all(&[0]).and_then(|()| started.read_exact(&mut [0]));
+    mounts
+}
+
 /// Sends SIGTERM, or the signal of its image, to the container's first process, unless that has been done. The process itself must end its children.
 /// If it does not handle SIGTERM, it is killed.
 ///
@@ -167,48 +196,6 @@ fn ask_to_end(run: &RunFile, container: Identity, is_told: bool) -> io::Result<D
         container.signal(signal)?;
     }
     Ok(does)
-}
-
-/// `ready` is closed once the sandbox is built, or has failed.
-fn start(dir: &Path, run: &RunFile, ready: Option<OwnedFd>, streams: ContainerStreams) -> io::Result<Identity> {
-    let own = rustix::process::getpid().as_raw_nonzero().get();
-    let previous = rustix::process::umask(rustix::fs::Mode::from_raw_mode(run.umask));
-    let (in_sandbox, cwd) = match &run.sandbox {
-        Some(_) => (vec!["--sandbox".into(), dir.as_os_str().to_owned()], dir),
-        None => (Vec::new(), run.cwd.as_path()),
-    };
-    let mut env = run.env.clone();
-    if run.stdio.has_terminal {
-        env.entry("TERM".to_owned()).or_insert_with(|| "xterm".to_owned());
-    }
-    // Not current_exe(): the file may have been replaced by an upgrade since the shim was started.
-    let mut command = Command::new("/proc/self/exe");
-    command
-        .arg0("holdfast")
-        .args(["container-init", "--parent", &own.to_string()])
-        .args(in_sandbox)
-        .args(run.stdio.has_terminal.then_some("--terminal"))
-        .args(run.groups.arguments())
-        .args(run.privileges.arguments())
-        .arg("--")
-        .args(&run.argv)
-        .env_clear()
-        .envs(environment::packed(&env))
-        .env(CONTAINER_DIR_VARIABLE, dir)
-        .current_dir(cwd)
-        .stdin(ready.or(streams.stdin).map_or_else(Stdio::null, Stdio::from))
-        .stdout(streams.stdout)
-        .stderr(streams.stderr);
-    if !run.stdio.has_terminal {
-        // The leader of a process group cannot start a session, which a terminal needs.
-        command.process_group(0);
-    }
-    let spawned = command.spawn();
-    rustix::process::umask(previous);
-    // It holds the container's sides of the streams, which must be the container's alone.
-    drop(command);
-    // Not yet reaped, so the identity is there even if it has ended already.
-    Identity::of_child(spawned?.id()).ok_or_else(|| io::Error::other("the container has no entry in /proc"))
 }
 
 /// Tells the agent, by file and by the end of stdout, that the container runs.

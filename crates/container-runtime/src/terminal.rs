@@ -28,21 +28,31 @@ pub struct Terminal {
     fd: AsyncFd<OwnedFd>,
 }
 
+/// Makes a terminal among those of a place. Returns the agent's side and the command's side.
+pub(crate) fn open_pair(multiplexer: &Path) -> io::Result<(OwnedFd, File)> {
+    let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC | OFlags::NONBLOCK;
+    let own = rustix::fs::open(multiplexer, flags, Mode::empty())?;
+    rustix::pty::unlockpt(&own)?;
+    // By descriptor: the path that it has in its own place may be another one's here.
+    let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
+    let other = rustix::pty::ioctl_tiocgptpeer(&own, flags)?;
+    Ok((own, File::from(other)))
+}
+
 impl Terminal {
-    /// Makes a terminal among those of a place, and opens the command's side of it.
+    /// The same as [`open_pair`], within a runtime.
+    pub(crate) fn open(multiplexer: &Path) -> io::Result<(Self, File)> {
+        let (own, other) = open_pair(multiplexer)?;
+        Ok((Self::new(own)?, other))
+    }
+
+    /// Registers the agent's side with the runtime.
     #[expect(
         deprecated,
         reason = "the replacement is unsafe because some owners can swap their descriptor; an OwnedFd cannot"
     )]
-    pub(crate) fn open(multiplexer: &Path) -> io::Result<(Self, File)> {
-        let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC | OFlags::NONBLOCK;
-        let own = rustix::fs::open(multiplexer, flags, Mode::empty())?;
-        rustix::pty::unlockpt(&own)?;
-        // By descriptor: the path that it has in its own place may be another one's here.
-        let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
-        let other = rustix::pty::ioctl_tiocgptpeer(&own, flags)?;
-        let fd = AsyncFd::with_interest(own, Interest::READABLE | Interest::WRITABLE)?;
-        Ok((Self { fd }, File::from(other)))
+    pub(crate) fn new(own: OwnedFd) -> io::Result<Self> {
+        Ok(Self { fd: AsyncFd::with_interest(own, Interest::READABLE | Interest::WRITABLE)? })
     }
 
     /// Reads output of the command; 0 bytes if no process has the other end any more.

@@ -5,16 +5,15 @@ use std::process::ExitCode;
 
 use crate::{archive, container_exec, container_init, exec_init, shim};
 
-/// The function for a hidden verb, by which the program becomes a shim, a container, or a command in one. Look for it
+/// The function for a hidden verb, by which the program becomes a shim, or a command in a container. Look for it
 /// first in `main`, before any runtime or thread exists, and call it with the arguments after the verb.
 ///
 /// Containers outlive the release of the agent that started them, and so do these names and their arguments.
 ///
 /// | verb | started by | then |
 /// |---|---|---|
-/// | `shim` | the agent, once for each container | stays until the container has ended (`shim.rs`) |
-/// | `container-init` | the shim | becomes the container's command (`container_init.rs`) |
-/// | | `container-exec`; for plain processes `beside` or the agent | becomes a command in the container |
+/// | `shim` | the agent, once for each container | forks the container's process, and stays until that has ended (`shim.rs`) |
+/// | `container-init` | `container-exec`; for plain processes `beside` or the agent | becomes a command in the container (`container_init.rs`) |
 /// | `beside` | the agent, for `exec` and copies | becomes one of the other two (`exec_init.rs`) |
 /// | `container-exec` | `beside` or the agent | joins a sandbox, and waits for the command there (`container_exec.rs`) |
 /// | `archive` | the agent, as a command in a container | packs or unpacks files ([`crate::archive`]) |

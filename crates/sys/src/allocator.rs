@@ -5,6 +5,8 @@ use std::ffi::c_int;
 // Links the C library that defines the function below.
 use mimalloc as _;
 
+use crate::process::is_single_threaded;
+
 /// `mi_option_disallow_arena_alloc` in `mimalloc.h` of version 2. The bindings have no constant for it, so
 /// `tests/allocator.rs` checks the number by its effect.
 const DISALLOW_ARENA_ALLOC: c_int = 27;
@@ -26,9 +28,4 @@ pub fn disallow_arenas() {
         // variable without synchronisation, but there is no other thread, and only this one could start another.
         unsafe { mi_option_set_enabled_default(DISALLOW_ARENA_ALLOC, true) }
     }
-}
-
-/// The directory of a process's threads has two links, and one more for each thread.
-fn is_single_threaded() -> bool {
-    rustix::fs::stat(c"/proc/self/task").is_ok_and(|tasks| tasks.st_nlink == 3)
 }

@@ -4,5 +4,6 @@
 pub mod allocator;
 pub mod ext4;
 pub mod namespaces;
+pub mod process;
 pub mod signals;
 pub mod sockets;

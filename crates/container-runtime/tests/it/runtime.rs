@@ -62,6 +62,18 @@ async fn output_environment_and_exit_code_are_kept() {
 }
 
 #[tokio::test]
+async fn a_started_container_is_its_command_and_has_no_file_of_the_shim() {
+    let containers = Containers::new();
+    let pid = containers.run(&["sleep", "600"]).await.container.pid;
+    assert_eq!(fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap(), "sleep\x00600\x00");
+    let process = rustix::process::Pid::from_raw(pid);
+    assert_eq!(rustix::process::getpgid(process).ok(), process);
+    // The loader has libraries open for a moment.
+    until("only the standard streams to be open", || fs::read_dir(format!("/proc/{pid}/fd")).unwrap().count() == 3)
+        .await;
+}
+
+#[tokio::test]
 async fn a_command_that_cannot_run_says_why() {
     let containers = Containers::new();
     let status = containers.wait(&containers.run(&["no-such-program"]).await).await;

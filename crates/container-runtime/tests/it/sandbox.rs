@@ -369,3 +369,18 @@ async fn an_interrupted_probe_changes_nothing_for_the_next_one() {
     fs::write(dir.join("0/run.json"), "{}").unwrap();
     assert_eq!(probe(&containers.runtime, &dir).await, Ok(found));
 }
+
+#[tokio::test]
+#[ignore = "needs root and user namespaces"]
+async fn children_in_a_shared_pid_namespace_end_with_a_command_that_exits_at_once() {
+    for sandboxed in all_kinds().await {
+        let first = sandboxed.start(0, &sandboxed.spec(&["sleep", "600"])).await.container;
+        let mut spec = sandboxed.spec(&["sh", "-c", "sleep 600 &"]);
+        spec.sandbox = spec.sandbox.map(|own| Sandbox { processes_of: Some(first), memory_of: Some(first), ..own });
+        let handle = sandboxed.start(1, &spec).await;
+        // The shim alone must end them: no agent waits for this container.
+        until("the shim to end", || !handle.shim.is_alive()).await;
+        until("the child to end", || descendants(first.pid).iter().all(|child| !child.is_alive())).await;
+        assert_eq!(sandboxed.wait(&handle).await.code, 0);
+    }
+}
