@@ -219,10 +219,22 @@ impl Runtime for NullRuntime {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt as _;
     use tokio::net::TcpListener;
     use tokio::time::{Instant, timeout};
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_registration_lets_the_next_node_start_at_once() {
+        let config = AgentConfig::new("sim", PathBuf::new(), [(1, "127.0.0.1:1".to_owned())].into(), PathBuf::new());
+        let (membership, starts) = (Membership::new(&config, None), Arc::new(Semaphore::new(1)));
+        let permit = Arc::clone(&starts).try_acquire_owned().unwrap();
+        let mut holding = Box::pin(hold_until_registered(permit, membership.clone()));
+        assert_eq!(((&mut holding).now_or_never(), starts.available_permits()), (None, 0));
+        membership.note_registration();
+        assert_eq!((holding.now_or_never(), starts.available_permits()), (Some(()), 1));
+    }
 
     #[tokio::test]
     async fn further_nodes_wait_while_the_first_ones_are_not_registered() {

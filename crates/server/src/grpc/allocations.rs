@@ -16,10 +16,7 @@ const CHANGE_MAX: u64 = 103;
 const READ_MAX: u64 = 51;
 
 fn request(method: &str, message: &impl Message) -> http::Request<Body> {
-    let bytes = message.encode_to_vec();
-    let frame = [&[0][..], &u32::try_from(bytes.len()).unwrap().to_be_bytes(), &bytes].concat();
-    let request = http::Request::post(format!("/holdfast.v1.Services/{method}")).extension(holder(Role::Admin));
-    request.body(Body::new(axum::body::Body::from(frame))).unwrap()
+    super::tests::encode_call(&format!("/holdfast.v1.Services/{method}"), holder(Role::Admin), message)
 }
 
 fn change(round: u64) -> http::Request<Body> {

@@ -2,7 +2,7 @@
 
 use crate::registry::fixture::{self, holder};
 use access::{Caller, Role, rights};
-use prost::Message as _;
+use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, MapKey, MessageDescriptor, Value};
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
@@ -38,11 +38,16 @@ fn request(descriptor: MessageDescriptor) -> DynamicMessage {
     message
 }
 
-/// Makes a call without the guard of the port. Returns the reason of its error, if any.
-async fn call(routes: &mut Routes, path: &str, caller: Caller, message: &DynamicMessage) -> Option<String> {
+/// A call as the guard of the port passes it on.
+pub(super) fn encode_call(path: &str, caller: Caller, message: &impl Message) -> http::Request<Body> {
     let bytes = message.encode_to_vec();
     let frame = [&[0][..], &u32::try_from(bytes.len()).unwrap().to_be_bytes(), &bytes].concat();
-    let request = http::Request::post(path).extension(caller).body(Body::new(axum::body::Body::from(frame))).unwrap();
+    http::Request::post(path).extension(caller).body(Body::new(axum::body::Body::from(frame))).unwrap()
+}
+
+/// Makes a call without the guard of the port. Returns the reason of its error, if any.
+async fn call(routes: &mut Routes, path: &str, caller: Caller, message: &DynamicMessage) -> Option<String> {
+    let request = encode_call(path, caller, message);
     let response = Service::<http::Request<Body>>::call(routes, request).await.unwrap();
     response.headers().get(api::reason::METADATA).map(|reason| reason.to_str().unwrap().to_owned())
 }
