@@ -1,5 +1,5 @@
-//! The bodies of answers. A long one is made piece by piece, as fast as its client reads, and not on the threads that serve other servers
-//! and agents.
+//! The bodies of answers. A long one is made piece by piece, as fast as its client reads, and not on the threads that serve
+//! connections.
 
 use super::Response;
 use crate::net::connections::HangUp;
@@ -109,6 +109,24 @@ impl Writer {
     pub(super) async fn closed(&self) {
         self.pieces.closed().await;
     }
+
+    fn downgrade(&self) -> WeakWriter {
+        WeakWriter { pieces: self.pieces.downgrade(), unsent: Arc::clone(&self.unsent) }
+    }
+}
+
+/// Writes a body from another thread, until its [`Writer`] is dropped.
+struct WeakWriter {
+    pieces: mpsc::WeakSender<Option<Bytes>>,
+    unsent: Arc<Semaphore>,
+}
+
+impl WeakWriter {
+    /// `None` if the piece cannot be written at once.
+    fn try_write(&self, bytes: Bytes) -> Option<()> {
+        let unsent = Arc::clone(&self.unsent).try_acquire_owned().ok()?;
+        self.pieces.upgrade()?.try_send(Some(Bytes::from_owner(Piece { bytes, _unsent: unsent }))).ok()
+    }
 }
 
 /// Runs the work whose cost a client chooses, on half of the processors at most. Requests take turns.
@@ -128,15 +146,30 @@ impl Renderer {
         self.turn().await.run(work).await
     }
 
-    /// Writes texts that are made when the iterator is asked for them.
+    /// `None` if all processors are taken, or another request waits for one.
+    fn try_turn(&self) -> Option<Turn> {
+        Arc::clone(&self.0).try_acquire_owned().ok().map(Turn)
+    }
+
+    /// Writes texts that are made when the iterator is asked for them. One thread goes on with them as long as the client keeps up
+    /// and no other request waits, because the next thread would have cold caches.
     pub(super) async fn write(
         &self,
         writer: &Writer,
         mut texts: impl Iterator<Item = String> + Send + 'static,
     ) -> Result<(), Gone> {
         loop {
+            let (renderer, weak, mut turn) = (self.clone(), writer.downgrade(), self.turn().await);
+            let render = move || loop {
+                let piece = Bytes::from(next_piece(&mut texts));
+                drop(turn);
+                match renderer.try_turn() {
+                    Some(next) if PIECE_BYTES <= piece.len() && weak.try_write(piece.clone()).is_some() => turn = next,
+                    _ => return (piece, texts),
+                }
+            };
             let piece;
-            (piece, texts) = self.run(move || (next_piece(&mut texts), texts)).await;
+            (piece, texts) = run_blocking(render).await;
             let is_last = piece.len() < PIECE_BYTES;
             if !piece.is_empty() {
                 writer.write(piece).await?;
@@ -154,16 +187,20 @@ pub(super) struct Turn(OwnedSemaphorePermit);
 
 impl Turn {
     pub(super) async fn run<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        let working = tokio::task::spawn_blocking(move || {
+        run_blocking(move || {
             let _permit = self.0;
             work()
-        });
-        match working.await.map_err(tokio::task::JoinError::try_into_panic) {
-            Ok(result) => result,
-            Err(Ok(panic)) => std::panic::resume_unwind(panic),
-            // The runtime ends, and drops this task.
-            Err(Err(_)) => std::future::pending().await,
-        }
+        })
+        .await
+    }
+}
+
+async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    match tokio::task::spawn_blocking(work).await.map_err(tokio::task::JoinError::try_into_panic) {
+        Ok(result) => result,
+        Err(Ok(panic)) => std::panic::resume_unwind(panic),
+        // The runtime ends, and drops this task.
+        Err(Err(_)) => std::future::pending().await,
     }
 }
 
@@ -176,4 +213,41 @@ pub(super) fn next_piece(mut texts: impl Iterator<Item = impl AsRef<str>>) -> St
         piece.push_str(text.as_ref());
     }
     piece
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt as _;
+    use http_body_util::BodyExt as _;
+
+    #[tokio::test]
+    async fn a_long_answer_is_whole_and_gives_way_to_a_request_that_waits() {
+        let (renderer, (writer, response)) = (Renderer(Arc::new(Semaphore::new(1))), streamed("text/plain", None));
+        let text = |number: u8| number.to_string().repeat(PIECE_BYTES);
+        let (allow, allowed) = std::sync::mpsc::channel();
+        let mut writing = Box::pin(renderer.write(&writer, allowed.into_iter().map(text)));
+        let mut other = Box::pin(renderer.turn());
+        assert!((&mut writing).now_or_never().is_none() && (&mut other).now_or_never().is_none());
+        allow.send(0).unwrap();
+        drop(tokio::time::timeout(STALL_MAX, other).await.expect("it has its turn after one piece"));
+
+        (1..10).for_each(|number| allow.send(number).unwrap());
+        drop(allow);
+        let mut body = response.into_body();
+        let reading = async {
+            for number in 0..10 {
+                assert!(body.frame().await.unwrap().unwrap().into_data().unwrap() == text(number), "piece {number}");
+            }
+        };
+        tokio::join!(writing, reading).0.unwrap();
+    }
+
+    #[test]
+    fn a_thread_writes_nothing_after_its_request_has_ended() {
+        let (writer, _response) = streamed("text/plain", None);
+        let weak = writer.downgrade();
+        drop(writer);
+        assert_eq!(weak.try_write(Bytes::from("late")), None);
+    }
 }
