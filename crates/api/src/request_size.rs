@@ -11,7 +11,7 @@ use prost::{Message, Name};
 use prost_reflect::MessageDescriptor;
 use schema::size::{Budget, Excess, MAP_VALUES, Position, VALUES_MAX};
 use tonic::Status;
-use tonic::codec::{Codec, DecodeBuf, Decoder};
+use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
 use tonic_prost::{ProstDecoder, ProstEncoder};
 
 use crate::{ApiError, reason};
@@ -158,12 +158,20 @@ impl<T: Message + 'static, U: Name + Default + 'static> Codec for CheckingCodec<
     type Decoder = CheckingDecoder<U>;
 
     fn encoder(&mut self) -> Self::Encoder {
-        ProstEncoder::new(Default::default())
+        ProstEncoder::new(buffers())
     }
 
     fn decoder(&mut self) -> Self::Decoder {
-        CheckingDecoder(ProstDecoder::new(Default::default()))
+        CheckingDecoder(ProstDecoder::new(buffers()))
     }
+}
+
+/// Each call allocates a buffer for each direction, and most messages need far less than tonic's 8 KiB. A buffer grows as needed.
+fn buffers() -> BufferSettings {
+    const FIRST_BYTES: usize = 1 << 10;
+    /// The messages of a stream are sent when so many bytes wait, as by default.
+    const SENT_AT_BYTES: usize = 32 << 10;
+    BufferSettings::new(FIRST_BYTES, SENT_AT_BYTES)
 }
 
 pub(crate) struct CheckingDecoder<U>(ProstDecoder<U>);
@@ -176,6 +184,10 @@ impl<U: Name + Default> Decoder for CheckingDecoder<U> {
         // The buffer has the whole message in one piece.
         check(U::PACKAGE, U::NAME, buffer.chunk())?;
         self.0.decode(buffer)
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        self.0.buffer_settings()
     }
 }
 
