@@ -139,15 +139,12 @@ fn boxed<'a, T>(work: impl Future<Output = T> + 'a) -> Pin<Box<dyn Future<Output
     Box::pin(work)
 }
 
-/// How many threads serve connections. The core of a server has a thread of its own, and an agent has little to do.
-/// More threads would only add latency: some would be woken and find no work.
+/// How many threads serve connections. An agent has little to do, and more threads would only add latency: some would be woken
+/// and find no work.
 fn workers_of(verb: &Verb) -> usize {
     const WORKERS_MAX: usize = 8;
     match verb {
-        Verb::Server(_) => {
-            let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-            cores.saturating_sub(1).clamp(1, WORKERS_MAX)
-        }
+        Verb::Server(_) => std::thread::available_parallelism().map_or(1, std::num::NonZero::get).min(WORKERS_MAX),
         Verb::Agent(_) => 1,
         _ => 2,
     }
