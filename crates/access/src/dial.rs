@@ -31,6 +31,7 @@ use tonic::{Request, Status};
 use tower::ServiceExt as _;
 
 use crate::authority::{Authority, Fingerprint, SERVER_NAME, crypto};
+use crate::coalescing::CoalescingWriter;
 use crate::liveness::{KeepAlive, PING_TIMEOUT, Watched};
 use crate::same_machine;
 use crate::token::{Grant, NoToken, Token};
@@ -277,7 +278,7 @@ struct StreamConnector {
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 impl tower::Service<Uri> for StreamConnector {
-    type Response = TokioIo<Watched<Stream>>;
+    type Response = TokioIo<CoalescingWriter<Watched<Stream>>>;
     type Error = Failure;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Failure>> + Send>>;
 
@@ -291,7 +292,10 @@ impl tower::Service<Uri> for StreamConnector {
             let address = uri.authority().map(ToString::to_string).unwrap_or_default();
             let connected = tokio::time::timeout(connector.patience, connector.connect(uri, &address)).await;
             match connected {
-                Ok(stream) => Ok(TokioIo::new(Watched::of_client(stream?, connector.keep_alive, connector.received))),
+                Ok(stream) => {
+                    let stream = Watched::of_client(stream?, connector.keep_alive, connector.received);
+                    Ok(TokioIo::new(CoalescingWriter::new(stream)))
+                }
                 Err(_) => Err(DialError::Silent { address }.into()),
             }
         })

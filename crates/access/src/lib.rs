@@ -8,6 +8,7 @@ pub mod account_token;
 pub mod authority;
 pub mod bundle;
 pub mod caller;
+pub mod coalescing;
 pub mod dial;
 pub mod frames;
 pub mod liveness;

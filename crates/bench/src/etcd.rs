@@ -6,13 +6,14 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
+use access::{Channel, Dialer};
 use cli::error::CliError;
 use local_cluster::HeldPort;
 use tokio::process::{Child, Command};
 use tonic::Status;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Endpoint;
 
 use super::client::{Client, Done, Mode};
 
@@ -170,8 +171,8 @@ pub(super) async fn put(channel: &Channel, key: &str, value: String) -> Result<(
 
 async fn connect(address: &str) -> Result<Channel, CliError> {
     let failed = |error| CliError::unreachable(format!("connecting to etcd at {address}: {error}"));
-    let endpoint = Endpoint::from_shared(address.to_owned()).map_err(failed)?.tcp_nodelay(true);
-    endpoint.connect().await.map_err(failed)
+    let endpoint = Endpoint::from_shared(address.to_owned()).map_err(failed)?;
+    Dialer::default().to(endpoint).connect().await.map_err(failed)
 }
 
 async fn find_leader(clients: &[String]) -> Result<String, CliError> {

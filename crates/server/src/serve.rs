@@ -13,10 +13,11 @@ use crate::cluster::joining::JoiningService;
 use crate::cluster::membership;
 use crate::cluster::peers;
 use crate::cluster::peers::{Channels, PeerService};
+use crate::engine::Opened;
 use crate::engine::core::{Core, CoreMessage, Latest};
 use crate::engine::forward::Forward;
 use crate::engine::queues::Inbox;
-use crate::engine::{Engine, Opened};
+use crate::engine::thread::CoreThread;
 use crate::grpc::envelope::Enveloped;
 use crate::grpc::{self, Api};
 use crate::kube::Kube;
@@ -37,7 +38,8 @@ use monitoring::listen;
 use std::future::Future;
 use std::sync::Arc;
 use tokio::net::TcpListener;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, watch};
 use tonic::body::Body;
 use tonic::service::Routes;
 use tonic_health::ServingStatus;
@@ -81,14 +83,16 @@ fn serve_boxed(
         let tokens = OwnTokens::new(config.id, core.clone(), guard.clone());
         let channels = Channels::new(Addresses::new(&config), tokens);
         membership::load_identity(&config, channels.addresses())?;
-        let running = run_core(Arc::clone(&config), opened, channels.clone(), core.clone(), waiting);
+        let thread = CoreThread::start().await?;
+        let running =
+            run_core(Arc::clone(&config), opened, channels.clone(), core.clone(), thread.runtime().clone(), waiting);
         let mut core_end = tokio::spawn(running);
 
         tracing::info!(id = config.id, listen = %config.listen, "serving");
         guard.announce();
         let outcome = tokio::select! {
             () = shutdown => Ok(()),
-            outcome = answer(&config, &core, &guard, channels, listener) => outcome,
+            outcome = answer(&config, &core, thread.runtime(), &guard, channels, listener) => outcome,
             ended = &mut core_end => {
                 return ended.map_or(Err(ServerError::CoreStopped), |outcome| outcome.and(Err(ServerError::CoreStopped)));
             }
@@ -113,6 +117,7 @@ async fn run_core(
     opened: Option<Opened>,
     channels: Channels,
     core: Core,
+    core_runtime: Handle,
     mut messages: Inbox,
 ) -> Result<(), ServerError> {
     let mut early = None;
@@ -126,30 +131,15 @@ async fn run_core(
     };
     let mut engine = opened.into_engine(&config, &channels, core, messages)?;
     engine.begin_with(early);
-    spawn_engine(engine)?.await.unwrap_or(Err(ServerError::CoreStopped))
-}
-
-/// Starts the core's thread. It has a runtime of its own, so that messages of thousands of agents do not delay the
-/// messages of the Raft group. The returned receiver gets the outcome, also after a panic.
-fn spawn_engine(engine: Engine) -> Result<oneshot::Receiver<Result<(), ServerError>>, ServerError> {
-    let (end, ended) = oneshot::channel();
-    let run = move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let outcome = runtime.map_err(ServerError::System).and_then(|runtime| runtime.block_on(engine.run()));
-        if let Err(error) = &outcome {
-            tracing::error!(error = error as &dyn std::error::Error, "the server cannot go on");
-        }
-        // The receiver is gone only when the process is ending anyway.
-        let _ = end.send(outcome);
-    };
-    std::thread::Builder::new().name("core".to_owned()).spawn(run).map_err(ServerError::System)?;
-    Ok(ended)
+    let outcome = core_runtime.spawn(engine.run()).await.map_err(|_| ServerError::CoreStopped)?;
+    outcome.inspect_err(|error| tracing::error!(error = error as &dyn std::error::Error, "the server cannot go on"))
 }
 
 /// Serves clients, agents, peers and monitoring on one port.
 async fn answer(
     config: &Arc<ServerConfig>,
     core: &Core,
+    core_runtime: &Handle,
     guard: &Guard,
     channels: Channels,
     listener: TcpListener,
@@ -176,6 +166,7 @@ async fn answer(
         forward.clone(),
         tunnels.clone(),
         guard.connected().clone(),
+        core_runtime.clone(),
     ))
     .max_decoding_message_size(peers::MESSAGE_BYTES_MAX);
     let agents = AgentsServer::new(AgentService::new(addresses, core.clone(), guard.clone(), tunnels.clone(), names))

@@ -32,6 +32,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 
 struct Running {
     stop: oneshot::Sender<()>,
+    runtime: tokio::runtime::Handle,
     end: std::thread::JoinHandle<Result<(), server::ServerError>>,
 }
 
@@ -115,15 +116,16 @@ impl Group {
     fn start_with(&mut self, id: u64, config: ServerConfig) {
         let (stop, stopped) = oneshot::channel::<()>();
         // Each server has a runtime of its own, which takes all its connections along, as a process would.
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
+        let handle = runtime.handle().clone();
         let end = std::thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
             let outcome = runtime.block_on(serve(config, async {
                 let _ = stopped.await;
             }));
             runtime.shutdown_background();
             outcome
         });
-        self.running.insert(id, Running { stop, end });
+        self.running.insert(id, Running { stop, runtime: handle, end });
     }
 
     async fn stop_all(&mut self) {
@@ -133,14 +135,14 @@ impl Group {
     }
 
     async fn stop_server(&mut self, id: u64) {
-        let Running { stop, end } = self.running.remove(&id).unwrap();
+        let Running { stop, end, .. } = self.running.remove(&id).unwrap();
         let _ = stop.send(());
         tokio::task::spawn_blocking(move || end.join().unwrap().unwrap()).await.unwrap();
     }
 
     /// Waits until a server ends by itself, and says why.
     async fn end_of(&mut self, id: u64) -> server::ServerError {
-        let Running { stop: _stop, end } = self.running.remove(&id).unwrap();
+        let Running { stop: _stop, end, .. } = self.running.remove(&id).unwrap();
         let ended = tokio::task::spawn_blocking(move || end.join().unwrap().unwrap_err());
         tokio::time::timeout(PATIENCE, ended).await.expect("it ends by itself").unwrap()
     }
@@ -439,6 +441,29 @@ async fn the_event_level_is_raised_after_the_last_upgrade_and_older_servers_end_
 fn reasons(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(Some(error), |error| error.source());
     causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn followers_commit_while_all_their_threads_for_clients_are_blocked() {
+    // At this level no authority is added, which would make the servers connect again.
+    let mut group = Group::start_at(EventLevel::default()).await;
+    group.create_sets("before", 1).await;
+    let leader = group.settle().await;
+    let mut releases = Vec::new();
+    for (_, follower) in group.running.iter().filter(|(id, _)| **id != leader) {
+        for _ in 0..follower.runtime.metrics().num_workers() {
+            let ((blocks, blocked), (release, released)) = (oneshot::channel(), std::sync::mpsc::channel::<()>());
+            follower.runtime.spawn(async move {
+                blocks.send(()).unwrap();
+                released.recv().unwrap_err();
+            });
+            blocked.await.unwrap();
+            releases.push(release);
+        }
+    }
+    group.sets(leader).apply(apply("web", Some(0), "web")).await.unwrap();
+    drop(releases);
+    group.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,6 +9,7 @@ use crate::cluster::addresses::{Addresses, Announcement};
 use crate::engine::core::{Core, CoreMessage};
 use crate::engine::forward::{Forward, deadline, encode_reply};
 use crate::engine::long_work::at_low_priority;
+use crate::net::connections::Origin;
 use crate::storage::snapshots::Snapshots;
 use ::access::dial::{Connector, DialError};
 use ::access::liveness::KeepAlive;
@@ -22,6 +23,7 @@ use api::internal::{
     TunnelFrame,
 };
 use bytes::Bytes;
+use consensus::Repetitions;
 use control_core::{HeartbeatAges, Input, SenderRefused, check_sender};
 use domain::EventLevel;
 use domain::id::ServerId;
@@ -335,11 +337,13 @@ impl Link {
     }
 
     async fn send_batches(&self, waiting: &mut mpsc::Receiver<PeerMessage>, batches: mpsc::Sender<RaftBatch>) {
+        let mut repetitions = Repetitions::default();
         while let Some(first) = waiting.recv().await {
             let mut batch = RaftBatch { from: self.from, event_level: self.event_level.0, ..RaftBatch::default() };
             let (mut next, mut byte_count) = (Some(first), 0);
             while let Some(message) = next {
                 match message {
+                    PeerMessage::Raft(message) if repetitions.is_needless(&message) => {}
                     PeerMessage::Raft(message) => {
                         byte_count += message.len();
                         batch.messages.push(message);
@@ -351,7 +355,8 @@ impl Link {
                 let has_room = batch.messages.len() < BATCH_MESSAGES_MAX && byte_count < BATCH_BYTES_MAX;
                 next = has_room.then(|| waiting.try_recv().ok()).flatten();
             }
-            if batches.send(batch).await.is_err() {
+            let is_empty = batch.messages.is_empty() && batch.heartbeat_ages.is_empty();
+            if !is_empty && batches.send(batch).await.is_err() {
                 // The stream is broken. The call that owns it returns the reason, so this future only has to stay
                 // pending.
                 std::future::pending::<()>().await;
@@ -394,17 +399,24 @@ impl Link {
 }
 
 /// The service that peers call.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct PeerService {
     addresses: Addresses,
     forward: Forward,
     tunnels: Tunnels,
     connected: Connected,
+    core_runtime: Handle,
 }
 
 impl PeerService {
-    pub(crate) const fn new(addresses: Addresses, forward: Forward, tunnels: Tunnels, connected: Connected) -> Self {
-        Self { addresses, forward, tunnels, connected }
+    pub(crate) const fn new(
+        addresses: Addresses,
+        forward: Forward,
+        tunnels: Tunnels,
+        connected: Connected,
+        core_runtime: Handle,
+    ) -> Self {
+        Self { addresses, forward, tunnels, connected, core_runtime }
     }
 
     /// Refuses a removed server, and one that speaks with the number of another.
@@ -438,23 +450,9 @@ impl PeerService {
         Err(crate::cluster::addresses::other_identity(self.addresses.cluster(), &own, "none").into())
     }
 
-    async fn send_input(&self, input: Input) -> Result<(), Status> {
-        Ok(self.forward.core().send(input).await.map_err(ApiError::from)?)
-    }
-}
-
-/// The number of the server that calls. `None` if the caller may speak for any server.
-fn number_of(caller: &Caller) -> Option<u64> {
-    let Caller::Holder(grant) = caller else { return None };
-    // No server has the number 0.
-    Some(grant.name.strip_prefix('s').and_then(|number| number.parse().ok()).unwrap_or_default())
-}
-
-impl Peer for PeerService {
-    type TunnelStream = PassedOn;
-
-    async fn raft(&self, request: Request<Streaming<RaftBatch>>) -> Result<Response<RaftReply>, Status> {
-        self.addresses.check_cluster(&request)?;
+    /// Passes the messages of a stream to the core. Runs in the core's thread.
+    async fn receive_messages(self, request: Request<Streaming<RaftBatch>>) -> Result<Response<RaftReply>, Status> {
+        let handover = request.extensions().get::<Origin>().map(|origin| origin.handover.clone()).unwrap_or_default();
         let (arrival, caller) = (self.connected.arrival(&request), caller(&request));
         let (_address, has_identity) = (self.take_address(&caller, &request), Detail::Identity.of(&request).is_some());
         let mut batches = request.into_inner();
@@ -465,6 +463,8 @@ impl Peer for PeerService {
                     self.check_sender(&caller, from)?;
                     if peer.is_none() {
                         self.check_known(from, has_identity)?;
+                        // While the disk blocks this thread, new connections stay where they can still be closed.
+                        handover.take_over();
                     }
                     peer.get_or_insert_with(|| (from, arrival.of_server(ServerId(from))));
                     // A sender with an identity that this server lacks may have the data of a former group. If its level
@@ -487,6 +487,27 @@ impl Peer for PeerService {
             self.send_input(Input::PeerDisconnected { peer }).await?;
         }
         Err(ended)
+    }
+
+    async fn send_input(&self, input: Input) -> Result<(), Status> {
+        Ok(self.forward.core().send(input).await.map_err(ApiError::from)?)
+    }
+}
+
+/// The number of the server that calls. `None` if the caller may speak for any server.
+fn number_of(caller: &Caller) -> Option<u64> {
+    let Caller::Holder(grant) = caller else { return None };
+    // No server has the number 0.
+    Some(grant.name.strip_prefix('s').and_then(|number| number.parse().ok()).unwrap_or_default())
+}
+
+impl Peer for PeerService {
+    type TunnelStream = PassedOn;
+
+    async fn raft(&self, request: Request<Streaming<RaftBatch>>) -> Result<Response<RaftReply>, Status> {
+        self.addresses.check_cluster(&request)?;
+        let receiving = self.core_runtime.spawn(self.clone().receive_messages(request));
+        receiving.await.map_err(|_| ApiError::stopping())?
     }
 
     async fn snapshot(&self, request: Request<Streaming<SnapshotChunk>>) -> Result<Response<SnapshotReply>, Status> {

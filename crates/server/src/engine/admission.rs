@@ -1,7 +1,7 @@
 //! Limits how many changes and reads a server works on at a time; the others wait, in the order of their arrival.
 //!
-//! Calls share their threads with the connections of other servers and of agents. If the core answered many thousands at once, or
-//! all of them were repeated during an election, these connections would wait for seconds: the leader would be replaced, and nodes
+//! Calls share their threads with the connections of agents. If the core answered many thousands at once, or
+//! all of them were repeated during an election, these connections would wait for seconds, and nodes
 //! would count as unreachable. A call that waits here costs no processor time.
 
 use crate::engine::core::call_error;
@@ -10,7 +10,7 @@ use control_core::CallError;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
-/// So many calls are worked on at a time. An unoptimised server answers them in less than the time after which a leader is replaced.
+/// So many calls are worked on at a time. An unoptimised server answers them in less than a second.
 const ADMITTED_MAX: usize = 1_024;
 /// So many more may wait.
 const WAITING_MAX: usize = 65_536;

@@ -1,4 +1,4 @@
-//! Work that may take long in a thread that also answers calls, and serves other servers and agents.
+//! Work that may take long in a thread that also answers calls, and serves agents.
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;

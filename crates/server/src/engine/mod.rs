@@ -8,6 +8,7 @@ pub(crate) mod forward;
 pub(crate) mod long_work;
 pub(crate) mod pace;
 pub(crate) mod queues;
+pub(crate) mod thread;
 pub(crate) mod tickets;
 
 use crate::cluster::addresses::Addresses;
@@ -28,6 +29,7 @@ use domain::agent::ToAgent;
 use journal::DirDisk;
 use server_store::{OwnerFile, ServerLog};
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -68,7 +70,7 @@ pub(crate) struct Engine {
     agents: BTreeMap<u64, mpsc::Sender<ToAgent>>,
     /// Inputs that resulted from executing outputs; they are processed first.
     own_inputs: Vec<Input>,
-    /// Whether a message to another server waits to be written.
+    /// Whether a message to another server may still wait to be written.
     has_sent: bool,
     started_at: Instant,
     tick: Duration,
@@ -152,11 +154,17 @@ fn log_slow_step(took: Duration, decided_in: Duration, inputs: usize) {
     }
 }
 
+/// Lets the connections of this thread write and read, without waiting for anything.
+async fn exchange_messages() {
+    // The tasks that are ready run, and then the runtime looks for sockets with data.
+    tokio::task::yield_now().await;
+    // The tasks of these sockets run, and put their messages into the queue.
+    tokio::task::yield_now().await;
+}
+
 impl Engine {
     /// Runs until it is stopped or the disk fails. When it returns, no file of the directory is open.
     pub(crate) async fn run(mut self) -> Result<(), ServerError> {
-        // The connections to other servers run in this thread, so that the messages of a step are written without
-        // waking another thread.
         self.outboxes.update_peers();
         let outcome = self.run_steps().await;
         self.snapshots.end(self.snapshots_thread).await;
@@ -172,16 +180,23 @@ impl Engine {
         let mut inputs = Vec::new();
         // The first step applies the entries after the snapshot. It takes no message, which would see the state without them.
         self.step(&mut vec![Input::Tick], 0).await?;
-        let mut tick_at = tokio::time::Instant::now() + self.tick;
+        // One timer for all steps, because setting one costs a system call.
+        let mut next_tick = pin!(tokio::time::sleep(self.tick));
         loop {
             inputs.append(&mut self.own_inputs);
             // Inputs that resulted from executing outputs must not wait for a message to arrive.
-            if inputs.is_empty() && !self.control.has_work() {
-                match tokio::time::timeout_at(tick_at, self.messages.recv()).await {
-                    Ok(Some(message)) => self.messages.put_back(message),
-                    Ok(None) => return Ok(()),
-                    Err(_tick_is_due) => {}
+            let is_due = next_tick.deadline() <= tokio::time::Instant::now();
+            if inputs.is_empty() && !self.control.has_work() && self.messages.is_empty() && !is_due {
+                tokio::select! {
+                    biased;
+                    message = self.messages.recv() => match message {
+                        Some(message) => self.messages.put_back(message),
+                        None => return Ok(()),
+                    },
+                    () = &mut next_tick => {}
                 }
+            } else {
+                exchange_messages().await;
             }
             if GATHERING_CALLS_MIN <= self.tickets.single_count() {
                 tokio::time::sleep(GATHERING).await;
@@ -190,14 +205,14 @@ impl Engine {
                 let Some(message) = self.messages.try_recv(Queue::Urgent) else { break };
                 inputs.push(self.register(message));
             }
-            let now = tokio::time::Instant::now();
+            let (now, tick_at) = (tokio::time::Instant::now(), next_tick.deadline());
             if tick_at <= now + self.tick / 2 {
                 // The tick comes after the other inputs of the step, and only once: a core that was busy must not
                 // process all the ticks that it missed. If a tick is nearly due when the core wakes up, it is processed
                 // now, and the next one is not earlier for that.
                 inputs.push(Input::Tick);
                 self.core.changes().expire(self.now_ms());
-                tick_at = tick_at.max(now) + self.tick;
+                next_tick.as_mut().reset(tick_at.max(now) + self.tick);
             }
             let Some(reported) = self.take_share(Queue::Agents, &mut inputs)? else { return Ok(()) };
             let Some(compared) = self.take_share(Queue::Clients, &mut inputs)? else { return Ok(()) };
@@ -253,7 +268,6 @@ impl Engine {
         self.control.reuse(outputs);
         self.publish_status();
         self.send_answers();
-        self.yield_to_connections().await;
         let took = began_at.elapsed();
         self.pace.adjust(pods, took);
         log_slow_step(took, decided_in, count);

@@ -62,6 +62,10 @@ impl Inbox {
         }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.fronts.iter().all(VecDeque::is_empty) && self.receivers.iter().all(mpsc::Receiver::is_empty)
+    }
+
     /// The first message of one queue, if any waits.
     pub(crate) fn try_recv(&mut self, queue: Queue) -> Option<CoreMessage> {
         self.fronts[queue as usize].pop_front().or_else(|| self.receivers[queue as usize].try_recv().ok())

@@ -1,10 +1,11 @@
 //! The connections that a server accepts. Each takes an open file of the process, and the journal needs files, too: so
 //! the number of connections is limited. When all are taken, the server closes those that it has not answered yet, or
-//! that have been silent for longest. A connection over HTTP/2 is never silent, because it answers the pings of the
-//! server.
+//! that have been silent for longest. A connection over HTTP/2 is not silent while it is served, because it answers the
+//! pings of the server.
 
 use crate::cluster::peers::KEEP_ALIVE;
 use crate::net::address_lists::AddressLists;
+use crate::net::handover::Handover;
 use crate::net::intake::Intake;
 use crate::net::transport::{Certificates, Encryption, Transport};
 use ::access::liveness::Watched;
@@ -72,6 +73,7 @@ pub(crate) struct Origin {
     /// Whether it is encrypted.
     pub(crate) encryption: Encryption,
     pub(crate) hang_up: Arc<HangUp>,
+    pub(crate) handover: Handover,
     /// Whether it has carried a request of the Kubernetes API. [`Watched`] treats such clients differently.
     pub(crate) is_of_kubernetes: Arc<AtomicBool>,
 }
@@ -197,7 +199,7 @@ impl Connections {
         let number = open.last_number;
         open.by_number.insert(number, Entry { activity: Arc::clone(&activity), close: Some(close) });
         drop(open);
-        let stream = Transport::new(stream, self.certificates.clone());
+        let stream = Transport::new(stream, self.certificates.clone(), origin.handover.clone());
         let origin = Origin { encryption: stream.encryption(), ..origin };
         Connection {
             stream: Watched::of_server(stream, KEEP_ALIVE, Arc::clone(&origin.is_of_kubernetes)),

@@ -1,7 +1,7 @@
 //! Reads a connection no faster than its calls begin.
 //!
 //! The HTTP/2 layer reads all that has arrived, and makes a task of each call before any of them runs. Thousands of calls that a
-//! client sends at once would thus be ahead of the messages of other servers and of agents, for seconds. So after a portion of
+//! client sends at once would thus be ahead of the messages of agents, for seconds. So after a portion of
 //! calls, a connection lets all tasks that are ready go first. That needs nothing from the client, so it cannot block. The messages of
 //! a stream do not count: they make no tasks, and waiting between them would cost a third of their rate.
 

@@ -2,6 +2,7 @@
 //! is made when the first client wants it.
 
 use crate::ServerConfig;
+use crate::net::handover::{Handover, Socket};
 use ::access::authority::CERTIFICATE_VALID;
 use ::access::{Authority, Fingerprint};
 use std::collections::BTreeSet;
@@ -25,7 +26,7 @@ const HANDSHAKE: u8 = 0x16;
 const ADDRESSES_MAX: usize = 64;
 
 /// A connection with TLS or without.
-type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
+type Stream = Either<Socket, Box<TlsStream<Socket>>>;
 
 /// Whether a connection is encrypted. That is known before its first request is.
 #[derive(Clone, Debug, Default)]
@@ -48,12 +49,13 @@ pub(crate) struct Transport {
     stage: Stage,
     certificates: Certificates,
     encryption: Encryption,
+    handover: Handover,
 }
 
 enum Stage {
     /// The client has sent nothing yet.
     Silent(TcpStream),
-    Handshake(Box<Accept<TcpStream>>),
+    Handshake(Box<Accept<Socket>>),
     Open(Stream),
     /// The handshake has failed.
     Failed,
@@ -71,8 +73,8 @@ impl fmt::Debug for Stage {
 }
 
 impl Transport {
-    pub(crate) fn new(stream: TcpStream, certificates: Certificates) -> Self {
-        Self { stage: Stage::Silent(stream), certificates, encryption: Encryption::default() }
+    pub(crate) fn new(stream: TcpStream, certificates: Certificates, handover: Handover) -> Self {
+        Self { stage: Stage::Silent(stream), certificates, encryption: Encryption::default(), handover }
     }
 
     pub(crate) fn encryption(&self) -> Encryption {
@@ -99,6 +101,7 @@ impl Transport {
                 seen?;
                 let wants_tls = first == [HANDSHAKE];
                 let acceptor = if wants_tls { self.certificates.acceptor(stream.local_addr()?.ip()) } else { None };
+                let stream = Socket::new(stream, self.handover.clone());
                 self.stage = match acceptor {
                     Some(acceptor) => Stage::Handshake(Box::new(acceptor.accept(stream))),
                     // Without an authority, the client is told that it does not speak HTTP.

@@ -71,7 +71,7 @@ impl Registry {
                 .take(if options.limit == 0 { usize::MAX } else { options.limit.saturating_add(1) })
                 .collect::<Vec<_>>()
         };
-        // A long comparison or conversion must not block the other tasks of this thread, which serve other servers and
+        // A long comparison or conversion must not block the other tasks of this thread, which serve clients and
         // agents.
         let records = if options.label_selector.len() > LONG_SELECTOR { make_room(select) } else { select() };
         let fill = || fill_page(&records, options.limit, |record| encode(&state, record), size);

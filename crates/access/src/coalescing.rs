@@ -1,10 +1,9 @@
-//! Connections that write all answers that are ready with one system call.
+//! HTTP/2 connections that write all frames that are ready with one system call.
 //!
-//! One step of the core executes many calls. Each is answered by a task of its own, at the same moment. The first
-//! answer wakes the task of the connection. Without this module, it would write that answer alone, then the next one,
-//! and so on, and each would cost a system call, a packet and a wake-up of the client. So before it writes, the task
-//! yields once to the other tasks that are ready. It never waits for one that is not; docs/internals/performance.md has the
-//! measured effect.
+//! Each call has a task of its own, and many of them become ready together, for example after a step of a server's core. The
+//! first one wakes the task of the connection, which would write its frames alone: a system call, a packet and a wake-up of the
+//! other end for each call. So before it writes, the task yields once to the other tasks that are ready. It never waits for one
+//! that is not.
 
 use std::io;
 use std::pin::Pin;
@@ -13,14 +12,15 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// A stream that yields once before it writes.
 #[derive(Debug)]
-pub(crate) struct CoalescingWriter<S> {
+pub struct CoalescingWriter<S> {
     stream: S,
     /// Whether it has yielded since the last flush.
     has_yielded: bool,
 }
 
 impl<S> CoalescingWriter<S> {
-    pub(crate) const fn new(stream: S) -> Self {
+    /// Wraps the stream of an HTTP/2 connection.
+    pub const fn new(stream: S) -> Self {
         Self { stream, has_yielded: false }
     }
 }
