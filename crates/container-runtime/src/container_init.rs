@@ -231,6 +231,8 @@ impl<'a> ContainerInit<'a> {
     /// environment.
     fn enter_sandbox(&self, env: &Environment) -> Result<(), String> {
         open_files::allow_usual();
+        // The agent may have inherited files, and an open directory would lead out of a sandbox.
+        sys::process::close_files_on_exec().map_err(|error| format!("closing inherited files: {error}"))?;
         // Before it starts anything that could get away.
         let enter = |dir: &&Path| cgroups::enter(dir);
         self.groups.iter().try_for_each(enter).map_err(|error| format!("entering a control group: {error}"))?;

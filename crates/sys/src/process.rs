@@ -1,6 +1,6 @@
-//! Copies a process that has one thread.
+//! Copies a process that has one thread, and prepares it for another program.
 
-use std::io;
+use std::{fs, io};
 
 /// The process in which [`fork`] has returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +25,21 @@ pub fn fork() -> io::Result<Forked> {
         Ok(child) => Ok(Forked::Parent(child)),
         Err(_) => Err(io::Error::last_os_error()),
     }
+}
+
+/// Makes `execve(2)` close all open files but the standard streams, including those that this process has inherited.
+///
+/// # Errors
+/// If `/proc` does not list the open files, and the errors of `fcntl(2)`.
+pub fn close_files_on_exec() -> io::Result<()> {
+    for entry in fs::read_dir("/proc/self/fd")? {
+        let number: libc::c_int = entry?.file_name().to_string_lossy().parse().map_err(io::Error::other)?;
+        // SAFETY: the call takes no pointer, and the descriptor stays open for its owner.
+        if libc::STDERR_FILENO < number && unsafe { libc::fcntl(number, libc::F_SETFD, libc::FD_CLOEXEC) } == -1 {
+            return Err(io::Error::last_os_error());
+        }
+    }
+    Ok(())
 }
 
 /// The directory of a process's threads has two links, and one more for each thread.

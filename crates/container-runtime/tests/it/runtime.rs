@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
+use std::os::fd::AsRawFd as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -62,12 +63,16 @@ async fn output_environment_and_exit_code_are_kept() {
 }
 
 #[tokio::test]
-async fn a_started_container_is_its_command_and_has_no_file_of_the_shim() {
+async fn a_started_container_is_its_command_and_has_no_file_of_the_agent_or_the_shim() {
+    // A duplicate is inherited by children.
+    let inherited = rustix::io::dup(File::open("/dev/null").unwrap()).unwrap();
     let containers = Containers::new();
-    let pid = containers.run(&["sleep", "600"]).await.container.pid;
+    let handle = containers.run(&["sleep", "600"]).await;
+    let pid = handle.container.pid;
     assert_eq!(fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap(), "sleep\x00600\x00");
     let process = rustix::process::Pid::from_raw(pid);
     assert_eq!(rustix::process::getpgid(process).ok(), process);
+    assert_eq!(exec(&handle, &format!("[ ! -e /proc/self/fd/{} ]", inherited.as_raw_fd())).await, Ok(()));
     // The loader has libraries open for a moment.
     until("only the standard streams to be open", || fs::read_dir(format!("/proc/{pid}/fd")).unwrap().count() == 3)
         .await;
