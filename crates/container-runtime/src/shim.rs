@@ -7,9 +7,10 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
+use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use jiff::Timestamp;
 use rustix::io::Errno;
 use rustix::process::{Signal, WaitOptions, WaitStatus};
 use sys::process::Forked;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
@@ -117,7 +119,16 @@ async fn supervise(
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut hangup = signal(SignalKind::hangup())?;
     let mut child_changed = signal(SignalKind::child())?;
-    let mounts = wait_for_command(container, started);
+    started.set_nonblocking(true)?;
+    let mut starting = pin!(wait_for_command(container, tokio::net::UnixStream::from_std(started)?));
+    let mounts = loop {
+        tokio::select! {
+            biased;
+            mounts = &mut starting => break mounts,
+            // The reason of a failure may be longer than the buffer of stderr.
+            () = output.copy_some() => {}
+        }
+    };
     announce(dir, container)?;
     // The reaction of the container to SIGTERM, once that was sent.
     let mut answer = None;
@@ -173,11 +184,12 @@ async fn supervise(
 /// on the host.
 ///
 /// In a shared PID namespace, the other processes of a container outlive its first one. They are found by its mounts, which are returned.
-fn wait_for_command(container: Identity, mut started: UnixStream) -> Option<MountNamespace> {
+async fn wait_for_command(container: Identity, mut started: tokio::net::UnixStream) -> Option<MountNamespace> {
     // An error of the socket also means that the process has closed its end.
-    started.read_exact(&mut [0]).ok()?;
+    started.read_u8().await.ok()?;
     let mounts = MountNamespace::of_sandbox(container.pid);
-    let _ = started.write_all(&[0]).and_then(|()| started.read_exact(&mut [0]));
+    started.write_u8(0).await.ok()?;
+    let _ = started.read_u8().await;
     mounts
 }
 

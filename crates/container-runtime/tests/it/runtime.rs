@@ -84,6 +84,9 @@ async fn a_command_that_cannot_run_says_why() {
     let status = containers.wait(&containers.run(&["no-such-program"]).await).await;
     assert_eq!(status.code, 127);
     assert!(status.message.unwrap().starts_with("cannot run no-such-program: No such file"));
+    // Its error is longer than the buffer of a pipe.
+    let long = containers.start(2, &containers.plain(&[&"/x".repeat(50_000)])).await;
+    assert_eq!(containers.wait(&long).await.code, 126);
     let nowhere = RunSpec { cwd: "/no/such/dir".into(), ..containers.plain(&["true"]) };
     let error = containers.runtime.start(&containers.container_dir(1), &nowhere).await.unwrap_err();
     assert!(matches!(&error, RuntimeError::ShimFailed { said, .. } if said.contains("No such file")), "{error:?}");
