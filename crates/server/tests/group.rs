@@ -6,7 +6,7 @@ mod free_port;
 
 use api::internal::agents_client::AgentsClient;
 use api::internal::peer_client::PeerClient;
-use api::internal::{AgentFrame, RaftBatch};
+use api::internal::{AgentFrame, RaftBatch, ServersRequest};
 use api::v1::cluster_client::ClusterClient;
 use api::v1::history_client::HistoryClient;
 use api::v1::stateful_sets_client::StatefulSetsClient;
@@ -463,6 +463,21 @@ async fn followers_commit_while_all_their_threads_for_clients_are_blocked() {
     }
     group.sets(leader).apply(apply("web", Some(0), "web")).await.unwrap();
     drop(releases);
+    group.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_leader_tells_agents_a_higher_term_than_its_predecessor() {
+    let (mut group, mut last_term) = (Group::start().await, 0);
+    for _ in 0..2 {
+        let leader = group.settle().await;
+        let request = api::cluster::call("test", ServersRequest {});
+        let mut frames = AgentsClient::new(group.channel(leader)).servers(request).await.unwrap().into_inner();
+        let frame = frames.message().await.unwrap().unwrap();
+        assert!(last_term < frame.term, "{frame:?}");
+        last_term = frame.term;
+        group.stop_server(leader).await;
+    }
     group.stop_all().await;
 }
 

@@ -2,7 +2,7 @@
 //! the identity of the cluster, and agents the addresses of all servers.
 
 use crate::cluster::addresses::Addresses;
-use crate::engine::core::{Core, Topology};
+use crate::engine::core::Core;
 use crate::engine::forward::Forward;
 use crate::{ServerConfig, ServerError};
 use access::private_file;
@@ -43,12 +43,12 @@ pub(crate) async fn keep(config: &ServerConfig, addresses: Addresses, forward: F
 
 /// The servers of the cluster for an agent: at once, and after each change.
 pub(crate) fn frames(core: &Core, addresses: Addresses) -> impl Stream<Item = ServersFrame> + use<> {
-    let topology = core.topology();
+    let (core, topology) = (core.clone(), core.topology());
     let identities = WatchStream::from_changes(addresses.identity().subscribe()).map(drop);
     WatchStream::new(core.topology()).map(drop).merge(identities).map(move |()| {
-        let Topology { leader, servers } = topology.borrow().clone();
+        let (status, servers) = (core.status(), topology.borrow().servers.clone());
         let (id, identity) = (addresses.own_id(), addresses.identity().borrow().clone());
-        ServersFrame { id, identity, servers, is_leader: leader == Some(id) }
+        ServersFrame { id, identity, servers, is_leader: status.leader == Some(id), term: status.term }
     })
 }
 
