@@ -231,7 +231,7 @@ impl<'a> ContainerInit<'a> {
     /// environment.
     fn enter_sandbox(&self, env: &Environment) -> Result<(), String> {
         open_files::allow_usual();
-        // The agent may have inherited files, and an open directory would lead out of a sandbox.
+        // The command gets only its streams, and not, for example, the mount namespace that `container-exec` passes on.
         sys::process::close_files_on_exec().map_err(|error| format!("closing inherited files: {error}"))?;
         // Before it starts anything that could get away.
         let enter = |dir: &&Path| cgroups::enter(dir);
@@ -250,8 +250,8 @@ impl<'a> ContainerInit<'a> {
             Place::Beside { mounts, cwd, is_privileged } => {
                 let enter =
                     |mounts: File| Ok(move_into_link_name_space(mounts.as_fd(), Some(LinkNameSpaceType::Mount))?);
-                let entered = File::open(mounts).and_then(enter).and_then(|()| std::env::set_current_dir(cwd));
-                entered.map_err(|error| format!("joining the container: {error}"))?;
+                File::open(mounts).and_then(enter).map_err(|error| format!("joining the container: {error}"))?;
+                enter_working_dir(cwd)?;
                 self.take_terminal()?;
                 if !is_privileged {
                     sandbox::drop_capabilities().map_err(|error| format!("dropping privileges: {error}"))?;
@@ -291,8 +291,15 @@ impl<'a> ContainerInit<'a> {
     }
 }
 
+/// Refuses a directory outside of the root, to which a link of `/proc` may lead.
 fn enter_working_dir(dir: &Path) -> Result<(), String> {
-    std::env::set_current_dir(dir).map_err(|error| format!("entering the working directory {}: {error}", dir.display()))
+    let enter = || {
+        std::env::set_current_dir(dir)?;
+        // Linux puts `(unreachable)` before the path of such a directory.
+        let is_inside = rustix::process::getcwd(Vec::new())?.as_bytes().starts_with(b"/");
+        if is_inside { Ok(()) } else { Err(io::Error::other("it is outside of the container")) }
+    };
+    enter().map_err(|error| format!("entering the working directory {}: {error}", dir.display()))
 }
 
 /// Whether the other end of the socket is closed.

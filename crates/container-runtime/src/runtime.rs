@@ -142,7 +142,11 @@ pub struct ContainerRuntime {
 impl ContainerRuntime {
     /// `exe` is the program that knows the [hidden verbs](crate::hidden_verb): in production, the agent's own.
     /// Containers that are given no network get that of the calling thread.
+    ///
+    /// From now on, no child inherits the files that this process has inherited: through `/proc/self/fd`, the command of a
+    /// sandbox could name them.
     pub fn new(exe: PathBuf) -> io::Result<Self> {
+        sys::process::close_files_on_exec()?;
         Ok(Self {
             exe,
             spawner: Spawner::new()?,

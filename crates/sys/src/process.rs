@@ -36,7 +36,11 @@ pub fn close_files_on_exec() -> io::Result<()> {
         let number: libc::c_int = entry?.file_name().to_string_lossy().parse().map_err(io::Error::other)?;
         // SAFETY: the call takes no pointer, and the descriptor stays open for its owner.
         if libc::STDERR_FILENO < number && unsafe { libc::fcntl(number, libc::F_SETFD, libc::FD_CLOEXEC) } == -1 {
-            return Err(io::Error::last_os_error());
+            let error = io::Error::last_os_error();
+            // Another thread may have closed the file meanwhile.
+            if error.raw_os_error() != Some(libc::EBADF) {
+                return Err(error);
+            }
         }
     }
     Ok(())

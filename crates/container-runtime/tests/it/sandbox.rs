@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
 use std::ops::{Deref, DerefMut};
+use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::Duration;
@@ -382,5 +383,34 @@ async fn children_in_a_shared_pid_namespace_end_with_a_command_that_exits_at_onc
         until("the shim to end", || !handle.shim.is_alive()).await;
         until("the child to end", || descendants(first.pid).iter().all(|child| !child.is_alive())).await;
         assert_eq!(sandboxed.wait(&handle).await.code, 0);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs root and user namespaces"]
+async fn a_directory_that_the_agent_has_inherited_leads_to_no_program_of_the_host() {
+    // A duplicate is inherited by children.
+    let inherited = rustix::io::dup(File::open("/").unwrap()).unwrap();
+    let program = format!("/proc/self/fd/{}/usr/bin/true", inherited.as_raw_fd());
+    for sandboxed in all_kinds().await {
+        let handle = sandboxed.start(0, &sandboxed.spec(&[&program])).await;
+        assert_eq!(sandboxed.wait(&handle).await.code, 127, "{:?}", sandboxed.kind);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs root and user namespaces"]
+async fn a_working_directory_outside_of_the_root_is_refused() {
+    for sandboxed in all_kinds().await {
+        let leaked = rustix::io::dup(File::open("/").unwrap()).unwrap();
+        let outside = format!("/proc/self/fd/{}", leaked.as_raw_fd());
+        let handle = sandboxed.start(1, &RunSpec { cwd: outside.clone().into(), ..sandboxed.spec(&["true"]) }).await;
+        let reason = sandboxed.wait(&handle).await.message.unwrap_or_default();
+        assert!(reason.contains("working directory"), "{:?}: {reason}", sandboxed.kind);
+
+        let handle = sandboxed.sh("exec sleep 600").await;
+        exec(&handle, &format!("cd .. && rmdir work && ln -s {outside} work")).await.unwrap();
+        let reason = exec(&handle, "true").await.unwrap_err();
+        assert!(reason.contains("working directory"), "{:?}: {reason}", sandboxed.kind);
     }
 }
