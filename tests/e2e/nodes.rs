@@ -180,16 +180,18 @@ fn links_break_one_way_and_between_servers_and_nothing_is_moved() {
     assert_eq!(what_happened(&events, &["PodRemoved"]), []);
 }
 
+/// Four times the usual times, which leave an agent only a second to find the next leader. The simulator has those.
+const LONG_LEASES: [&str; 4] = [
+    "--server-argument=--heartbeat=4s",
+    "--server-argument=--lease=8s",
+    "--server-argument=--grace=2s",
+    "--agent-argument=--heartbeat=4s",
+];
+
 /// Agents listen to a silent leader for a while, and the next one has never heard them.
 #[test]
 fn a_leader_that_is_cut_off_or_stands_still_makes_no_node_unreachable() {
-    // Four times the usual times, which leave an agent only a second to find the next leader. The simulator has those.
-    let cluster = Cluster::up_with(&[
-        "--server-argument=--heartbeat=4s",
-        "--server-argument=--lease=8s",
-        "--server-argument=--grace=2s",
-        "--agent-argument=--heartbeat=4s",
-    ]);
+    let cluster = Cluster::up_with(&LONG_LEASES);
     for (begin, end) in [("partition", "heal"), ("pause", "resume")] {
         let (leader, others) = cluster.leader();
         cluster.ok(&["fault", begin, leader]);
@@ -202,6 +204,23 @@ fn a_leader_that_is_cut_off_or_stands_still_makes_no_node_unreachable() {
         cluster.ok(&["fault", end, leader]);
         cluster.wait_same_digest();
     }
+    let events = cluster.ok(&["events"]);
+    assert!(events.contains("NodeRegistered") && !events.contains("NodeUnreachable"), "{events}");
+}
+
+#[test]
+fn an_agent_that_restarts_beside_a_stalled_server_keeps_its_lease() {
+    let cluster = Cluster::up_with(&LONG_LEASES);
+    let are_all_connected = || cluster.status_of("s1").is_some_and(|seen| seen["nodesConnected"] == 3);
+    // An agent tries this one first. Unlike a paused server, it still answers pings.
+    cluster.ok(&["fault", "disk", "s2", "slow", "15s"]);
+    cluster.ok(&["create", "namespace", "to-be-synced"]);
+    cluster.wait("the leader hears every agent", are_all_connected);
+    cluster.ok(&["fault", "kill", "n1"]);
+    cluster.ok(&["fault", "restart", "n1"]);
+    cluster.wait("the leader hears the new agent", are_all_connected);
+    cluster.ok(&["fault", "heal"]);
+    cluster.wait_same_digest();
     let events = cluster.ok(&["events"]);
     assert!(events.contains("NodeRegistered") && !events.contains("NodeUnreachable"), "{events}");
 }

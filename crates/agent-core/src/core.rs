@@ -139,7 +139,7 @@ impl AgentCore {
         }
         Self {
             heartbeat_ms: config.heartbeat_ms,
-            lookout: Lookout::GivenUp,
+            lookout: if ledger.incarnation == Incarnation::default() { Lookout::GivenUp } else { Lookout::Restarted },
             waits_until_ms: 0,
             config,
             ledger: Arc::new(ledger),

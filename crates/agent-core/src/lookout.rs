@@ -7,6 +7,8 @@ use domain::agent::{answer_ms_max, silence_ms_max};
 /// The wait for an answer of the leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Lookout {
+    /// The agent of a known node has started, and its lease may still run. The wait begins with the first step.
+    Restarted,
     /// No answer is missing.
     #[default]
     Answered,
@@ -35,6 +37,7 @@ impl Lookout {
 
     pub(crate) fn advance(&mut self, now_ms: u64, heartbeat_ms: u64, out: &mut Vec<Output>) {
         match *self {
+            Self::Restarted => *self = Self::Waiting { until_ms: now_ms + answer_ms_max(heartbeat_ms) },
             Self::Waiting { until_ms } if until_ms <= now_ms => {
                 *self = Self::Asking { until_ms: now_ms + 2 * silence_ms_max(heartbeat_ms) };
                 out.push(Output::LookForLeader { is_on: true });
@@ -47,7 +50,7 @@ impl Lookout {
     pub(crate) const fn next_at_ms(self) -> Option<u64> {
         match self {
             Self::Waiting { until_ms } | Self::Asking { until_ms } => Some(until_ms),
-            Self::Answered | Self::GivenUp => None,
+            Self::Restarted | Self::Answered | Self::GivenUp => None,
         }
     }
 }

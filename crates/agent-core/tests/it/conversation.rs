@@ -744,6 +744,19 @@ fn the_other_servers_are_asked_while_an_answer_is_late() {
 }
 
 #[test]
+fn a_restarted_agent_asks_the_other_servers_if_the_first_one_is_silent() {
+    let asking = Output::LookForLeader { is_on: true };
+    for first in [Input::Tick, Input::SessionOpened] {
+        for (ledger, has_lease) in [(ledger("b1", 0, &[]), true), (Ledger::default(), false)] {
+            let mut core = Agent::new("b1", ledger, Vec::new()).core;
+            assert!(!core.step(1_000, first.clone()).contains(&asking));
+            assert_eq!(core.next_tick_at_ms() == Some(1_500), has_lease);
+            assert_eq!(core.step(1_500, Input::Tick).contains(&asking), has_lease);
+        }
+    }
+}
+
+#[test]
 fn heartbeats_are_as_far_apart_as_the_leader_asks_and_never_closer_than_configured() {
     for (heartbeat_ms, next_at_ms) in [(0, 2_000), (100, 2_000), (10_000, 11_000)] {
         let mut agent = Agent::registered();
