@@ -437,7 +437,8 @@ fn working_dir(root: &Path, wanted: &str, of_image: &str) -> io::Result<PathBuf>
     if !wanted.is_empty() && !in_pod.is_dir() && Path::new(wanted).is_dir() {
         return Ok(PathBuf::from(wanted));
     }
-    std::fs::create_dir_all(&in_pod)?;
+    std::fs::create_dir_all(&in_pod)
+        .map_err(|error| io::Error::new(error.kind(), format!("making the working directory {path}: {error}")))?;
     Ok(in_pod)
 }
 
