@@ -49,6 +49,8 @@ fn join_and_run(dir: &Path, terminal: Option<&str>, command: &[OsString]) -> io:
     let init = shim.container.open()?.ok_or_else(absent)?;
     // From here, the way there is not seen any more.
     run.groups.dirs().iter().try_for_each(|dir| cgroups::enter(dir))?;
+    // Otherwise the path of the command could lead through an inherited directory.
+    sys::process::close_files_on_exec()?;
     // The child enters the mounts itself, after it is loaded: an image may lack the libraries of this program.
     let mounts = File::open(format!("/proc/{}/ns/mnt", shim.container.pid))?;
     rustix::io::fcntl_setfd(&mounts, FdFlags::empty())?;

@@ -147,6 +147,11 @@ impl ContainerRuntime {
     /// sandbox could name them.
     pub fn new(exe: PathBuf) -> io::Result<Self> {
         sys::process::close_files_on_exec()?;
+        Self::for_commands(exe)
+    }
+
+    /// A runtime that is used only for commands in running containers. Other children of this process still inherit its files.
+    pub fn for_commands(exe: PathBuf) -> io::Result<Self> {
         Ok(Self {
             exe,
             spawner: Spawner::new()?,

@@ -193,3 +193,22 @@ fn a_fault_that_the_launcher_refuses_leaves_no_hint_and_no_verdict_on_the_end() 
     assert!(said.stderr.contains("n1 is not paused") && !said.stderr.contains("hint:"), "{said:#?}");
     assert!(said.code == Some(1) && said.stdout.contains("? undecided: the run broke off"), "{said:#?}");
 }
+
+/// A shell passes `<(command)` as such a file.
+#[test]
+fn programs_of_a_scenario_inherit_its_open_files() {
+    use std::os::fd::AsRawFd as _;
+    let place = Cluster::prepared(&[]);
+    // A duplicate is inherited by children.
+    let inherited = rustix::io::dup(std::fs::File::open(place.file("given", "content")).unwrap()).unwrap();
+    let scenario = format!(
+        "cluster: {{servers: 1, nodes: 1}}
+load: [{{name: reader, run: sh -c 'cat /dev/fd/{} >> seen'}}]
+steps: [{{at: 2s, do: get nodes}}]
+rest: 0s",
+        inherited.as_raw_fd()
+    );
+    let said = alone(&place, &format!("experiment run {}", place.file("inherits.yaml", &scenario).display()));
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    assert!(read(&place, "seen").starts_with("content"));
+}

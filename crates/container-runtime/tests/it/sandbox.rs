@@ -8,6 +8,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 
+use container_runtime::exec::ExecContext;
 use container_runtime::files;
 use container_runtime::marks::kill_under;
 use container_runtime::mounts::mount_points;
@@ -18,7 +19,7 @@ use container_runtime::sandbox::{OWN_PROGRAM, RootKind, Sandbox, SandboxKind, Sa
 use container_runtime::sandbox_probe::probe;
 use rustix::process::Signal;
 
-use crate::fixture::{Containers, LONG_GRACE, exec, output, until};
+use crate::fixture::{Containers, EXE, LONG_GRACE, exec, output, until};
 
 /// Containers in sandboxes of one kind.
 struct Sandboxed {
@@ -400,7 +401,7 @@ async fn a_directory_that_the_agent_has_inherited_leads_to_no_program_of_the_hos
 
 #[tokio::test]
 #[ignore = "needs root and user namespaces"]
-async fn a_working_directory_outside_of_the_root_is_refused() {
+async fn a_working_directory_or_a_command_outside_of_the_root_is_refused() {
     for sandboxed in all_kinds().await {
         let leaked = rustix::io::dup(File::open("/").unwrap()).unwrap();
         let outside = format!("/proc/self/fd/{}", leaked.as_raw_fd());
@@ -409,6 +410,9 @@ async fn a_working_directory_outside_of_the_root_is_refused() {
         assert!(reason.contains("working directory"), "{:?}: {reason}", sandboxed.kind);
 
         let handle = sandboxed.sh("exec sleep 600").await;
+        let context = ExecContext::of(&handle.dir, Path::new(EXE)).unwrap();
+        let reason = context.run(&[format!("{outside}/usr/bin/true")]).await.unwrap_err();
+        assert!(reason.contains("No such file"), "{:?}: {reason}", sandboxed.kind);
         exec(&handle, &format!("cd .. && rmdir work && ln -s {outside} work")).await.unwrap();
         let reason = exec(&handle, "true").await.unwrap_err();
         assert!(reason.contains("working directory"), "{:?}: {reason}", sandboxed.kind);

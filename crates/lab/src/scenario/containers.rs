@@ -78,7 +78,7 @@ impl Containers {
         let layout = Layout::open(dir)?;
         let has_networks = ClusterFile::read(&layout)?.is_some_and(|file| file.pod_networks.is_some());
         let network = if has_networks { layout.network() } else { PathBuf::new() };
-        let way_in = WayIn { runtime: ContainerRuntime::new(std::env::current_exe()?)?, network };
+        let way_in = WayIn { runtime: ContainerRuntime::for_commands(std::env::current_exe()?)?, network };
         let boot_id = container_runtime::processes::boot_id()?;
         Ok(Self { records: layout.records(), boot_id, way_in: Arc::new(way_in), known: Mutex::default() })
     }
