@@ -15,7 +15,8 @@ use crate::args::Cli;
 const PROGRAM: &str = "holdfast";
 
 /// Each release with the folder of its files, the oldest first.
-const RELEASES: [(&str, &str); 3] = [("2180a53", "."), ("74d3860", "74d3860"), ("02f4c64", "02f4c64")];
+const RELEASES: [(&str, &str); 4] =
+    [("2180a53", "."), ("74d3860", "74d3860"), ("02f4c64", "02f4c64"), ("7922c12", "7922c12")];
 
 const ADVICE: &str = "Scripts of users need what the released programs accept (docs/reference/compatibility.md).
 Accept it again: a verb or an argument that has a new name keeps the old one as an alias.
@@ -327,6 +328,12 @@ fn given(command: &Command, path: &str, matches: &ArgMatches, found: &mut BTreeS
     }
 }
 
+/// Splits a line at spaces, except between single quotes. Double quotes stay, because they belong to JSON.
+fn split_words(line: &str) -> impl Iterator<Item = &str> {
+    let parts = line.split('\'').enumerate();
+    parts.flat_map(|(index, part)| if index % 2 == 0 { part.split_whitespace().collect() } else { vec![part] })
+}
+
 #[test]
 fn every_released_line_is_accepted() {
     let whole = whole();
@@ -334,7 +341,7 @@ fn every_released_line_is_accepted() {
     let mut refused = String::new();
     let lines = RELEASES.map(|(_, folder)| read(folder, "lines.txt")).concat();
     for line in lines.lines().filter(|line| !line.starts_with('#')) {
-        let words = || std::iter::once(PROGRAM).chain(line.split(' '));
+        let words = || std::iter::once(PROGRAM).chain(split_words(line));
         match Cli::try_parse_from(words()) {
             Ok(_) => {
                 let matches = whole.clone().try_get_matches_from(words()).expect("it is parsed by the same rules");
