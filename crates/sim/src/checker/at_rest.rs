@@ -199,11 +199,9 @@ fn judge_unplaced(state: &State, key: &Key, pod: &Pod) -> Result<(), String> {
     if !is_plain || !are_claims_plain || pod.deletion.is_some() {
         return Ok(());
     }
-    match state
-        .nodes
-        .iter()
-        .find(|(name, node)| takes(state, node, pod) && fit::objection(state, key, pod, name, node).is_none())
-    {
+    match state.nodes.iter().find(|(name, node)| {
+        takes(state, node, pod) && fit::has_features(node, pod) && fit::objection(state, key, pod, name, node).is_none()
+    }) {
         Some((node, _)) => Err(format!("pod {key} has no node, and {node} would take it; it says {:?}", pod.unplaced)),
         None => Ok(()),
     }

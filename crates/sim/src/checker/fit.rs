@@ -4,6 +4,7 @@ use domain::State;
 use domain::affinity::{NodeTerm, PodTerm, node_label};
 use domain::id::{Key, NodeName};
 use domain::object::{Node, Pod};
+use domain::security::PRIVILEGED_FEATURE;
 use domain::spec::{Taint, Toleration};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,6 +33,14 @@ pub(super) fn objection(state: &State, key: &Key, pod: &Pod, name: &NodeName, no
     } else {
         None
     }
+}
+
+/// Whether the agent of a node has the features that a pod needs. This is no [`objection`], because earlier releases have placed
+/// such pods anyway, and their logs are still judged.
+pub(super) fn has_features(node: &Node, pod: &Pod) -> bool {
+    let is_too_old = pod.template.needs_new_agent() && node.has_first_agent();
+    let lacks_privileges = pod.template.needs_privileged_node() && !node.has_feature(PRIVILEGED_FEATURE);
+    !is_too_old && !lacks_privileges
 }
 
 fn is_even(state: &State, key: &Key, pod: &Pod, here: &NodeName) -> bool {

@@ -155,6 +155,7 @@ fn takes(state: &State, name: &NodeName, node: &Node, key: &Key, pod: &Pod) -> b
         && !node.is_cordoned
         && node.shutdown.is_none()
         && node.leftovers.is_empty()
+        && fit::has_features(node, pod)
         && fit::objection(state, key, pod, name, node).is_none();
     let has_label = |(label, value): (&Name, &Name)| node.meta.labels.get(label) == Some(value);
     let is_avoided = template.anti_affinity.iter().filter(|rule| rule.weight.is_none()).any(|rule| {
