@@ -1,8 +1,10 @@
 //! Data that a released program has stored opens in this one, whole. `tests/released` has it, with the scripts that made it.
 
+mod level_four;
 mod level_three;
 mod level_two;
 mod of_02f4c64;
+mod of_7922c12;
 mod templates;
 
 use std::fs::{self, File};
@@ -158,13 +160,15 @@ async fn read(cluster: &Cluster, objects: &[Value]) -> Vec<Value> {
 /// Waits for these objects in the Kubernetes API: pods are made anew, so the statuses need a moment.
 #[track_caller]
 fn has_every_kubernetes_object(cluster: &Cluster, expected: &[Value]) {
+    /// Event level 4 adds this condition to those that earlier levels have recorded.
+    const SINCE_LEVEL_FOUR: &str = "NamespaceFinalizersRemaining";
+    let has_level_four = expected.iter().any(|object| object["status"].to_string().contains(SINCE_LEVEL_FOUR));
     let runtime = tokio::runtime::Runtime::new().expect("there are threads");
     let mut differences = Vec::new();
     let is_whole = eventually(PATIENCE, || {
         let mut found = runtime.block_on(read(cluster, expected));
-        // Event level 4 adds this condition to those that were recorded.
         for conditions in found.iter_mut().filter_map(|one| one.pointer_mut("/status/conditions")?.as_array_mut()) {
-            conditions.retain(|condition| condition["type"] != "NamespaceFinalizersRemaining");
+            conditions.retain(|condition| has_level_four || condition["type"] != SINCE_LEVEL_FOUR);
         }
         differences = lost(expected, &found);
         differences.is_empty()

@@ -5,15 +5,16 @@ use domain::EventLevel;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The last level whose numbers stand in `golden/numbers.txt`. It gets no more events and fields.
-const CLOSED: u32 = 3;
+const CLOSED: u32 = 4;
 
 /// What agents and servers send each other, and what an agent stores. Each side skips fields that it does not know.
-const OF_AGENTS: [&str; 13] = [
+const OF_AGENTS: [&str; 15] = [
     "AssignedConfig",
     "AssignedPod",
     "AssignedVolume",
     "Assignment",
     "AssignmentChange",
+    "CsiVolume",
     "Endpoint",
     "FromAgent",
     "LedgerChange",
@@ -22,6 +23,7 @@ const OF_AGENTS: [&str; 13] = [
     "NamesUpdate",
     "ToAgent",
     "VolumeRemoval",
+    "VolumeWait",
 ];
 
 /// The number of a field or variant, and the event level that it needs.
