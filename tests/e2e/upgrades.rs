@@ -25,6 +25,11 @@ fn latest_release() -> PathBuf {
     released_program("HOLDFAST_RELEASED")
 }
 
+/// The program of commit 02f4c64, which knows event level 3.
+fn third_release() -> PathBuf {
+    released_program("HOLDFAST_RELEASED_02F4C64")
+}
+
 /// The program of commit 74d3860, which knows event level 1, and has no Kubernetes API.
 fn second_release() -> PathBuf {
     released_program("HOLDFAST_RELEASED_74D3860")
@@ -47,10 +52,13 @@ fn install(program: &Path, place: &Path) {
 #[test]
 #[ignore = "needs HOLDFAST_RELEASED"]
 fn a_cluster_of_the_latest_release_is_stopped_and_started_by_this_program() {
-    stop_and_start(&latest_release(), |cluster| {
-        cluster.apply(&cluster.file("front.yaml", &deployment("front", 1)));
-        cluster.ok(&["rollout", "status", "deploy/front"]);
-    });
+    stop_and_start(&latest_release(), deployments_are_served);
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_02F4C64"]
+fn a_cluster_of_the_third_release_is_stopped_and_started_by_this_program() {
+    stop_and_start(&third_release(), deployments_are_served);
 }
 
 #[test]
@@ -63,6 +71,11 @@ fn a_cluster_of_the_second_release_is_stopped_and_started_by_this_program() {
 #[ignore = "needs HOLDFAST_RELEASED_2180A53"]
 fn a_cluster_of_the_first_release_is_stopped_and_started_by_this_program() {
     stop_and_start(&first_release(), other_kinds_are_left_out);
+}
+
+fn deployments_are_served(cluster: &Cluster) {
+    cluster.apply(&cluster.file("front.yaml", &deployment("front", 1)));
+    cluster.ok(&["rollout", "status", "deploy/front"]);
 }
 
 /// The servers of the first two releases lack the service `Objects`.
@@ -104,7 +117,13 @@ fn stop_and_start(released: &Path, check_old_servers: impl Fn(&Cluster)) {
 #[test]
 #[ignore = "needs HOLDFAST_RELEASED and kubectl"]
 fn a_running_cluster_of_the_latest_release_is_upgraded_under_its_pods() {
-    upgrade_process_by_process(&latest_release(), |cluster| assert_eq!(event_level(cluster, "s1"), 3));
+    upgrade_process_by_process(&latest_release(), |cluster| assert_eq!(event_level(cluster, "s1"), 4));
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_02F4C64 and kubectl"]
+fn a_running_cluster_of_the_third_release_is_upgraded_under_its_pods() {
+    upgrade_process_by_process(&third_release(), |cluster| assert_eq!(event_level(cluster, "s1"), 3));
 }
 
 #[test]
@@ -181,11 +200,21 @@ fn event_level(cluster: &Cluster, server: &str) -> u64 {
 #[test]
 #[ignore = "needs HOLDFAST_RELEASED and kubectl"]
 fn workloads_of_the_latest_release_keep_their_pods_in_an_upgrade() {
+    upgrade_with_workloads(&latest_release());
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_02F4C64 and kubectl"]
+fn workloads_of_the_third_release_keep_their_pods_in_an_upgrade() {
+    upgrade_with_workloads(&third_release());
+}
+
+fn upgrade_with_workloads(released: &Path) {
     const OBJECTS: [&str; 2] =
         [include_str!("../levels/2/objects.yaml"), include_str!("../released/02f4c64/objects.yaml")];
     let mut cluster = Cluster::prepared(&[&SMALL[..], &["--runtime=process"]].concat());
     let program = Path::new(&cluster.data_dir()).with_file_name("holdfast");
-    install(&latest_release(), &program);
+    install(released, &program);
     cluster.use_program(&program);
     cluster.up_again();
     cluster.file("objects.yaml", &OBJECTS.join("---\n"));
@@ -215,6 +244,12 @@ fn workloads_of_the_latest_release_keep_their_pods_in_an_upgrade() {
 #[ignore = "needs HOLDFAST_RELEASED"]
 fn tokens_and_bare_pods_of_the_latest_release_outlast_an_upgrade() {
     upgrade_with_tokens_and_a_bare_pod(&latest_release());
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_02F4C64"]
+fn tokens_and_bare_pods_of_the_third_release_outlast_an_upgrade() {
+    upgrade_with_tokens_and_a_bare_pod(&third_release());
 }
 
 #[test]
@@ -317,6 +352,12 @@ fn the_first_release_refuses_data_of_a_higher_event_level_and_loses_nothing() {
 #[ignore = "needs HOLDFAST_RELEASED"]
 fn the_command_line_of_the_latest_release_works_with_a_cluster_of_this_program() {
     use_command_line(&latest_release());
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_02F4C64"]
+fn the_command_line_of_the_third_release_works_with_a_cluster_of_this_program() {
+    use_command_line(&third_release());
 }
 
 #[test]
