@@ -75,6 +75,14 @@ impl Planning<'_> {
                 "the {field} of the object ({given}) does not match that of the request ({wanted})"
             ))),
         };
+        if self.write.part == Part::Scale && matches!(self.write.content, Content::Patch(..)) {
+            // Clients such as Ansible name the workload in a patch of its scale.
+            for (field, of_workload) in [("apiVersion", &*row.api_version), ("kind", &*row.kind)] {
+                if text(&object[field]) == of_workload {
+                    take(object, field);
+                }
+            }
+        }
         agree(object, "apiVersion", api_version)?;
         agree(object, "kind", kind)?;
         if !object["metadata"].is_object() {

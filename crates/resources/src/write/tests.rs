@@ -580,3 +580,34 @@ fn the_deletion_of_a_node_names_the_volumes_of_a_thousand_pods_and_counts_the_ot
     assert_eq!(warnings.iter().filter(|warning| warning.contains("cannot refuse")).count(), 1_000);
     assert_eq!(warnings.last().unwrap(), "2 more pods with volumes are left out");
 }
+
+#[test]
+fn a_patch_of_scale_may_name_the_kind_of_its_workload() {
+    let mut cluster = Cluster::new();
+    let set = manifest::parse_value("set", SET).unwrap();
+    cluster.put(&set).unwrap();
+    let (resource, key) = place(&set);
+    let mut scale = |content| {
+        let write = Write {
+            resource: Arc::clone(resource),
+            key: key.clone(),
+            part: Part::Scale,
+            content,
+            manager: Some("test".to_owned()),
+            unknown_fields: UnknownFields::Strict,
+            expected: None,
+        };
+        let plan = write.plan(cluster.state(), 1).map_err(|refusal| refusal.message)?;
+        cluster.submit(plan.command.unwrap());
+        Ok::<_, String>(cluster.get(&set)["spec"]["replicas"].clone())
+    };
+    let body =
+        |kind: &str, replicas: u32| json!({"kind": kind, "metadata": {"name": "db"}, "spec": {"replicas": replicas}});
+    assert_eq!(scale(Content::Patch(PatchKind::ApiServer, body("StatefulSet", 2))), Ok(json!(2)));
+    let mut with_version = body("StatefulSet", 3);
+    with_version["apiVersion"] = "apps/v1".into();
+    assert_eq!(scale(Content::Patch(PatchKind::Merge, with_version)), Ok(json!(3)));
+    for wrong in [Content::Patch(PatchKind::Merge, body("Deployment", 4)), Content::Replace(body("StatefulSet", 4))] {
+        assert!(scale(wrong).unwrap_err().contains("does not match"));
+    }
+}
