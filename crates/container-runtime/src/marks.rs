@@ -4,7 +4,7 @@
 //! A process that has wiped its environment is not found so; as long as its shim lives, it is among the shim's descendants,
 //! and later in the container's control groups.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
@@ -38,11 +38,19 @@ pub fn kill_under(dir: &Path) -> usize {
     kill_each(&found)
 }
 
-/// All processes of the container in `dir`, with those of probes, hooks and `exec`, and without its shim.
-pub fn processes_of(dir: &Path, shim: Identity) -> Vec<Identity> {
-    let marked = pids().filter(|&pid| pid != shim.pid && belongs_under(pid, dir));
-    let mut found: Vec<Identity> = marked.filter_map(Identity::of).collect();
-    let roots = found.iter().chain(shim.is_alive().then_some(&shim)).map(|root| root.pid).collect();
+/// All processes of some containers, with those of probes, hooks and `exec`, and without the shims. `shims` has the shim of each
+/// container by its directory. The cost is that of reading all of `/proc`, whatever the number of containers.
+pub fn processes_of(shims: &BTreeMap<&Path, Identity>) -> Vec<Identity> {
+    if shims.is_empty() {
+        return Vec::new();
+    }
+    let is_marked = |&pid: &i32| {
+        let environ = environ(pid);
+        let shim = variable(&environ, CONTAINER_DIR_VARIABLE).and_then(|dir| shims.get(Path::new(dir)));
+        shim.is_some_and(|shim| shim.pid != pid)
+    };
+    let mut found: Vec<Identity> = pids().filter(is_marked).filter_map(Identity::of).collect();
+    let roots = found.iter().chain(shims.values().filter(|shim| shim.is_alive())).map(|root| root.pid).collect();
     found.extend(descendants_of_all(roots));
     found
 }

@@ -4,6 +4,7 @@
 use std::fs::{self, Permissions};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _, chown};
 use std::os::unix::net::UnixStream as BlockingStream;
 use std::path::{Path, PathBuf};
@@ -12,6 +13,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use container_runtime::processes::Identity;
 use pod_network::directory::Forward;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{UnixListener, UnixStream};
@@ -31,6 +33,8 @@ const CONNECTIONS_MAX: usize = 64;
 const ANSWER_MS_MAX: u64 = 20_000;
 /// How long the last answers may take to be written when the launcher ends.
 const FAREWELL_MS_MAX: u64 = 500;
+/// The pause after a failure to accept a connection, which would repeat at once.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A request to the launcher.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -219,7 +223,12 @@ impl Request {
         })
     }
 
-    /// All processes and pods of that fault.
+    /// Whether this request begins one fault or several.
+    pub(crate) fn begins_fault(&self) -> bool {
+        self.fault().is_some() || matches!(self, Self::PowerLoss { .. })
+    }
+
+    /// All processes and pods of the fault that this request begins.
     pub fn endpoints(&self) -> Vec<Endpoint> {
         self.fault().map(|(kind, _)| kind.endpoints()).unwrap_or_default()
     }
@@ -400,7 +409,7 @@ impl Control {
         Self { by: by.into(), ..self }
     }
 
-    /// Sends a request, and returns the answer. A refusal is an error ([`Refused`]).
+    /// Sends a request, and returns the answer. A refusal is an error ([`Refused`]). A timeout closes the connection.
     pub async fn ask(&mut self, request: &Request) -> anyhow::Result<Response> {
         match self.ask_within(request, ANSWER_MS_MAX).await? {
             Response::Refused { message, hint } => Err(Refused { message, hint }.into()),
@@ -427,8 +436,15 @@ impl Control {
             Ok(serde_json::from_str(&answer)?)
         };
         let within = Duration::from_millis(within_ms);
-        let answer = tokio::time::timeout(within, asking).await.context("it did not reply in time");
-        answer.and_then(|answer| answer).context("sending a request to the launcher")
+        let answer = tokio::time::timeout(within, asking).await.unwrap_or_else(|_| {
+            // This cancels a fault, and keeps the late reply from being taken for that of the next request.
+            rustix::net::shutdown(self.stream.get_ref(), rustix::net::Shutdown::Both)?;
+            if request.begins_fault() {
+                anyhow::bail!("it did not reply in time; the fault is cancelled unless it had begun already");
+            }
+            anyhow::bail!("it did not reply in time")
+        });
+        answer.context("sending a request to the launcher")
     }
 }
 
@@ -443,7 +459,26 @@ fn is_forbidden(error: &anyhow::Error) -> bool {
 pub(crate) struct Asked {
     pub(crate) request: Request,
     pub(crate) by: String,
+    pub(crate) client: Client,
     pub(crate) answer: oneshot::Sender<Response>,
+}
+
+/// The sender of a request.
+#[derive(Debug)]
+pub(crate) enum Client {
+    /// The process of the launcher, which waits without a timeout.
+    InProcess,
+    Socket(OwnedFd),
+}
+
+impl Client {
+    /// Whether it has closed its connection. This asks the kernel, because the runtime may not have noticed it yet.
+    pub(crate) fn has_left(&self) -> io::Result<bool> {
+        let Self::Socket(socket) = self else { return Ok(false) };
+        let mut sockets = [PollFd::new(socket, PollFlags::empty())];
+        rustix::io::retry_on_intr(|| poll(&mut sockets, Some(&Timespec::default())))?;
+        Ok(sockets[0].revents().contains(PollFlags::HUP))
+    }
 }
 
 /// The socket that receives requests, until it is dropped or finished.
@@ -505,11 +540,10 @@ async fn serve(listener: UnixListener, asked: mpsc::Sender<Asked>, mut finished:
     loop {
         tokio::select! {
             _ = &mut finished => break,
-            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => {
-                if let Ok((stream, _)) = accepted {
-                    connections.spawn(answer_all(stream, asked.clone()));
-                }
-            }
+            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
+                Ok((stream, _)) => drop(connections.spawn(answer_all(stream, asked.clone()))),
+                Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
+            },
             Some(_) = connections.join_next() => {}
         }
     }
@@ -534,7 +568,8 @@ async fn answer_all(stream: UnixStream, asked: mpsc::Sender<Asked>) -> io::Resul
             Ok(Signed { request, by }) => {
                 let (answer, answered) = oneshot::channel();
                 let by = if by.is_empty() { format!("user/{caller}") } else { by };
-                if asked.send(Asked { request, by, answer }).await.is_err() {
+                let client = Client::Socket(to.as_ref().as_fd().try_clone_to_owned()?);
+                if asked.send(Asked { request, by, client, answer }).await.is_err() {
                     return Ok(());
                 }
                 let Ok(answer) = answered.await else { return Ok(()) };
@@ -545,5 +580,21 @@ async fn answer_all(stream: UnixStream, asked: mpsc::Sender<Asked>) -> io::Resul
         let mut line = serde_json::to_vec(&answer)?;
         line.push(b'\n');
         to.write_all(&line).await?;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_launcher_sees_that_a_request_has_timed_out() {
+        let (near, far) = UnixStream::pair().unwrap();
+        let mut control = Control { stream: BufReader::new(near), by: String::new() };
+        let client = Client::Socket(far.into_std().unwrap().into());
+        assert!(!client.has_left().unwrap());
+        let error = control.ask_within(&Request::Kill { target: ProcessName::Node(1) }, 1).await.unwrap_err();
+        assert!(format!("{error:#}").contains("the fault is cancelled"), "{error:#}");
+        assert!(client.has_left().unwrap());
     }
 }

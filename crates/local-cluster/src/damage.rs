@@ -25,12 +25,23 @@ pub(crate) struct Damaged {
     pub(crate) place: String,
 }
 
-/// Damages the file at `path` below `root`, or one of the files below that path. The same seed and the same files give the
-/// same damage.
-pub(crate) fn damage(root: &Path, path: &Path, damage: Damage, seed: u64) -> io::Result<Damaged> {
+/// A file that is about to be damaged.
+#[derive(Debug)]
+pub(crate) struct Victim {
+    path: PathBuf,
+    file: File,
+}
+
+/// Opens the file at `path` below `root`, or one of the files below that path. It changes nothing.
+pub(crate) fn choose(root: &Path, path: &Path, seed: u64) -> io::Result<Victim> {
     let root = File::open(root)?;
     let path = choose_file(&root, path, seed)?;
     let file = open_beneath(&root, &path, OFlags::RDWR | OFlags::NONBLOCK)?;
+    Ok(Victim { path, file })
+}
+
+/// Damages a file. The same seed and the same file give the same damage.
+pub(crate) fn inflict(Victim { path, file }: Victim, damage: Damage, seed: u64) -> io::Result<Damaged> {
     let len = file.metadata()?.len();
     if len == 0 {
         return Err(io::Error::other("the file is empty"));
@@ -106,6 +117,10 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+
+    fn damage(root: &Path, path: &Path, damage: Damage, seed: u64) -> io::Result<Damaged> {
+        inflict(choose(root, path, seed)?, damage, seed)
+    }
 
     #[test]
     fn seeds_choose_among_the_files_with_data_and_flip_one_bit() {

@@ -26,14 +26,14 @@ use container_runtime::processes::Identity;
 use instruments::InjectedFaults;
 use journal::DirLock;
 use rustix::process::Signal;
-use tokio::runtime::Handle;
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{mpsc, watch};
 
 use self::account_faults::AccountFaults;
 use self::pod_changes::PodChanges;
 use self::pod_faults::Scarcity;
 use crate::access::Access;
-use crate::control::{Asked, ControlSocket, ProcessState, ProcessStatus, Request, Response, Status};
+use crate::control::{Asked, Client, ControlSocket, ProcessState, ProcessStatus, Request, Response, Status};
 use crate::fault::{Fault, FaultKind};
 use crate::faults::Faults;
 use crate::held_port::{self, HeldPort};
@@ -290,27 +290,41 @@ impl Launcher {
     }
 
     /// Answers requests until the cluster is stopped.
-    pub(crate) async fn run(mut self, mut asked: mpsc::Receiver<Asked>, control: ControlSocket) {
+    ///
+    /// The launcher reads `/proc`, syncs files and waits for the network daemon. The runtime moves its other tasks to another thread
+    /// meanwhile, because the proxies among them carry the heartbeats of the cluster.
+    pub(crate) async fn run(self, asked: mpsc::Receiver<Asked>, control: ControlSocket) {
+        let mut serving = Box::pin(self.serve(asked, control));
+        if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
+            return serving.await;
+        }
+        std::future::poll_fn(|context| tokio::task::block_in_place(|| serving.as_mut().poll(context))).await;
+    }
+
+    async fn serve(mut self, mut asked: mpsc::Receiver<Asked>, control: ControlSocket) {
         loop {
             let until_next_end = self.faults.next_end_ms().map(|at_ms| at_ms.saturating_sub(self.clock.now_ms()));
+            // No branch has priority: on a busy machine, periodic work is due again as soon as it is done.
             tokio::select! {
-                biased;
                 Some(exit) = self.exits.recv() => self.on_exit(exit),
                 () = needs_daemon(self.parts.pod_networks.as_mut()) => self.restart_daemon().await,
                 () = sleep_ms(until_next_end), if until_next_end.is_some() => self.end_due_faults().await,
                 () = self.scarcity.next_turn() => self.impose_scarcity(),
                 () = self.accounts.next_turn() => self.crash_victims(),
                 () = self.pod_changes.next_turn() => self.follow_pods(),
-                Some(Asked { request, by, answer }) = asked.recv() => {
+                Some(Asked { request, by, client, answer }) = asked.recv() => {
+                    while let Ok(exit) = self.exits.try_recv() {
+                        self.on_exit(exit);
+                    }
                     // A timer may fire after a request that was sent later.
                     if self.faults.next_end_ms().is_some_and(|at_ms| at_ms <= self.clock.now_ms()) {
                         self.end_due_faults().await;
                         self.record_ends();
                     }
                     self.faults.by = by;
-                    let result = self.on_request(request).await;
+                    let result = self.on_request(request, &client).await;
                     self.record_ends();
-                    // The client may have disconnected. Its request is carried out all the same.
+                    // The client may have disconnected.
                     let _ = answer.send(result.unwrap_or_else(refusal));
                     // The cluster is stopped, even if its data could not be removed.
                     if self.parts.file.launcher.is_none() {
@@ -319,6 +333,8 @@ impl Launcher {
                 }
             }
             self.record_ends();
+            // A runtime that shuts down can end this task only while it waits.
+            tokio::task::yield_now().await;
         }
         control.finish().await;
     }
@@ -339,8 +355,21 @@ impl Launcher {
         }
     }
 
-    async fn on_request(&mut self, request: Request) -> anyhow::Result<Response> {
+    /// Cancels a fault whose client has timed out or was interrupted, because nobody expects that fault any more.
+    fn check_is_awaited(&self, client: &Client) -> anyhow::Result<()> {
+        if client.has_left().context("checking the connection of the client")? {
+            let message = "a fault is not injected, because its client has stopped waiting";
+            self.notify(Notice::Failed { message: message.to_owned() });
+            return Err(Refused::new(message).into());
+        }
+        Ok(())
+    }
+
+    async fn on_request(&mut self, request: Request, client: &Client) -> anyhow::Result<Response> {
         self.note_ready();
+        if request.begins_fault() {
+            self.check_is_awaited(client)?;
+        }
         let message = match request {
             Request::Status => return Ok(Response::Status(Box::new(self.status()))),
             Request::List => return Ok(Response::Faults { faults: self.faults.list() }),
@@ -357,7 +386,7 @@ impl Launcher {
             | Request::Restart { .. }
             | Request::Pause { .. } => {
                 let (kind, for_ms) = request.fault().expect("invariant: these requests begin a fault");
-                self.on_begin(kind, for_ms).await?
+                self.on_begin(kind, for_ms, client).await?
             }
             Request::PowerLoss { targets, for_ms } => self.on_power_loss(&targets, for_ms).await?,
             Request::Heal { target } => self.on_heal(target.as_ref())?,

@@ -429,3 +429,19 @@ fn a_server_is_recognised_by_its_command_line() {
         child.wait_in_time().unwrap();
     }
 }
+
+#[tokio::test]
+async fn a_fault_whose_client_has_left_is_not_injected() {
+    let fixture = Fixture::new();
+    let mut running = fixture.up().await;
+    let file = ClusterFile::read(&Layout::open(&fixture.data_dir()).unwrap()).unwrap().unwrap();
+    // The launcher shares this thread, so it finds the request only after the client has left.
+    let mut client = std::os::unix::net::UnixStream::connect(&file.control_socket).unwrap();
+    writeln!(client, "{}", serde_json::to_string(&Request::Kill { target: N1 }).unwrap()).unwrap();
+    client.shutdown(std::net::Shutdown::Both).unwrap();
+    let notice = next_notice(&mut running).await;
+    let state = fixture.status_of(N1).await.state;
+    running.down(true).await.unwrap();
+    assert!(matches!(&notice, Notice::Failed { message } if message.contains("not injected")), "{notice:?}");
+    assert_eq!(state, ProcessState::Running);
+}

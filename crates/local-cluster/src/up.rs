@@ -21,7 +21,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::access::{self, Access};
-use crate::control::{Asked, Control, ControlSocket, Request, Response, Status};
+use crate::control::{Asked, Client, Control, ControlSocket, Request, Response, Status};
 use crate::fault::Fault;
 use crate::held_port::HeldPort;
 use crate::launcher::{Launcher, Parts};
@@ -253,7 +253,10 @@ impl Running {
     pub async fn ask(&self, request: Request) -> anyhow::Result<Response> {
         let (answer, answered) = oneshot::channel();
         let gone = "the cluster is already stopped";
-        self.asked.send(Asked { request, by: String::new(), answer }).await.map_err(|_| Refused::new(gone))?;
+        self.asked
+            .send(Asked { request, by: String::new(), client: Client::InProcess, answer })
+            .await
+            .map_err(|_| Refused::new(gone))?;
         match answered.await.map_err(|_| Refused::new(gone))? {
             Response::Refused { message, hint } => Err(Refused { message, hint }.into()),
             answer => Ok(answer),

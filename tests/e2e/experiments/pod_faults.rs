@@ -2,7 +2,7 @@
 
 use super::faults::is_stopped;
 use super::*;
-use crate::harness::SMALL;
+use crate::harness::{SMALL, SMALL_WITHOUT_HOLDS};
 use crate::needs;
 use crate::sets::{idle, set};
 
@@ -27,6 +27,24 @@ fn a_paused_pod_stands_still_until_it_is_resumed() {
     ok(&cluster, "fault pause pod/web-0 --for 200ms");
     cluster.wait("the pause ends", || active_faults(&cluster).is_empty());
     assert!(!is_stopped(first));
+}
+
+#[test]
+fn the_launcher_responds_while_many_pods_are_paused() {
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
+    let many_processes = "[sh, -c, 'for n in $(seq 16); do sleep 100000 & done; wait']";
+    cluster.apply(&cluster.file("web.yaml", &idle("web", 20, "").replace(r#"[sleep, "100000"]"#, many_processes)));
+    let pods: Vec<String> = (0..20).map(|number| format!("web-{number}")).collect();
+    cluster.wait_ready(&pods.iter().map(String::as_str).collect::<Vec<_>>());
+    let processes: Vec<i32> = pods.iter().map(|pod| cluster.process_of(pod)).collect();
+    for pod in &pods {
+        ok(&cluster, &format!("fault pause pod/{pod}"));
+    }
+    cluster.wait("all pods stand still", || processes.iter().copied().all(is_stopped));
+    ok(&cluster, "fault resume pod/web-0");
+    assert!(!is_stopped(processes[0]) && is_stopped(processes[1]));
+    ok(&cluster, "fault clear");
+    assert!(!processes.into_iter().any(is_stopped));
 }
 
 #[test]

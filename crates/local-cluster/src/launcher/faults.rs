@@ -3,12 +3,18 @@
 use instruments::AccountFault;
 
 use super::Launcher;
+use crate::control::Client;
 use crate::damage::Damaged;
 use crate::faults::Begun;
 use crate::{Endpoint, Fault, FaultKind, Notice, Refused};
 
 impl Launcher {
-    pub(super) async fn on_begin(&mut self, kind: FaultKind, for_ms: Option<u64>) -> anyhow::Result<String> {
+    pub(super) async fn on_begin(
+        &mut self,
+        kind: FaultKind,
+        for_ms: Option<u64>,
+        client: &Client,
+    ) -> anyhow::Result<String> {
         match &kind {
             FaultKind::Partition { .. }
             | FaultKind::Delay { .. }
@@ -34,10 +40,13 @@ impl Launcher {
             FaultKind::Shutdown { target } => self.shut_down(*target)?,
             FaultKind::Restart { target, new_boot } => self.restart(*target, *new_boot).await?,
             FaultKind::PodPause { target } => self.check_pauses(target)?,
-            FaultKind::PodClock { target, .. } => self.check_has_clock(target).await?,
+            FaultKind::PodClock { target, .. } => {
+                self.check_has_clock(target).await?;
+                self.check_is_awaited(client)?;
+            }
             FaultKind::Volume { target, volume, .. } => self.check_volumes(target, volume.as_deref())?,
             FaultKind::Damage { target, volume, path, damage, seed } => {
-                let Damaged { path, place } = self.damage(target, volume.as_deref(), path, *damage, *seed)?;
+                let Damaged { path, place } = self.damage(target, volume.as_deref(), path, *damage, *seed, client)?;
                 // The record names the file that the seed has chosen.
                 let (target, volume) = (target.clone(), volume.clone());
                 let kind = FaultKind::Damage { target, volume, path, damage: *damage, seed: *seed };

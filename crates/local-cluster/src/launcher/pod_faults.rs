@@ -3,7 +3,7 @@
 //! A process gets less processor time by being stopped for a part of each [`PERIOD`], which needs neither root nor control groups.
 //! A paused pod is stopped for all of each period.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ pub(super) struct Scarcity {
     searched_at: Option<Instant>,
     /// The containers that may be stopped.
     throttled: Vec<Container>,
-    stopped: Vec<Identity>,
+    stopped: BTreeSet<Identity>,
     /// By the directory of the container, and the limit of the fault.
     squeezed: BTreeMap<(PathBuf, u64), FormerLimit>,
 }
@@ -97,9 +97,13 @@ impl Launcher {
         self.scarcity.turn_at = (!faults.is_empty()).then_some(now + SEARCH_PAUSE);
         let is_search_due = self.scarcity.searched_at.is_none_or(|at| at + SEARCH_PAUSE <= now) && !faults.is_empty();
         if faults != self.scarcity.faults || is_search_due {
-            (self.scarcity.faults, self.scarcity.searched_at) = (faults, Some(now));
-            // Containers whose fault has ended go on before they leave the record.
-            self.throttle(now);
+            let has_any_ended = self.scarcity.faults.iter().any(|fault| !faults.contains(fault));
+            self.scarcity.faults = faults;
+            self.scarcity.searched_at = Some(now);
+            if has_any_ended {
+                // Containers whose fault has ended go on before they leave the record.
+                self.throttle(now);
+            }
             if let Err(error) = self.follow_containers() {
                 self.notify(Notice::Failed { message: format!("imposing a fault on a pod: {error:#}") });
             }
@@ -149,7 +153,8 @@ impl Launcher {
     fn throttle(&mut self, now: Instant) {
         let began_at = *self.scarcity.began_at.get_or_insert(now);
         let phase = Duration::from_nanos(((now - began_at).as_nanos() % PERIOD.as_nanos()) as u64);
-        let mut stopped = Vec::new();
+        let mut stopped = BTreeSet::new();
+        let mut shims = BTreeMap::new();
         for (target, share) in self.scarcity.faults.iter().filter_map(share_of) {
             let turn_at = now + if phase < share { share } else { PERIOD } - phase;
             self.scarcity.turn_at = self.scarcity.turn_at.min(Some(turn_at));
@@ -158,9 +163,10 @@ impl Launcher {
             }
             stopped.extend(target.process().and_then(|name| self.slots.get(&name)?.process));
             for container in self.scarcity.throttled.iter().filter(|container| container.pod == *target) {
-                stopped.extend(marks::processes_of(&container.dir, container.shim));
+                shims.insert(container.dir.as_path(), container.shim);
             }
         }
+        stopped.extend(marks::processes_of(&shims));
         let paused = self.slots.iter().filter(|(name, _)| self.faults.is_paused(**name));
         let paused: Vec<Identity> = paused.filter_map(|(_, slot)| slot.process).collect();
         let former = std::mem::take(&mut self.scarcity.stopped);

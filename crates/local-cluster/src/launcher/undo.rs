@@ -1,5 +1,6 @@
 //! How to undo the pauses of pods, and the faults of memory and processors. It is saved before they are imposed, because containers outlive their launcher.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 
@@ -36,12 +37,14 @@ impl Undo {
         pod_changes::undo_saved(layout)?;
         let Some(undo) = files::read_json_if_whole::<Self>(&Self::path(layout))? else { return Ok(()) };
         let boot_id = processes::boot_id()?;
+        let mut shims = BTreeMap::new();
         for dir in &undo.throttled {
             if let Some(file) = ShimFile::read(dir)?.filter(|file| file.boot_id == boot_id) {
-                marks::processes_of(dir, file.shim)
-                    .into_iter()
-                    .try_for_each(|one| one.signal(Signal::CONT).map(drop))?;
+                shims.insert(dir.as_path(), file.shim);
             }
+        }
+        for process in marks::processes_of(&shims) {
+            process.signal(Signal::CONT)?;
         }
         undo.limits.iter().try_for_each(FormerLimit::restore)?;
         Self::default().save(layout)
