@@ -38,7 +38,7 @@ fn ask(stream: &mut TcpStream, text: &str) -> String {
 }
 
 /// Listens where web-0 would: without networks of their own, pods have addresses of the host.
-fn listen(cluster: &Cluster) -> TcpListener {
+pub(crate) fn listen(cluster: &Cluster) -> TcpListener {
     let address = cluster.field("pod", "web-0", "/status/podIP").expect("the pod has an address");
     let address: Ipv4Addr = address.as_str().and_then(|text| text.parse().ok()).expect("an address");
     TcpListener::bind((address, 0)).expect("the pod's address can be listened to")

@@ -37,6 +37,10 @@ const SESSIONS_MAX: usize = 32;
 pub const FRAME_BYTES_MAX: usize = 256 * 1024;
 /// How long the last output may take to reach a client when the container has ended.
 const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the container has to read the last input of a client that has left.
+const LAST_INPUT_TIMEOUT: Duration = Duration::from_secs(300);
+/// The pause after a failure to accept a client, which would repeat at once.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How much output is kept for the first client. With more, the container waits.
 const EARLY_BYTES_MAX: usize = 1 << 20;
 /// The memory that a piece of output takes besides its bytes.
@@ -234,8 +238,9 @@ impl AttachSessions {
             () = room, if is_full => return,
             accepted = client => accepted,
         };
-        if let Ok((stream, _)) = accepted {
-            self.begin(stream);
+        match accepted {
+            Ok((stream, _)) => self.begin(stream),
+            Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
         }
     }
 
@@ -297,17 +302,14 @@ async fn serve(
     inputs: mpsc::Sender<Frame>,
 ) {
     let (mut reader, mut writer) = stream.into_split();
-    let sending = async {
+    let sending = async move {
         for frame in early {
-            if frame.write(&mut writer).await.is_err() {
-                return;
-            }
+            frame.write(&mut writer).await?;
         }
         while let Some(frame) = to_write.recv().await {
-            if frame.write(&mut writer).await.is_err() {
-                return;
-            }
+            frame.write(&mut writer).await?;
         }
+        io::Result::Ok(())
     };
     let receiving = async {
         let mut may_type = false;
@@ -325,9 +327,14 @@ async fn serve(
             let _ = inputs.send(Frame::InputEnd).await;
         }
     };
-    tokio::select! {
-        () = sending => {}
-        () = receiving => {}
+    let mut receiving = std::pin::pin!(receiving);
+    let sent = tokio::select! {
+        sent = sending => sent,
+        () = &mut receiving => return,
+    };
+    if sent.is_err() {
+        // The client has left, and the socket may still hold its last input.
+        let _ = tokio::time::timeout(LAST_INPUT_TIMEOUT, receiving).await;
     }
 }
 

@@ -19,6 +19,7 @@ mod python;
 mod rules;
 mod terraform;
 mod tutorial;
+mod websockets;
 
 use crate::harness::{Cluster, SMALL, Said};
 use crate::needs;

@@ -219,6 +219,14 @@ impl Tunnel {
         self.outgoing.downgrade()
     }
 
+    /// Closes the tunnel behind the frames that were sent, and waits until the agent has taken them all. Output is discarded.
+    pub(crate) async fn close(mut self) {
+        drop(self.outgoing);
+        while let Ok(Some(frame)) = self.incoming.message().await {
+            self.notice.see(&frame);
+        }
+    }
+
     fn broke(&self, why: &Status) -> ApiError {
         match self.leader {
             // The error does not come from the leader: the connection to it broke.

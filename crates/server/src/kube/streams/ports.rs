@@ -13,6 +13,7 @@ use api::internal::tunnel_request::What;
 use api::internal::{PortWish, TunnelFrame};
 use api::{ApiError, reason};
 use bytes::Bytes;
+use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 use tokio::sync::mpsc;
@@ -101,7 +102,7 @@ async fn over_channels(mut connections: Connections, ports: &[NonZeroU16], mut w
             end = connections.next_end() => if end.is_some() { continue } else { return },
             message = wire.incoming.recv() => message,
         };
-        let Some(message) = message else { return };
+        let Some(message) = message else { return connections.finish().await };
         if let Some(&channel) = message.first() {
             connections.pass_on(channel.into(), message.slice(1..), false).await;
         }
@@ -152,6 +153,12 @@ impl Connections {
             Err(error) => tracing::error!(%error, "a connection to a port has failed"),
         }
         Some(())
+    }
+
+    /// Ends the input of all connections behind the data that waits, and waits until the pod has closed them.
+    async fn finish(mut self) {
+        join_all(self.open.values().map(|connection| connection.input.send(Frame::DataEnd(true)))).await;
+        while self.next_end().await.is_some() {}
     }
 
     /// The protocols have no flow control, so the other connections wait meanwhile. Hence one whose pod takes nothing is given up.

@@ -130,6 +130,7 @@ impl Session {
         let mut first = if self.has_terminal { timeout(SIZE_WAIT, input.next()).await.ok().flatten() } else { None };
         let size = if let Some(Frame::Resize(size)) = first { first.take().and(Some(size)) } else { None };
         let stdin = input.takes_data;
+        let is_exec = self.command.is_some();
         let what = match self.command {
             Some(command) => What::Exec(ExecWish { command, stdin, tty: self.has_terminal, size }),
             None => What::Attach(AttachWish { stdin, size }),
@@ -161,9 +162,18 @@ impl Session {
             }
         };
         tokio::select! {
-            () = typing => Ok(None),
-            end = showing => end,
+            () = typing => {}
+            end = showing => return end,
         }
+        // Dropping the tunnel would overtake the input that is still on its way.
+        if stdin && input.source.closes_regularly() {
+            if is_exec {
+                while !matches!(tunnel.next().await?, Piece::End { .. }) {}
+            } else {
+                tunnel.close().await;
+            }
+        }
+        Ok(None)
     }
 }
 
@@ -194,6 +204,11 @@ enum Source {
 }
 
 impl Source {
+    /// Whether the end of this source is a regular close. SPDY ends only at a damaged frame: its clients wait for the status.
+    const fn closes_regularly(&self) -> bool {
+        matches!(self, Self::WebSocket(_))
+    }
+
     /// A channel, its next bytes, and whether they are its last.
     async fn next(&mut self) -> Option<(u8, Bytes, bool)> {
         loop {
@@ -251,7 +266,11 @@ impl Input {
                 self.takes_data = false;
                 return Some(Frame::DataEnd(true));
             }
-            match self.source.next().await? {
+            let Some(next) = self.source.next().await else {
+                let ends_input = std::mem::take(&mut self.takes_data) && self.source.closes_regularly();
+                return ends_input.then_some(Frame::DataEnd(true));
+            };
+            match next {
                 (STDIN, data, is_last) if self.takes_data => (self.data, self.has_ended) = (data, is_last),
                 (RESIZE, data, _) if data.len() <= SIZE_BYTES_MAX => {
                     if let Some(size) = read_size(&mut self.size, &data) {
