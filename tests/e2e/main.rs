@@ -60,6 +60,7 @@ mod pod_networks;
 mod port_forward;
 mod privileged;
 mod procs;
+mod random_input;
 mod recovery;
 mod refusal;
 mod sandbox;

@@ -83,10 +83,15 @@ impl ExecContext {
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
-        let mut child = network::of_container(&self.dir)
-            .and_then(|own| network::within(own.as_ref(), || command.spawn()))
-            .map_err(|error| format!("running {program}: {error}"))?;
-        let _group = KillGroup(child.id());
+        let dir = self.dir.clone();
+        // The start waits for the working directory, which may be on a hung volume.
+        let spawning = tokio::task::spawn_blocking(move || {
+            let child = network::within(network::of_container(&dir)?.as_ref(), || command.spawn())?;
+            let group = KillGroup(child.id());
+            io::Result::Ok((child, group))
+        });
+        let spawned = spawning.await.map_err(io::Error::other).flatten();
+        let (mut child, _group) = spawned.map_err(|error| format!("running {program}: {error}"))?;
         let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
         let (out, err, status) = tokio::join!(read_some(stdout), read_some(stderr), child.wait());
         let status = status.map_err(|error| format!("waiting for {program}: {error}"))?;

@@ -9,8 +9,11 @@ use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
+use std::time::Duration;
 
+use rustix::process::{Pid, WaitOptions, waitpid};
 use tokio::net::unix::pipe;
+use tokio::runtime::Handle;
 
 use crate::environment;
 use crate::exec::{ExecContext, kill_group};
@@ -23,6 +26,8 @@ use crate::terminal::{self, Terminal};
 
 /// Shells tell a deadly signal as this plus its number.
 const SIGNAL_BASE: i32 = 128;
+/// The pause between attempts to reap a command. A blocking wait would last as long as a hung volume or a debugger holds the process.
+const REAP_PAUSE: Duration = Duration::from_millis(20);
 
 /// A command and its streams.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,9 +57,21 @@ pub struct ExecStreams {
 #[derive(Debug)]
 pub struct ExecProcess {
     child: Child,
+    /// Reaps the process after it was killed.
+    reaper: Handle,
 }
 
 impl ExecProcess {
+    /// Starts the process in a task of its own, so that it is also killed if the caller stops waiting for the start.
+    async fn spawn(runtime: &ContainerRuntime, command: Command, network: Option<File>) -> Result<Self, RuntimeError> {
+        let spawner = runtime.clone();
+        let spawning = tokio::spawn(async move {
+            let child = spawner.spawn(command, network).await?;
+            Ok(Self { child, reaper: Handle::current() })
+        });
+        spawning.await.map_err(|error| RuntimeError::Spawn { exe: runtime.exe().to_owned(), source: error.into() })?
+    }
+
     /// Waits until the command has ended, kills its remaining processes, and returns its exit code in the form of
     /// shells.
     pub async fn wait(&mut self) -> io::Result<i32> {
@@ -63,7 +80,12 @@ impl ExecProcess {
         }
         // This comes before the process is reaped, because afterwards another process may get its id.
         kill_group(self.child.id());
-        let status = self.child.wait()?;
+        let status = loop {
+            match self.child.try_wait()? {
+                Some(status) => break status,
+                None => tokio::time::sleep(REAP_PAUSE).await,
+            }
+        };
         Ok(status.code().or_else(|| Some(SIGNAL_BASE + status.signal()?)).unwrap_or(SIGNAL_BASE))
     }
 }
@@ -74,7 +96,12 @@ impl Drop for ExecProcess {
             kill_group(self.child.id());
             // It may not have become the leader of its group yet.
             let _ = self.child.kill();
-            let _ = self.child.wait();
+            let pid = Pid::from_child(&self.child);
+            self.reaper.spawn(async move {
+                while let Ok(None) = waitpid(Some(pid), WaitOptions::NOHANG) {
+                    tokio::time::sleep(REAP_PAUSE).await;
+                }
+            });
         }
     }
 }
@@ -128,7 +155,7 @@ pub async fn start_through(
         command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped());
     }
     let network = if verb.is_empty() { network::of_container(dir).map_err(inspect)? } else { None };
-    let mut process = ExecProcess { child: runtime.spawn(command, network).await? };
+    let mut process = ExecProcess::spawn(runtime, command, network).await?;
     let streams = streams(&mut process.child, terminal, spec.has_stdin).map_err(inspect)?;
     Ok((process, streams))
 }
@@ -144,7 +171,7 @@ pub async fn start_verb(
     let mut command = Command::new(runtime.exe());
     command.args(entrance).arg(runtime.exe()).arg(verb).env_clear().process_group(0);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut process = ExecProcess { child: runtime.spawn(command, None).await? };
+    let mut process = ExecProcess::spawn(runtime, command, None).await?;
     let streams = streams(&mut process.child, None, true)
         .map_err(|source| RuntimeError::Inspect { dir: dir.to_owned(), source })?;
     Ok((process, streams))

@@ -1,4 +1,7 @@
 //! A terminal for a command, whose other end the agent has.
+//!
+//! Once the command's side was closed, tokio reports the terminal as ready for ever. A call that would block must not be repeated
+//! then, because that loop would never yield.
 
 use std::fs::File;
 use std::io;
@@ -10,6 +13,7 @@ use rustix::pty::OpenptFlags;
 use rustix::termios::Winsize;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
+use tokio::task::coop::consume_budget;
 
 /// The character that closes the input of a terminal (Ctrl-D).
 const END_OF_INPUT: u8 = 4;
@@ -59,21 +63,28 @@ impl Terminal {
     pub(crate) async fn read(&self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
             let mut guard = self.fd.readable().await?;
+            consume_budget().await;
+            let was_closed = guard.ready().is_read_closed();
             match guard.try_io(|fd| Ok(rustix::io::read(fd.get_ref(), &mut *buffer)?)) {
                 // That the other side is closed is an error to the kernel.
                 Ok(Err(error)) if error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()) => return Ok(0),
                 Ok(result) => return result,
+                Err(_would_block) if was_closed => return Ok(0),
                 Err(_would_block) => {}
             }
         }
     }
 
-    /// Types something.
+    /// Writes input for the command. Fails if the terminal is full, and the command's side is closed.
     pub(crate) async fn write_all(&self, mut bytes: &[u8]) -> io::Result<()> {
         while !bytes.is_empty() {
             let mut guard = self.fd.writable().await?;
-            if let Ok(written) = guard.try_io(|fd| Ok(rustix::io::write(fd.get_ref(), bytes)?)) {
-                bytes = &bytes[written?..];
+            consume_budget().await;
+            let was_closed = guard.ready().is_write_closed();
+            match guard.try_io(|fd| Ok(rustix::io::write(fd.get_ref(), bytes)?)) {
+                Ok(written) => bytes = &bytes[written?..],
+                Err(_would_block) if was_closed => return Err(io::ErrorKind::BrokenPipe.into()),
+                Err(_would_block) => {}
             }
         }
         Ok(())

@@ -25,6 +25,8 @@ const FORWARDS_MAX: usize = 256;
 const STREAMS_MAX: usize = 64;
 /// A stream on which nothing is asked for so long is closed.
 const STREAM_IDLE: Duration = Duration::from_secs(10);
+/// The pause after a failure to accept a stream, which would repeat at once.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// The size of a datagram that every client accepts, and the largest that is sent to a client that asks for it.
 const DATAGRAM_BYTES_DEFAULT: u16 = 512;
 const DATAGRAM_BYTES_MAX: u16 = 4_096;
@@ -250,7 +252,7 @@ async fn streams(listener: TcpListener, desk: &Arc<Desk>) {
             Ok((stream, _)) => stream,
             Err(error) => {
                 tracing::debug!(%error, "accepting a stream");
-                tokio::task::yield_now().await;
+                tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;
             }
         };

@@ -128,7 +128,10 @@ pub(crate) async fn start(
     let preparing = {
         let (context, pod, spec) = (Arc::clone(context), Arc::clone(pod), spec.clone());
         let (pod_dir, dir, env) = (pod_dir.to_owned(), dir.clone(), env.to_vec());
-        tokio::task::spawn_blocking(move || prepare(&context, &pod_dir, &pod, &spec, &dir, &env))
+        tokio::task::spawn_blocking(move || {
+            prepare(&context, &pod_dir, &pod, &spec, &dir, &env)
+                .inspect(|_| drop_old_attempts(&pod_dir, spec.name.as_str(), attempt))
+        })
     };
     let (run, record) = match preparing.await.unwrap_or_else(|error| Err(failure("StartFailed", error.to_string()))) {
         Ok(prepared) => prepared,
@@ -137,7 +140,6 @@ pub(crate) async fn start(
             return Err(failed(failure));
         }
     };
-    drop_old_attempts(pod_dir, name.as_str(), attempt);
     let started = match shim {
         Ok(shim) => context.runtime.start_under(shim, &run).await,
         Err(error) => Err(error),
@@ -396,9 +398,11 @@ async fn watch_until_exit(
         };
         conflict = port_conflict(&context, uid, find).await;
     }
-    let message = exit_message(&handle.dir, &status, conflict);
-    tracing::info!(pod = %uid, %container, code = status.code, reason = message, "ended");
-    let (code, is_out_of_memory) = (status.code, status.is_out_of_memory);
+    let ExitStatus { code, is_out_of_memory, .. } = status;
+    // This may read a long log.
+    let reading = tokio::task::spawn_blocking(move || exit_message(&handle.dir, &status, conflict));
+    let message = reading.await.unwrap_or_else(|error| format!("reading the termination message: {error}"));
+    tracing::info!(pod = %uid, %container, code, reason = message, "ended");
     context.send_input(Input::ContainerExited { uid, container, code, message, is_out_of_memory }).await;
 }
 

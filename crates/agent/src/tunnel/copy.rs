@@ -27,7 +27,15 @@ pub(crate) async fn copy(
     let program = if context.sandbox.is_some() { OWN_PROGRAM.to_owned() } else { context.exe.display().to_string() };
     let path = match context.sandbox {
         Some(_) => PathBuf::from(&wish.path),
-        None => host_path(&layout::root_dir(&layout::pod_dir(&context.data_dir, Uid(pod))), &wish.path),
+        None => {
+            let root = layout::root_dir(&layout::pod_dir(&context.data_dir, Uid(pod)));
+            let path = wish.path.clone();
+            // The path may lead into a hung volume.
+            match tokio::task::spawn_blocking(move || host_path(&root, &path)).await {
+                Ok(path) => path,
+                Err(error) => return Some(End::failed(api::reason::EXEC_FAILED, format!("finding the path: {error}"))),
+            }
+        }
     };
     let verb = if wish.to_container { archive::UNPACK } else { archive::PACK };
     let command = vec![program, archive::VERB.to_owned(), verb.to_owned(), path.display().to_string()];
