@@ -5,6 +5,7 @@ pub mod access;
 pub mod address;
 pub mod affinity;
 pub mod agent;
+mod anti_affinity;
 pub mod api_access;
 mod applied;
 mod apply;

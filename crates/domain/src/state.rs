@@ -2,6 +2,7 @@
 //! order of the keys on every server. Only [`State::apply`] changes it while the cluster runs.
 
 use crate::access::Access;
+use crate::anti_affinity::Rules;
 use crate::config::{Config, ConfigKind};
 use crate::custom_kind::CustomKind;
 use crate::driver::handle_not_made;
@@ -14,6 +15,7 @@ use crate::object::{
 use crate::object_kind::{ObjectKind, StoredKind};
 use crate::requests::Requests;
 use crate::roll_call::Past;
+use crate::spec::Template;
 use crate::status::Progress;
 use crate::workload::{ByKind, Workload, WorkloadKind};
 use imbl::{OrdMap, OrdSet};
@@ -152,6 +154,8 @@ pub(crate) struct Index {
     pub(crate) unplaced: OrdSet<Key>,
     /// Those of them with a required term or constraint about the zones of other pods.
     pub(crate) zone_bound: OrdSet<Key>,
+    /// The required anti-affinity of the pods that have a node.
+    pub(crate) anti_affinity: Rules,
     /// Pods that are ready and not available yet.
     pub(crate) ready_unavailable: OrdSet<Key>,
     /// Pods that were ready, and are not ready now.
@@ -212,6 +216,8 @@ struct PodPlace {
     node: Option<(NodeName, u32)>,
     released_on: Option<NodeName>,
     is_zone_bound: bool,
+    /// Its template, if that has terms about other pods.
+    with_terms: Option<Arc<Template>>,
 }
 
 impl PodKeys {
@@ -225,6 +231,8 @@ impl PodKeys {
                 released_on: pod.released.as_ref().map(|binding| binding.node.clone()),
                 is_zone_bound: pod.template.pod_affinity.iter().any(|term| term.weight.is_none())
                     || pod.template.may_require_spread(),
+                with_terms: (!pod.template.anti_affinity.is_empty() || !pod.template.pod_affinity.is_empty())
+                    .then(|| Arc::clone(&pod.template)),
             },
             is_ready_unavailable: pod.is_ready() && !pod.is_available,
             is_failing: pod.is_failing(),
@@ -605,6 +613,9 @@ impl Index {
             (Some((node, address)), _) => {
                 index_add(&mut self.pods_by_node, node, key);
                 self.addresses.insert(*address);
+                if let Some(template) = &keys.with_terms {
+                    self.anti_affinity.add(key, template, node);
+                }
                 count_add(&mut self.siblings, &Key { name: keys.group.clone(), ..set }, node);
             }
             (None, None) => {
@@ -627,6 +638,9 @@ impl Index {
             (Some((node, address)), _) => {
                 index_drop(&mut self.pods_by_node, node, key);
                 self.addresses.remove(address);
+                if let Some(template) = &keys.with_terms {
+                    self.anti_affinity.remove(key, template, node);
+                }
                 count_drop(&mut self.siblings, &Key { name: keys.group.clone(), ..set }, node);
             }
             (None, None) => {

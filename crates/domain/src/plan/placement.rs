@@ -3,9 +3,10 @@
 
 use super::sharing::{self, Blocker};
 use super::spreading::Counts;
-use super::zones::{Verdict, Zones};
+use super::zones::{ClosedZones, Verdict, Zones};
 use super::{csi, ephemeral};
 use crate::affinity::{NodeTerm, node_label};
+use crate::anti_affinity::Rule;
 use crate::draft::{class_of, display_name};
 use crate::driver::{self, DriverInfo};
 use crate::event::Event;
@@ -21,6 +22,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+/// The refusal of a node that the anti-affinity of another pod closes.
+pub(crate) const CLOSED_BY_OTHERS: &str = "node does not satisfy the anti-affinity rules of existing pods";
+
 /// The score of a node, most important part first: unmet preferences for nodes and zones, pods of the same set, violated soft
 /// anti-affinity, soft taints, load.
 type Score = (Reverse<u32>, Reverse<u32>, Reverse<u32>, Reverse<usize>, Reverse<u64>);
@@ -34,6 +38,7 @@ pub(crate) struct Memo {
     template: Option<Arc<Template>>,
     avoidance: BTreeMap<NodeName, Avoidance>,
     zones: Option<Zones>,
+    closed: ClosedZones,
     spread: Option<Counts>,
     refused: Option<Refused>,
     /// How many nodes and pods were looked at since the last [`take_work`](Self::take_work).
@@ -57,6 +62,7 @@ struct Refused {
     namespace: Name,
     template: Arc<Template>,
     drivers: Vec<Name>,
+    rules: Vec<Rule>,
     why: Unplaced,
 }
 
@@ -78,10 +84,11 @@ impl Memo {
             Event::PodBound { pod, node, .. } => {
                 self.zones.iter_mut().for_each(|zones| zones.placed.push(pod.clone()));
                 self.spread.iter_mut().for_each(|counts| counts.placed.push(pod.clone()));
+                self.closed.note_binding(node);
                 self.avoidance.remove(node);
                 self.refused = None;
             }
-            _ => (self.refused, self.zones, self.spread, self.avoidance) = (None, None, None, BTreeMap::new()),
+            _ => *self = Self { work: self.work, ..Self::default() },
         }
     }
 
@@ -137,12 +144,15 @@ pub(super) fn choose(state: &State, key: &Key, pod: &Pod, memo: &mut Memo) -> Re
     let mut reasons: BTreeMap<Cow<'static, str>, u32> = BTreeMap::new();
     let mut best = None;
     memo.work += Zones::update(&mut memo.zones, state, key, pod) + Counts::update(&mut memo.spread, state, key, pod);
+    memo.work += memo.closed.update(state, &search.rules);
     let skews = memo.spread.as_ref().map(|counts| counts.skews(state, pod)).unwrap_or_default();
     for (name, node) in state.nodes_by_load() {
         memo.work += 1;
         let avoidance = memo.avoidance(&search, name);
         let mut verdict = memo.zones.as_ref().map(|zones| zones.judge(pod, name, node)).unwrap_or_default();
         verdict.dislike = skews.iter().map(|one| one.dislike(name, node)).fold(verdict.dislike, u32::saturating_add);
+        // Most sets avoid their own pods, and their nodes are refused for that already.
+        verdict.is_closed = !avoidance.is_required && memo.closed.contains(state, &search.rules, name, node);
         let is_uneven = || skews.iter().find_map(|one| one.refusal(name, node)).map(Cow::from);
         if let Some(reason) = search.refusal(name, node, avoidance, verdict).or_else(is_uneven) {
             *reasons.entry(reason).or_default() += 1;
@@ -235,6 +245,8 @@ struct Search<'a> {
     drivers: BTreeSet<&'a Name>,
     /// The nodes for which each missing volume can be provisioned.
     topologies: Vec<Vec<NodeTerm>>,
+    /// The anti-affinity rules of other pods that select this one.
+    rules: Vec<&'a Rule>,
 }
 
 impl<'a> Search<'a> {
@@ -272,6 +284,7 @@ impl<'a> Search<'a> {
             exclusive_nodes,
             drivers,
             topologies: csi::allowed_topologies(state, pod),
+            rules: state.index.anti_affinity.against(key, pod),
         }
     }
 
@@ -292,6 +305,7 @@ impl<'a> Search<'a> {
             namespace: self.key.namespace.clone(),
             template: Arc::clone(&self.pod.template),
             drivers: self.drivers.iter().copied().cloned().collect(),
+            rules: self.rules.iter().copied().cloned().collect(),
             why: why.clone(),
         }
     }
@@ -301,6 +315,7 @@ impl<'a> Search<'a> {
         Arc::ptr_eq(&self.pod.template, &refused.template)
             && self.key.namespace == refused.namespace
             && self.drivers.iter().copied().eq(&refused.drivers)
+            && self.rules.iter().copied().eq(&refused.rules)
             && self.has_free_volumes()
     }
 
@@ -350,6 +365,9 @@ impl<'a> Search<'a> {
         }
         if avoidance.is_required || verdict.has_forbidden_neighbour {
             return Some("node does not satisfy the pod's anti-affinity rules".into());
+        }
+        if verdict.is_closed {
+            return Some(CLOSED_BY_OTHERS.into());
         }
         if verdict.lacks_neighbour {
             return Some("node does not satisfy the pod's affinity rules".into());

@@ -1,12 +1,13 @@
-//! The zones that a pod seeks or avoids because of other pods. They are found by looking at all pods once for each template, and
-//! then follow the pods that are placed.
+//! The zones that a pod seeks or avoids because of other pods, and those that other pods close to it. They are found once for each
+//! template or rule, and then follow the pods that are placed.
 
-use crate::affinity::{PodTerm, node_label};
+use crate::affinity::node_label;
+use crate::anti_affinity::Rule;
 use crate::id::{Key, Name, NodeName};
 use crate::object::{Node, Pod};
 use crate::spec::Template;
 use crate::state::State;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,8 +16,8 @@ enum Zone {
     Node(NodeName),
 }
 
-fn zone_of(term: &PodTerm, name: &NodeName, node: &Node) -> Zone {
-    node_label(name, &node.meta.labels, &term.topology)
+fn zone_of(topology: &Name, name: &NodeName, node: &Node) -> Zone {
+    node_label(name, &node.meta.labels, topology)
         .map_or_else(|| Zone::Node(name.clone()), |zone| Zone::Labelled(zone.into()))
 }
 
@@ -35,6 +36,8 @@ pub(super) struct Zones {
 pub(super) struct Verdict {
     pub(super) lacks_neighbour: bool,
     pub(super) has_forbidden_neighbour: bool,
+    /// The anti-affinity of another pod closes the node.
+    pub(super) is_closed: bool,
     /// The sum of the weights of the preferences that are not met.
     pub(super) dislike: u32,
 }
@@ -61,7 +64,7 @@ impl Zones {
             };
             for (term, occupied) in terms.iter().zip(&mut zones.occupied) {
                 if term.selects(&key.namespace, &other.namespace, &record.meta.labels) {
-                    occupied.insert(zone_of(term, name, node));
+                    occupied.insert(zone_of(&term.topology, name, node));
                 }
             }
         }
@@ -72,7 +75,7 @@ impl Zones {
     pub(super) fn judge(&self, pod: &Pod, name: &NodeName, node: &Node) -> Verdict {
         let mut verdict = Verdict::default();
         for (term, occupied) in self.template.pod_affinity.iter().zip(&self.occupied) {
-            let is_met = occupied.contains(&zone_of(term, name, node)) != term.is_avoided;
+            let is_met = occupied.contains(&zone_of(&term.topology, name, node)) != term.is_avoided;
             // Of pods that seek each other, the first one may go anywhere.
             let is_first = occupied.is_empty() && term.selects(&self.namespace, &self.namespace, &pod.meta.labels);
             match term.weight {
@@ -83,5 +86,45 @@ impl Zones {
             }
         }
         verdict
+    }
+}
+
+/// The zones that the required anti-affinity of other pods closes to a pod. Rules about single nodes are read from the index instead.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ClosedZones {
+    by_rule: BTreeMap<Rule, BTreeSet<Zone>>,
+    /// The nodes that got a pod since the last [`Self::update`].
+    changed: Vec<NodeName>,
+}
+
+impl ClosedZones {
+    pub(super) fn note_binding(&mut self, node: &NodeName) {
+        if !self.by_rule.is_empty() {
+            self.changed.push(node.clone());
+        }
+    }
+
+    /// Makes it valid for the rules against a pod. Returns how many nodes were looked at.
+    pub(super) fn update(&mut self, state: &State, rules: &[&Rule]) -> u64 {
+        let index = &state.index.anti_affinity;
+        let Self { by_rule: mut former, changed } = std::mem::take(self);
+        let mut work = 0;
+        for &rule in rules.iter().filter(|rule| !rule.is_per_node()) {
+            let (mut zones, nodes): (_, Vec<_>) = match former.remove(rule) {
+                Some(zones) => (zones, changed.iter().filter(|node| index.is_on(rule, node)).collect()),
+                None => (BTreeSet::new(), index.owners(rule).map(|(node, _)| node).collect()),
+            };
+            work += nodes.len() as u64;
+            zones.extend(
+                nodes.into_iter().filter_map(|name| Some(zone_of(&rule.topology, name, state.nodes.get(name)?))),
+            );
+            self.by_rule.insert(rule.clone(), zones);
+        }
+        work
+    }
+
+    pub(super) fn contains(&self, state: &State, rules: &[&Rule], name: &NodeName, node: &Node) -> bool {
+        rules.iter().any(|rule| rule.is_per_node() && state.index.anti_affinity.is_on(rule, name))
+            || self.by_rule.iter().any(|(rule, zones)| zones.contains(&zone_of(&rule.topology, name, node)))
     }
 }

@@ -7,9 +7,13 @@ use crate::id::{Key, NodeName};
 use crate::images::{CREATING, PULLED, PULLING};
 use crate::object::{CRASHING, ContainerStatus, Hold, Pod, PodEnd};
 use crate::object_kind::ObjectKind;
+use crate::plan::placement::CLOSED_BY_OTHERS;
 use crate::plan::stateful_set::is_over;
 use crate::state::State;
 use std::collections::BTreeSet;
+
+/// An explanation names no more pods than this for their anti-affinity.
+const AVOIDERS_NAMED_MAX: usize = 8;
 
 pub(super) fn explain(state: &State, key: &Key, pod: &Pod) -> Explanation {
     let name = display_name(key);
@@ -112,6 +116,20 @@ fn explain_unplaced(state: &State, key: &Key, pod: &Pod) -> Explanation {
         evidence.push(holder.evidence);
         exits.extend(holder.exits);
         blocking.get_or_insert((ObjectKind::Pod, holder.pod));
+    }
+    if pod.unplaced.as_ref().is_some_and(|why| why.reasons.contains_key(&CLOSED_BY_OTHERS.into())) {
+        let index = &state.index.anti_affinity;
+        let rules = index.against(key, pod).into_iter();
+        let owners = rules.flat_map(|rule| index.owners(rule).map(move |owner| (rule, owner)));
+        for (rule, (node, other)) in owners.take(AVOIDERS_NAMED_MAX) {
+            let zone = if rule.is_per_node() {
+                String::new()
+            } else {
+                format!(" and all nodes with the same {}", rule.topology)
+            };
+            evidence.push(format!("the anti-affinity of pod {} keeps it from node {node}{zone}", display_name(other)));
+            blocking.get_or_insert_with(|| (ObjectKind::Pod, other.clone()));
+        }
     }
     Explanation { reason: Reason::NoNodeFits, sentence, blocking, since_ms, evidence, exits }
 }

@@ -1,11 +1,11 @@
 //! Whether the taints of a node and the affinities and spread constraints of a pod allow the pod on that node.
 
-use domain::State;
-use domain::affinity::{NodeTerm, PodTerm, node_label};
-use domain::id::{Key, NodeName};
+use domain::affinity::{HOSTNAME, NodeTerm, PodTerm, node_label};
+use domain::id::{Key, Name, NodeName};
 use domain::object::{Node, Pod};
 use domain::security::PRIVILEGED_FEATURE;
 use domain::spec::{Taint, Toleration};
+use domain::{ObjectKind, State};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -17,6 +17,7 @@ pub(super) fn objection(state: &State, key: &Key, pod: &Pod, name: &NodeName, no
         let is_heeded = taint.effect.as_str() == "NoExecute" || taint.effect.as_str() == "NoSchedule" && !is_named;
         is_heeded && !template.tolerations.iter().any(|toleration| tolerates(toleration, taint))
     };
+    let is_daemon = pod.meta.controller().is_some_and(|owner| owner.known == Some(ObjectKind::DaemonSet));
     let mut required = template.pod_affinity.iter().filter(|term| term.weight.is_none());
     if !is_named && !template.node_name.as_str().is_empty() {
         Some("which is not the one that it names")
@@ -26,6 +27,8 @@ pub(super) fn objection(state: &State, key: &Key, pod: &Pod, name: &NodeName, no
         Some("which does not match its node affinity")
     } else if required.any(|term| !is_met(state, key, pod, term, name)) {
         Some("which does not match its affinity to pods")
+    } else if (!is_named || is_daemon) && is_kept_away(state, key, pod, name) {
+        Some("which the anti-affinity of another pod closes to it")
     } else if !is_named && !is_even(state, key, pod, name) {
         Some("which breaks one of its spread constraints")
     } else if template.needs_agent_of_level_four() && node.has_agent_below_level_four() {
@@ -41,6 +44,27 @@ pub(super) fn has_features(node: &Node, pod: &Pod) -> bool {
     let is_too_old = pod.template.needs_new_agent() && node.has_first_agent();
     let lacks_privileges = pod.template.needs_privileged_node() && !node.has_feature(PRIVILEGED_FEATURE);
     !is_too_old && !lacks_privileges
+}
+
+/// Whether a pod in the zone of a node has a required anti-affinity that selects this one.
+fn is_kept_away(state: &State, key: &Key, pod: &Pod, here: &NodeName) -> bool {
+    let labels = &pod.meta.labels;
+    let zone = |name: &NodeName, topology: &Name| state.nodes.get(name)?.meta.labels.get(topology).cloned();
+    state.pods.iter().any(|(other, record)| {
+        let Some(binding) = &record.binding else { return false };
+        let is_here = binding.node == *here;
+        let is_near = |topology: &Name| {
+            is_here
+                || topology.as_str() != HOSTNAME
+                    && zone(here, topology).is_some_and(|own| Some(own) == zone(&binding.node, topology))
+        };
+        let mut simple = record.template.anti_affinity.iter().filter(|rule| rule.weight.is_none());
+        let mut terms = record.template.pod_affinity.iter().filter(|term| term.is_avoided && term.weight.is_none());
+        is_here
+            && other.namespace == key.namespace
+            && simple.any(|rule| rule.labels.iter().all(|(label, value)| labels.get(label) == Some(value)))
+            || terms.any(|term| term.selects(&other.namespace, &key.namespace, labels) && is_near(&term.topology))
+    })
 }
 
 fn is_even(state: &State, key: &Key, pod: &Pod, here: &NodeName) -> bool {
