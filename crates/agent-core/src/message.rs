@@ -321,6 +321,9 @@ pub enum Output {
     /// The same for a pod that has finished, except that its directory stays, with its logs. Answered by
     /// [`Input::PodReleased`].
     ReleasePod { uid: Uid },
+    /// Unmount the volumes of a pod that is being cleaned without waiting for their CSI drivers. [`Input::PodCleaned`] still comes only
+    /// after the unmount.
+    ForceUnmount { uid: Uid },
     /// Remove the storage of a volume. Answered by [`Input::VolumeRemoved`].
     RemoveVolume(VolumeRemoval),
     /// The node is shut down as far as possible: the process of the agent may end.

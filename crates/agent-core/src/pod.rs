@@ -50,6 +50,8 @@ pub(crate) struct Pod {
     has_ended_first_process: bool,
     /// Whether it is gone, and its containers had all ended well by then.
     has_left_with_success: bool,
+    /// Whether [`Output::ForceUnmount`] was sent.
+    is_unmount_forced: bool,
     sizes: Sizes,
     mounts: Mounts,
     /// The last report in the outbox. At first, the status that the control plane assumes without any report.
@@ -93,6 +95,7 @@ impl Pod {
             has_left_with_success: false,
             sizes: Sizes::default(),
             mounts: Mounts::default(),
+            is_unmount_forced: false,
             reported: Some(reported),
         }
     }
@@ -136,6 +139,7 @@ impl Pod {
             mounts: Mounts::default(),
             has_ended_first_process: false,
             has_left_with_success: false,
+            is_unmount_forced: false,
             reported: None,
         }
     }
@@ -250,7 +254,12 @@ impl Pod {
                 self.failure = Failure::default();
             }
             (Stage::Cleaning, Input::CleanFailed { failure, .. }) => self.failure = failure,
-            (Stage::Releasing, Input::PodReleased { .. }) => self.stage = Stage::Released,
+            // The shell does not repeat it if the pod is deleted later.
+            (Stage::Releasing, Input::CleanFailed { failure, .. }) => self.failure = failure,
+            (Stage::Releasing, Input::PodReleased { .. }) => {
+                self.stage = Stage::Released;
+                self.failure = Failure::default();
+            }
             (
                 Stage::Waiting
                 | Stage::Retrying { .. }
@@ -508,6 +517,10 @@ impl Pod {
                 }
             }
             Stage::Cleaning | Stage::Gone => {}
+        }
+        if self.stage == Stage::Cleaning && pod.forces_unmount && !self.is_unmount_forced {
+            self.is_unmount_forced = true;
+            out.push(Output::ForceUnmount { uid: self.uid });
         }
     }
 

@@ -431,6 +431,7 @@ impl<R: Runtime> Node<R> {
             }
             Output::KillPod { uid } => self.pods.start_action(uid, PodAction::Kill),
             Output::CleanPod { uid } => self.pods.start_action(uid, PodAction::Clean),
+            Output::ForceUnmount { uid } => self.pods.start_action(uid, PodAction::ForceUnmount),
             Output::ReleasePod { uid } => self.pods.start_action(uid, PodAction::Release),
             Output::RemoveVolume(removal) => self.pods.remove_volume(removal),
             Output::End => self.is_over = true,

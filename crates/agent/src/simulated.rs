@@ -197,6 +197,7 @@ impl Runtime for NullRuntime {
             PodAction::Hook { container, attempt, kind, .. } => {
                 self.send_input(Input::HookDone { uid, container, attempt, kind, result: Ok(()) });
             }
+            PodAction::ForceUnmount => {}
             PodAction::Kill | PodAction::Clean => self.send_input(Input::PodCleaned { uid }),
         }
     }

@@ -540,6 +540,7 @@ record! {
         10: volumes, 11: stop_within_ms, 12: annotations,
         20: is_finished,
         21: has_api_address, 22: links_since, 23: pull_secrets, 24: pull_policies, 25: volume_wait,
+        26: forces_unmount,
     }
     AssignedVolume {
         1: name, 2: volume, 3: driver, 4: handle, 5: fence, 6: capacity_bytes, 7: is_growing, 13: stored_fence,

@@ -37,6 +37,19 @@ pub fn device_mounted_at(path: &Path) -> io::Result<Option<String>> {
     Ok(device_mounts(Path::new(OWN_MOUNTS))?.into_iter().rev().find(|(_, at)| at == path).map(|(device, _)| device))
 }
 
+/// The device and the source of each mount at or below a path that shows a whole file system, and not only a directory of it.
+pub fn file_systems_from(path: &Path) -> io::Result<Vec<(String, PathBuf)>> {
+    let Some(path) = listed_path(path)? else { return Ok(Vec::new()) };
+    let parse_whole = |line: &[u8]| {
+        let (device, at) = parse_device(line)?;
+        let mut fields = line.split(|&byte| byte == b' ');
+        let is_whole = fields.nth(3)? == b"/";
+        let source = fields.skip_while(|field| *field != b"-").nth(2)?;
+        (is_whole && at.starts_with(&path)).then(|| (device, PathBuf::from(OsString::from_vec(unescape(source)))))
+    };
+    Ok(fs::read(OWN_MOUNTS)?.split(|&byte| byte == b'\n').filter_map(parse_whole).collect())
+}
+
 fn device_mounts(list: &Path) -> io::Result<Vec<(String, PathBuf)>> {
     let text = fs::read(list)?;
     Ok(text.split(|&byte| byte == b'\n').filter_map(parse_device).collect())

@@ -201,6 +201,8 @@ pub struct AssignedPod {
     pub pull_policies: Labels,
     /// Why the node may not mount its volumes yet. It does not concern a pod that has them.
     pub volume_wait: Option<VolumeWait>,
+    /// It was force-deleted, so the node unmounts its volumes without waiting for their CSI drivers.
+    pub forces_unmount: bool,
 }
 
 impl AssignedPod {

@@ -63,6 +63,10 @@ pub enum Exit {
     JoinAgain(NodeName),
     /// A CSI driver works on the node again, and unmounts its volumes.
     RepairDriver(Name, NodeName),
+    /// The agent unmounts the volumes of a pod without their CSI drivers.
+    ForceUnmount(Key),
+    /// A person ends the other uses of a disk on the node.
+    FreeDisk(NodeName),
     /// The pod that is in the way is stopped.
     DeletePod(Key),
     /// The node takes pods again.
@@ -89,7 +93,9 @@ impl Exit {
         };
         match self {
             Self::RemoveNode(node) => Some(format!("holdfast delete node {node}")),
-            Self::ForceDelete(key) => Some(format!("{} --force --grace-period=0", pod("delete pod", key))),
+            Self::ForceDelete(key) | Self::ForceUnmount(key) => {
+                Some(format!("{} --force --grace-period=0", pod("delete pod", key)))
+            }
             Self::JoinAgain(node) => Some(format!("holdfast token create --join node {node}")),
             Self::DeletePod(key) => Some(pod("delete pod", key)),
             Self::EndRollCall => Some("holdfast backup resume".to_owned()),
@@ -103,7 +109,11 @@ impl Exit {
             Self::DeleteInBackground(kind, key) => {
                 Some(format!("{} --cascade=background", pod(&format!("delete {kind}"), key)))
             }
-            Self::RestartNode(_) | Self::Heal(_) | Self::EndFormerCopies(_) | Self::RepairDriver(..) => None,
+            Self::RestartNode(_)
+            | Self::Heal(_)
+            | Self::EndFormerCopies(_)
+            | Self::RepairDriver(..)
+            | Self::FreeDisk(_) => None,
         }
     }
 
@@ -134,6 +144,8 @@ impl Exit {
             Self::RepairDriver(driver, node) => {
                 format!("start or repair driver {driver} on node {node}: it then unmounts the volume")
             }
+            Self::ForceUnmount(_) => "the agent then unmounts the volume without its driver".to_owned(),
+            Self::FreeDisk(node) => format!("on node {node}, end the mounts and processes that still use the disk"),
             Self::JoinAgain(node) => format!("restart the agent of {node} with this token"),
             Self::EndRollCall => {
                 "you assert that no machine runs a pod that the cluster does not show there".to_owned()

@@ -106,6 +106,8 @@ mutants! {
     DetachOnTime = "detach-on-time",
     /// The attacher of a CSI driver is asked to detach the volumes of a silent node, as in Kubernetes.
     CsiDetachOnTime = "csi-detach-on-time",
+    /// A force-deleted pod leaves a reachable node that has not unmounted its volume of a CSI driver.
+    CsiForceSkipsUnmount = "csi-force-skips-unmount",
     /// A node that comes back with the same boot is taken for one that was restarted.
     OldBootAsRestart = "old-boot-as-restart",
     /// A boot that does not name the one that it follows is taken for the next one, however late its word comes.

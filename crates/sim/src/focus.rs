@@ -408,11 +408,18 @@ pub fn blocklists(seed: u64) -> Scenario {
     focus.done()
 }
 
-/// Volumes of a CSI driver, on nodes that are cut off, declared dead and rebooted.
+/// Volumes of a CSI driver, on nodes that are cut off, declared dead and rebooted. Pods on reachable nodes are force-deleted, too.
 #[must_use]
 pub fn csi(seed: u64) -> Scenario {
     let Scenario { setup, steps } = blocklists(seed);
-    Scenario { setup: Setup { has_blocklist: false, has_csi: true, ..setup }, steps }
+    let setup = Setup { has_blocklist: false, has_csi: true, ..setup };
+    let mut focus = Focus { chance: Chance::new(seed, Stream::Csi), setup, steps };
+    for at_ms in (15_000..focus.setup.faults_ms).step_by(10_000) {
+        // A multiple of 8 picks among all pods.
+        let pick = 8 * focus.chance.below(1_000);
+        focus.ask(at_ms, Operation::ForceDeletePod { pick });
+    }
+    focus.done()
 }
 
 /// Servers that stand still and go on, while people ask all the time: one that led may not know that another does.

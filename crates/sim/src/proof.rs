@@ -1,6 +1,6 @@
 //! Proof that the checkers can fail: a deliberate bug is run, seed after seed, until one of them objects.
 
-use crate::checker::{SingleWriter, SteadyLeader, Violation};
+use crate::checker::{CsiOrder, SingleWriter, SteadyLeader, Violation};
 use crate::{Ended, focus, generate, judged, judged_by, judged_quiet};
 use mutants::Mutant;
 
@@ -86,6 +86,7 @@ fn judge(mutant: Mutant, seed: u64) -> Ended {
         | Mutant::StartBeforeClientRecorded
         | Mutant::UnblockedWithoutEvidence => judged(&focus::blocklists(seed), |_| {}).ended,
         Mutant::CsiDetachOnTime => judged(&focus::csi(seed), |_| {}).ended,
+        Mutant::CsiForceSkipsUnmount => judged_by(vec![Box::<CsiOrder>::default()], &focus::csi(seed), |_| {}).ended,
         Mutant::VoteNotKept => judged(&focus::elections(seed), |_| {}).ended,
         Mutant::FormerBootUnchecked => judged(&focus::reboots(seed), |_| {}).ended,
         Mutant::SenderNotCompared | Mutant::AnyNumberAccepted | Mutant::AnyNodeRegistered => {

@@ -1,6 +1,7 @@
 """The storage system behind the mock driver: a directory that the test mounts on every node.
 
-disks/N       a file system for each volume
+disks/N       a file system in memory for each volume
+devices.json  each node's device of a real disk, if the only volume is on that instead
 volumes.json  the volumes by their handles
 log           all calls, and each violation of the rules of CSI
 METHOD        a fault: `fail` or `reject` for all calls; `before` or `after` for the next call, which hangs there
@@ -49,6 +50,15 @@ def require(condition, violation):
 
 def require_equal(name, actual, expected):
     require(actual == expected, f"{name}: {actual!r} instead of {expected!r}")
+
+
+def devices():
+    return json.loads((ROOT / "devices.json").read_text())
+
+
+def disk_users():
+    """The nodes that have the real disk mounted, in any namespace."""
+    return {node for node, device in devices().items() if Path("/proc/fs/ext4", Path(device).name).exists()}
 
 
 def disk(volume):

@@ -3,7 +3,7 @@
 import os
 import uuid
 
-from backend import NODE_ID_PREFIX, ROOT, call, disk, require
+from backend import NODE_ID_PREFIX, ROOT, call, devices, disk, disk_users, require
 
 
 def create(name, size):
@@ -46,7 +46,9 @@ def detach(handle, node_id):
     with call("ControllerUnpublishVolume", handle) as volumes:
         volume = volumes[handle]
         node = node_name(node_id)
-        require(node not in volume["staged"] or (ROOT / f"{node}.exit").exists(), f"detach while staged on {node}")
+        # Only a real disk shows that an agent has unmounted it without the driver.
+        staged = disk_users() if devices() else volume["staged"]
+        require(node not in staged or (ROOT / f"{node}.exit").exists(), f"detach while staged on {node}")
         if volume["node"] == node:
             volume.update(node=None, context=None)
 

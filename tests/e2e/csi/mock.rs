@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use rustix::mount::{MountFlags, MountPropagationFlags, UnmountFlags};
 use serde_json::{Value, json};
 
-use super::{DRIVER, apply, replace_class, wait_shown};
+use super::disk::Disk;
+use super::{CLASS, DRIVER, apply, replace_class, wait_shown};
 use crate::harness::Cluster;
 use crate::needs;
 use crate::other_kinds::{ok, run};
@@ -38,6 +39,25 @@ pub(super) struct Mock {
 impl Mock {
     /// Returns once the driver has registered on all nodes.
     pub(super) fn up(node_count: u32, flags: &[&str]) -> Self {
+        let mock = Self::without_driver(node_count, flags);
+        replace_class(&mock.cluster, "");
+        mock.install();
+        mock
+    }
+
+    /// Starts two nodes whose storage system has one volume, on a real disk.
+    pub(super) fn up_with_disk(flags: &[&str]) -> (Self, Disk) {
+        let mock = Self::without_driver(2, flags);
+        // A container has only the devices that exist when it starts.
+        let disk = Disk::create(&mock.cluster.working_dir().join("disk.img"), &mock.nodes);
+        mock.write("devices.json", &json!(disk.devices).to_string());
+        ok(&mock.cluster, "delete storageclass csi-fs-sc");
+        apply(&mock.cluster, &CLASS.replace("tmpfs", "ext4"));
+        mock.install();
+        (mock, disk)
+    }
+
+    fn without_driver(node_count: u32, flags: &[&str]) -> Self {
         needs::root();
         let imports = format!("{} -c 'import grpc, google.protobuf'", needs::PYTHON);
         needs::success_of(&imports, "python3-grpcio and python3-protobuf");
@@ -50,12 +70,11 @@ impl Mock {
             mount_memory(&mock.backend.join(format!("disks/{disk}")));
         }
         mock.write("volumes.json", "{}");
+        mock.write("devices.json", "{}");
         mock.write("log", "");
         for node in &mock.nodes {
             mock.connect(node);
         }
-        replace_class(&mock.cluster, "");
-        mock.install();
         mock
     }
 

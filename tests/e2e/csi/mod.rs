@@ -1,10 +1,12 @@
 //! Volumes of CSI drivers. A strict mock driver and mock sidecars run as pods; `backend.py` describes their storage and their faults.
 
+mod disk;
 mod exits;
 mod kills;
 mod mock;
 mod refusals;
 mod troubles;
+mod unmounts;
 mod walk;
 
 use crate::harness::{Cluster, PATIENCE, eventually};

@@ -1,4 +1,7 @@
-"""The node service of the mock driver. It expects the arguments that follow from class.yaml and ReadWriteOncePod."""
+"""The node service of the mock driver. It expects the arguments that follow from class.yaml.
+
+Volumes in memory are ReadWriteOncePod. The real disk is ReadWriteOnce and ReadOnlyMany, and cannot grow.
+"""
 
 import contextlib
 import ctypes
@@ -8,13 +11,16 @@ from os.path import ismount
 from pathlib import Path
 
 import grpc
-from backend import NODE, NODE_ID_PREFIX, CallError, call, connect, disk, require, require_equal
+from backend import NODE, NODE_ID_PREFIX, CallError, call, connect, devices, disk, disk_users, require, require_equal
 from wire import handler, serve
 
 CAPABILITIES = {"STAGE_UNSTAGE_VOLUME": 1, "GET_VOLUME_STATS": 2, "EXPAND_VOLUME": 3, "SINGLE_NODE_MULTI_WRITER": 5}
+MULTI_NODE_READER_ONLY = 3
 SINGLE_NODE_SINGLE_WRITER = 6
+SINGLE_NODE_MULTI_WRITER = 7
 UNIT_BYTES = 1
 UNIT_INODES = 2
+MS_RDONLY = 1
 MS_REMOUNT = 32
 MS_BIND = 4096
 LIBC = ctypes.CDLL(None, use_errno=True)
@@ -38,7 +44,12 @@ def stage(request, volume):
     check_contexts(request, volume)
     require(os.path.isdir(path), "stage without a directory")
     require_equal("staging path", path, volume["staged"].setdefault(NODE, path))
-    if not ismount(path):
+    if ismount(path):
+        return
+    if devices():
+        require(disk_users() <= {NODE}, f"stage while mounted on {disk_users()}")
+        mount(devices()[NODE], path, MS_RDONLY if only_reads(request) else 0, file_system=b"ext4")
+    else:
         mount(disk(volume), path, MS_BIND)
         resize(path, volume)
 
@@ -51,8 +62,12 @@ def publish(request, volume):
     uid = as_dict(request.volume_context).get("csi.storage.k8s.io/pod.uid")
     require(uid in target.parts, "publish without the uid of the pod")
     require(target.parent.is_dir(), "publish without a parent directory")
-    require_equal("readonly", request.readonly, False)
-    require(published(volume) <= {request.target_path}, "publish for a second pod")
+    if devices():
+        is_staged_read_only = os.statvfs(request.staging_target_path).f_flag & os.ST_RDONLY
+        require(request.readonly or not is_staged_read_only, "publish for a writer while staged for reading")
+    else:
+        require_equal("readonly", request.readonly, False)
+        require(published(volume) <= {request.target_path}, "publish for a second pod")
     if not ismount(target):
         target.mkdir(exist_ok=True)
         mount(request.staging_target_path, target, MS_BIND)
@@ -95,10 +110,15 @@ def check_arguments(step, request, volume):
     capability = request.volume_capability
     require(volume["node"] == NODE, f"{step} before attach")
     require_equal("secrets", as_dict(request.secrets), {"password": step})
-    require_equal("file system", capability.mount.fs_type, "tmpfs")
+    require_equal("file system", capability.mount.fs_type, "ext4" if devices() else "tmpfs")
     require_equal("mount options", list(capability.mount.mount_flags), ["noatime", "cache=none"])
     require_equal("mount group", capability.mount.volume_mount_group, "")
-    require_equal("access mode", capability.access_mode.mode, SINGLE_NODE_SINGLE_WRITER)
+    modes = [MULTI_NODE_READER_ONLY, SINGLE_NODE_MULTI_WRITER] if devices() else [SINGLE_NODE_SINGLE_WRITER]
+    require(capability.access_mode.mode in modes, f"access mode {capability.access_mode.mode}")
+
+
+def only_reads(request):
+    return request.volume_capability.access_mode.mode == MULTI_NODE_READER_ONLY
 
 
 def check_contexts(request, volume):
@@ -124,8 +144,8 @@ def resize(path, volume):
     mount("", path, MS_REMOUNT, f"size={volume['file_system_size']}")
 
 
-def mount(source, target, flags, options=""):
-    if LIBC.mount(os.fsencode(source), os.fsencode(target), None, ctypes.c_ulong(flags), options.encode()):
+def mount(source, target, flags, options="", file_system=None):
+    if LIBC.mount(os.fsencode(source), os.fsencode(target), file_system, ctypes.c_ulong(flags), options.encode()):
         raise OSError(ctypes.get_errno(), f"mounting {target}")
 
 

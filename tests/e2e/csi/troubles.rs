@@ -91,10 +91,13 @@ fn the_force_that_ends_the_wait_for_a_driver_comes_last_and_with_a_warning() {
     }
     mock.during_exit("n1", || {
         let kubectl = Kubectl::newest(cluster);
-        for said in [run(cluster, "delete pod web-0 --force"), kubectl.run("delete pod other-0", &["--force"])] {
+        // If the pod is replaced before its watch begins, kubectl would wait for the end of the successor.
+        for said in
+            [run(cluster, "delete pod web-0 --force"), kubectl.run("delete pod other-0", &["--force", "--wait=false"])]
+        {
             assert!(said.code == Some(0) && said.stderr.contains(NO_FENCE), "{said:#?}");
         }
         cluster.wait("both volumes are detached", || mock.count("ControllerUnpublishVolume done") >= 2);
-        cluster.wait("the agent has unmounted them", || mock.mount_count("n1") == 0);
+        assert_eq!(mock.mount_count("n1"), 0);
     });
 }

@@ -3,6 +3,7 @@
 //! Drivers are privileged pods. The paths that they receive begin with `/var/lib/kubelet`, and the agent finds them in the node's tree of
 //! host paths, into which the mounts of drivers propagate.
 
+mod disks;
 mod messages;
 mod registration;
 mod requests;
@@ -14,6 +15,7 @@ mod volumes;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use domain::csi::DISK_IN_USE;
 use domain::id::Name;
 use thiserror::Error;
 use tonic::Code;
@@ -45,6 +47,12 @@ pub(crate) enum CsiError {
         "it has reported success, but no mount has arrived at {0}: its container needs mountPropagation: Bidirectional"
     )]
     NotMounted(String),
+    #[error("{DISK_IN_USE} by {0}")]
+    DiskInUse(String),
+    #[error("it has not finished a call that may still mount the volume; a restart of the driver ends that call")]
+    StillMounting,
+    #[error("this node has it mounted read-only, so a writer waits until the pods that read it have ended")]
+    StagedForReading,
     #[error("the key {0} of a secret is not UTF-8")]
     BinarySecret(Name),
     #[error("it does not measure its volumes")]
@@ -60,6 +68,12 @@ pub(crate) enum CsiError {
 impl CsiError {
     fn io(doing: &'static str) -> impl FnOnce(io::Error) -> Self {
         move |cause| Self::Io { doing, cause }
+    }
+
+    /// Whether the driver has ended its work on the volume. After other errors it may go on with this call, or with an earlier one.
+    fn is_conclusive(&self) -> bool {
+        let open = [Code::Aborted, Code::Cancelled, Code::DeadlineExceeded, Code::ResourceExhausted, Code::Unavailable];
+        matches!(self, Self::Final(_)) || matches!(self, Self::Failed { code, .. } if !open.contains(code))
     }
 
     fn has_code(&self, wanted: Code) -> bool {

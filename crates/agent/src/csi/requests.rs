@@ -32,6 +32,19 @@ impl Publication {
         Some(Self { pod: Arc::clone(pod), volume: volume.clone(), csi, record: Use::of(pod, volume) })
     }
 
+    /// This publication on a node that has the volume for another use already. The mode of a staged volume cannot change.
+    pub(super) fn beside(&self, other: &Use) -> Result<Self, CsiError> {
+        if other.only_reads && !self.csi.is_read_only {
+            return Err(CsiError::StagedForReading);
+        }
+        let mut joined = self.clone();
+        joined.record.only_reads = other.only_reads;
+        if other.only_reads {
+            Arc::make_mut(&mut joined.csi).access = AccessModes { read_only_many: true, ..AccessModes::default() };
+        }
+        Ok(joined)
+    }
+
     pub(super) fn stage(&self, driver: &Capabilities) -> Result<Stage, CsiError> {
         Ok(Stage {
             volume_id: self.record.handle.clone(),

@@ -11,6 +11,7 @@ use container_runtime::errors::with_causes;
 use hyper_util::rt::TokioIo;
 use prost::Message;
 use rustix::fs::{Mode, OFlags, ResolveFlags};
+use serde::{Deserialize, Serialize};
 use tokio::net::UnixStream;
 use tonic::client::Grpc;
 use tonic::transport::{Channel, Endpoint};
@@ -34,7 +35,7 @@ pub(super) struct Socket {
 }
 
 /// Tells the files of one name apart. A process that is restarted makes a new socket.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct SocketId {
     inode: u64,
     changed_at: (i64, i64),

@@ -45,6 +45,7 @@ struct Call {
 #[derive(Debug, Default)]
 struct Slot {
     turn: Arc<tokio::sync::Mutex<()>>,
+    records: Arc<tokio::sync::Mutex<()>>,
     /// The method of the call that is running.
     calling: Option<&'static str>,
     /// The failed attempts, by their pods.
@@ -75,7 +76,7 @@ impl Turns {
             let now = Instant::now();
             let mut slots = self.lock();
             slots.retain(|_, slot| {
-                if Arc::strong_count(&slot.turn) > 1 {
+                if Arc::strong_count(&slot.turn) > 1 || Arc::strong_count(&slot.records) > 1 {
                     return true;
                 }
                 slot.backoffs.retain(|_, backoff| now < backoff.until + BACKOFF_MAX);
@@ -89,6 +90,12 @@ impl Turns {
             Arc::clone(&slot.turn)
         };
         Ok(Turn { turns: self, storage, attempt, _guard: turn.lock_owned().await })
+    }
+
+    /// Keeps the users of a volume from coming and going. Unlike a turn, this lock is never held during a call of the driver.
+    pub(super) async fn lock_records(&self, record: &Use) -> OwnedMutexGuard<()> {
+        let records = Arc::clone(&self.lock().entry(record.storage()).or_default().records);
+        records.lock_owned().await
     }
 
     /// The method of the call that is running for a volume.

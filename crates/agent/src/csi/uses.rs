@@ -1,6 +1,7 @@
 //! The records of the volumes that drivers may have mounted. A record is durable before the first call, and is deleted after the last
 //! one, so the next agent can undo the work of one that was killed at any point.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,6 +12,8 @@ use domain::csi::KUBELET_DIR;
 use domain::id::Uid;
 use serde::{Deserialize, Serialize};
 
+use super::disks::Disk;
+use super::socket::SocketId;
 use crate::layout;
 
 /// A pod's use of a volume.
@@ -24,10 +27,20 @@ pub(super) struct Use {
     pub(super) target: String,
     /// Whether the driver has published it, and its files belong to the pod's `fsGroup`.
     pub(super) is_ready: bool,
+    /// Whether the node has the volume in a mode that only reads.
+    #[serde(default)]
+    pub(super) only_reads: bool,
+    /// Whether several nodes may write to the volume.
+    #[serde(default)]
+    pub(super) has_many_writers: bool,
+    /// The process of the driver that may be executing a call which mounts the volume.
+    #[serde(default)]
+    pub(super) mounting: Option<SocketId>,
 }
 
 impl Use {
     pub(super) fn of(pod: &AssignedPod, volume: &AssignedVolume) -> Self {
+        let access = volume.csi.as_ref().map(|csi| csi.access).unwrap_or_default();
         Self {
             pod: pod.uid.0,
             volume: volume.volume.to_string(),
@@ -35,6 +48,9 @@ impl Use {
             handle: volume.handle.to_string(),
             target: format!("{KUBELET_DIR}/pods/{}/volumes/kubernetes.io~csi/{}/mount", pod.uid_text, volume.volume),
             is_ready: false,
+            only_reads: access.is_read_only(),
+            has_many_writers: access.read_write_many,
+            mounting: None,
         }
     }
 
@@ -57,7 +73,7 @@ fn sha256(text: &str) -> String {
     data_encoding::HEXLOWER.encode(ring::digest::digest(&ring::digest::SHA256, text.as_bytes()).as_ref())
 }
 
-/// The directory of the records. The name of each is `STORAGE-POD`.
+/// The directory of the records. The name of each is `STORAGE-POD`. The file `STORAGE.disks` has the disks that were seen at its paths.
 #[derive(Clone, Debug)]
 pub(super) struct Uses(PathBuf);
 
@@ -92,6 +108,27 @@ impl Uses {
 
     pub(super) fn remove(&self, record: &Use) -> io::Result<()> {
         files::remove_file(&self.path(record))
+    }
+
+    pub(super) fn disks(&self, record: &Use) -> io::Result<BTreeSet<Disk>> {
+        Ok(files::read_json(&self.disks_path(record))?.unwrap_or_default())
+    }
+
+    pub(super) fn add_disks(&self, record: &Use, found: Vec<Disk>) -> io::Result<()> {
+        let mut disks = self.disks(record)?;
+        if found.iter().all(|disk| disks.contains(disk)) {
+            return Ok(());
+        }
+        disks.extend(found);
+        files::write_json(&self.disks_path(record), &disks)
+    }
+
+    pub(super) fn remove_disks(&self, record: &Use) -> io::Result<()> {
+        files::remove_file(&self.disks_path(record))
+    }
+
+    fn disks_path(&self, record: &Use) -> PathBuf {
+        self.0.join(format!("{}.disks", record.storage()))
     }
 
     fn path(&self, record: &Use) -> PathBuf {

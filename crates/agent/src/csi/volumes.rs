@@ -1,17 +1,22 @@
 //! Mounts and unmounts the volumes of CSI drivers. Every step may be repeated, and an attempt always begins with the first one.
+//!
+//! The servers give a volume to another node once its last pod here has ended. So the unmount for that pod succeeds only when the kernel
+//! has released the disk, with or without the driver.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use container_runtime::mounts::{device_mounted_at, unmount_below};
 use domain::id::Uid;
+use futures_util::future::join_all;
 use tokio::task::{AbortHandle, JoinSet};
 use tonic::Code;
 
+use super::disks::Disk;
 use super::messages::{Capabilities, Capability, Stats, UNIT_BYTES, VolumeAtPath};
 use super::socket::{ASK_WITHIN, CHANGE_WITHIN, Socket};
 use super::turns::{Turn, Turns, Work};
@@ -33,6 +38,8 @@ pub(crate) struct CsiVolumes {
     pub(crate) drivers: Arc<Drivers>,
     uses: Uses,
     turns: Turns,
+    /// The pods that are still here, and whose volumes the agent unmounts itself.
+    forced: Mutex<BTreeSet<Uid>>,
 }
 
 /// A driver, during the turn of one volume.
@@ -59,7 +66,13 @@ impl Caller<'_> {
 impl CsiVolumes {
     pub(crate) fn open(data_dir: &Path) -> io::Result<Self> {
         let drivers = Arc::new(Drivers::load(data_dir.to_owned())?);
-        Ok(Self { data_dir: data_dir.to_owned(), drivers, uses: Uses::new(data_dir), turns: Turns::default() })
+        Ok(Self {
+            data_dir: data_dir.to_owned(),
+            drivers,
+            uses: Uses::new(data_dir),
+            turns: Turns::default(),
+            forced: Mutex::default(),
+        })
     }
 
     /// The place of a published volume on the machine.
@@ -97,17 +110,17 @@ impl CsiVolumes {
             self.unpublish(turn, former).await?;
         }
         let driver = self.caller(turn, record).await?;
-        self.check_wanted(record)?;
+        let wanted = &self.add_user(wanted).await?;
+        let record = &wanted.record;
         let is_staged = self.is_in_use(record)?;
-        self.save(record.clone()).await?;
         let content = self.content(wanted);
         if driver.capabilities.has(Capability::Stage) && !is_staged {
             create_dir(on_machine(&self.data_dir, &record.staging())).await?;
-            driver.change("NodeStageVolume", wanted.stage(&driver.capabilities)?).await?;
+            self.call_mount(&driver, record, "NodeStageVolume", wanted.stage(&driver.capabilities)?).await?;
         }
         self.check_wanted(record)?;
         create_dir(content.parent().expect("invariant: a target is below a directory").to_owned()).await?;
-        driver.change("NodePublishVolume", wanted.publish(&driver.capabilities)?).await?;
+        self.call_mount(&driver, record, "NodePublishVolume", wanted.publish(&driver.capabilities)?).await?;
         // The pod would write into an empty directory, and lose that data.
         if !self.is_mounted(record)? {
             return Err(CsiError::NotMounted(record.target.clone()));
@@ -117,6 +130,40 @@ impl CsiVolumes {
             blocking("giving the files to fsGroup", move || give_to_group(&content, group)).await?;
         }
         self.save(Use { is_ready: true, ..record.clone() }).await
+    }
+
+    /// Records a use before its first call. Returns the publication in the mode in which the node has the volume.
+    async fn add_user(&self, wanted: &Publication) -> Result<Publication, CsiError> {
+        let _records = self.turns.lock_records(&wanted.record).await;
+        self.check_wanted(&wanted.record)?;
+        let users = self.users(&wanted.record.storage())?;
+        let wanted = users.first().map_or_else(|| Ok(wanted.clone()), |other| wanted.beside(other))?;
+        if users.iter().all(|user| user.pod != wanted.record.pod) {
+            self.save(wanted.record.clone()).await?;
+        }
+        Ok(wanted)
+    }
+
+    /// Makes a call that mounts the volume. The record shows it until the driver has ended it, also to the next agent.
+    async fn call_mount(
+        &self,
+        driver: &Caller<'_>,
+        record: &Use,
+        method: &'static str,
+        request: impl prost::Message + 'static,
+    ) -> Result<(), CsiError> {
+        {
+            let _records = self.turns.lock_records(record).await;
+            self.check_wanted(record)?;
+            self.save(Use { mounting: Some(driver.socket.id()?), ..record.clone() }).await?;
+        }
+        let result = driver.change(method, request).await;
+        let _records = self.turns.lock_records(record).await;
+        self.record_disks(record).await?;
+        if result.as_ref().err().is_none_or(CsiError::is_conclusive) {
+            self.save(record.clone()).await?;
+        }
+        result
     }
 
     /// Returns whether the volume has its new size.
@@ -143,55 +190,140 @@ impl CsiVolumes {
 
     /// Unpublishes the volumes of a pod without processes, and unstages those that no other pod uses. The error is a sentence.
     pub(crate) async fn unmount_all(&self, pod: Uid) -> Result<(), String> {
-        let records = self.uses.select(|_, user| user == pod);
-        let records = records.map_err(|error| format!("reading the records of its volumes: {error}"))?;
-        let results = futures_util::future::join_all(records.iter().map(|record| self.unmount(record))).await;
-        for (record, result) in records.iter().zip(results) {
-            result.map_err(|error| sentence(record, &error))?;
-        }
-        Ok(())
+        let records = self.records_of(pod)?;
+        first_failure(&records, join_all(records.iter().map(|record| self.unmount(record))).await)
+    }
+
+    /// Unmounts the volumes of a pod without processes, and calls no driver. The error is a sentence.
+    pub(crate) async fn unmount_all_by_force(&self, pod: Uid) -> Result<(), String> {
+        self.forced().insert(pod);
+        let records = self.records_of(pod)?;
+        first_failure(&records, join_all(records.iter().map(|record| self.unmount_without_driver(record))).await)
+    }
+
+    fn records_of(&self, pod: Uid) -> Result<Vec<Use>, String> {
+        self.uses.select(|_, user| user == pod).map_err(|error| format!("reading the records of its volumes: {error}"))
     }
 
     async fn unmount(&self, record: &Use) -> Result<(), CsiError> {
         let turn = self.turns.take(record, Work::Unmount).await?;
         let mut result = self.unpublish(&turn, record).await;
-        if result.is_err() && self.is_abandoned(Uid(record.pod)) {
-            // Another node may have the volume by now. The record stays, so the driver is called when it works again.
+        if result.is_err() && self.has_left(Uid(record.pod)) {
+            // A late call may have mounted the volume again.
             result = self.unmount_without_driver(record).await.and(result);
         }
         turn.finish(result)
     }
 
     async fn unpublish(&self, turn: &Turn<'_>, record: &Use) -> Result<(), CsiError> {
+        // Users come and go only during a turn.
         let users = self.users(&record.storage())?;
         if users.iter().all(|user| user.pod != record.pod) {
             return Ok(());
         }
         let driver = self.caller(turn, record).await?;
-        driver.undo("NodeUnpublishVolume", record, record.target.clone()).await?;
-        self.clear(&record.target, TARGET_DEPTH).await?;
-        if users.len() == 1 && driver.capabilities.has(Capability::Stage) {
+        self.unpublish_target(&driver, record).await?;
+        let not_deleted = CsiError::io("deleting the record of the volume");
+        {
+            let _records = self.turns.lock_records(record).await;
+            if !self.is_last(record, &users) {
+                return self.uses.remove(record).map_err(not_deleted);
+            }
+        }
+        for former in users.iter().filter(|user| user.pod != record.pod) {
+            self.unpublish_target(&driver, former).await?;
+        }
+        if driver.capabilities.has(Capability::Stage) {
             driver.undo("NodeUnstageVolume", record, record.staging()).await?;
             self.clear(&record.staging(), STAGING_DEPTH).await?;
         }
-        self.uses.remove(record).map_err(CsiError::io("deleting the record of the volume"))
+        self.check_disks_are_free(record, &users).await?;
+        let _records = self.turns.lock_records(record).await;
+        let removed = self.uses.remove_disks(record);
+        removed.and_then(|()| users.iter().try_for_each(|user| self.uses.remove(user))).map_err(not_deleted)
     }
 
+    async fn unpublish_target(&self, driver: &Caller<'_>, record: &Use) -> Result<(), CsiError> {
+        {
+            let _records = self.turns.lock_records(record).await;
+            self.record_disks(record).await?;
+        }
+        driver.undo("NodeUnpublishVolume", record, record.target.clone()).await?;
+        self.clear(&record.target, TARGET_DEPTH).await
+    }
+
+    /// Takes no turn, because a call that hangs has it. The records stay, so the driver is called when it works again.
     async fn unmount_without_driver(&self, record: &Use) -> Result<(), CsiError> {
-        self.clear(&record.target, 0).await?;
-        if self.users(&record.storage())?.iter().all(|user| self.is_abandoned(Uid(user.pod))) {
-            self.clear(&record.staging(), 0).await?;
+        let records = self.turns.lock_records(record).await;
+        let mut users = self.users(&record.storage())?;
+        if users.iter().all(|user| user.pod != record.pod) {
+            return Ok(());
+        }
+        let is_last = self.is_last(record, &users);
+        users.retain(|user| is_last || user.pod == record.pod);
+        let mut is_mounting = false;
+        for user in &users {
+            // This comes before the unmount, because a driver may mount just before it dies.
+            is_mounting |= self.is_mounting(user).await;
+            self.record_disks(user).await?;
+            self.clear(&user.target, 0).await?;
+        }
+        if !is_last {
+            return Ok(());
+        }
+        self.clear(&record.staging(), 0).await?;
+        drop(records);
+        if is_mounting {
+            return Err(CsiError::StillMounting);
+        }
+        self.check_disks_are_free(record, &users).await
+    }
+
+    /// Whether no other pod will unmount the volume through its driver.
+    fn is_last(&self, record: &Use, users: &[Use]) -> bool {
+        users.iter().all(|user| user.pod == record.pod || self.is_abandoned(Uid(user.pod)))
+    }
+
+    /// Whether a process of the driver still runs that has not ended a call which mounts the volume.
+    async fn is_mounting(&self, record: &Use) -> bool {
+        let (Some(called), Ok(socket)) = (record.mounting, self.drivers.socket(&record.driver)) else { return false };
+        socket.id().is_ok_and(|present| present == called) && !socket.is_dead().await
+    }
+
+    /// Remembers the disks behind the mounts of a volume for one writer, which cannot be found after the unmount. The caller has locked
+    /// the records.
+    async fn record_disks(&self, record: &Use) -> Result<(), CsiError> {
+        if record.only_reads || record.has_many_writers {
+            return Ok(());
+        }
+        let paths = [&record.target, &record.staging()].map(|path| on_machine(&self.data_dir, path));
+        let uses = self.uses.clone();
+        let record = record.clone();
+        let add = move || paths.iter().try_for_each(|path| uses.add_disks(&record, Disk::mounted_from(path)?));
+        blocking("recording the disk of the volume", add).await
+    }
+
+    async fn check_disks_are_free(&self, record: &Use, users: &[Use]) -> Result<(), CsiError> {
+        // No report waits for the result, and another node of this machine may have the same device by now.
+        if users.iter().all(|user| self.has_left(Uid(user.pod))) {
+            return Ok(());
+        }
+        for disk in self.uses.disks(record).map_err(CsiError::io("reading the record of the disk"))? {
+            if let Some(user) = blocking("looking for other mounts of the disk", move || disk.user()).await? {
+                return Err(CsiError::DiskInUse(user));
+            }
         }
         Ok(())
     }
 
-    /// Unmounts the volumes of killed pods, which do not wait for a driver. Never returns.
+    /// Calls the drivers for the pods that have stopped waiting for them. Never returns.
     pub(crate) async fn sweep(self: Arc<Self>) {
         let mut tasks = JoinSet::new();
         let mut running: BTreeMap<String, AbortHandle> = BTreeMap::new();
         loop {
             while tasks.try_join_next().is_some() {}
             running.retain(|_, task| !task.is_finished());
+            self.forced().retain(|pod| !self.has_left(*pod));
             match self.uses.select(|_, pod| self.is_abandoned(pod)) {
                 Ok(records) => {
                     for record in records {
@@ -277,13 +409,23 @@ impl CsiVolumes {
         blocking("recording the use of the volume", move || uses.write(&record)).await
     }
 
-    /// Stops the attempt of a killed pod before its next step. Another node may have the volume by now.
+    /// Stops the attempt of an abandoned pod before its next step. Another node may have the volume by now.
     fn check_wanted(&self, record: &Use) -> Result<(), CsiError> {
         if self.is_abandoned(Uid(record.pod)) { Err(CsiError::Abandoned) } else { Ok(()) }
     }
 
-    /// Whether a pod has left the node.
+    /// Whether a pod has stopped waiting for its drivers.
     fn is_abandoned(&self, pod: Uid) -> bool {
+        let is_forced = self.forced().contains(&pod);
+        is_forced || self.has_left(pod)
+    }
+
+    fn forced(&self) -> MutexGuard<'_, BTreeSet<Uid>> {
+        self.forced.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether a pod has left the node.
+    fn has_left(&self, pod: Uid) -> bool {
         matches!(layout::pod_dir(&self.data_dir, pod).try_exists(), Ok(false))
     }
 
@@ -327,6 +469,10 @@ async fn create_dir(path: PathBuf) -> Result<(), CsiError> {
         result => result,
     };
     blocking("creating the mount point", create).await
+}
+
+fn first_failure(records: &[Use], results: Vec<Result<(), CsiError>>) -> Result<(), String> {
+    records.iter().zip(results).try_for_each(|(record, result)| result.map_err(|error| sentence(record, &error)))
 }
 
 fn sentence(record: &Use, problem: &dyn std::fmt::Display) -> String {

@@ -12,18 +12,38 @@ use domain::driver::REASON_NOT_MOUNTED;
 use domain::id::{Uid, VolumeName};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Shared, join_all};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::CLEAN_PAUSE;
 use super::clean_failures::CleanFailures;
 use super::run_spec::failure;
+use super::{CLEAN_PAUSE, PodAction};
 use crate::csi::{CsiError, CsiVolumes, Publication};
 use crate::layout;
 use crate::node_context::NodeContext;
 
 /// After this time, the status of a pod names the call that it waits for, and a killed pod waits no longer.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// The time in which a driver that works can unmount in order, although the pod was force-deleted.
+const DRIVER_HEAD_START: Duration = Duration::from_secs(2);
+
+/// Announces later actions of a pod to an earlier one that waits for a CSI driver.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Urgency {
+    forced: CancellationToken,
+    killed: CancellationToken,
+}
+
+impl Urgency {
+    pub(super) fn note(&self, action: &PodAction) {
+        if matches!(action, PodAction::Kill) {
+            self.killed.cancel();
+        }
+        if matches!(action, PodAction::Kill | PodAction::ForceUnmount) {
+            self.forced.cancel();
+        }
+    }
+}
 
 /// An attempt to mount a volume. Its result is the size, or a sentence.
 type Attempt = Shared<BoxFuture<'static, Result<u64, String>>>;
@@ -96,32 +116,87 @@ impl CsiMounts {
         attempt
     }
 
-    /// Unmounts the volumes of a pod without processes, however long that takes. Once the pod is killed, a failure or a delay leaves the
-    /// rest to [`CsiVolumes::sweep`]: no pod starts before a killed one is gone, not even that of the driver.
-    pub(super) async fn unmount(&mut self, context: &NodeContext, uid: Uid, killed: &CancellationToken) {
-        let mut mounting = std::mem::take(&mut self.0);
+    /// Unmounts the volumes of a pod without processes, however long that takes. After a force-delete or a kill, the agent does it
+    /// itself, and leaves the calls of the driver to [`CsiVolumes::sweep`].
+    pub(super) async fn unmount(&mut self, context: &NodeContext, uid: Uid, urgency: &Urgency) {
         let mut failures = CleanFailures::new(context, uid);
+        let forced = async {
+            sleep(DRIVER_HEAD_START).await;
+            urgency.forced.cancelled().await;
+        };
+        let is_done = tokio::select! {
+            biased;
+            is_done = self.unmount_with_drivers(context, uid, urgency, &mut failures) => is_done,
+            () = forced => false,
+        };
+        if is_done {
+            return;
+        }
+        // No pod starts before a killed one is gone, and an exit has released its volumes already.
+        let killed = async {
+            urgency.killed.cancelled().await;
+            sleep(PATIENCE).await;
+        };
+        tokio::select! {
+            () = unmount_by_force(context, uid, &mut failures) => {}
+            () = killed => tracing::warn!(pod = %uid, "a volume of a killed pod may still be mounted"),
+        }
+    }
+
+    /// Returns `false` if it has given up, which it does at the first failure of a forced unmount.
+    async fn unmount_with_drivers(
+        &mut self,
+        context: &NodeContext,
+        uid: Uid,
+        urgency: &Urgency,
+        failures: &mut CleanFailures<'_>,
+    ) -> bool {
+        let mut mounting = std::mem::take(&mut self.0);
         while !mounting.is_empty() || context.csi.is_used_by(uid) {
             let csi = Arc::clone(&context.csi);
             let earlier = join_all(std::mem::take(&mut mounting).into_values());
-            let mut task = tokio::spawn(async move {
+            let work = async move {
                 earlier.await;
                 csi.unmount_all(uid).await
-            });
-            let result = loop {
-                match timeout(PATIENCE, &mut task).await {
-                    Ok(ended) => break ended.unwrap_or_else(|error| Err(error.to_string())),
-                    Err(_) if killed.is_cancelled() => return,
-                    Err(_) => failures.report(context.csi.describe_unmount(uid)).await,
-                }
             };
-            match result {
-                Err(message) if !killed.is_cancelled() => failures.report(message).await,
-                Ok(()) | Err(_) => return,
+            if try_unmount(work, || context.csi.describe_unmount(uid), failures).await {
+                break;
             }
-            tokio::time::sleep(CLEAN_PAUSE).await;
+            if timeout(CLEAN_PAUSE, urgency.forced.cancelled()).await.is_ok() {
+                return false;
+            }
         }
+        true
     }
+}
+
+async fn unmount_by_force(context: &NodeContext, uid: Uid, failures: &mut CleanFailures<'_>) {
+    loop {
+        let csi = Arc::clone(&context.csi);
+        let work = async move { csi.unmount_all_by_force(uid).await };
+        if try_unmount(work, || "the kernel has not finished unmounting its volumes".to_owned(), failures).await {
+            return;
+        }
+        sleep(CLEAN_PAUSE).await;
+    }
+}
+
+/// Runs an attempt in a task that outlives this future, and reports its delay or its failure. Returns whether it has succeeded.
+async fn try_unmount(
+    work: impl Future<Output = Result<(), String>> + Send + 'static,
+    describe_delay: impl Fn() -> String,
+    failures: &mut CleanFailures<'_>,
+) -> bool {
+    let mut task = tokio::spawn(work);
+    let result = loop {
+        match timeout(PATIENCE, &mut task).await {
+            Ok(ended) => break ended.unwrap_or_else(|error| Err(error.to_string())),
+            Err(_) => failures.report(describe_delay()).await,
+        }
+    };
+    let Err(message) = result else { return true };
+    failures.report(message).await;
+    false
 }
 
 /// Makes a mounted volume known under the name that the mounts of the pod use.

@@ -45,12 +45,11 @@ use pod_network::relay::OpenPort;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
-use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
 use self::clean_failures::CleanFailures;
 use self::containers::Container;
-use self::csi_mounts::CsiMounts;
+use self::csi_mounts::{CsiMounts, Urgency};
 use self::environment::mirrored;
 use self::image_wait::{ImageWaits, REASON_NO_IMAGE};
 use self::mounts::Mounts;
@@ -112,6 +111,7 @@ pub(crate) enum PodAction {
     Release,
     Kill,
     Clean,
+    ForceUnmount,
 }
 
 /// What becomes of the directory of a pod that leaves the node. It has the logs.
@@ -149,7 +149,7 @@ pub(crate) struct Pods {
 #[derive(Debug)]
 struct TaskHandle {
     actions: mpsc::UnboundedSender<PodAction>,
-    killed: CancellationToken,
+    urgency: Urgency,
 }
 
 impl Pods {
@@ -201,7 +201,7 @@ impl Pods {
         // The channel is unbounded, because the core requests nothing new for a volume or container before the result
         // of the last action.
         let (actions, inbox) = mpsc::unbounded_channel();
-        self.actions.insert(uid, TaskHandle { actions, killed: task.killed.clone() });
+        self.actions.insert(uid, TaskHandle { actions, urgency: task.urgency.clone() });
         self.tasks.spawn(task.run(inbox).instrument(tracing::debug_span!("pod", uid = uid.0)));
     }
 }
@@ -214,9 +214,7 @@ impl Runtime for Pods {
             self.spawn(uid, task);
         }
         if let Some(task) = self.actions.get(&uid) {
-            if matches!(action, PodAction::Kill) {
-                task.killed.cancel();
-            }
+            task.urgency.note(&action);
             let _ = task.actions.send(action);
         }
     }
@@ -266,8 +264,7 @@ struct PodTask {
     outgrown: BTreeSet<VolumeName>,
     mounts: Mounts,
     csi_mounts: CsiMounts,
-    /// Announces [`PodAction::Kill`] to an earlier action that waits for a CSI driver.
-    killed: CancellationToken,
+    urgency: Urgency,
     image_waits: ImageWaits,
     /// The volumes with tokens, and their other files.
     with_tokens: BTreeMap<Name, (Arc<AssignedPod>, VolumeContent)>,
@@ -288,7 +285,7 @@ impl PodTask {
             outgrown: BTreeSet::new(),
             mounts: Mounts::default(),
             csi_mounts: CsiMounts::default(),
-            killed: CancellationToken::new(),
+            urgency: Urgency::default(),
             image_waits: ImageWaits::default(),
             with_tokens: BTreeMap::new(),
             probes: JoinSet::new(),
@@ -343,6 +340,8 @@ impl PodTask {
                 PodAction::Hook { container, attempt, kind, hook, timeout } => {
                     self.hook(container, attempt, kind, hook, timeout);
                 }
+                // It has taken effect through `urgency`.
+                PodAction::ForceUnmount => {}
                 PodAction::Release => {
                     self.clean(Directory::Keep).await;
                     self.context.send_input(Input::PodReleased { uid: self.uid }).await;
@@ -656,7 +655,7 @@ impl PodTask {
     }
 
     async fn remove_until_done(&mut self, directory: Directory) {
-        self.csi_mounts.unmount(&self.context, self.uid, &self.killed).await;
+        self.csi_mounts.unmount(&self.context, self.uid, &self.urgency).await;
         let mut failures = CleanFailures::new(&self.context, self.uid);
         loop {
             cleanup::kill_pod(&self.dir).await;

@@ -11,7 +11,7 @@ const NAMED_MAX: usize = 3;
 
 /// The processes that use the file system of a device, such as "process 12 (tail)". If none has a file of it open, these are
 /// processes that see it mounted in a mount namespace of their own. Empty if this process may not look.
-pub(super) fn users_of(device: u64, kernel_name: &str) -> String {
+pub(crate) fn users_of(device: u64, kernel_name: &str) -> String {
     let others = || processes().into_iter().filter(|process| *process != std::process::id());
     let mut users: Vec<u32> = others().filter(|process| has_open(*process, device)).collect();
     if users.is_empty() {

@@ -48,12 +48,13 @@ fn reference(kind: ObjectKind, key: &Key) -> v1::ObjectReference {
 pub(super) fn exit_to_wire(exit: &Exit) -> v1::Exit {
     let kind = match exit {
         Exit::RemoveNode(_) => "NodeRemoved",
-        Exit::ForceDelete(_) => "PodForceDeleted",
+        Exit::ForceDelete(_) | Exit::ForceUnmount(_) => "PodForceDeleted",
         Exit::RestartNode(_) => "NodeRestarted",
         Exit::Heal(_) | Exit::EndFormerCopies(_) | Exit::JoinAgain(_) => "NodeReturned",
         Exit::EndRollCall => "RollCallEnded",
         Exit::DeletePod(_)
         | Exit::RepairDriver(..)
+        | Exit::FreeDisk(_)
         | Exit::Uncordon(_)
         | Exit::ReadLogs(..)
         | Exit::ResumeRollout(_)

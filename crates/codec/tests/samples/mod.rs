@@ -934,6 +934,7 @@ fn assignment() -> Assignment {
         pull_secrets: vec!["login".into()],
         pull_policies: labels(&[("web", "Always")]),
         volume_wait: None,
+        forces_unmount: false,
         pod: pod(),
         uid: Uid(12),
         uid_text: "uid-12".to_owned(),

@@ -31,6 +31,9 @@ pub const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 /// The annotation of a CSIDriver with which an administrator asserts that a detached node cannot write any more.
 pub const DETACH_FENCES: &str = "holdfast.dev/detach-fences";
 
+/// The words with which an agent reports that something else than its pods keeps a disk mounted.
+pub const DISK_IN_USE: &str = "its disk is still in use";
+
 /// The most drivers of one node.
 pub const DRIVERS_MAX: usize = 32;
 
@@ -63,6 +66,12 @@ impl Volume {
     #[must_use]
     pub fn is_csi(&self) -> bool {
         DriverInfo::of(&self.spec.driver).is_csi
+    }
+
+    /// Whether a CSI driver stages it either for writing on one node, or for reading on several.
+    pub(crate) fn has_two_stage_modes(&self) -> bool {
+        let access = self.spec.access;
+        access.read_only_many && !access.is_read_only() && !access.read_write_many && self.is_csi()
     }
 }
 
@@ -98,8 +107,13 @@ impl State {
     #[must_use]
     pub fn awaits_unmount(&self, pod: &Pod) -> bool {
         pod.status.reason.as_str() == REASON_NOT_CLEANED
-            && pod.status.containers.is_empty()
-            && self.volumes_of(pod).any(|(_, volume)| volume.is_csi())
+            && (pod.status.containers.is_empty() || pod.has_finished())
+            && self.has_csi_volumes(pod)
+    }
+
+    /// Whether a CSI driver serves a volume of a pod.
+    pub(crate) fn has_csi_volumes(&self, pod: &Pod) -> bool {
+        self.volumes_of(pod).any(|(_, volume)| volume.is_csi())
     }
 
     /// The node of the first pod that uses a claim and has one.

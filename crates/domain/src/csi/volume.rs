@@ -17,7 +17,7 @@ const SECRET_BYTES_MAX: usize = 64 << 10;
 /// The arguments with which a node stages, publishes and enlarges a volume for a pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CsiVolume {
-    /// The access modes of the volume.
+    /// The access modes in which the node may have the volume.
     pub access: AccessModes,
     /// The type of its file system, or empty.
     pub fs_type: Name,
@@ -50,7 +50,7 @@ impl CsiVolume {
         // A pod does not begin while a secret is unusable, and a driver refuses a growth that lacks one.
         let secrets = |call| secret(state, volume, call).unwrap_or_default();
         Self {
-            access: spec.access,
+            access: access_of_node(state, claim, volume, node),
             mount_options: spec.mount_options(),
             attributes: spec.attributes(),
             publish_context: attachment.map(|one| one.context).unwrap_or_default(),
@@ -69,6 +69,16 @@ impl CsiVolume {
             fs_type,
         }
     }
+}
+
+/// A node without a writer gets only `ReadOnlyMany`, if the volume has that mode: other nodes may have the volume, too.
+fn access_of_node(state: &State, claim: &Key, volume: &Volume, node: &NodeName) -> AccessModes {
+    let is_here = |pod: &Pod| pod.binding.as_ref().is_some_and(|binding| binding.node == *node);
+    let has_writer = || state.users(claim).any(|(_, pod)| is_here(pod) && state.may_write(pod, claim));
+    if state.is_mounted_read_only(claim) || volume.has_two_stage_modes() && !has_writer() {
+        return AccessModes { read_only_many: true, ..AccessModes::default() };
+    }
+    volume.spec.access
 }
 
 /// Why a node may not mount the volumes of a pod yet.

@@ -2,9 +2,10 @@
 
 use super::{Decision, agent_texts, csi, detachments, not_found, pod, removal, removal_of_all, storage_clients};
 use crate::command::{PodReport, Rejection};
+use crate::driver::REASON_NOT_CLEANED;
 use crate::event::{Event, Registration, RemovalCause};
 use crate::id::{BootId, Incarnation, Key, MachineId, Name, NodeName, Uid, VolumeName};
-use crate::object::{Node, Phase, Pod, Volume};
+use crate::object::{Node, Phase, Pod, PodStatus, Volume};
 use crate::spec::{Labels, Taint};
 use crate::state::State;
 use mutants::{Mutant, is_on};
@@ -373,5 +374,11 @@ fn report_pod<'a>(
             events.extend(state.count_in_job(&report.pod, pod, status.phase == Phase::Succeeded));
         }
         events.push(Event::PodReported { pod: report.pod.clone(), uid: report.uid, status: status.into_owned() });
+    } else if status.reason.as_str() == REASON_NOT_CLEANED && pod.deletion.is_some() && state.has_csi_volumes(pod) {
+        // The result of a finished pod is final, but `why` needs the cause that delays its deletion.
+        let status = PodStatus { reason: status.reason.clone(), message: status.message.clone(), ..pod.status.clone() };
+        if status != pod.status {
+            events.push(Event::PodReported { pod: report.pod.clone(), uid: report.uid, status });
+        }
     }
 }

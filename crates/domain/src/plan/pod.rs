@@ -23,9 +23,10 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
             }
         } else if pod.binding.is_none() || is_on(Mutant::GoneBeforeStopped) {
             draft.record_all(removal(draft.state(), key, &pod, &RemovalCause::NeverPlaced));
-        } else if deletion.is_forced && (pod.hold.is_some() || state.awaits_unmount(&pod)) {
-            // This is an exit: the pod was force-deleted before its node was marked as unreachable, or its driver may never
-            // come back.
+        } else if deletion.is_forced
+            && (pod.hold.is_some() || is_on(Mutant::CsiForceSkipsUnmount) && state.awaits_unmount(&pod))
+        {
+            // This is an exit: the pod was force-deleted before its node was marked as unreachable.
             draft.record_all(removal(draft.state(), key, &pod, &RemovalCause::ForceDeleted));
         }
         return;

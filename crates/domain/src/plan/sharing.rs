@@ -8,7 +8,8 @@
 //! | has only `ReadOnlyMany` | unless its mounts let it write, and those of a held pod do, too |
 //! | has `ReadWriteOnce` | unless it may write, and a held or ending pod may still write, too |
 //!
-//! Besides, the pods that write are on one node, unless a mode of the volume lets several nodes write.
+//! Besides, the pods that write are on one node, unless a mode of the volume lets several nodes write. Such a volume of a CSI
+//! driver is on no other node meanwhile, because it may be a disk.
 
 use crate::driver::DriverInfo;
 use crate::id::{Key, NodeName};
@@ -57,8 +58,13 @@ pub(crate) fn exclusive_nodes<'a>(state: &'a State, pod: &Pod, key: &'a Key, vol
     }
     // A ReadOnlyMany claim says that its pods only read, whatever their mounts allow.
     let is_for_reading = state.claims.get(key).is_some_and(|claim| claim.spec.access.is_read_only());
-    if access.read_write_many || is_for_reading || !state.may_write(pod, key) {
+    let may_write = state.may_write(pod, key);
+    if access.read_write_many || is_for_reading || !may_write && !volume.is_csi() {
         return Vec::new();
+    }
+    // A node stays staged for writing after its writer has ended, for as long as it has readers.
+    if may_write && volume.is_csi() {
+        return volume.attachments.keys().collect();
     }
     let bindings = state.writers(key).filter_map(|(_, writer)| writer.binding.as_ref());
     bindings.map(|binding| &binding.node).filter(|_| !is_on(Mutant::ReadOnlyModeLetsWrite)).collect()

@@ -275,8 +275,12 @@ impl Touched {
     }
 
     fn note_bound_pod(&mut self, state: &State, pod: &Key) {
-        if let Some(binding) = state.pods.get(pod).and_then(|record| record.last_binding()) {
-            self.note_pod(&binding.node, pod);
+        let Some(record) = state.pods.get(pod) else { return };
+        let Some(binding) = record.last_binding() else { return };
+        self.note_pod(&binding.node, pod);
+        // A writer changes the access mode for the readers on its node.
+        for (volume, _) in state.volumes_of(record).filter(|(_, volume)| volume.has_two_stage_modes()) {
+            self.note_users(state, volume, &binding.node);
         }
     }
 

@@ -1,7 +1,7 @@
 //! The work that a CSI driver and its sidecars have yet to do.
 
 use super::{Exit, Explanation, Reason};
-use crate::csi::{ATTACHMENT, PROVISIONER};
+use crate::csi::{ATTACHMENT, DISK_IN_USE, PROVISIONER};
 use crate::draft::display_name;
 use crate::id::{ClassName, Key, NodeName, VolumeName};
 use crate::object::{Claim, Class, Pod, VolumePhase};
@@ -28,7 +28,7 @@ pub(super) fn not_provisioned(state: &State, claim: &Claim, name: &ClassName, cl
     }
 }
 
-/// Completes the explanation of a stopping pod that waits for an unmount. The exit that asserts nothing comes first.
+/// Completes the explanation of a stopping pod that waits for an unmount. The mildest way out comes first.
 pub(super) fn explain_unmount(
     state: &State,
     key: &Key,
@@ -38,13 +38,36 @@ pub(super) fn explain_unmount(
 ) -> Explanation {
     let mut drivers = BTreeSet::new();
     for (name, volume) in state.volumes_of(pod).filter(|(_, volume)| volume.is_csi()) {
-        let driver = &volume.spec.driver;
-        why.evidence.push(format!("driver {driver} of volume {name} {}", state.old_writer(volume, node).words));
-        drivers.insert(driver);
+        why.evidence.push(awaited_unmount(name, node));
+        drivers.insert(&volume.spec.driver);
     }
-    why.exits.extend(drivers.into_iter().map(|driver| Exit::RepairDriver(driver.clone(), node.clone())));
-    why.exits.push(Exit::ForceDelete(key.clone()));
+    let is_in_use = pod.status.message.as_str().contains(DISK_IN_USE);
+    if is_in_use {
+        why.exits.push(Exit::FreeDisk(node.clone()));
+    } else {
+        why.exits.extend(drivers.into_iter().map(|driver| Exit::RepairDriver(driver.clone(), node.clone())));
+    }
+    let is_forced = pod.deletion.as_ref().is_some_and(|deletion| deletion.is_forced);
+    if is_forced {
+        why.evidence.push(format!("its forced deletion becomes an exit only if node {node} becomes unreachable"));
+    }
+    why.exits.push(if is_forced || is_in_use {
+        Exit::RestartNode(node.clone())
+    } else {
+        Exit::ForceUnmount(key.clone())
+    });
     why
+}
+
+/// The volumes that a pod without processes still keeps on its node.
+pub(super) fn awaited_unmounts(state: &State, pod: &Pod) -> Vec<String> {
+    let Some(binding) = &pod.binding else { return Vec::new() };
+    let volumes = state.volumes_of(pod).filter(|(_, volume)| volume.is_csi());
+    volumes.map(|(name, _)| awaited_unmount(name, &binding.node)).collect()
+}
+
+fn awaited_unmount(volume: &VolumeName, node: &NodeName) -> String {
+    format!("volume {volume} stays on node {node} until that node reports the unmount")
 }
 
 /// Explains a deleted claim that no pod uses, if the state of its volume keeps it.

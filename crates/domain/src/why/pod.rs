@@ -63,7 +63,7 @@ pub(super) fn explain(state: &State, key: &Key, pod: &Pod) -> Explanation {
             blocking: Some((ObjectKind::Pod, key.clone())),
             since_ms: Some(pod.unready_since_ms()),
             exits: vec![logs.unwrap_or(Exit::ReadLogs(key.clone(), None)), Exit::DeletePod(key.clone())],
-            ..Explanation::default()
+            evidence: csi::awaited_unmounts(state, pod),
         };
     }
     if pod.is_ready() {

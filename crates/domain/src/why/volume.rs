@@ -17,7 +17,7 @@ pub(super) struct Holder {
     pub(super) pod: Key,
     /// One sentence: the volume, the node, the pod and its processes.
     pub(super) evidence: String,
-    /// The ways to end its hold, if its node is unreachable.
+    /// The ways to end its hold, or its wait for an unmount.
     pub(super) exits: Vec<Exit>,
 }
 
@@ -50,7 +50,7 @@ pub(super) fn holders(state: &State, pod: &Pod) -> Vec<Holder> {
             if !pod::is_as_wanted(other) {
                 evidence = format!("{evidence}; {}", found.sentence);
             }
-            let exits = if other.hold.is_some() { found.exits } else { Vec::new() };
+            let exits = if other.hold.is_some() || state.awaits_unmount(other) { found.exits } else { Vec::new() };
             holders.push(Holder { pod: other_key.clone(), evidence, exits });
         }
     }

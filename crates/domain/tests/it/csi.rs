@@ -1,7 +1,7 @@
 //! Volumes of a CSI driver. The tests play its sidecars.
 
 use crate::story::objects::{apply_stored, deletion, object};
-use crate::story::{Story, key, labels, node_name, set};
+use crate::story::{Story, key, labels, node_name, set, template};
 use domain::agent::AssignedPod;
 use domain::command::PodReport;
 use domain::config::{ConfigKind, ConfigSpec};
@@ -9,8 +9,11 @@ use domain::csi::{ATTACHMENT, CsiAttachment, NodeDriver, PROVISIONER};
 use domain::event::Registration;
 use domain::extra::Propagation;
 use domain::id::{Key, VolumeName};
-use domain::object::{Claim, PodStatus, Volume, VolumePhase};
-use domain::spec::{AccessModes, ClaimSpec, ClassSpec, Labels, PodManagement, Resources, SetSpec, VolumeSpec};
+use domain::object::{Claim, Phase, PodStatus, Volume, VolumePhase};
+use domain::spec::{
+    AccessModes, ClaimSpec, ClassSpec, Labels, Mount, NamedClaim, PodManagement, Resources, RestartPolicy, SetSpec,
+    VolumeSpec,
+};
 use domain::why::Exit;
 use domain::{Command, EventLevel, ObjectKind, Rejection, StoredKind, uid_text};
 use std::sync::Arc;
@@ -217,27 +220,116 @@ fn only_an_exit_detaches_a_held_volume_and_the_successor_waits_for_the_attacher(
     }
 }
 
+fn fail_unmount(story: &mut Story, pod: &str, message: &str) {
+    let status = PodStatus {
+        reason: domain::driver::REASON_NOT_CLEANED.into(),
+        message: message.into(),
+        ..PodStatus::default()
+    };
+    story.report(pod, PodReport { status, ..PodReport::default() });
+}
+
 #[test]
-fn a_pod_whose_driver_does_not_unmount_goes_only_by_force() {
-    let mut story = running();
-    story.delete_pod("web-0");
-    let status = PodStatus { reason: domain::driver::REASON_NOT_CLEANED.into(), ..PodStatus::default() };
-    let reports = vec![PodReport { pod: key("web-0"), uid: story.uid("web-0"), status, ..PodReport::default() }];
-    let incarnation = story.draft.state().nodes[&node_name("n1")].incarnation;
-    story.change(Command::Report {
-        node: "n1".into(),
-        incarnation,
-        reports,
-        ended: Vec::new(),
-        removed_volumes: Vec::new(),
-    });
-    story.pass(86_400_000);
-    let why = story.why(&object(ObjectKind::Pod, "web-0"));
-    assert_eq!(why.exits, [Exit::RepairDriver(DRIVER.into(), "n1".into()), Exit::ForceDelete(key("web-0"))]);
-    assert!(why.evidence.concat().contains("is not known to refuse its old writer"), "{why:?}");
+fn a_force_delete_detaches_from_a_reachable_node_only_after_the_unmount() {
+    let ends: [fn(&mut Story); 3] = [
+        |story| story.report("web-0", PodReport { is_gone: true, ..PodReport::default() }),
+        |story| story.partition("n1"),
+        |story| boot(story, "n1", "boot-2"),
+    ];
+    for end in ends {
+        let mut story = running();
+        let exits = |story: &Story| story.why(&object(ObjectKind::Pod, "web-0")).exits;
+        let repair = Exit::RepairDriver(DRIVER.into(), "n1".into());
+        story.delete_pod("web-0");
+        fail_unmount(&mut story, "web-0", "no response");
+        assert_eq!(exits(&story), [repair.clone(), Exit::ForceUnmount(key("web-0"))]);
+        assert!(!assigned(&story).forces_unmount);
+
+        story.force_delete("web-0");
+        story.pass(86_400_000);
+        assert!(assigned(&story).forces_unmount);
+        assert_eq!(exits(&story), [repair, Exit::RestartNode("n1".into())]);
+        fail_unmount(&mut story, "web-0", domain::csi::DISK_IN_USE);
+        assert_eq!(exits(&story), [Exit::FreeDisk("n1".into()), Exit::RestartNode("n1".into())]);
+        assert!(!attachment(&story).is_deleting);
+        end(&mut story);
+        assert!(attachment(&story).is_deleting);
+    }
+}
+
+/// A cluster without pods, whose claim has a volume with `ReadWriteOnce` and `ReadOnlyMany`.
+fn with_two_modes() -> Story {
+    let mut story = cluster(ClassSpec::default());
+    let access = AccessModes { read_write_once: true, read_only_many: true, ..AccessModes::default() };
+    story.change(apply_claim(ClaimSpec { access, ..set(1).claim_templates[0].spec.clone() }));
+    let spec = provisioned(&story);
+    apply_volume(&mut story, spec);
+    story
+}
+
+/// Creates a bare pod for a node. It writes unless its name begins with "reader".
+fn add_user(story: &mut Story, name: &str, node: &str) {
+    let mut template = (*template("a")).clone();
+    template.restart = RestartPolicy::Never;
+    template.node_selector = labels(&[("zone", node)]);
+    template.volumes = vec![NamedClaim { volume: "data".into(), claim: CLAIM.into() }];
+    template.containers[0].mounts =
+        vec![Mount { volume: "data".into(), read_only: name.starts_with("reader"), ..Mount::default() }];
+    story.change(Command::ApplyPod { pod: key(name), template: Arc::new(template) });
+}
+
+/// The mode in which each assigned pod is to stage the volume.
+fn stage_modes(story: &Story) -> Vec<String> {
+    let pods = ["n1", "n2"]
+        .map(|node| domain::assignment(story.draft.state(), &node_name(node)).expect("the node exists").pods);
+    let mode = |pod: &Arc<AssignedPod>| {
+        let only_reads = pod.volumes[0].csi.as_ref().is_some_and(|csi| csi.access.is_read_only());
+        format!("{} {}", pod.pod.name, if only_reads { "ro" } else { "rw" })
+    };
+    pods.iter().flatten().map(mode).collect()
+}
+
+#[test]
+fn readers_on_other_nodes_wait_for_the_writer_and_stage_for_reading() {
+    let mut story = with_two_modes();
+    add_user(&mut story, "writer", "n1");
+    add_user(&mut story, "reader-far", "n2");
+    assert_eq!(stage_modes(&story), ["writer rw"]);
+    assert_eq!(story.why(&object(ObjectKind::Pod, "reader-far")).blocking, Some(object(ObjectKind::Pod, "writer")));
+    story.delete_pod("writer");
+    story.rest();
+    add_user(&mut story, "reader-near", "n1");
+    assert_eq!(stage_modes(&story), ["reader-near ro", "reader-far ro"]);
+}
+
+#[test]
+fn a_writer_waits_for_the_reader_that_keeps_a_former_writers_node_staged() {
+    let mut story = with_two_modes();
+    add_user(&mut story, "first", "n1");
+    add_user(&mut story, "reader", "n1");
+    assert_eq!(stage_modes(&story), ["first rw", "reader rw"]);
+    story.delete_pod("first");
+    story.rest();
+    add_user(&mut story, "second", "n2");
+    assert!(story.pod("second").unwrap().binding.is_none());
+    story.delete_pod("reader");
+    story.rest();
+    assert_eq!(stage_modes(&story), ["second rw"]);
+}
+
+#[test]
+fn why_names_the_unmount_that_a_finished_pod_waits_for() {
+    let mut story = with_two_modes();
+    add_user(&mut story, "once", "n1");
+    let status = PodStatus { phase: Phase::Succeeded, ..PodStatus::default() };
+    story.report("once", PodReport { status, ..PodReport::default() });
+    let why = |story: &Story| story.why(&object(ObjectKind::Pod, "once"));
+    assert_eq!(why(&story).evidence, ["volume pv stays on node n1 until that node reports the unmount"]);
+    story.force_delete("once");
+    fail_unmount(&mut story, "once", "no response");
+    assert!(why(&story).sentence.ends_with("no response"));
+    assert_eq!(story.pod("once").unwrap().status.phase, Phase::Succeeded);
     assert!(!attachment(&story).is_deleting);
-    story.force_delete("web-0");
-    assert!(attachment(&story).is_deleting);
 }
 
 #[test]

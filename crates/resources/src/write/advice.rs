@@ -145,12 +145,8 @@ fn forced(state: &State, key: &Key, pod: &Pod) -> Vec<String> {
     if pod.hold.is_some() {
         return vec![format!("you assert that pod {name} is dead, and it may still run on node {node}: {storage}")];
     }
-    if state.awaits_unmount(pod) {
-        let detached =
-            format!("pod {name} has ended, and its volumes are detached although node {node} has not unmounted them");
-        return vec![detached, storage];
-    }
-    let stays = format!("pod {name} stays until node {node} reports its end, or becomes unreachable");
+    let awaited = if state.awaits_unmount(pod) { "has unmounted its volumes" } else { "reports its end" };
+    let stays = format!("pod {name} stays until node {node} {awaited}, or becomes unreachable");
     let later = (!pod.claims.is_empty()).then(|| format!("if {node} becomes unreachable: {storage}"));
     [stays].into_iter().chain(later).collect()
 }

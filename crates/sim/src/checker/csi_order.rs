@@ -2,6 +2,7 @@
 //!
 //! * A stored attachment is deleted only after the pods of its node have left the volume. `replacement-needs-evidence` checks that
 //!   they leave only by a report of that node or by an exit.
+//! * A pod leaves a reachable node only after its volumes are unmounted there, also if it was force-deleted.
 //! * A pod mounts a volume only while its attachment says `attached`, unless a person has declared the pod dead.
 //! * A volume for a single node has at most one attachment, including those that are being deleted.
 //! * A volume is released only without attachments.
@@ -10,7 +11,7 @@ use super::{Checker, Committed};
 use crate::history::{Fact, What};
 use crate::scene::Scene;
 use domain::csi::{ATTACHMENT, CsiAttachment};
-use domain::id::{Key, VolumeName};
+use domain::id::{Key, Uid, VolumeName};
 use domain::{Event, State, StoredKind};
 
 /// See the module.
@@ -43,7 +44,7 @@ impl Checker for CsiOrder {
         Err(format!("pod {pod} (uid {uid}) mounted volume {volume} on {node}, and no attachment says attached"))
     }
 
-    fn on_committed(&mut self, _: &Scene, committed: &Committed<'_>) -> Result<(), String> {
+    fn on_committed(&mut self, scene: &Scene, committed: &Committed<'_>) -> Result<(), String> {
         for step in committed.steps() {
             match step.event {
                 Event::DeletionRequested { kind: ATTACHMENT, object }
@@ -54,6 +55,12 @@ impl Checker for CsiOrder {
                     judge_single(step.after, object)?
                 }
                 Event::VolumeReleased { volume } if is_csi(step.before, volume) => judge_release(step.before, volume)?,
+                Event::PodRemoved { pod, uid, .. }
+                | Event::PodEnded { pod, uid, .. }
+                | Event::PodReleased { pod, uid } => {
+                    judge_unmount(scene, step.before, pod, *uid)?;
+                    continue;
+                }
                 _ => continue,
             }
             self.judged_count += 1;
@@ -87,6 +94,17 @@ fn judge_deletion(state: &State, key: &Key) -> Result<(), String> {
     Err(format!("volume {} is to be detached from {} without a report or an exit of pod {pod}", own.volume, own.node))
 }
 
+fn judge_unmount(scene: &Scene, state: &State, key: &Key, uid: Uid) -> Result<(), String> {
+    let Some(pod) = state.pod(key, uid).filter(|pod| pod.hold.is_none()) else { return Ok(()) };
+    let Some(node) = pod.binding.as_ref().map(|binding| &binding.node) else { return Ok(()) };
+    match state.volumes_of(pod).find(|(name, volume)| volume.is_csi() && scene.mount(name, uid, node).is_some()) {
+        Some((name, _)) => {
+            Err(format!("pod {key} has left the reachable node {node}, where volume {name} is still mounted"))
+        }
+        None => Ok(()),
+    }
+}
+
 fn judge_single(state: &State, key: &Key) -> Result<(), String> {
     let Some(CsiAttachment { volume, node, .. }) = state.csi_attachment(key) else { return Ok(()) };
     if state.volumes.get(&volume).is_some_and(|record| record.spec.access.is_shared()) {
@@ -106,7 +124,7 @@ mod tests {
     use super::*;
     use crate::checker::story::{Story, key, spec};
     use crate::world::csi::{DRIVER, FINALIZER, create_volume, mark_attached, node_driver, set_finalizers};
-    use domain::event::Registration;
+    use domain::event::{Registration, RemovalCause};
     use domain::object::VolumePhase;
     use domain::spec::{ClassSpec, Labels, PodManagement, Resources};
     use domain::{Command, EventLevel};
@@ -158,6 +176,7 @@ mod tests {
         let second = attach_and_run(&mut story);
         story.scales("web", 0);
         story.submits("user", Command::DeleteClaim { claim: key("www-web-0") });
+        story.ends("web-0");
         story.is_said_gone("web-0");
         story.submits("user", set_finalizers(&second, Vec::new()));
         story.holds();
@@ -172,6 +191,16 @@ mod tests {
         story.holds_so_far();
         story.plans(vec![Event::DeletionRequested { kind: ATTACHMENT, object }]);
         story.is_broken("without a report or an exit");
+    }
+
+    #[test]
+    fn a_forced_removal_before_the_unmount_is_caught() {
+        let mut story = provisioned();
+        attach_and_run(&mut story);
+        let uid = story.uid("web-0");
+        story.process_ends("n1", uid);
+        story.plans(vec![Event::PodRemoved { pod: key("web-0"), uid, cause: RemovalCause::ForceDeleted }]);
+        story.is_broken("is still mounted");
     }
 
     #[test]

@@ -135,7 +135,7 @@ impl ReplacementNeedsEvidence {
     }
 
     fn judge_force(&self, committed: &Committed<'_>, step: Step<'_>, key: &Key, pod: &Pod) -> Result<(), String> {
-        if pod.hold.is_none() && !step.before.awaits_unmount(pod) {
+        if pod.hold.is_none() {
             return Err("its node is not known to be unreachable".to_owned());
         }
         let was_forced = pod.deletion.as_ref().is_some_and(|deletion| deletion.is_forced);

@@ -97,6 +97,7 @@ pub(super) struct Task {
     pub(super) current: Option<PodAction>,
     /// Whether the pod was cleaned. Later actions for it are ignored.
     pub(super) is_over: bool,
+    pub(super) unmount: super::csi::Unmount,
     /// The clients of the mounts that the core believes to be alive.
     pub(super) mounts: BTreeMap<VolumeName, Name>,
 }
@@ -320,6 +321,7 @@ impl World<'_> {
             }
             Output::KillPod { uid } => self.hand(node, uid, PodAction::Kill),
             Output::CleanPod { uid } => self.hand(node, uid, PodAction::Clean),
+            Output::ForceUnmount { uid } => self.force_unmount(node, uid),
             Output::ReleasePod { uid } => self.hand(node, uid, PodAction::Release),
             Output::RemoveVolume(removal) => self.begin_removal(node, removal),
             Output::End => self.power_off_in_order(node),

@@ -1,14 +1,15 @@
 //! A CSI driver with its provisioner and its attacher. The sidecars decide on a view of the state and act later, with unconditional
 //! writes. A deposed attacher keeps acting on its last view. The storage has no fence: a detach stops no writer.
 
-use super::agent::AgentEvent;
+use super::agent::{AgentEvent, PodAction};
 use super::{Event, World};
 use crate::history::{Question, What};
 use crate::scenario::Operation;
 use agent_core::{Failure, Input};
 use domain::agent::AssignedVolume;
 use domain::csi::{ATTACHMENT, NodeDriver, PROVISIONER};
-use domain::id::{Key, Name, NodeName, VolumeName};
+use domain::driver::REASON_NOT_CLEANED;
+use domain::id::{Key, Name, NodeName, Uid, VolumeName};
 use domain::object::{Claim, VolumePhase};
 use domain::spec::{Labels, Reclaim, VolumeSpec};
 use domain::{Command, State, StoredKind, uid_text};
@@ -25,6 +26,9 @@ const PROMPT_MS: RangeInclusive<u64> = 5..=200;
 const LATE_MS: RangeInclusive<u64> = 1_000..=10_000;
 const LATE_TASK_PERMILLE: u32 = 100;
 const LATE_DRIVER_PERMILLE: u32 = 400;
+const LATE_UNMOUNT_PERMILLE: u32 = 250;
+/// Of a thousand attempts to unmount without the driver, so many find the disk in use.
+const BUSY_DISK_PERMILLE: u32 = 700;
 /// Of a thousand tasks of the attacher, so many leave a deposed one behind.
 const DEPOSED_PERMILLE: u32 = 150;
 /// Of a thousand rounds of a deposed attacher, so many are followed by another.
@@ -37,6 +41,14 @@ pub(super) struct Csi {
     /// The volumes and nodes whose last call was a detach. Only these mounts are refused: a driver that also refused the first mount
     /// would hide an agent that is too early.
     detached: BTreeSet<(VolumeName, NodeName)>,
+}
+
+/// The unmount of the volumes of one pod.
+#[derive(Debug, Default)]
+pub(super) struct Unmount {
+    /// When the driver responds, once it was called.
+    done_at_ms: Option<u64>,
+    is_forced: bool,
 }
 
 /// An object for which a sidecar has work.
@@ -89,6 +101,44 @@ impl World<'_> {
             return Err(Failure { reason: Name::new("VolumeFailed"), message });
         }
         Ok(())
+    }
+
+    pub(super) fn force_unmount(&mut self, node: u64, uid: Uid) {
+        if let Some(task) = self.task(node, uid) {
+            task.unmount.is_forced = true;
+        }
+    }
+
+    /// Whether the volumes of a pod stay mounted after this attempt.
+    pub(super) fn is_unmount_delayed(&mut self, node: u64, uid: Uid) -> bool {
+        if !self.setup.has_csi || self.is_calm {
+            return false;
+        }
+        let Some(task) = self.task(node, uid) else { return false };
+        if task.actions.iter().any(|action| matches!(action, PodAction::Kill)) {
+            return false;
+        }
+        let Unmount { done_at_ms, is_forced } = task.unmount;
+        let done_at_ms = done_at_ms.unwrap_or_else(|| {
+            self.now_ms + self.draw_lateness(LATE_UNMOUNT_PERMILLE, "late CSI unmount").unwrap_or(0)
+        });
+        self.task(node, uid).expect("invariant: it was found above").unmount.done_at_ms = Some(done_at_ms);
+        let is_late = self.now_ms < done_at_ms;
+        if is_late && is_forced && !self.chances.csi.hits(BUSY_DISK_PERMILLE) {
+            self.tally("forced CSI unmount");
+            return false;
+        }
+        is_late
+    }
+
+    pub(super) fn retry_unmount(&mut self, node: u64, uid: Uid, action: PodAction) {
+        self.kill_pod(node, uid);
+        if let Some(task) = self.task(node, uid) {
+            task.actions.push_front(action);
+        }
+        let failure =
+            Failure { reason: Name::new(REASON_NOT_CLEANED), message: "its volume is still mounted".to_owned() };
+        self.give_agent(node, Input::CleanFailed { uid, failure });
     }
 
     pub(super) fn on_csi(&mut self, event: CsiEvent) {

@@ -95,6 +95,9 @@ impl World<'_> {
             PodAction::Hook { container, attempt, kind } => {
                 self.give_agent(node, Input::HookDone { uid, container, attempt, kind, result: Ok(()) });
             }
+            PodAction::Release | PodAction::Clean if self.is_unmount_delayed(node, uid) => {
+                self.retry_unmount(node, uid, action);
+            }
             PodAction::Release => self.release(node, uid),
             PodAction::Kill => self.clean(node, uid, true),
             PodAction::Clean => self.clean(node, uid, false),
@@ -318,7 +321,7 @@ impl World<'_> {
         self.after(0, Event::Agent(node, life, AgentEvent::Input(input)));
     }
 
-    fn kill_pod(&mut self, node: u64, uid: Uid) {
+    pub(super) fn kill_pod(&mut self, node: u64, uid: Uid) {
         let Some(machine) = self.machines.get(&node) else { return };
         let pids: Vec<u32> = machine.processes.iter().filter(|(_, p)| p.uid == uid).map(|(pid, _)| *pid).collect();
         for pid in pids {

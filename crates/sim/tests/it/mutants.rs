@@ -66,6 +66,7 @@ fn the_bugs_of_writes_owners_workloads_and_fences_are_caught_by_their_own_checke
         (Mutant::StartBeforeClientRecorded, "client-fence"),
         (Mutant::UnblockedWithoutEvidence, "client-fence"),
         (Mutant::CsiDetachOnTime, "csi-order"),
+        (Mutant::CsiForceSkipsUnmount, "csi-order"),
     ] {
         let known = corpus.iter().find(|(name, _)| *name == mutant.name()).map(|(_, seed)| *seed);
         let caught = proof::prove(mutant, known.into_iter().chain(1..=SEEDS_MAX)).caught.expect("the bug is caught");

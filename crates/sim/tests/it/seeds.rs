@@ -163,7 +163,7 @@ fn csi_volumes_keep_every_promise_with_late_and_deposed_attachers() {
         assert!(judged.counts.iter().any(|(name, count)| *name == "csi-order" && *count > 10), "seed {seed}");
         seen.extend(judged.ended.tallies.into_keys());
     }
-    let faults = ["late CSI driver", "late attacher", "deposed attacher"];
+    let faults = ["late CSI driver", "late attacher", "deposed attacher", "late CSI unmount", "forced CSI unmount"];
     for expected in faults.into_iter().chain(["write", "deleted storage", "change of a former attachment"]) {
         assert!(seen.contains(expected), "no seed has a {expected}");
     }

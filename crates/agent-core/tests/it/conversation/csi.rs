@@ -46,6 +46,22 @@ fn an_exit_ends_the_wait_of_a_pod_for_its_driver() {
 }
 
 #[test]
+fn a_force_deleted_pod_is_reported_only_after_its_unmount() {
+    let is_gone = |out: &[Output]| {
+        out.iter().any(
+            |one| matches!(one, Output::Send(FromAgent::Report { pods, .. }) if pods.iter().any(|pod| pod.is_gone)),
+        )
+    };
+    let force = Output::ForceUnmount { uid: Uid(7) };
+    let mut agent = Agent::running(&user());
+    let out = agent.assign(100, &[AssignedPod { forces_unmount: true, ..stopping(user(), 0) }]);
+    assert!(!out.contains(&force), "its process still runs");
+    let out = agent.exited(7, 0);
+    assert!(out.contains(&force) && !is_gone(&out), "{out:?}");
+    assert!(is_gone(&agent.cleaned(7)));
+}
+
+#[test]
 fn a_shutdown_stops_a_driver_after_the_pods_that_need_it() {
     let mut agent = Agent::new("b1", ledger("b1", 1, &[user(), driver()]), vec![live(7, RUNNING), live(8, RUNNING)]);
     let mut out = agent.step(Input::ShutDown { grace_ms: 1_000 });
