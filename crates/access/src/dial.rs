@@ -54,6 +54,7 @@ type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 pub struct Credentials {
     tokens: Arc<[MetadataValue<Ascii>]>,
     more: Option<(&'static str, LateValue)>,
+    of_call: Option<(&'static str, LateValue)>,
 }
 
 /// The value of metadata that is known only after the first answer.
@@ -67,7 +68,13 @@ impl Credentials {
             authorization.set_sensitive(true);
             all.push(authorization);
         }
-        Ok(Self { tokens: all.into(), more: None })
+        Ok(Self { tokens: all.into(), more: None, of_call: None })
+    }
+
+    /// A copy for one call, which also sends this metadata.
+    #[must_use]
+    pub fn for_call(&self, key: &'static str, value: LateValue) -> Self {
+        Self { of_call: Some((key, value)), ..self.clone() }
     }
 }
 
@@ -76,8 +83,10 @@ impl Interceptor for Credentials {
         for authorization in self.tokens.iter() {
             request.metadata_mut().append("authorization", authorization.clone());
         }
-        if let Some((key, value)) = self.more.as_ref().and_then(|(key, value)| Some((*key, value.get()?))) {
-            request.metadata_mut().insert(key, value.clone());
+        for (key, value) in self.more.iter().chain(&self.of_call) {
+            if let Some(value) = value.get() {
+                request.metadata_mut().insert(*key, value.clone());
+            }
         }
         Ok(request)
     }
@@ -221,8 +230,15 @@ impl Connector {
     /// A channel that connects with its first call, and again after each break.
     #[must_use]
     pub fn connect_lazy(&self) -> Channel {
+        let (transport, credentials) = self.connect_lazy_parts();
+        InterceptedService::new(transport, credentials)
+    }
+
+    /// The parts of [`Self::connect_lazy`], for calls with [metadata of their own](Credentials::for_call).
+    #[must_use]
+    pub fn connect_lazy_parts(&self) -> (tonic::transport::Channel, Credentials) {
         let (endpoint, connector) = self.parts();
-        InterceptedService::new(endpoint.connect_with_connector_lazy(connector), self.dialer.credentials.clone())
+        (endpoint.connect_with_connector_lazy(connector), self.dialer.credentials.clone())
     }
 
     /// A channel that is connected.

@@ -10,6 +10,9 @@ const METADATA: &str = "holdfast-cluster-bin";
 /// The metadata in which each public answer names its cluster. A call that has it is refused by other clusters.
 pub const ID_METADATA: &str = "holdfast-cluster-id";
 
+/// The metadata in which each attempt of a change names a log revision from before the first attempt.
+pub const SENT_AFTER_METADATA: &str = "holdfast-sent-after";
+
 /// Further metadata of such a call. Version 0.1.0 sends none of it, and ignores it.
 #[derive(Clone, Copy, Debug)]
 pub enum Detail {

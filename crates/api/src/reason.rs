@@ -88,6 +88,8 @@ reasons! {
         REVISION_AHEAD = "RevisionAhead",
     }
     FailedPrecondition {
+        /// This attempt was not executed, because the cluster would not remember whether another one was.
+        REQUEST_EXPIRED = "RequestExpired",
         /// The field cannot be changed.
         IMMUTABLE = "Immutable",
         /// The node of the pod is unreachable.
@@ -180,6 +182,8 @@ reasons! {
         REMOVED = "Removed",
     }
     Internal {
+        /// The change may have been executed, and a retry could execute it again. Clients do not retry this code.
+        OUTCOME_FORGOTTEN = "OutcomeForgotten",
         /// The server has failed, or cannot decode the request.
         INTERNAL = "Internal",
         /// The node could not start the command.

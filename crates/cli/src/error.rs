@@ -200,10 +200,19 @@ impl From<client::Error> for CliError {
         let message = error.to_string();
         match error {
             client::Error::Status(status) => status.into(),
+            client::Error::OutcomeUnknown { status, .. }
+                if [api::reason::REQUEST_EXPIRED, api::reason::OUTCOME_FORGOTTEN]
+                    .contains(&api::reason::of(&status)) =>
+            {
+                Self { cause: Cause::OutcomeUnknown, ..Self::unreachable(message) }
+                    .hint("look for the change before you repeat the command: holdfast get KIND NAME")
+            }
             client::Error::OutcomeUnknown { request_id, status } => {
                 let hint =
                     format!("repeat the same command with --request-id {request_id}: it is carried out only once");
-                Self { message, hint: Some(hint), cause: Cause::OutcomeUnknown, ..Self::from(status) }
+                let error =
+                    if status.code() == Code::ResourceExhausted { Self::unreachable("") } else { Self::from(status) };
+                Self { message, hint: Some(hint), cause: Cause::OutcomeUnknown, ..error }
             }
             client::Error::NotDone(status) => Self { message, ..Self::from(status) },
             client::Error::Distrusted(_) => Self::unreachable(message)

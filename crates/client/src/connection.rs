@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
-use access::dial::{Connector, DialError};
+use access::dial::{Connector, Credentials, DialError, LateValue};
 use access::liveness::silence_behind;
 use access::{Channel, Dialer};
 use api::reason;
@@ -22,6 +22,7 @@ use crate::address::ClusterAddress;
 use crate::error::Error;
 use crate::health_tracker::HealthTracker;
 use crate::own_connection::OwnConnection;
+use crate::recent_revision::RecentRevision;
 use crate::token::caller_for;
 
 /// How long a call tries to get an answer.
@@ -63,19 +64,26 @@ struct Inner {
     /// Counts up; the remainder is the server to ask first.
     preferred: AtomicUsize,
     health: Option<HealthTracker>,
+    revision: RecentRevision,
 }
 
 #[derive(Debug)]
 struct Server {
     address: String,
     connector: Connector,
-    channel: Channel,
+    transport: tonic::transport::Channel,
+    credentials: Credentials,
 }
 
 impl Server {
     fn new(caller: &Caller, address: String) -> Result<Self, Error> {
         let connector = caller.connector(&address)?;
-        Ok(Self { channel: connector.connect_lazy(), connector, address })
+        let (transport, credentials) = connector.connect_lazy_parts();
+        Ok(Self { address, connector, transport, credentials })
+    }
+
+    fn channel(&self) -> Channel {
+        Channel::new(self.transport.clone(), self.credentials.clone())
     }
 
     fn named_in(&self, status: &Status) -> Status {
@@ -170,6 +178,8 @@ enum Unanswered {
     Distrusted(String),
     /// Every server that was asked knows no leader, so nothing was done.
     NotDone(Status),
+    /// An attempt may have been executed, and the rejection of a later one does not say whether it was.
+    InDoubt(Status),
     /// The last thing that a server or the transport said.
     Status(Status),
 }
@@ -179,7 +189,9 @@ impl From<Unanswered> for Error {
         match unanswered {
             Unanswered::NotRunning => Self::NotRunning,
             Unanswered::Distrusted(why) => Self::Distrusted(why),
-            Unanswered::NotDone(status) | Unanswered::Status(status) => Self::Status(status),
+            Unanswered::NotDone(status) | Unanswered::InDoubt(status) | Unanswered::Status(status) => {
+                Self::Status(status)
+            }
         }
     }
 }
@@ -201,12 +213,18 @@ impl Client {
     /// # Errors
     /// If there is no cluster at the address, or the token cannot be read.
     pub fn lasting(address: &ClusterAddress) -> Result<Self, Error> {
-        let (mut caller, cluster) = (caller_for(address)?, access::dial::LateValue::default());
+        let (mut caller, cluster) = (caller_for(address)?, LateValue::default());
         caller.dialer = caller.dialer.with_metadata(api::cluster::ID_METADATA, Arc::clone(&cluster));
         let servers = address.servers()?.into_iter().map(|address| Server::new(&caller, address));
         let servers = servers.collect::<Result<Vec<_>, _>>()?;
-        let health = Some(HealthTracker::start(servers.iter().map(|server| server.channel.clone()), cluster));
-        let inner = Arc::new(Inner { caller, servers: Ok(servers), preferred: AtomicUsize::new(0), health });
+        let health = Some(HealthTracker::start(servers.iter().map(Server::channel), cluster));
+        let inner = Arc::new(Inner {
+            caller,
+            servers: Ok(servers),
+            preferred: AtomicUsize::new(0),
+            health,
+            revision: RecentRevision::default(),
+        });
         Ok(Self { inner, answer_ms: LASTING_ANSWER_MS_MAX })
     }
 
@@ -260,8 +278,10 @@ impl Client {
     /// # Errors
     /// If `name`, which stands in errors, is no valid host name.
     pub fn through(channel: tonic::transport::Channel, name: &str) -> Result<Self, Error> {
-        let (caller, channel) = (Caller::default(), Channel::new(channel, access::dial::Credentials::default()));
-        let servers = Ok(vec![Server { address: name.to_owned(), connector: caller.connector(name)?, channel }]);
+        let caller = Caller::default();
+        let connector = caller.connector(name)?;
+        let credentials = Credentials::default();
+        let servers = Ok(vec![Server { address: name.to_owned(), connector, transport: channel, credentials }]);
         Ok(Self::of(caller, servers))
     }
 
@@ -272,7 +292,13 @@ impl Client {
     }
 
     fn of(caller: Caller, servers: Result<Vec<Server>, Error>) -> Self {
-        let inner = Inner { caller, servers, preferred: AtomicUsize::new(0), health: None };
+        let inner = Inner {
+            caller,
+            servers,
+            preferred: AtomicUsize::new(0),
+            health: None,
+            revision: RecentRevision::default(),
+        };
         Self { inner: Arc::new(inner), answer_ms: ANSWER_MS_MAX }
     }
 
@@ -348,6 +374,7 @@ impl Client {
             Unanswered::Status(status) if is_worth_another_try(&status) => {
                 Error::OutcomeUnknown { request_id: request_id.to_owned(), status }
             }
+            Unanswered::InDoubt(status) => Error::OutcomeUnknown { request_id: request_id.to_owned(), status },
             unanswered => unanswered.into(),
         })
     }
@@ -363,7 +390,7 @@ impl Client {
     {
         let servers = self.servers()?;
         let server = servers.get(self.preferred(servers)).ok_or_else(no_server)?;
-        let answer = tokio::time::timeout(Duration::from_millis(self.answer_ms), call(server.channel.clone())).await;
+        let answer = tokio::time::timeout(Duration::from_millis(self.answer_ms), call(server.channel())).await;
         Ok(answer.map_err(|_| Error::Silent(server.address.clone()))??.into_inner())
     }
 
@@ -422,6 +449,25 @@ impl Client {
         Ok(reply.expect("invariant: an attempt that succeeds leaves its reply"))
     }
 
+    /// An attempt that names a revision from before all attempts of its change. The first one to learn a revision sets it.
+    fn attempt_change<'a, 'b: 'a>(
+        &'a self,
+        server: &'a Server,
+        call: &mut (dyn FnMut(Channel) -> Attempt<'b> + Send),
+        sent_after: &LateValue,
+    ) -> Attempt<'a> {
+        let sent_after = Arc::clone(sent_after);
+        let credentials = server.credentials.for_call(api::cluster::SENT_AFTER_METADATA, Arc::clone(&sent_after));
+        let attempt = call(Channel::new(server.transport.clone(), credentials));
+        Box::pin(async move {
+            if sent_after.get().is_none() {
+                let revision = self.inner.revision.get(server.channel()).await?;
+                sent_after.get_or_init(|| revision.into());
+            }
+            attempt.await
+        })
+    }
+
     /// Calls one server after another until one answers. It knows no types of messages and is boxed, so that it is compiled once and
     /// not for each method in each crate.
     fn try_servers<'a, 'b: 'a>(
@@ -444,6 +490,7 @@ impl Client {
             // The servers that have refused their last connection, or that this client has refused.
             let mut are_absent = vec![false; servers.len()];
             let mut is_hopeless = false;
+            let sent_after = is_change.then(LateValue::default);
             let health = self.inner.health.as_ref();
             let first = health.map_or_else(|| self.preferred(servers), HealthTracker::next_healthy);
             loop {
@@ -460,18 +507,22 @@ impl Client {
                             return Err(Unanswered::NotDone(last));
                         }
                     } else if attempts.0[index].is_none() {
-                        attempts.0[index] = Some(call(server.channel.clone()));
+                        attempts.0[index] = Some(match &sent_after {
+                            Some(sent_after) => self.attempt_change(server, call, sent_after),
+                            None => call(server.channel()),
+                        });
                     }
                     let until = deadline.min(Instant::now() + patience);
                     let answer = tokio::select! {
                         answer = attempts.next() => Some(answer),
                         () = tokio::time::sleep_until(until) => None,
-                        () = until_silent(&server.channel), if is_first_round => None,
+                        () = until_silent(server), if is_first_round => None,
                     };
                     last = match answer {
                         Some((_, Ok(()))) => return Ok(()),
-                        Some((_, Err(status))) if !is_worth_another_try(&status) => {
-                            return Err(Unanswered::Status(status));
+                        Some((asked, Err(status))) if !is_worth_another_try(&status) => {
+                            let is_in_doubt = is_change && (may_be_done || !attempts.are_answered());
+                            return conclude(status, is_in_doubt, &servers[asked], call, deadline).await;
                         }
                         Some((asked, Err(status))) => {
                             let why = why_distrusted(&status);
@@ -522,13 +573,37 @@ impl Client {
     }
 }
 
+/// Ends a call that a server has rejected. `is_in_doubt`: it is a change, and another attempt may have been executed.
+async fn conclude<'a>(
+    mut status: Status,
+    is_in_doubt: bool,
+    server: &Server,
+    call: &mut (dyn FnMut(Channel) -> Attempt<'a> + Send),
+    deadline: Instant,
+) -> Result<(), Unanswered> {
+    if reason::of(&status) == reason::REQUEST_EXPIRED && !is_in_doubt {
+        // The cluster changes very quickly, or the revision came from a server that lags. A single attempt needs no revision.
+        status = match tokio::time::timeout_at(deadline, call(server.channel())).await {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(status)) if is_not_done(&status) => return Err(Unanswered::NotDone(status)),
+            Ok(Err(status)) => status,
+            Err(_) => server.silent(),
+        };
+    }
+    Err(match reason::of(&status) {
+        reason::OUTCOME_FORGOTTEN => Unanswered::InDoubt(status),
+        reason::REQUEST_EXPIRED | reason::OVERLOADED if is_in_doubt => Unanswered::InDoubt(status),
+        _ => Unanswered::Status(status),
+    })
+}
+
 fn no_server() -> Status {
     Status::unavailable("the cluster has no known servers")
 }
 
 /// Returns once a server does not even answer for its health any more: it may be paused, and the others may not.
-async fn until_silent(channel: &Channel) {
-    let mut health = HealthClient::new(channel.clone());
+async fn until_silent(server: &Server) {
+    let mut health = HealthClient::new(server.channel());
     loop {
         tokio::time::sleep(PROBE_AFTER).await;
         if tokio::time::timeout(PROBE_MAX, health.check(HealthCheckRequest::default())).await.is_err() {
@@ -600,10 +675,40 @@ mod tests {
         assert!(one.len() == 32 && one != other);
     }
 
-    fn no_leader() -> Status {
-        let mut status = Status::unavailable("this server knows no leader");
-        status.metadata_mut().insert(reason::METADATA, reason::NO_LEADER.parse().unwrap());
+    fn status_of(reason: &'static str, message: &str) -> Status {
+        let mut status = Status::new(reason::code(reason), message);
+        status.metadata_mut().insert(reason::METADATA, reason.parse().unwrap());
         status
+    }
+
+    fn no_leader() -> Status {
+        status_of(reason::NO_LEADER, "this server knows no leader")
+    }
+
+    /// A client that asks none of its servers for a revision.
+    fn client_with_revision(servers: usize) -> Client {
+        let client = Client::of_servers(vec!["127.0.0.1:1".to_owned(); servers]).unwrap();
+        client.inner.revision.set(1, Instant::now() + Duration::from_secs(3_600));
+        client
+    }
+
+    #[tokio::test]
+    async fn a_change_is_not_sent_again_if_it_could_be_executed_twice() {
+        for reasons in [
+            &[reason::OUTCOME_UNKNOWN, reason::REQUEST_EXPIRED][..],
+            &[reason::OUTCOME_UNKNOWN, reason::OVERLOADED],
+            &[reason::REQUEST_EXPIRED, reason::OUTCOME_UNKNOWN],
+            &[reason::OUTCOME_FORGOTTEN],
+        ] {
+            let mut responses = reasons.iter();
+            let next = |_| {
+                let reason = responses.next().expect("there is no further attempt");
+                std::future::ready(Err::<Response<()>, _>(status_of(reason, "")))
+            };
+            let error = client_with_revision(3).change("r1", next).await.unwrap_err();
+            assert!(matches!(error, Error::OutcomeUnknown { .. }), "{reasons:?}: {error:?}");
+            assert_eq!(responses.next(), None);
+        }
     }
 
     #[tokio::test]
@@ -619,7 +724,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_slow_handshake_does_not_hide_why_the_servers_are_refused() {
-        let client = Client::of_servers(vec!["127.0.0.1:1".to_owned(); 3]).unwrap();
+        let client = client_with_revision(3);
         let other = DialError::OtherCluster { address: "a".to_owned() };
         for late in [other.clone(), DialError::Silent { address: "a".to_owned() }] {
             let mut first = Some((late, 2 * FIRST_ATTEMPT_MS_MAX));
@@ -639,7 +744,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_change_that_met_no_leader_was_not_done_and_one_whose_answer_was_lost_may_be() {
-        let client = Client::of_servers(vec!["127.0.0.1:1".to_owned()]).unwrap();
+        let client = client_with_revision(1);
         let within_ms = 2 * u64::try_from(ROUND_PAUSE.as_millis()).unwrap();
         let error = client.change_within(within_ms, "r1", |_| async { Err::<Response<()>, _>(no_leader()) }).await;
         assert!(matches!(&error, Err(Error::NotDone(status)) if status.message().contains("no leader")), "{error:?}");

@@ -46,7 +46,8 @@ pub enum Error {
     /// A change was not carried out, because no server could reach a leader.
     #[error("nothing was changed: {}", text(.0))]
     NotDone(Status),
-    /// No server said whether a change was carried out. Sent again with the same id, it is carried out once.
+    /// No server said whether a change was carried out. Sent again with the same id, it is carried out once, while the cluster
+    /// remembers that id. With the reason `RequestExpired` or `OutcomeForgotten`, it does not.
     #[error("the outcome is unknown: {}; the request id is {request_id}", text(status))]
     OutcomeUnknown {
         /// The id to repeat the change with.

@@ -12,6 +12,7 @@ mod health_tracker;
 pub mod objects;
 mod outage;
 mod own_connection;
+mod recent_revision;
 mod resource;
 mod resuming;
 mod set;

@@ -17,7 +17,7 @@ use consensus::{Input as ReplicaInput, Output as ReplicaOutput, Replica, Snapsho
 use domain::agent::ToAgent;
 use domain::change::Pending;
 use domain::id::{Revision, ServerId};
-use domain::{AppliedBatch, Batch, Command, Event, EventLevel, Rejection, Request, Share, State, Touched};
+use domain::{AppliedBatch, Batch, Command, Event, EventLevel, Rejection, Share, State, Touched};
 use mutants::{Mutant, is_on};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -273,7 +273,9 @@ impl Control {
                 self.raft_inputs.push(ReplicaInput::SnapshotSaved { index });
             }
             Input::SnapshotSent { to, ok } => self.raft_inputs.push(ReplicaInput::SnapshotStatus { peer: to, ok }),
-            Input::Call { ticket, request } => self.on_call(Waiter::Call(ticket), request),
+            Input::Call { ticket, request, sent_after } => {
+                self.on_call(Call { waiter: Waiter::Call(ticket), request, sent_after });
+            }
             Input::Read { ticket, stale } if stale || is_on(Mutant::StaleRead) => {
                 let state = self.shared_state();
                 self.out.push(Output::ReadReady { ticket, state });
@@ -312,13 +314,13 @@ impl Control {
         self.expire_leases();
     }
 
-    fn on_call(&mut self, waiter: Waiter, request: Request) {
+    fn on_call(&mut self, call: Call) {
         if self.leader.is_none() {
-            self.give_up(waiter);
+            self.give_up(call.waiter);
         } else if CALLS_MAX <= self.calls.len() {
-            self.refuse_overload(waiter);
+            self.refuse_overload(call.waiter);
         } else {
-            self.calls.push_back(Call { waiter, request });
+            self.calls.push_back(call);
         }
     }
 
@@ -387,6 +389,12 @@ impl Control {
         while let Some(call) = self.next_call()
             && let Some(leader) = &mut self.leader
         {
+            if let Waiter::Call(ticket) = call.waiter
+                && leader.may_have_forgotten(&call)
+            {
+                self.out.push(Output::Replied { ticket, result: Err(CallError::Expired) });
+                continue;
+            }
             if domain::changes_members(&call.request.command) {
                 // A change of the members is proposed alone. Raft may drop one proposal and accept the next, and a
                 // batch must not be decided on one that was dropped.

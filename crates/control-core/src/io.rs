@@ -197,6 +197,8 @@ pub enum Input {
         ticket: u64,
         /// The request.
         request: Request,
+        /// A revision from before the first attempt of the request. `None` if there can be no other attempt.
+        sent_after: Option<Revision>,
     },
     /// A client requests the state.
     Read {
@@ -405,6 +407,9 @@ pub enum CallError {
     /// The change was proposed, and this server lost its leadership before it was committed. It may still be committed.
     #[error("leadership was lost before the change was committed: it may have been carried out or not")]
     OutcomeUnknown,
+    /// This attempt was not executed, because the leader would not remember whether another one was.
+    #[error("this attempt was not executed: the request is older than all request ids that the cluster remembers")]
+    Expired,
     /// The other server did not take over in time.
     #[error("the other server did not take over in time: see whether it is reached and holds the log")]
     NotTakenOver,

@@ -57,14 +57,21 @@ pub(crate) type Response = Result<Reply, Rejection>;
 pub(crate) struct Call {
     pub(crate) waiter: Waiter,
     pub(crate) request: Request,
+    /// As in [`Input::Call`](crate::Input::Call).
+    pub(crate) sent_after: Option<Revision>,
 }
 
 impl Call {
+    /// A request that has no id.
+    pub(crate) const fn new(waiter: Waiter, request: Request) -> Self {
+        Self { waiter, request, sent_after: None }
+    }
+
     /// A request that the leader makes itself. `server` is its number.
     pub(crate) fn own(server: u64, actor: &str, command: Command) -> Self {
         let caller = Role::Server.key(&ServerId(server).name());
         let request = Request { actor: actor.into(), caller, id: None, expected: None, command };
-        Self { waiter: Waiter::Nobody, request }
+        Self::new(Waiter::Nobody, request)
     }
 }
 
@@ -190,10 +197,18 @@ impl Leader {
         self.time.at_ms(at).saturating_sub(elapsed_ms)
     }
 
+    /// Whether another attempt of a call may have been executed, and its id forgotten.
+    pub(crate) fn may_have_forgotten(&self, call: &Call) -> bool {
+        let (Some(draft), Some(id), Some(sent_after)) = (self.draft(), &call.request.id, call.sent_after) else {
+            return false;
+        };
+        draft.requests.may_have_forgotten(id, sent_after)
+    }
+
     /// Decides a request.
     pub(crate) fn submit(&mut self, call: Call, at: Moment) -> Submitted {
         let at_ms = self.time.at_ms(at);
-        let Call { waiter, request } = call;
+        let Call { waiter, request, .. } = call;
         let is_planning = request.command == Command::PassTime;
         if waiter != Waiter::Nobody {
             self.look_again_after(&request.command);

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
 
-/// How many are remembered; the oldest is forgotten first, and its retry would be applied again.
+/// How many are remembered; the oldest is forgotten first.
 pub const REQUESTS_MAX: usize = 16_384;
 
 /// The number of requests in a full block. The block that is not full is copied whenever the state is.
@@ -70,6 +70,17 @@ impl Requests {
         self.get(request).is_some()
     }
 
+    /// Whether a request that was first sent after this revision may have been applied and forgotten since.
+    #[must_use]
+    pub fn may_have_forgotten(&self, request: &RequestId, sent_after: Revision) -> bool {
+        self.may_lack(Revision(sent_after.0.saturating_add(1))) && !self.contains(request)
+    }
+
+    /// Whether the request that led to a revision is older than all that are remembered.
+    fn may_lack(&self, revision: Revision) -> bool {
+        self.len() >= REQUESTS_MAX && self.iter().next().is_some_and(|(_, oldest)| revision < oldest)
+    }
+
     /// Remembers a request, whose revision is higher than all others. If that makes them too many, the oldest is forgotten.
     pub fn insert(&mut self, request: RequestId, revision: Revision) {
         let (digest, latest) = (request.digest(), Arc::make_mut(&mut self.latest));
@@ -95,7 +106,7 @@ impl Requests {
         let Some((newest, revision)) = earlier.iter().last() else { return true };
         match self.iter().find(|(_, other)| *other == revision) {
             Some((found, _)) => found == newest,
-            None => REQUESTS_MAX <= self.len() && self.iter().next().is_some_and(|(_, oldest)| revision < oldest),
+            None => self.may_lack(revision),
         }
     }
 
@@ -148,6 +159,16 @@ mod tests {
 
     fn of(numbers: std::ops::RangeInclusive<u64>) -> Requests {
         numbers.map(|number| (id(number), Revision(number))).collect()
+    }
+
+    #[test]
+    fn only_a_request_older_than_the_memory_may_be_forgotten() {
+        assert!(!of(5..=9).may_have_forgotten(&id(0), Revision(0)));
+        // Requests 1 and 2 are forgotten.
+        let requests = of(1..=REQUESTS_MAX as u64 + 2);
+        for (number, sent_after, expected) in [(2, 1, true), (0, 0, true), (0, 2, false), (3, 0, false)] {
+            assert_eq!(requests.may_have_forgotten(&id(number), Revision(sent_after)), expected, "request {number}");
+        }
     }
 
     #[test]

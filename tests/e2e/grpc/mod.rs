@@ -4,6 +4,7 @@ mod changes;
 mod dynamic;
 mod errors;
 mod lasting;
+mod retries;
 mod watches;
 
 use api::v1::stateful_sets_client::StatefulSetsClient;

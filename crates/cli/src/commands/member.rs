@@ -247,12 +247,11 @@ async fn transfer_leader(client: &Client, name: Option<&str>) -> Result<(), CliE
         Some(name) => find(client, name).await?.map_or_else(|| name.to_owned(), |server| server.to_string()),
         None => String::new(),
     };
-    let request = v1::TransferLeaderRequest { to };
-    let ask = |channel| {
-        let request = request.clone();
-        async move { ClusterClient::new(channel).transfer_leader(request).await }
-    };
-    let reply: Result<v1::TransferLeaderReply, _> = client.read_within(ANSWER_MS_MAX, ask).await;
+    // A transfer has no request id, so it is sent once, to a server that has just reached the leader.
+    members(client, false).await?;
+    let ask =
+        |channel| async move { ClusterClient::new(channel).transfer_leader(v1::TransferLeaderRequest { to }).await };
+    let reply = client.once(ask).await;
     let reply = reply.map_err(|error| CliError::from(error).inspect_with("holdfast member list"))?;
     print::line(format!("{} leads", reply.leader));
     Ok(())

@@ -3,7 +3,7 @@
 use super::Control;
 use crate::callers::AgentCaller;
 use crate::io::Output;
-use crate::leader::Waiter;
+use crate::leader::{Call, Waiter};
 use crate::session::AgentUpdate;
 use domain::agent::{FromAgent, ToAgent};
 use domain::event::Registration;
@@ -48,7 +48,7 @@ impl Control {
                 }
                 let command = Command::RegisterNode { node: node.clone(), registration, running };
                 let request = agent_request(&node, self.sessions.caller(session), command);
-                self.on_call(Waiter::Register { session, node }, request);
+                self.on_call(Call::new(Waiter::Register { session, node }, request));
             }
             FromAgent::Heartbeat { sent_at_ms, shutdown_within_ms, looks_for_leader } => {
                 let Some(node) = self.sessions.node(session).cloned() else { return };
@@ -63,7 +63,7 @@ impl Control {
                 let command =
                     Command::Report { node: node.clone(), incarnation, reports: pods, ended, removed_volumes };
                 let request = agent_request(&node, self.sessions.caller(session), command);
-                self.on_call(Waiter::Report { session, number }, request);
+                self.on_call(Call::new(Waiter::Report { session, number }, request));
             }
         }
     }
@@ -86,7 +86,7 @@ impl Control {
             let incarnation = record.incarnation;
             let command = Command::NoteShutdown { node: node.clone(), incarnation, grace_ms };
             let request = agent_request(&node, self.sessions.caller(session), command);
-            self.on_call(Waiter::Nobody, request);
+            self.on_call(Call::new(Waiter::Nobody, request));
         }
     }
 

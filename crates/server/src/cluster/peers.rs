@@ -26,7 +26,7 @@ use bytes::Bytes;
 use consensus::Repetitions;
 use control_core::{HeartbeatAges, Input, SenderRefused, check_sender};
 use domain::EventLevel;
-use domain::id::ServerId;
+use domain::id::{Revision, ServerId};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -553,13 +553,14 @@ impl Peer for PeerService {
     async fn propose(&self, request: Request<ProposeRequest>) -> Result<Response<ProposeReply>, Status> {
         self.addresses.check_cluster(&request)?;
         let caller = caller(&request);
-        let decoded = codec::decode_strictly::<domain::Request>(&request.into_inner().command);
+        let ProposeRequest { command, sent_after } = request.into_inner();
+        let decoded = codec::decode_strictly::<domain::Request>(&command);
         let mut request = decoded.map_err(|error| ApiError::invalid("command", &error.to_string()))?;
         // Only a server may say that somebody else has called it.
         if let Caller::User { .. } = &caller {
             request.caller = caller.to_string().into();
         }
-        let reply = self.forward.propose_once(Box::new(request)).await?;
+        let reply = self.forward.propose_once(Box::new(request), sent_after.map(Revision)).await?;
         Ok(Response::new(ProposeReply { reply: encode_reply(reply).into() }))
     }
 

@@ -22,7 +22,7 @@ pub(crate) enum CoreMessage {
     /// An input for the core.
     Input(Input),
     /// A call, and the receiver of its answer.
-    Call { request: Box<Request>, reply: oneshot::Sender<CoreResponse> },
+    Call { request: Box<Request>, sent_after: Option<Revision>, reply: oneshot::Sender<CoreResponse> },
     /// Many calls, and the receiver of all their answers.
     Calls { requests: Vec<Request>, reply: oneshot::Sender<Vec<CoreResponse>> },
     /// A read, and the receiver of its answer.
@@ -83,6 +83,7 @@ pub(crate) fn call_error(error: CallError) -> ApiError {
     match error {
         CallError::Rejected(rejection) => rejection.into(),
         CallError::OutcomeUnknown => ApiError::new(reason::OUTCOME_UNKNOWN, error.to_string()),
+        CallError::Expired => ApiError::new(reason::REQUEST_EXPIRED, error.to_string()),
         CallError::NotTakenOver => ApiError::new(reason::NOT_TAKEN_OVER, error.to_string()),
         CallError::Overloaded => ApiError::new(reason::OVERLOADED, error.to_string()),
     }
@@ -132,10 +133,14 @@ impl Core {
     }
 
     /// Executes a request on this server, without forwarding it to the leader.
-    pub(crate) async fn call(&self, request: Box<Request>) -> Result<CoreResponse, Stopped> {
+    pub(crate) async fn call(
+        &self,
+        request: Box<Request>,
+        sent_after: Option<Revision>,
+    ) -> Result<CoreResponse, Stopped> {
         let began_at = Instant::now();
         let (reply, answer) = oneshot::channel();
-        self.reserve(Queue::Clients).await?.send(CoreMessage::Call { request, reply });
+        self.reserve(Queue::Clients).await?.send(CoreMessage::Call { request, sent_after, reply });
         let answer = answer.await.map_err(|_| Stopped)?;
         self.record_result(&answer, began_at.elapsed());
         Ok(answer)

@@ -4,12 +4,14 @@
 use crate::cluster::peers::Channels;
 use crate::engine::admission::Admission;
 use crate::engine::core::{Core, CoreResponse, Topology, call_error};
+use crate::engine::retries::Retries;
 use api::internal::ProposeRequest;
 use api::internal::peer_client::PeerClient;
 use api::{ApiError, reason};
 use control_core::{CallError, Reply};
 use domain::id::{RequestId, Revision};
 use domain::{Rejection, Request, State};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -20,10 +22,6 @@ use tonic::Code;
 const PAUSE_MS: std::ops::RangeInclusive<u64> = 10..=200;
 /// The timeout of one attempt on another server; afterwards the change is sent again, perhaps to a new leader.
 const ATTEMPT_MS: u64 = 3_000;
-/// A change that may have been executed is not repeated after this many other changes: its request id might be forgotten,
-/// and it would be executed twice. This is half of the number of ids that are remembered, because the leader may be ahead
-/// of this server.
-const REPEATED_WITHIN: u64 = domain::REQUESTS_MAX as u64 / 2;
 /// The timeout for callers that set none.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 /// How long a server waits for a leader if it knows none, even if the caller would wait longer: an election ends sooner.
@@ -70,7 +68,8 @@ impl Forward {
             request.id = Some(draw_request_id()?);
         }
         let _place = self.admission.enter(until).await?;
-        let reply = self.propose(&request, until).await.map_err(|error| add_request_id(error, &request))?;
+        let retries = Retries::new(self.core.status().revision);
+        let reply = self.propose(&request, retries, until).await.map_err(|error| add_request_id(error, &request))?;
         let state = self.state_at(reply.revision, until).await?;
         Ok((reply, state))
     }
@@ -84,6 +83,7 @@ impl Forward {
                 Err(error) => return vec![Err(error); requests.len()],
             }
         }
+        let before = self.core.status().revision;
         let Ok(answers) = self.core.calls(requests.clone()).await else {
             return vec![Err(ApiError::stopping()); requests.len()];
         };
@@ -94,8 +94,11 @@ impl Forward {
                 // A later change must not be executed without the earlier ones.
                 (Err(why), Some(given_up)) if is_retryable(&why) => Err(given_up.clone()),
                 (Err(why), None) if is_retryable(&why) => {
-                    let result = self.propose(request, until).await;
-                    let is_undecided = |why: &&ApiError| is_retryable(why) || why.reason() == reason::INTERNAL;
+                    let sent_after = if why.leaves_outcome_unknown() { before } else { self.core.status().revision };
+                    let mut retries = Retries::new(sent_after);
+                    retries.note_failure(&why);
+                    let result = self.propose(request, retries, until).await;
+                    let is_undecided = |why: &&ApiError| is_retryable(why) || why.leaves_outcome_unknown();
                     given_up = result.as_ref().err().filter(is_undecided).cloned();
                     result.map_err(|error| add_request_id(error, request))
                 }
@@ -110,16 +113,16 @@ impl Forward {
         }
     }
 
-    async fn propose(&self, request: &Request, until: Instant) -> Result<Reply, ApiError> {
+    async fn propose(&self, request: &Request, mut retries: Retries, until: Instant) -> Result<Reply, ApiError> {
         let mut backoff = Backoff::new(until);
-        let (offered_at, mut may_be_done) = (self.core.status().revision, None);
         loop {
-            let mut attempt = self.propose_here(request).await;
+            let mut attempt = self.propose_here(request, retries.sent_after()).await;
             if let Attempt::Retry { leader: Some(leader), .. } = attempt
                 && leader != self.id
             {
+                retries.check(&self.core.state(), request.id.as_ref())?;
                 // Boxed, because it is rare: otherwise the future of every call would have the size for it.
-                attempt = Box::pin(self.propose_at(leader, request, until)).await;
+                attempt = Box::pin(self.propose_at(leader, request, retries.sent_after(), until)).await;
             }
             let why = match attempt {
                 Attempt::Done(reply) => {
@@ -132,26 +135,27 @@ impl Forward {
                 }
                 Attempt::Refused(error) => {
                     tracing::debug!(reason = error.reason(), "the leader has refused a command");
-                    return Err(error);
+                    match retries.on_rejection(error) {
+                        ControlFlow::Break(error) => return Err(error),
+                        ControlFlow::Continue(()) => continue,
+                    }
                 }
                 Attempt::Retry { why, .. } => why,
             };
             tracing::debug!(reason = why.reason(), "a command has no result yet");
-            if ![reason::NOT_LEADER, reason::NO_LEADER].contains(&why.reason()) {
-                may_be_done = Some(why.clone());
-            }
-            let status = self.core.status();
-            let is_remembered = status.revision.0.saturating_sub(offered_at.0) < REPEATED_WITHIN;
-            let may_repeat = may_be_done.is_none() || is_remembered;
-            if !may_repeat || !backoff.wait_for_leader(status.leader.is_some()).await {
-                return Err(may_be_done.unwrap_or(why));
+            if !retries.note_failure(&why) || !backoff.wait_for_leader(self.core.status().leader.is_some()).await {
+                return Err(retries.give_up(why));
             }
         }
     }
 
     /// Makes one attempt on this server.
-    pub(crate) async fn propose_once(&self, request: Box<Request>) -> Result<Reply, ApiError> {
-        self.result_of(self.core.call(request).await?)
+    pub(crate) async fn propose_once(
+        &self,
+        request: Box<Request>,
+        sent_after: Option<Revision>,
+    ) -> Result<Reply, ApiError> {
+        self.result_of(self.core.call(request, sent_after).await?)
     }
 
     /// Converts an answer for the caller.
@@ -172,8 +176,8 @@ impl Forward {
         }
     }
 
-    async fn propose_here(&self, request: &Request) -> Attempt<Reply> {
-        let result = match self.core.call(Box::new(request.clone())).await {
+    async fn propose_here(&self, request: &Request, sent_after: Option<Revision>) -> Attempt<Reply> {
+        let result = match self.core.call(Box::new(request.clone()), sent_after).await {
             Ok(CoreResponse::NotLeader { leader }) => {
                 return Attempt::Retry { why: ApiError::not_leader(leader), leader };
             }
@@ -187,7 +191,13 @@ impl Forward {
         }
     }
 
-    async fn propose_at(&self, leader: u64, request: &Request, until: Instant) -> Attempt<Reply> {
+    async fn propose_at(
+        &self,
+        leader: u64,
+        request: &Request,
+        sent_after: Option<Revision>,
+        until: Instant,
+    ) -> Attempt<Reply> {
         let Some(channel) = self.channels.get(leader) else {
             let why = ApiError::internal(format!("this server knows no address of the leader, server {leader}"));
             return Attempt::Refused(why);
@@ -199,7 +209,8 @@ impl Forward {
         };
         let attempt_until = until.min(Instant::now() + Duration::from_millis(ATTEMPT_MS));
         let mut client = PeerClient::new(channel);
-        let call = client.propose(self.channels.call(ProposeRequest { command }));
+        let sent_after = sent_after.map(|revision| revision.0);
+        let call = client.propose(self.channels.call(ProposeRequest { command, sent_after }));
         let call = unless_replaced(leader, self.core.topology(), call);
         let outcome = match tokio::time::timeout_at(attempt_until, call).await {
             Ok(Some(outcome)) => {

@@ -8,6 +8,7 @@ pub(crate) mod forward;
 pub(crate) mod long_work;
 pub(crate) mod pace;
 pub(crate) mod queues;
+pub(crate) mod retries;
 pub(crate) mod thread;
 pub(crate) mod tickets;
 
@@ -237,7 +238,11 @@ impl Engine {
                 CoreMessage::Calls { requests, reply } => {
                     let first = self.tickets.issue_many(requests.len(), reply);
                     let has_long = requests.iter().any(|request| 0 < pods_compared(&request.command));
-                    let calls = (first..).zip(requests).map(|(ticket, request)| Input::Call { ticket, request });
+                    let calls = (first..).zip(requests).map(|(ticket, request)| Input::Call {
+                        ticket,
+                        request,
+                        sent_after: None,
+                    });
                     if has_long {
                         // Thousands of them need several steps.
                         let calls: Vec<_> = calls.map(CoreMessage::Input).collect();
@@ -278,8 +283,8 @@ impl Engine {
     fn register(&mut self, message: CoreMessage) -> Input {
         match message {
             CoreMessage::Input(input) => input,
-            CoreMessage::Call { request, reply } => {
-                Input::Call { ticket: self.tickets.issue(reply), request: *request }
+            CoreMessage::Call { request, sent_after, reply } => {
+                Input::Call { ticket: self.tickets.issue(reply), request: *request, sent_after }
             }
             CoreMessage::Read { stale, reply } => Input::Read { ticket: self.tickets.issue(reply), stale },
             CoreMessage::Transfer { to, reply } => Input::TransferLeader { ticket: self.tickets.issue(reply), to },

@@ -3,10 +3,12 @@
 
 use crate::engine::core::Core;
 use crate::engine::forward::parse_timeout;
+use crate::engine::retries::CLIENT_SENT_AFTER;
 use crate::grpc::library_errors;
 use api::ApiError;
-use api::cluster::ID_METADATA;
+use api::cluster::{ID_METADATA, SENT_AFTER_METADATA};
 use api::reason;
+use domain::id::Revision;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
@@ -19,6 +21,7 @@ use tonic::codegen::http::{HeaderName, HeaderValue, Request, Response};
 
 const PUBLIC: &str = "/holdfast.v1.";
 const ID: HeaderName = HeaderName::from_static(ID_METADATA);
+const SENT_AFTER: HeaderName = HeaderName::from_static(SENT_AFTER_METADATA);
 /// A call ends this long before its deadline, so that the caller gets the reason.
 const DEADLINE_MARGIN: Duration = Duration::from_millis(10);
 
@@ -95,14 +98,29 @@ where
         let timeout = headers.get("grpc-timeout").and_then(|value| parse_timeout(value.to_str().ok()?));
         let deadline = timeout.map(|timeout| Box::pin(tokio::time::sleep(timeout - DEADLINE_MARGIN.min(timeout / 4))));
         if !request.uri().path().starts_with(PUBLIC) {
-            return ResponseFuture { answer: Ok(self.routes.call(request)), is_public: false, id: None, deadline };
+            return ResponseFuture {
+                answer: Ok(self.routes.call(request)),
+                is_public: false,
+                id: None,
+                deadline,
+                sent_after: None,
+            };
         }
-        let answer = match headers.get(ID).and_then(|wanted| self.cluster.refusal(wanted)) {
-            Some(refusal) => Err(refusal.into()),
-            None => Ok(self.routes.call(request)),
+        let checked = match headers.get(ID).and_then(|wanted| self.cluster.refusal(wanted)) {
+            Some(refusal) => Err(refusal),
+            None => headers.get(SENT_AFTER).map(parse_revision).transpose(),
         };
-        ResponseFuture { answer, is_public: true, id: self.cluster.id(), deadline }
+        let (answer, sent_after) = match checked {
+            Ok(sent_after) => (Ok(self.routes.call(request)), sent_after),
+            Err(refusal) => (Err(refusal.into()), None),
+        };
+        ResponseFuture { answer, is_public: true, id: self.cluster.id(), deadline, sent_after }
     }
+}
+
+fn parse_revision(value: &HeaderValue) -> Result<Revision, ApiError> {
+    let number = value.to_str().ok().and_then(|text| text.parse::<u64>().ok());
+    number.map(Revision).ok_or_else(|| ApiError::invalid(SENT_AFTER_METADATA, "must be a log revision"))
 }
 
 /// The response to a request.
@@ -112,14 +130,16 @@ pub(crate) struct ResponseFuture<F> {
     is_public: bool,
     id: Option<HeaderValue>,
     deadline: Option<Pin<Box<Sleep>>>,
+    sent_after: Option<Revision>,
 }
 
 impl<F: Future<Output = Result<Response<Body>, E>> + Unpin, E> Future for ResponseFuture<F> {
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let sent_after = self.sent_after;
         let polled = match &mut self.answer {
-            Ok(answer) => Pin::new(answer).poll(context)?,
+            Ok(answer) => CLIENT_SENT_AFTER.sync_scope(sent_after, || Pin::new(answer).poll(context))?,
             Err(refusal) => Poll::Ready(refusal.clone().into_http()),
         };
         let mut answer = match polled {

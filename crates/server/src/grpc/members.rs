@@ -122,7 +122,8 @@ impl Api {
                 let mut client = ClusterClient::new(channel);
                 let call = client.transfer_leader(request.clone());
                 let answer = timeout_at(until, call).await;
-                let answer = answer.map_err(|_| ApiError::not_leader(leader))?;
+                let text = "the leader did not respond: it may or may not have transferred the leadership";
+                let answer = answer.map_err(|_| ApiError::new(api::reason::OUTCOME_UNKNOWN, text))?;
                 return answer.map(tonic::Response::into_inner).map_err(|status| ApiError::from_status(&status));
             }
             if !backoff.wait().await {

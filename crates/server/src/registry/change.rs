@@ -6,6 +6,7 @@ use super::patch::{Edit, Edited};
 use super::relatives::Relatives;
 use super::{Context, Registry, find};
 use crate::engine::forward::Forward;
+use crate::engine::retries::check_remembered;
 use api::kinds::{ApiResource, Verb};
 use api::{ApiError, reason};
 use domain::event::USER;
@@ -264,6 +265,7 @@ impl Inner {
                     if let Some(revision) = self.executed_at(&state) {
                         return Ok(Committed { revision, state, changed: true });
                     }
+                    check_remembered(&state, self.id.as_ref())?;
                     if self.is_dry_run {
                         let change = self.clone();
                         // Planning may take long, and this thread serves other calls meanwhile.

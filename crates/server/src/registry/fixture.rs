@@ -41,7 +41,7 @@ pub(crate) fn start() -> (Api, Guard) {
         while let Some(message) = waiting.recv().await {
             match message {
                 CoreMessage::Read { reply, .. } => drop(reply.send(CoreResponse::State(core.state()))),
-                CoreMessage::Call { request, reply } => drop(reply.send(commit(&core, &request))),
+                CoreMessage::Call { request, reply, .. } => drop(reply.send(commit(&core, &request))),
                 CoreMessage::Calls { requests, reply } => {
                     drop(reply.send(requests.iter().map(|request| commit(&core, request)).collect()));
                 }

@@ -4,6 +4,7 @@ use super::change::{is_lost_race, now_ms, request_id_of};
 use super::template_warnings::{self, LocalImages};
 use super::turns::contended;
 use super::{At, Context, Registry, check_role};
+use crate::engine::retries::check_remembered;
 use api::kinds::Verb;
 use api::{ApiError, reason};
 use domain::change::written_by;
@@ -135,6 +136,7 @@ impl Registry {
             if let Some(repeated) = attempt.repeated() {
                 return Ok(repeated);
             }
+            check_remembered(&attempt.state, attempt.id.as_ref()).map_err(failed)?;
             // Planning may take long, so the first result is used if its state was not stale.
             let planned = match unconfirmed.take() {
                 Some((revision, planned)) if revision == attempt.state.revision => planned,

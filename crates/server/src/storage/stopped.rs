@@ -132,7 +132,7 @@ mod tests {
         let (mut store, recovered) = open_store(&config).unwrap();
         let mut control = Control::recover(config.for_core(7), recovered).unwrap();
         let request = |command| Request { actor: "user".into(), caller: "".into(), id: None, expected: None, command };
-        let mut call = command.map(|command| Input::Call { ticket: 1, request: request(command) });
+        let mut call = command.map(|command| Input::Call { ticket: 1, request: request(command), sent_after: None });
         for tick in 1..=TICKS {
             let leads = control.status().leader == Some(id);
             let inputs = [Some(Input::Tick), if leads { call.take() } else { None }];

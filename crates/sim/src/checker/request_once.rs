@@ -1,5 +1,4 @@
-//! `request-once`: a request that is sent several times is applied once, as long as the state remembers it, and all
-//! later answers agree with the first.
+//! `request-once`: a request that is sent several times is applied once, and all later answers agree with the first.
 //!
 //! A request that was refused, or that changed nothing, may still be applied once afterwards: an earlier attempt may
 //! have been on its way when a later one was answered, and the answer was true when it was given.
@@ -7,7 +6,6 @@
 use super::{Checker, Committed};
 use crate::history::{Fact, Question, Response, What};
 use crate::scene::Scene;
-use domain::REQUESTS_MAX;
 use domain::id::{RequestId, Revision};
 use std::collections::BTreeMap;
 
@@ -19,10 +17,8 @@ const ANSWER_MS_MAX: u64 = 15_000;
 pub struct RequestOnce {
     judged_count: u64,
     asked: BTreeMap<(u64, u64), RequestId>,
-    /// How many requests the log has.
-    count: u64,
-    /// Where the log has each, and as the how-manyth request.
-    logged: BTreeMap<RequestId, (Revision, u64)>,
+    /// Where the log has each.
+    logged: BTreeMap<RequestId, Revision>,
     /// When the log got each.
     logged_at_ms: BTreeMap<RequestId, u64>,
 }
@@ -39,12 +35,9 @@ impl Checker for RequestOnce {
     fn on_committed(&mut self, _: &Scene, committed: &Committed<'_>) -> Result<(), String> {
         let Some(id) = &committed.batch.request else { return Ok(()) };
         self.judged_count += 1;
-        self.count += 1;
         self.logged_at_ms.entry(id.clone()).or_insert(committed.at_ms);
         let revision = committed.after.revision;
-        if let Some((former, number)) = self.logged.insert(id.clone(), (revision, self.count))
-            && self.count <= number + REQUESTS_MAX as u64
-        {
+        if let Some(former) = self.logged.insert(id.clone(), revision) {
             return Err(format!("request {id} was applied at revision {former}, and again at {revision}"));
         }
         Ok(())
@@ -70,7 +63,7 @@ impl Checker for RequestOnce {
 impl RequestOnce {
     fn judge_answer(&mut self, at_ms: u64, id: &RequestId, answer: &Response) -> Result<(), String> {
         self.judged_count += 1;
-        let logged = self.logged.get(id).map(|(revision, _)| *revision);
+        let logged = self.logged.get(id).copied();
         let said = match answer {
             Response::Unknown | Response::State(_) => return Ok(()),
             Response::Done { revision, changed: true } if logged == Some(*revision) => return Ok(()),
@@ -128,14 +121,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_forgotten_in_time_may_be_applied_again() {
+    fn a_second_application_is_noticed_after_the_id_is_forgotten() {
         let mut story = Story::judged_by(RequestOnce::default());
         story.commits_request("a", scaled());
-        for number in 0..REQUESTS_MAX {
+        for number in 0..domain::REQUESTS_MAX {
             story.commits_request(&format!("other-{number}"), scaled());
         }
         story.commits_request("a", scaled());
-        story.holds();
+        story.is_broken("and again at");
     }
 
     #[test]

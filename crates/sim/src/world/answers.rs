@@ -7,6 +7,7 @@ use super::links::Place;
 use super::server::ServerEvent;
 use super::{Event, World};
 use control_core::{Input, Reply};
+use domain::id::Revision;
 use domain::{Rejection, Request, State};
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ pub(super) struct Asker {
     via: Option<(u64, u64)>,
     /// The request that is forwarded if this server does not lead.
     request: Option<Arc<Request>>,
+    sent_after: Option<Revision>,
 }
 
 /// A question that arrives.
@@ -30,12 +32,15 @@ pub(super) struct Asked {
 }
 
 impl Asked {
-    pub(super) fn change(client: u64, call: u64, request: Arc<Request>) -> Self {
-        Self { asker: Asker { client, call, via: None, request: Some(request) }, stale: false }
+    pub(super) fn change(client: u64, call: u64, request: Arc<Request>, sent_after: Revision) -> Self {
+        Self {
+            asker: Asker { client, call, via: None, request: Some(request), sent_after: Some(sent_after) },
+            stale: false,
+        }
     }
 
     pub(super) const fn read(client: u64, call: u64, stale: bool) -> Self {
-        Self { asker: Asker { client, call, via: None, request: None }, stale }
+        Self { asker: Asker { client, call, via: None, request: None, sent_after: None }, stale }
     }
 }
 
@@ -56,9 +61,10 @@ impl World<'_> {
         let Some(running) = self.running(number) else { return };
         let Asked { asker, stale } = asked;
         let request = asker.request.clone();
+        let sent_after = asker.sent_after;
         let ticket = running.issue(asker);
         let input = match request {
-            Some(request) => Input::Call { ticket, request: (*request).clone() },
+            Some(request) => Input::Call { ticket, request: (*request).clone(), sent_after },
             None => Input::Read { ticket, stale },
         };
         self.give(number, input);

@@ -9,7 +9,7 @@ use super::{Event, World, csi, workload};
 use crate::history::{Question, Response, What};
 use crate::scenario::Operation;
 use domain::Command;
-use domain::id::ServerId;
+use domain::id::{Revision, ServerId};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -45,6 +45,8 @@ struct Active {
     /// The attempt whose answer counts.
     call: u64,
     until_ms: u64,
+    /// A revision from before the first attempt.
+    sent_after: Revision,
 }
 
 /// An event of a client.
@@ -163,7 +165,13 @@ impl World<'_> {
                 csi::use_driver(&mut question, self.setup.seed);
             }
             client.operation_count = count;
-            client.active = Some(Active { operation: count, question: question.clone(), call: 0, until_ms });
+            client.active = Some(Active {
+                operation: count,
+                question: question.clone(),
+                call: 0,
+                until_ms,
+                sent_after: state.revision,
+            });
             self.tally("operation");
             self.tell(What::Asked { client: number, operation: count, question });
             self.attempt(number);
@@ -179,7 +187,7 @@ impl World<'_> {
         let Some(active) = &mut client.active else { return };
         active.call = call;
         let asked = match &active.question {
-            Question::Change(request) => Asked::change(number, call, Arc::clone(request)),
+            Question::Change(request) => Asked::change(number, call, Arc::clone(request), active.sent_after),
             Question::Read { stale } => Asked::read(number, call, *stale),
         };
         if self.links.is_open(Place::Clients, Place::server(server)) {

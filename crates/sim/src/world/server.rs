@@ -619,7 +619,12 @@ impl World<'_> {
                 let outcome = match result {
                     Ok(reply) => Outcome::Done(reply),
                     Err(CallError::Rejected(rejection)) => Outcome::Rejected(rejection),
-                    Err(CallError::OutcomeUnknown | CallError::NotTakenOver | CallError::Overloaded) => Outcome::Lost,
+                    Err(
+                        CallError::OutcomeUnknown
+                        | CallError::Expired
+                        | CallError::NotTakenOver
+                        | CallError::Overloaded,
+                    ) => Outcome::Lost,
                 };
                 running.answers.push((ticket, outcome));
             }

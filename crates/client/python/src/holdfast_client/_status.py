@@ -7,6 +7,7 @@ from grpc import StatusCode
 from .errors import Conflict, HoldfastError, NotFound
 
 CLUSTER_ID = "holdfast-cluster-id"
+SENT_AFTER = "holdfast-sent-after"
 PREFIX = "holdfast-"
 
 CLASSES = {"NotFound": NotFound, "RevisionMoved": Conflict, "ReplicasMoved": Conflict, "UidMoved": Conflict}

@@ -40,10 +40,14 @@ class Unavailable(HoldfastError):
 
 
 class OutcomeUnknown(HoldfastError):
-    """No server confirmed a change in time. Sent again with `request_id`, it is carried out once."""
+    """No server confirmed a change in time.
+
+    Sent again with `request_id`, it is carried out once, while the cluster remembers that id. With the reason
+    "RequestExpired" or "OutcomeForgotten", it does not.
+    """
 
     def __init__(self, request_id: str, last: HoldfastError) -> None:
-        message = f"the outcome is unknown: {last}; the request id is {request_id}"
+        message = f"the outcome is unknown: {last}" + (f"; the request id is {request_id}" if request_id else "")
         super().__init__(message, last.code, {**last.facts, "reason": last.reason})
         self.request_id = request_id
 

@@ -333,7 +333,11 @@ fn a_large_set_is_created_in_small_batches_while_other_changes_arrive() {
     let mut large = Some(control_core::testing::set_of(0, 500));
     for round in 0..100 {
         let commands = [Some(service(round)), large.take()].into_iter().flatten();
-        let call = |(command, ticket)| Input::Call { ticket, request: request(&format!("r{ticket}"), command) };
+        let call = |(command, ticket)| Input::Call {
+            ticket,
+            request: request(&format!("r{ticket}"), command),
+            sent_after: None,
+        };
         let before = world.control(leader).state().pods.len();
         world.step_raw(leader, commands.zip(1_000 + 2 * round..).map(call).collect());
         assert!(world.control(leader).state().pods.len() <= before + 16, "round {round}");
@@ -348,7 +352,7 @@ fn a_tick_does_not_double_the_share_of_planning() {
     let leader = world.elect();
     world.steps(10);
     let request = request("large", control_core::testing::set_of(0, 5_000));
-    world.step_raw(leader, vec![Input::Call { ticket: 1_000, request }]);
+    world.step_raw(leader, vec![Input::Call { ticket: 1_000, request, sent_after: None }]);
     let first_count = world.control(leader).state().pods.len();
     world.step_raw(leader, vec![Input::Tick]);
     let count = world.control(leader).state().pods.len();
@@ -515,6 +519,37 @@ fn the_journal_is_cut_though_the_next_snapshot_is_due_already() {
 }
 
 #[test]
+fn a_retry_whose_id_is_forgotten_is_not_executed() {
+    let mut world = World::new(1);
+    let leader = world.elect();
+    let before = world.control(leader).state().revision;
+    let attempt = |world: &mut World, ticket, id, sent_after| {
+        let call = Input::Call { ticket, request: request(id, apply_set("web", 1)), sent_after: Some(sent_after) };
+        world.step_raw(leader, vec![call]);
+        world.run_until("the call is answered", |world| world.has_answer(leader, ticket));
+        world.answer(leader, ticket)
+    };
+    let first = attempt(&mut world, 1_000, "scale", before);
+    world.call(leader, request("later", apply_set("web", 3)));
+    assert_eq!(attempt(&mut world, 1_001, "scale", before), first);
+
+    let other = |number: u64| {
+        let command = Command::ScaleSet {
+            set: Key::new("default", "web"),
+            replicas: 4 - u32::from(number % 2 == 1),
+            current: None,
+            force_unready: false,
+        };
+        Input::Call { ticket: 2_000 + number, request: request(&format!("r{number}"), command), sent_after: None }
+    };
+    world.step_raw(leader, (0..domain::REQUESTS_MAX as u64).map(other).collect());
+    let after = world.control(leader).state().revision;
+    assert_eq!(attempt(&mut world, 1_002, "scale", before), Answer::Replied(Err(CallError::Expired)));
+    assert_eq!(world.control(leader).state().revision, after);
+    assert!(matches!(attempt(&mut world, 1_003, "new", after), Answer::Replied(Ok(Reply { changed: true, .. }))));
+}
+
+#[test]
 fn one_step_makes_one_record_of_many_calls() {
     let mut world = World::new(1);
     let leader = world.elect();
@@ -522,6 +557,7 @@ fn one_step_makes_one_record_of_many_calls() {
         .map(|n| Input::Call {
             ticket: 1_000 + n,
             request: request(&format!("r{n}"), apply_set(&format!("set-{n}"), 0)),
+            sent_after: None,
         })
         .collect();
     let outputs = world.step_raw(leader, inputs);

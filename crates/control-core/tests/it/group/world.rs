@@ -315,14 +315,14 @@ impl World {
 
     pub(crate) fn call(&mut self, id: u64, request: Request) -> u64 {
         let ticket = self.next_number();
-        self.step_raw(id, vec![Input::Call { ticket, request }]);
+        self.step_raw(id, vec![Input::Call { ticket, request, sent_after: None }]);
         ticket
     }
 
     /// Makes a call in the same step as the messages that wait for the server.
     pub(crate) fn call_with_messages(&mut self, id: u64, request: Request) -> u64 {
         let (ticket, mut inputs) = (self.next_number(), self.waiting.remove(&id).expect("messages wait"));
-        inputs.push(Input::Call { ticket, request });
+        inputs.push(Input::Call { ticket, request, sent_after: None });
         self.step_raw(id, inputs);
         ticket
     }
@@ -338,7 +338,7 @@ impl World {
     /// Asks for both before either is decided.
     pub(crate) fn call_both(&mut self, id: u64, one: Request, two: Request) -> (u64, u64) {
         let (first, second) = (self.next_number(), self.next_number());
-        let call = |ticket, request| Input::Call { ticket, request };
+        let call = |ticket, request| Input::Call { ticket, request, sent_after: None };
         self.step_raw(id, vec![call(first, one), call(second, two)]);
         (first, second)
     }

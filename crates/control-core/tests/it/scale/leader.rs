@@ -80,7 +80,7 @@ impl Leader {
     /// Executes a command, and returns the messages to agents.
     pub(crate) fn ask(&mut self, command: Command) -> Vec<ToAgent> {
         self.ticket += 1;
-        let out = self.step(Input::Call { ticket: self.ticket, request: request(command) });
+        let out = self.step(Input::Call { ticket: self.ticket, request: request(command), sent_after: None });
         let said = out.into_iter().filter_map(|output| match output {
             Output::ToAgent { frame, .. } => Some(frame),
             _ => None,

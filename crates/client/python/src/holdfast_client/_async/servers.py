@@ -14,7 +14,8 @@ import grpc
 from .. import rpc, v1
 from .._location import Location, is_signer, locate
 from .._method import Method, Reply, Request
-from .._status import CLUSTER_ID, had_no_effect, is_worth_another_try
+from .._retries import Retries
+from .._status import CLUSTER_ID, is_worth_another_try
 from ..errors import HoldfastError, NoCluster, OutcomeUnknown, Unavailable
 from .runtime import Channel, Metadata, Stream, sleep
 
@@ -28,6 +29,8 @@ SUSPICION = 5.0
 SILENCE = 7.0
 # A watch that fails after so long without a reply logs a warning.
 QUIET = 3.5
+# New changes name the same log revision for so long.
+REVISION_AGE = 1.0
 
 LOG = logging.getLogger("holdfast_client")
 
@@ -58,6 +61,8 @@ class Servers:
         self._turns = itertools.count()
         # That of the first answer. Another cluster at the same addresses refuses all later calls.
         self._cluster_id = ""
+        self._revision = 0
+        self._revision_at = -math.inf
 
     async def close(self) -> None:
         """Closes all connections. A later call opens them again."""
@@ -71,10 +76,11 @@ class Servers:
             raise TypeError(f"{method.path} takes a {method.request.__name__}, not a {type(request).__name__}")
         sent: Any = method.request()
         sent.CopyFrom(request)
-        is_change = hasattr(sent, "request_id")
-        if is_change and not sent.request_id:
+        has_id = hasattr(sent, "request_id")
+        if has_id and not sent.request_id:
             sent.request_id = uuid.uuid4().hex
-        deadline, may_be_done = time.monotonic() + timeout, False
+        retries = Retries(has_id or method.path == rpc.Cluster.TransferLeader.path, sent.request_id if has_id else "")
+        deadline = time.monotonic() + timeout
         last = HoldfastError("there was no time for a call", grpc.StatusCode.DEADLINE_EXCEEDED)
         for number in itertools.count():
             reasons = set()
@@ -82,15 +88,21 @@ class Servers:
                 patience = min(ATTEMPT * 2 ** min(number, 4), deadline - time.monotonic())
                 if patience <= 0:
                     break
-                channel = None
+                was_sent = False
                 try:
                     channel = await self._channel(address, patience)
-                    reply, cluster_id = await channel.call(method, sent, patience, self._metadata())
+                    # A silent server leaves the outcome unknown, whether or not a revision was cached.
+                    was_sent = not retries.is_sent_once
+                    if retries.is_change and retries.sent_after is None:
+                        retries.sent_after = await self._recent_revision(channel, patience)
+                    was_sent = True
+                    left = deadline - time.monotonic()
+                    patience = left if retries.is_sent_once else min(patience, left)
+                    metadata = (*self._metadata(), *retries.metadata())
+                    reply, cluster_id = await channel.call(method, sent, patience, metadata)
                 except HoldfastError as error:
-                    if not is_worth_another_try(error):
-                        raise
+                    retries.note_failure(error, was_sent)
                     self._failed_at[address] = time.monotonic()
-                    may_be_done |= is_change and channel is not None and not had_no_effect(error)
                     reasons.add(error.reason)
                     # The reason that a server gave says more than silence.
                     last = error if error.reason or not last.reason else last
@@ -102,8 +114,8 @@ class Servers:
                 break
             await sleep(PAUSE)
             self._look_again()
-        if may_be_done:
-            raise OutcomeUnknown(sent.request_id, last)
+        if retries.may_be_done:
+            raise OutcomeUnknown(retries.request_id, last)
         if is_other_cluster:
             raise last
         raise Unavailable(
@@ -150,6 +162,22 @@ class Servers:
                 raise Unavailable(f"no server went on with the watch in {timeout:g} s: {last}", last.code)
             await sleep(PAUSE)
             self._look_again()
+
+    async def _recent_revision(self, channel: Channel, timeout: float) -> int:
+        """The cached log revision, or else that of this server."""
+        now = time.monotonic()
+        if now > self._revision_at + REVISION_AGE:
+            request = v1.StatusRequest(stale=True, without_digest=True)
+            try:
+                status, _ = await channel.call(rpc.Cluster.Status, request, timeout, self._metadata())
+            except HoldfastError as error:
+                if is_worth_another_try(error):
+                    raise
+                # The change gets a rejection of its own, such as that of the token. 0 is before every attempt.
+                return 0
+            self._revision = status.revision
+            self._revision_at = now
+        return self._revision
 
     def _in_turn(self) -> Iterator[str]:
         """All addresses, each time from the next one on. Those that failed lately come last."""
