@@ -14,6 +14,7 @@ use ::access::Caller;
 use api::ApiError;
 use api::internal::peer_client::PeerClient;
 use api::internal::tunnel_frame::Frame;
+use api::internal::tunnel_request::What;
 use api::internal::{LogGap, TunnelEnd, TunnelFrame, TunnelRequest};
 use api::reason::NO_LINE;
 use bytes::Bytes;
@@ -443,21 +444,18 @@ impl Tunnels {
     }
 
     async fn open_at(&self, leader: u64, request: TunnelRequest, until: Instant) -> Result<Ends, ApiError> {
-        let lost = || ApiError::new(NO_LINE, format!("the leader, server {leader}, does not answer"));
+        let Ok(Some(channel)) = tokio::time::timeout_at(until, self.channels.connect(leader)).await else {
+            return Err(ApiError::new(NO_LINE, format!("the leader, server {leader}, does not answer")));
+        };
+        let unanswered = unanswered(leader, &request);
         let (outgoing, frames) = mpsc::channel(FRAMES_MAX);
         let frame = TunnelFrame { frame: Some(Frame::Request(request)) };
         let _ = outgoing.try_send(frame);
-        let call = async {
-            let channel = self.channels.connect(leader).await.ok_or_else(lost)?;
-            PeerClient::new(channel).tunnel(self.channels.call(ReceiverStream::new(frames))).await
-        };
-        match tokio::time::timeout_at(until, call).await {
+        let mut client = PeerClient::new(channel);
+        match tokio::time::timeout_at(until, client.tunnel(self.channels.call(ReceiverStream::new(frames)))).await {
             Ok(Ok(response)) => Ok(Ends { outgoing, incoming: response.into_inner() }),
-            Ok(Err(why)) if api::reason::of(&why).is_empty() => Err(lost()),
-            Ok(Err(why)) => Err(ApiError::from_status(&why)),
-            Err(_) => {
-                Err(ApiError::new(NO_LINE, format!("its agent, or the leader, server {leader}, does not answer")))
-            }
+            Ok(Err(why)) if !api::reason::of(&why).is_empty() => Err(ApiError::from_status(&why)),
+            Ok(Err(_)) | Err(_) => Err(unanswered),
         }
     }
 
@@ -476,7 +474,7 @@ impl Tunnels {
         }
     }
 
-    fn permit(&self) -> Result<OwnedSemaphorePermit, ApiError> {
+    pub(super) fn permit(&self) -> Result<OwnedSemaphorePermit, ApiError> {
         Arc::clone(&self.permits).try_acquire_owned().map_err(|_| {
             let text = format!(
                 "{} streams of logs, commands and connections are open through server {}, and it takes no more",
@@ -488,6 +486,17 @@ impl Tunnels {
 
     fn lock(&self) -> MutexGuard<'_, Lines> {
         self.lines.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The error for a request that may have reached the agent. Only one without an effect gets the reason for which it is sent again.
+fn unanswered(leader: u64, request: &TunnelRequest) -> ApiError {
+    let text = format!("its agent, or the leader, server {leader}, does not answer");
+    match request.what {
+        Some(What::Exec(_) | What::Copy(_) | What::Attach(_)) => {
+            broken(&request.node, &format!("{text}; the command may have started"))
+        }
+        Some(What::Logs(_) | What::Port(_) | What::Usage(_)) | None => ApiError::new(NO_LINE, text),
     }
 }
 
@@ -518,4 +527,16 @@ fn unreachable(node: &str, why: &str) -> ApiError {
 fn broken(node: &str, why: &str) -> ApiError {
     let text = format!("the connection to node {node} broke, and data may be missing: {why}");
     ApiError::new(api::reason::TUNNEL_BROKE, text).with_detail("node", node)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_is_not_requested_again_after_a_lost_response() {
+        let error = |what| unanswered(1, &TunnelRequest { what: Some(what), ..TunnelRequest::default() });
+        assert_eq!(error(What::Exec(Default::default())).reason(), api::reason::TUNNEL_BROKE);
+        assert_eq!(error(What::Logs(Default::default())).reason(), NO_LINE);
+    }
 }
