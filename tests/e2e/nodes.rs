@@ -1,6 +1,6 @@
 //! Agents that die, hang, come back or are cut off one way: their pods go on, and are adopted; and the fault tool.
 
-use crate::harness::{Cluster, SHORT_LEASE, what_happened};
+use crate::harness::{Cluster, SHORT_LEASE, SMALL, what_happened};
 use crate::procs;
 use crate::sets::writers;
 
@@ -145,14 +145,9 @@ fn links_break_one_way_and_between_servers_and_nothing_is_moved() {
         cluster.ok(&["fault", "heal", &node]);
         goes_on(&cluster, "web-1", &before[1]);
     }
-    // Cut off from the leader alone, an agent cannot be heard either: only the leader counts heartbeats.
-    let (leader, others) = cluster.leader();
-    cluster.ok(&["fault", "partition", &node, "--from", leader]);
-    wait_held(&cluster, "web-1");
-    cluster.ok(&["fault", "heal"]);
-    goes_on(&cluster, "web-1", &before[1]);
 
     // A leader that its peers do not hear is followed by another one.
+    let (leader, others) = cluster.leader();
     cluster.ok(&["fault", "partition", leader, "--from", &others.join(",")]);
     cluster.wait("another one leads", || {
         cluster.status_of(others[0]).is_some_and(|status| others.iter().any(|other| status["leader"] == *other))
@@ -223,4 +218,47 @@ fn an_agent_that_restarts_beside_a_stalled_server_keeps_its_lease() {
     cluster.wait_same_digest();
     let events = cluster.ok(&["events"]);
     assert!(events.contains("NodeRegistered") && !events.contains("NodeUnreachable"), "{events}");
+}
+
+#[test]
+fn nodes_that_reach_only_a_follower_keep_working() {
+    let cluster = Cluster::up_with(&[&LONG_LEASES[..], &["--agents=1"]].concat());
+    cluster.apply(&cluster.file("web.yaml", &writers(1)));
+    cluster.wait_ready(&["web-0"]);
+    let (leader, others) = cluster.leader();
+    cluster.ok(&["fault", "partition", "n1", "--from", &format!("{leader},{}", others[0])]);
+    cluster.ok(&["scale", "sts", "web", "--replicas=2"]);
+    cluster.wait_ready(&["web-1"]);
+    assert_eq!(cluster.ok(&["exec", "web-1", "--", "echo", "relayed"]).trim(), "relayed");
+    assert_eq!(what_happened(&cluster.events(), &["NodeUnreachable"]), []);
+
+    cluster.ok(&["fault", "partition", "n1"]);
+    wait_held(&cluster, "web-0");
+}
+
+#[test]
+fn a_sync_longer_than_the_lease_causes_no_hold() {
+    let cluster = Cluster::up_with(&[&LONG_LEASES[..], &SMALL].concat());
+    cluster.apply(&cluster.file("web.yaml", &writers(1)));
+    cluster.wait_ready(&["web-0"]);
+    cluster.ok(&["fault", "disk", "n1", "slow", "12s"]);
+    cluster.ok(&["scale", "sts", "web", "--replicas=2"]);
+    cluster.wait_ready(&["web-1"]);
+    assert_eq!(what_happened(&cluster.events(), &["NodeUnreachable"]), []);
+    cluster.ok(&["fault", "clear"]);
+}
+
+#[test]
+fn a_dead_node_is_held_while_every_step_of_the_leader_is_slow() {
+    let cluster = Cluster::up_with(&SMALL);
+    cluster.apply(&cluster.file("web.yaml", &writers(1)));
+    cluster.wait_ready(&["web-0"]);
+    cluster.ok(&["fault", "disk", "s1", "slow", "1s"]);
+    cluster.ok(&["fault", "kill", "n1"]);
+    let is_held = (0..10).any(|number| {
+        cluster.ok(&["create", "configmap", &format!("synced-{number}")]);
+        !what_happened(&cluster.events(), &["PodHeld"]).is_empty()
+    });
+    assert!(is_held, "the node is still ready after ten syncs of a second");
+    cluster.ok(&["fault", "clear"]);
 }

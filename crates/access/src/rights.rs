@@ -35,7 +35,7 @@ pub const fn rights_of(role: Role) -> &'static [Right] {
 }
 
 /// The methods of each service.
-const CALLS: [(&str, &[(&str, Right)]); 18] = [
+const CALLS: [(&str, &[(&str, Right)]); 19] = [
     ("grpc.health.v1.Health", &[("Check", Anybody), ("Watch", Anybody)]),
     ("grpc.reflection.v1.ServerReflection", &[("ServerReflectionInfo", Anybody)]),
     ("grpc.reflection.v1alpha.ServerReflection", &[("ServerReflectionInfo", Anybody)]),
@@ -172,13 +172,21 @@ const CALLS: [(&str, &[(&str, Right)]); 18] = [
     ),
     (
         "holdfast.internal.v1.Agents",
-        &[("Connect", Node), ("Tunnel", Node), ("Names", Node), ("RenewToken", Node), ("Servers", Node)],
+        &[
+            ("Connect", Node),
+            ("Tunnel", Node),
+            ("Names", Node),
+            ("RenewToken", Node),
+            ("Servers", Node),
+            ("Heartbeat", Node),
+        ],
     ),
     ("holdfast.internal.v1.Joining", &[("JoinServer", Join), ("JoinNode", Join)]),
     (
         "holdfast.internal.v1.Peer",
         &[("Raft", Server), ("Snapshot", Server), ("Propose", Server), ("Tunnel", Server), ("Founding", Server)],
     ),
+    ("holdfast.internal.v1.Relay", &[("Connect", Server), ("Tunnel", Server), ("Heartbeats", Server)]),
 ];
 
 /// The calls that may go on for long. They end when their caller may not make them any more.

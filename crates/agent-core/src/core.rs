@@ -5,7 +5,7 @@
 //! changes. Nothing is started while a pod of a former assignment is still running.
 
 use crate::ledger::Ledger;
-use crate::lookout::Lookout;
+use crate::lookout::LookoutPlan;
 use crate::message::{CloseCause, Config, Failure, Input, LivePod, Output};
 use crate::outbox::Outbox;
 use crate::pod::{NodeFacts, Pod, REMOVE_RETRY_MS};
@@ -29,9 +29,9 @@ pub const SHUTDOWN_REPORT_MS_MAX: u64 = 5_000;
 /// The ledger is saved at most so often only because the control plane has a newer state.
 const SEEN_SAVE_MS: u64 = 300_000;
 
-/// How long a new node waits for its first registration at a server that has answered. It does not know the size of the cluster yet,
-/// and thousands of agents may be ahead of it. If they all gave up and connected again, none would get through.
-const FIRST_REGISTRATION_MS_MAX: u64 = 15_000;
+/// How long an agent waits for its registration at a server that has answered. Thousands of agents may be ahead of it, or the disks
+/// may be slow. If they all gave up and connected again, none would get through. The lookout keeps the lease meanwhile.
+const REGISTRATION_MS_MAX: u64 = 15_000;
 
 /// The control logic of an agent.
 #[derive(Clone, Debug)]
@@ -43,7 +43,8 @@ pub struct AgentCore {
     removals: BTreeMap<VolumeName, Removal>,
     outbox: Outbox,
     session: SessionState,
-    lookout: Lookout,
+    /// `None` while the node has no lease to keep: it is new, or its registration was refused.
+    lookout: Option<LookoutPlan>,
     /// The time between two heartbeats: the configured one, or a longer one that the leader has asked for.
     heartbeat_ms: u64,
     /// The present session does not time out before this time.
@@ -139,7 +140,8 @@ impl AgentCore {
         }
         Self {
             heartbeat_ms: config.heartbeat_ms,
-            lookout: if ledger.incarnation == Incarnation::default() { Lookout::GivenUp } else { Lookout::Restarted },
+            lookout: (ledger.incarnation != Incarnation::default())
+                .then(|| LookoutPlan::expecting(0, config.heartbeat_ms)),
             waits_until_ms: 0,
             config,
             ledger: Arc::new(ledger),
@@ -172,9 +174,7 @@ impl AgentCore {
                 self.session = SessionState::Open;
                 self.waits_until_ms = 0;
             }
-            // A known node has a lease, which would expire while it waits at a server whose disk hangs.
-            Input::ServerAnswered if self.ledger.incarnation != Incarnation::default() => {}
-            Input::ServerAnswered => self.waits_until_ms = now_ms + FIRST_REGISTRATION_MS_MAX,
+            Input::ServerAnswered => self.waits_until_ms = now_ms + REGISTRATION_MS_MAX,
             Input::SessionClosed => self.session = SessionState::Closed,
             Input::Receiving => {
                 if let SessionState::Registering { last_message_at_ms }
@@ -202,10 +202,21 @@ impl AgentCore {
         self.advance(now_ms, &mut out);
         let delays_report = next.and_then(Input::pod).is_some_and(|uid| !self.outbox.has_unsent(uid));
         self.update_session(now_ms, delays_report, &mut out);
-        self.lookout.advance(now_ms, self.heartbeat_ms, &mut out);
         self.end_if_shut_down(now_ms, &mut out);
         self.stepped_at_ms = now_ms;
         out
+    }
+
+    /// The configuration, with the id of the data directory that the ledger has.
+    #[must_use]
+    pub const fn config(&self) -> &Config {
+        &self.config
+    }
+
+    /// The plan for the lookout. The shell passes it on after each step, before it executes the outputs.
+    #[must_use]
+    pub const fn lookout(&self) -> Option<LookoutPlan> {
+        self.lookout
     }
 
     /// When to call [`Self::step`] with [`Input::Tick`] if no other input comes before.
@@ -227,7 +238,6 @@ impl AgentCore {
             .into_iter()
             .chain(removals)
             .chain(session)
-            .chain(self.lookout.next_at_ms())
             .chain(shutdown)
             .filter(|at_ms| self.stepped_at_ms < *at_ms)
             .min()
@@ -243,8 +253,10 @@ impl AgentCore {
         match message {
             ToAgent::Registered { incarnation } => self.on_registered(now_ms, incarnation, out),
             ToAgent::HeartbeatAcked { sent_at_ms, seen, heartbeat_ms } => {
-                self.lookout.end(Lookout::Answered, out);
                 self.set_heartbeat(sent_at_ms, heartbeat_ms);
+                if let Some(plan) = &mut self.lookout {
+                    plan.on_response(now_ms, sent_at_ms, self.heartbeat_ms);
+                }
                 self.on_heartbeat_acked(now_ms, seen, out);
             }
             ToAgent::RollCall => self.on_roll_call(now_ms, out),
@@ -269,7 +281,7 @@ impl AgentCore {
         }
         self.waits_until_ms = 0;
         self.outbox.on_session();
-        self.lookout.end(Lookout::Answered, out);
+        self.lookout.get_or_insert(LookoutPlan::expecting(now_ms, self.heartbeat_ms));
         self.session = SessionState::Registered { last_message_at_ms: now_ms, heartbeat_at_ms: now_ms, assigned: None };
     }
 
@@ -533,8 +545,7 @@ impl AgentCore {
             self.register(now_ms, None, out);
         }
         match self.session {
-            SessionState::Closed => self.lookout.expect_answer(now_ms, self.heartbeat_ms),
-            SessionState::Open => {}
+            SessionState::Closed | SessionState::Open => {}
             SessionState::Registering { last_message_at_ms } => self.close_if_silent(now_ms, last_message_at_ms, out),
             SessionState::Registered { last_message_at_ms, heartbeat_at_ms, assigned } => {
                 if heartbeat_at_ms <= now_ms {
@@ -542,7 +553,6 @@ impl AgentCore {
                     let heartbeat =
                         FromAgent::Heartbeat { sent_at_ms: now_ms, shutdown_within_ms, looks_for_leader: true };
                     out.push(Output::Send(heartbeat));
-                    self.lookout.expect_answer(now_ms, self.heartbeat_ms);
                     let heartbeat_at_ms = now_ms + self.heartbeat_ms.max(1);
                     self.session = SessionState::Registered { last_message_at_ms, heartbeat_at_ms, assigned };
                 }
@@ -633,7 +643,7 @@ impl AgentCore {
     /// Ends a session in which the node cannot be registered.
     fn refuse(&mut self, reason: &str, out: &mut Vec<Output>) {
         self.session = SessionState::Closed;
-        self.lookout.end(Lookout::GivenUp, out);
+        self.lookout = None;
         // Servers send only a sentence.
         let cause = if reason.starts_with(INVALID_NODE_NAME) { CloseCause::InvalidName } else { CloseCause::Refused };
         let reason = format!("registration refused: {reason}");

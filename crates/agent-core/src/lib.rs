@@ -4,6 +4,7 @@
 //! [`AgentCore`] tracks the pods on a node, and decides when to report which changes. A shell executes the outputs in
 //! order, and returns their results as inputs. The time is a parameter.
 
+mod backoff;
 mod check;
 mod container;
 mod core;
@@ -22,12 +23,14 @@ mod sizes;
 mod value_sources;
 
 pub use crate::core::{AgentCore, SHUTDOWN_REPORT_MS_MAX};
+pub use backoff::Backoff;
 pub use container::{
     AFTER_HOOK_MS_MIN, BACK_OFF_MS_FIRST, BACK_OFF_MS_MAX, POST_START_MS_MAX, REASON_POST_START, STEADY_AFTER_MS,
 };
 pub use ledger::{FORMER_BOOTS_MAX, Ledger};
 pub use limits::{EVICTION_GRACE_MS, MEASURE_EVERY_MS, REASON_DEADLINE, REASON_EVICTED, WHOLE_POD};
 pub use local::PLACE_RETRY_MS;
+pub use lookout::{LookoutPlan, NewestTerm};
 pub use message::{
     CloseCause, Config, Exit, FIRST_PROCESS, Failure, HookKind, Input, LiveContainer, LiveContainerState, LivePod,
     Milestones, Output, PodFile, ProbeKind, ProbeResult, PullSecret, VolumeContent,

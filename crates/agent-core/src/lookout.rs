@@ -1,56 +1,62 @@
-//! Decides when an agent asks all servers whether one of them leads: while an answer of its own leader is late. The session stays
-//! open meanwhile, because that leader may only be slow.
+//! The rules of the lookout. While the responses of the leader are late, it sends fallback heartbeats to all servers, and asks each
+//! whether it leads. The core only postpones it, so it also starts while the core waits for the disk.
 
-use crate::message::Output;
-use domain::agent::{answer_ms_max, silence_ms_max};
+use crate::backoff::Backoff;
+use domain::agent::answer_ms_max;
 
-/// The wait for an answer of the leader.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Lookout {
-    /// The agent of a known node has started, and its lease may still run. The wait begins with the first step.
-    Restarted,
-    /// No answer is missing.
-    #[default]
-    Answered,
-    /// An answer should arrive before this time.
-    Waiting { until_ms: u64 },
-    /// The servers are asked until this time. A leader that is elected later waits until the agent has tried them in turn.
-    Asking { until_ms: u64 },
-    /// Nobody is asked before the next answer.
-    GivenUp,
+/// The longest first pause before the lookout connects to a server again.
+const RECONNECT_MS_FIRST: u64 = 250;
+
+/// When the lookout runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LookoutPlan {
+    /// It runs from this time on, until another plan has a later one.
+    pub from_ms: u64,
+    /// The time between two heartbeats.
+    pub heartbeat_ms: u64,
 }
 
-impl Lookout {
-    /// The agent has sent a heartbeat, or has lost its session.
-    pub(crate) fn expect_answer(&mut self, now_ms: u64, heartbeat_ms: u64) {
-        if *self == Self::Answered {
-            *self = Self::Waiting { until_ms: now_ms + answer_ms_max(heartbeat_ms) };
+impl LookoutPlan {
+    /// The plan of an agent that should send a heartbeat at this time.
+    pub(crate) const fn expecting(heartbeat_at_ms: u64, heartbeat_ms: u64) -> Self {
+        Self { from_ms: heartbeat_at_ms + answer_ms_max(heartbeat_ms), heartbeat_ms }
+    }
+
+    /// Handles the response to a heartbeat. A late one does not stop the lookout: beside a slow leader, it would connect to all
+    /// servers anew for each heartbeat.
+    pub(crate) const fn on_response(&mut self, now_ms: u64, sent_at_ms: u64, heartbeat_ms: u64) {
+        self.heartbeat_ms = heartbeat_ms;
+        if now_ms.saturating_sub(sent_at_ms) <= answer_ms_max(heartbeat_ms) {
+            *self = Self::expecting(sent_at_ms + heartbeat_ms, heartbeat_ms);
         }
     }
 
-    /// Stops asking, and goes on with `next`.
-    pub(crate) fn end(&mut self, next: Self, out: &mut Vec<Output>) {
-        if matches!(std::mem::replace(self, next), Self::Asking { .. }) {
-            out.push(Output::LookForLeader { is_on: false });
-        }
+    /// The pauses between the attempts to connect to one server.
+    #[must_use]
+    pub const fn backoff(self) -> Backoff {
+        Backoff::new(RECONNECT_MS_FIRST, 2 * answer_ms_max(self.heartbeat_ms))
     }
+}
 
-    pub(crate) fn advance(&mut self, now_ms: u64, heartbeat_ms: u64, out: &mut Vec<Output>) {
-        match *self {
-            Self::Restarted => *self = Self::Waiting { until_ms: now_ms + answer_ms_max(heartbeat_ms) },
-            Self::Waiting { until_ms } if until_ms <= now_ms => {
-                *self = Self::Asking { until_ms: now_ms + 2 * silence_ms_max(heartbeat_ms) };
-                out.push(Output::LookForLeader { is_on: true });
-            }
-            Self::Asking { until_ms } if until_ms <= now_ms => self.end(Self::GivenUp, out),
-            Self::Answered | Self::Waiting { .. } | Self::Asking { .. } | Self::GivenUp => {}
-        }
+/// The highest term that a server has named. A leader whose disk stalls claims to lead even after it was replaced.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NewestTerm(u64);
+
+impl NewestTerm {
+    /// Notes the term of a server, and returns whether no later one is known. Older versions send 0, and are believed.
+    pub fn accept(&mut self, term: u64) -> bool {
+        self.0 = self.0.max(term);
+        term == 0 || term == self.0
     }
+}
 
-    pub(crate) const fn next_at_ms(self) -> Option<u64> {
-        match self {
-            Self::Waiting { until_ms } | Self::Asking { until_ms } => Some(until_ms),
-            Self::Restarted | Self::Answered | Self::GivenUp => None,
-        }
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leader_is_ignored_after_its_successor_has_answered() {
+        let mut newest = NewestTerm::default();
+        assert_eq!([2, 3, 2, 3, 0, 2].map(|term| newest.accept(term)), [true, true, false, true, true, false]);
     }
 }

@@ -280,9 +280,6 @@ pub enum Output {
     Send(FromAgent),
     /// Close the session, and try the named leader next, or any server if there is none. Has no result.
     CloseSession { leader: Option<u64>, reason: String, cause: CloseCause },
-    /// Begin or end to ask all servers whether they lead, beside the session. Has no result: a leader that is found goes to
-    /// [`LeaderSearch::on_leader_found`](crate::LeaderSearch::on_leader_found).
-    LookForLeader { is_on: bool },
     /// Attach a volume under its fence and with its size, and publish it to a pod. Repeated for an attached volume that
     /// has to grow, has lost its mount, or has other former clients. Answered by [`Input::AttachDone`].
     AttachVolume { uid: Uid, pod: Arc<AssignedPod>, volume: AssignedVolume },

@@ -1,11 +1,12 @@
 //! Chooses the server that an agent tries next, and the pause before it: a named leader, or the servers in turn. Does
 //! not connect itself; the caller reports the results.
 
+use crate::backoff::Backoff;
 use domain::agent::ToAgent;
+use mutants::{Mutant, is_on};
 
-/// The pause after a failed attempt; it doubles with each further failure.
-const BACK_OFF_MS_FIRST: u64 = 100;
-const BACK_OFF_MS_MAX: u64 = 1_000;
+/// The pauses after failed attempts.
+const BACKOFF: Backoff = Backoff::new(100, 1_000);
 /// After this many redirects in a row, the pause is the same as after a failure, because the servers do not agree on a
 /// leader yet.
 const REDIRECTS_MAX: u32 = 2;
@@ -17,7 +18,10 @@ pub struct LeaderSearch {
     tried: Option<u64>,
     named: Option<u64>,
     redirect_count: u32,
-    back_off_ms: u64,
+    backoff: Backoff,
+    /// Whether the present attempt is at a named leader that has sent no message yet.
+    awaits_leader: bool,
+    unreachable_leader: Option<u64>,
     /// Whether the present session is registered.
     is_registered: bool,
     /// Whether there is an attempt or a session, and not the pause after one.
@@ -31,7 +35,9 @@ impl Default for LeaderSearch {
             tried: None,
             named: None,
             redirect_count: 0,
-            back_off_ms: BACK_OFF_MS_FIRST,
+            backoff: BACKOFF,
+            awaits_leader: false,
+            unreachable_leader: None,
             is_registered: false,
             is_trying: false,
         }
@@ -49,15 +55,25 @@ impl LeaderSearch {
         // The server that was tried last may still be unreachable, so it is skipped.
         let chosen = named.or_else(|| in_turn().filter(|server| Some(*server) != self.tried)).or_else(in_turn);
         (self.tried, self.is_trying) = (chosen, true);
+        self.awaits_leader = named.is_some();
         chosen
+    }
+
+    /// The leader that the agent has failed to reach. A follower of that leader is to relay the session.
+    #[must_use]
+    pub fn unreachable_leader(&self) -> Option<u64> {
+        self.unreachable_leader.filter(|_| !is_on(Mutant::RelayNotRequested))
     }
 
     /// Handles a message from the current server.
     pub fn on_message(&mut self, message: &ToAgent) {
+        self.awaits_leader = false;
         match message {
             ToAgent::Redirect { leader } => self.named = *leader,
             ToAgent::Registered { .. } => {
-                (self.back_off_ms, self.redirect_count) = (BACK_OFF_MS_FIRST, 0);
+                self.backoff = BACKOFF;
+                self.redirect_count = 0;
+                self.unreachable_leader = None;
                 self.is_registered = true;
             }
             _ => {}
@@ -79,8 +95,11 @@ impl LeaderSearch {
         is_other
     }
 
-    /// Ends an attempt or a session. Returns the pause before the next attempt.
-    pub fn end(&mut self) -> u64 {
+    /// Ends an attempt or a session. Returns the pause before the next attempt. `random` is any random number.
+    pub fn end(&mut self, random: u64) -> u64 {
+        if std::mem::take(&mut self.awaits_leader) {
+            self.unreachable_leader = self.tried;
+        }
         // The leader of a registered agent names itself to make the agent register again.
         let is_wanted = self.named != self.tried || self.is_registered;
         (self.is_registered, self.is_trying) = (false, false);
@@ -89,9 +108,7 @@ impl LeaderSearch {
             return 0;
         }
         self.redirect_count = 0;
-        let wait_ms = self.back_off_ms;
-        self.back_off_ms = (2 * wait_ms).min(BACK_OFF_MS_MAX);
-        wait_ms
+        self.backoff.pause_ms(random)
     }
 }
 
@@ -105,7 +122,7 @@ mod tests {
     #[test]
     fn servers_are_tried_in_turn_with_growing_pauses() {
         let mut search = LeaderSearch::default();
-        let attempts: Vec<_> = (0..6).map(|_| (search.next(&SERVERS).unwrap(), search.end())).collect();
+        let attempts: Vec<_> = (0..6).map(|_| (search.next(&SERVERS).unwrap(), search.end(0))).collect();
         assert_eq!(attempts, [(2, 100), (3, 200), (1, 400), (2, 800), (3, 1_000), (1, 1_000)]);
         assert_eq!(search.next(&[]), None);
     }
@@ -117,7 +134,7 @@ mod tests {
         let mut waits = Vec::new();
         for leader in [1, 3, 1] {
             search.on_message(&ToAgent::Redirect { leader: Some(leader) });
-            waits.push(search.end());
+            waits.push(search.end(0));
             assert_eq!(search.next(&SERVERS), Some(leader));
         }
         assert_eq!(waits, [0, 0, 100]);
@@ -129,9 +146,9 @@ mod tests {
         let leader = search.next(&SERVERS);
         search.on_message(&ToAgent::Registered { incarnation: Incarnation(1) });
         search.on_message(&ToAgent::Redirect { leader });
-        assert_eq!((search.end(), search.next(&SERVERS)), (0, leader));
+        assert_eq!((search.end(0), search.next(&SERVERS)), (0, leader));
         search.on_message(&ToAgent::Redirect { leader });
-        assert_eq!(search.end(), 100, "a server that refuses the agent and names itself has failed");
+        assert_eq!(search.end(0), 100, "a server that refuses the agent and names itself has failed");
     }
 
     #[test]
@@ -140,18 +157,33 @@ mod tests {
         assert_eq!(search.next(&SERVERS), Some(2));
         assert!(!search.on_leader_found(2));
         assert!(search.on_leader_found(1));
-        assert_eq!((search.end(), search.next(&SERVERS), search.end()), (0, Some(1), 100));
+        assert_eq!((search.end(0), search.next(&SERVERS), search.end(0)), (0, Some(1), 100));
         assert!(search.on_leader_found(1), "the pause ends");
         assert_eq!(search.next(&SERVERS), Some(1));
+    }
+
+    #[test]
+    fn a_relay_is_requested_only_after_a_named_leader_has_failed() {
+        let mut search = LeaderSearch::default();
+        search.next(&SERVERS);
+        search.end(0);
+        search.next(&SERVERS);
+        search.on_message(&ToAgent::Redirect { leader: Some(1) });
+        search.end(0);
+        assert_eq!((search.next(&SERVERS), search.unreachable_leader()), (Some(1), None));
+        search.end(0);
+        assert_eq!((search.next(&SERVERS), search.unreachable_leader()), (Some(2), Some(1)));
+        search.on_message(&ToAgent::Registered { incarnation: Incarnation(1) });
+        assert_eq!(search.unreachable_leader(), None);
     }
 
     #[test]
     fn a_failed_server_is_skipped_and_a_registration_resets_the_pause() {
         let mut search = LeaderSearch::default();
         search.next(&SERVERS);
-        search.end();
+        search.end(0);
         search.on_message(&ToAgent::Registered { incarnation: Incarnation(1) });
-        assert_eq!(search.end(), 100);
+        assert_eq!(search.end(0), 100);
         // Server 3 would be the next in turn, and is the one that was left.
         search.set_leader(3);
         assert_eq!([search.next(&SERVERS), search.next(&SERVERS)], [Some(3), Some(1)]);

@@ -12,8 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_core::CloseCause;
-use agent_core::{AgentCore, Config, Input, Ledger, Output};
+use agent_core::{AgentCore, Config, Input, Ledger, LookoutPlan, Output};
 use agent_ledger::LedgerJournal;
+use api::internal::NodeHeartbeat;
 use container_runtime::errors::with_causes;
 use container_runtime::files;
 use container_runtime::marks::node_mark;
@@ -55,6 +56,8 @@ pub(crate) const INPUTS_MAX: usize = 1_024;
 const REPORT_INPUTS_MAX: usize = 64;
 /// If this many messages are waiting, the session waits for the core.
 const SESSION_EVENTS_MAX: usize = 64;
+/// If this many claims of leaders are waiting for the session, the lookout drops further ones.
+const LEADER_CLAIMS_MAX: usize = 4;
 /// The size of a file in the journal of the ledger.
 const LEDGER_SEGMENT_BYTES: u64 = 256 << 10;
 
@@ -288,12 +291,20 @@ pub(crate) async fn serve(
     let (closings, closing_inbox) = mpsc::unbounded_channel();
     let (events, event_inbox) = mpsc::channel(SESSION_EVENTS_MAX);
     let monitor = session_config.monitor.clone();
-    let ((found, leaders), (is_looking, is_on)) = (mpsc::channel(1), watch::channel(false));
-    let (membership, token_file) = (session_config.membership.clone(), session_config.token_file.clone());
-    let looking = tokio::spawn(Lookout { membership, token_file, found }.run(is_on));
-    let connecting = tokio::spawn(session::run(session_config, Endings { closings: closing_inbox, leaders }, events));
+    let (found, leaders) = mpsc::channel(LEADER_CLAIMS_MAX);
+    let (lookout, plans) = watch::channel(None);
     let started = Instant::now();
-    let node = Node { core, started, ledger_file, pods, session: None, closings, is_looking, monitor, is_over: false };
+    let Config { node, registration, .. } = core.config();
+    let heartbeat = NodeHeartbeat {
+        node: node.to_string(),
+        boot_id: registration.boot_id.to_string(),
+        directory_id: registration.directory_id.to_string(),
+    };
+    let (membership, token_file) = (session_config.membership.clone(), session_config.token_file.clone());
+    let looking = Lookout { membership, token_file, heartbeat, plans, started, found }.spawn();
+    let looking = looking.map_err(|source| AgentError::Machine { source })?;
+    let connecting = tokio::spawn(session::run(session_config, Endings { closings: closing_inbox, leaders }, events));
+    let node = Node { core, started, ledger_file, pods, session: None, closings, lookout, monitor, is_over: false };
     let result = node.serve(inbox, event_inbox, ends).await;
     connecting.abort();
     looking.abort();
@@ -309,8 +320,7 @@ struct Node<R> {
     pods: R,
     session: Option<Session>,
     closings: mpsc::UnboundedSender<Closing>,
-    /// Whether the [`Lookout`] asks the servers.
-    is_looking: watch::Sender<bool>,
+    lookout: watch::Sender<Option<LookoutPlan>>,
     monitor: Monitor,
     /// Whether the core has returned [`Output::End`].
     is_over: bool,
@@ -336,8 +346,9 @@ impl<R: Runtime> Node<R> {
                     is_going_down = true;
                     Input::ShutDown { grace_ms }
                 }
-                Some(input) = inbox.recv() => input,
+                // Busy pods must not starve the session. Their inputs are also taken below.
                 Some(event) = events.recv() => self.on_session(event),
+                Some(input) = inbox.recv() => input,
                 () = tokio::time::sleep_until(next_tick.unwrap_or_else(Instant::now)), if next_tick.is_some() => {
                     Input::Tick
                 }
@@ -380,7 +391,10 @@ impl<R: Runtime> Node<R> {
         }
         let now_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.monitor.before_step(&input);
-        for output in self.core.step_before(now_ms, input, next) {
+        let outputs = self.core.step_before(now_ms, input, next);
+        let plan = self.core.lookout();
+        self.lookout.send_if_modified(|known| std::mem::replace(known, plan) != plan);
+        for output in outputs {
             self.monitor.on_output(&output);
             self.execute(output).await?;
         }
@@ -406,7 +420,6 @@ impl<R: Runtime> Node<R> {
                     session.close(leader, &self.closings);
                 }
             }
-            Output::LookForLeader { is_on } => drop(self.is_looking.send_replace(is_on)),
             Output::AttachVolume { uid, pod, volume } => self.pods.start_action(uid, PodAction::Attach { pod, volume }),
             Output::PlaceVolume { uid, pod, volume, content } => {
                 self.pods.start_action(uid, PodAction::Place { pod, volume, content });

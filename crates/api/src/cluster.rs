@@ -13,7 +13,10 @@ pub const ID_METADATA: &str = "holdfast-cluster-id";
 /// The metadata in which each attempt of a change names a log revision from before the first attempt.
 pub const SENT_AFTER_METADATA: &str = "holdfast-sent-after";
 
-/// Further metadata of such a call. Version 0.1.0 sends none of it, and ignores it.
+/// The maximum size of a message to an agent: an assignment in which every pod has several large config maps.
+pub const SERVER_FRAME_BYTES_MAX: usize = 1 << 30;
+
+/// Further metadata of a call between servers and agents. Version 0.1.0 sends none of it, and ignores it.
 #[derive(Clone, Copy, Debug)]
 pub enum Detail {
     /// The random identity of the caller's cluster.
@@ -22,6 +25,8 @@ pub enum Detail {
     Sender,
     /// The number of the server that the caller wants to reach.
     Receiver,
+    /// The number of a leader that the calling agent cannot reach.
+    UnreachableLeader,
 }
 
 impl Detail {
@@ -30,6 +35,7 @@ impl Detail {
             Self::Identity => "holdfast-identity-bin",
             Self::Sender => "holdfast-sender-bin",
             Self::Receiver => "holdfast-receiver-bin",
+            Self::UnreachableLeader => "holdfast-unreachable-leader-bin",
         }
     }
 

@@ -203,7 +203,7 @@ impl Control {
         if let Some(leader) = &mut self.leader {
             leader.was_dropped = false;
             if self.config.grace_ms < elapsed_ms {
-                leader.leases.restart(now_ms);
+                leader.leases.extend(elapsed_ms);
             }
         }
         for input in inputs {
@@ -255,6 +255,7 @@ impl Control {
                 self.raft_inputs.extend(messages.into_iter().map(input));
             }
             Input::PeerHeartbeats(ages) => self.on_peer_heartbeats(ages),
+            Input::FallbackHeartbeats(heartbeats) => self.on_fallback_heartbeats(heartbeats),
             Input::PeerUnreachable { peer } => {
                 self.peer_answer_at_ms.remove(&peer);
                 self.raft_inputs.push(ReplicaInput::Unreachable(peer));

@@ -1,11 +1,32 @@
 //! The time of each node's last heartbeat, as every server keeps it. The leader passes the heartbeats on, so that its successor
 //! need not start the leases anew. Times travel as ages, because the servers have no common clock.
 
-use domain::id::NodeName;
+use domain::id::{BootId, Name, NodeName};
+use domain::object::Node;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Nodes, each with the milliseconds since its last heartbeat.
 pub type HeartbeatAges = Vec<(NodeName, u64)>;
+
+/// A heartbeat that an agent sends to every server, outside of its session, while the responses of the leader are late.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FallbackHeartbeat {
+    /// The name of the node.
+    pub node: NodeName,
+    /// The boot in which the agent runs.
+    pub boot_id: BootId,
+    /// The id of the agent's data directory.
+    pub directory_id: Name,
+}
+
+impl FallbackHeartbeat {
+    /// Whether it comes from the registered agent of a node. A namesake or a new boot must not keep a dead node ready.
+    #[must_use]
+    pub fn is_of(&self, node: &Node) -> bool {
+        self.boot_id == node.boot_id
+            && (node.directory_id.as_str().is_empty() || self.directory_id == node.directory_id)
+    }
+}
 
 /// The last heartbeats of the agents that look for a new leader by themselves.
 #[derive(Clone, Debug, Default)]

@@ -1,7 +1,7 @@
 //! Every input and output of [`Control`](crate::Control). Plain data, no rules.
 
 use crate::callers::AgentCaller;
-use crate::heartbeats::HeartbeatAges;
+use crate::heartbeats::{FallbackHeartbeat, HeartbeatAges};
 use bytes::Bytes;
 use domain::agent::{FromAgent, ToAgent};
 use domain::id::{Key, Name, Revision};
@@ -158,6 +158,8 @@ pub enum Input {
     },
     /// The content of another server's [`Output::SendHeartbeats`] arrived.
     PeerHeartbeats(HeartbeatAges),
+    /// Agents have sent these to this server or to another one.
+    FallbackHeartbeats(Vec<FallbackHeartbeat>),
     /// Messages to another server were lost.
     PeerUnreachable {
         /// The server.

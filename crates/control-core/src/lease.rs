@@ -60,13 +60,20 @@ pub(crate) struct Leases {
     taken_over_ms: Option<u64>,
     /// The election, or the last arrival of an agent of the former leader. Others may wait behind it.
     arrived_at_ms: u64,
-    /// Silence before this moment does not count, because this server did not run then.
-    resumed_at_ms: u64,
+    /// The longest stall of this server since its election.
+    stall_ms: u64,
     by_node: BTreeMap<NodeName, Lease>,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Lease {
+struct Lease {
+    phase: Phase,
+    /// The longest stall of this server since the last heartbeat of the node.
+    extension_ms: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Phase {
     /// The agent has sent this leader nothing yet.
     Inherited,
     /// Its registration is not decided yet.
@@ -87,38 +94,52 @@ impl Leases {
     /// The leases of a server that is elected now. `led_at_ms` is the time of the last message of a former leader.
     pub(crate) fn new(timing: Timing, now_ms: u64, led_at_ms: Option<u64>) -> Self {
         let taken_over_ms = led_at_ms.filter(|at_ms| now_ms <= at_ms + silence_ms_max(timing.heartbeat_ms));
-        Self { elected_at_ms: now_ms, taken_over_ms, arrived_at_ms: now_ms, resumed_at_ms: 0, by_node: BTreeMap::new() }
+        Self { elected_at_ms: now_ms, taken_over_ms, arrived_at_ms: now_ms, stall_ms: 0, by_node: BTreeMap::new() }
     }
 
     /// Starts a lease for a node that may not have connected to this server yet.
     pub(crate) fn start(&mut self, node: &NodeName) {
-        self.by_node.entry(node.clone()).or_insert(Lease::Inherited);
+        self.by_node.entry(node.clone()).or_insert(Lease { phase: Phase::Inherited, extension_ms: self.stall_ms });
     }
 
     /// Notes that an agent wants to register this node.
     pub(crate) fn note_arrival(&mut self, node: &NodeName, now_ms: u64) {
-        if let Some(lease @ Lease::Inherited) = self.by_node.get_mut(node) {
-            (*lease, self.arrived_at_ms) = (Lease::Arrived, now_ms);
+        if let Some(Lease { phase: phase @ Phase::Inherited, .. }) = self.by_node.get_mut(node) {
+            *phase = Phase::Arrived;
+            self.arrived_at_ms = now_ms;
         }
     }
 
     /// Renews a node's lease.
     pub(crate) fn renew(&mut self, node: &NodeName, timing: Timing, now_ms: u64) {
         self.note_arrival(node, now_ms);
-        self.by_node.insert(node.clone(), Lease::Renewed { at_ms: now_ms, silence_max_ms: timing.silence_max_ms });
+        let phase = Phase::Renewed { at_ms: now_ms, silence_max_ms: timing.silence_max_ms };
+        self.by_node.insert(node.clone(), Lease { phase, extension_ms: 0 });
     }
 
-    /// Starts every lease anew. This server was suspended, so it cannot know which nodes sent nothing meanwhile.
-    pub(crate) fn restart(&mut self, now_ms: u64) {
-        self.resumed_at_ms = now_ms;
+    /// Ends the extension of a lease, because the node has sent a fallback heartbeat.
+    pub(crate) fn note_fallback(&mut self, node: &NodeName) {
+        if let Some(lease) = self.by_node.get_mut(node) {
+            lease.extension_ms = 0;
+        }
+    }
+
+    /// Extends the leases after a stall of this server: if its whole process was suspended, heartbeats still wait in its sockets.
+    /// Stalls do not add up, or a dead node would keep its lease for as long as the disk is slow.
+    pub(crate) fn extend(&mut self, stall_ms: u64) {
+        self.stall_ms = self.stall_ms.max(stall_ms);
+        for Lease { extension_ms, .. } in self.by_node.values_mut() {
+            *extension_ms =
+                if is_on(Mutant::SlowStepsAddUp) { *extension_ms + stall_ms } else { stall_ms.max(*extension_ms) };
+        }
     }
 
     /// The nodes whose lease has expired. Each is returned once, until its next heartbeat.
     pub(crate) fn take_expired(&mut self, timing: Timing, heartbeats: &Heartbeats, now_ms: u64) -> Vec<ExpiredLease> {
         let mut expired = Vec::new();
         for (node, lease) in &self.by_node {
-            let (since_ms, end_ms) = self.span(node, *lease, timing, heartbeats);
-            if end_ms <= now_ms || is_on(Mutant::ImpatientLeader) {
+            let (since_ms, end_ms) = self.span(lease.phase, timing, heartbeats.last_of(node));
+            if end_ms + lease.extension_ms <= now_ms || is_on(Mutant::ImpatientLeader) {
                 expired.push(ExpiredLease { node: node.clone(), silent_ms: now_ms.saturating_sub(since_ms) });
             }
         }
@@ -128,26 +149,23 @@ impl Leases {
         expired
     }
 
-    /// Since when a node is silent, and when its lease ends.
-    fn span(&self, node: &NodeName, lease: Lease, timing: Timing, heartbeats: &Heartbeats) -> (u64, u64) {
-        let end_after = |at_ms: u64| at_ms.max(self.resumed_at_ms) + timing.silence_max_ms;
+    /// Since when a node is silent, and when its lease ends. `heard_at_ms` is its last heartbeat at any server.
+    fn span(&self, phase: Phase, timing: Timing, heard_at_ms: Option<u64>) -> (u64, u64) {
+        let end_after = |at_ms: u64| at_ms + timing.silence_max_ms;
         let latest_ms = end_after(self.elected_at_ms + timing.search_ms());
-        match lease {
-            Lease::Renewed { at_ms, silence_max_ms } => {
-                (at_ms, end_after(at_ms) + silence_max_ms.saturating_sub(timing.silence_max_ms))
+        // The former leader would have ended the lease after an older heartbeat, so a newer one was not passed on.
+        let is_last = |at_ms| self.taken_over_ms.is_some_and(|led_at_ms| led_at_ms < at_ms + 2 * timing.silence_max_ms);
+        match (phase, heard_at_ms) {
+            (Phase::Renewed { at_ms, silence_max_ms }, _) => {
+                let since_ms = at_ms.max(heard_at_ms.unwrap_or(0));
+                (since_ms, since_ms + silence_max_ms.max(timing.silence_max_ms))
             }
-            Lease::Arrived => (self.elected_at_ms, latest_ms),
-            Lease::Inherited => {
-                // The former leader would have ended the lease after an older heartbeat, so a newer one was not passed on.
-                let is_last = |at_ms: &u64| {
-                    self.taken_over_ms.is_some_and(|led_at_ms| led_at_ms < at_ms + 2 * timing.silence_max_ms)
-                };
-                match heartbeats.last_of(node).filter(is_last) {
-                    Some(at_ms) => {
-                        (at_ms, end_after(at_ms).max(self.arrived_at_ms + timing.arrival_ms()).min(latest_ms))
-                    }
-                    None => (self.elected_at_ms, latest_ms),
-                }
+            (Phase::Inherited, Some(at_ms)) if is_last(at_ms) => {
+                (at_ms, end_after(at_ms).max(latest_ms.min(self.arrived_at_ms + timing.arrival_ms())))
+            }
+            (Phase::Inherited | Phase::Arrived, _) => {
+                let since_ms = self.elected_at_ms.max(heard_at_ms.unwrap_or(0));
+                (since_ms, end_after(since_ms).max(latest_ms))
             }
         }
     }
@@ -177,11 +195,29 @@ mod tests {
     }
 
     #[test]
-    fn leases_restart_after_the_server_was_suspended() {
+    fn only_the_longest_stall_extends_a_lease() {
         let mut leases = Leases::new(USUAL, 0, None);
-        leases.renew(&"n1".into(), USUAL, 10);
-        leases.restart(5_000);
-        assert_eq!(end(&mut leases, USUAL, &Heartbeats::default()), (7_500, 7_490));
+        leases.extend(9_000);
+        leases.renew(&"n1".into(), USUAL, 10_000);
+        for stall_ms in [600, 1_000, 600, 1_000] {
+            leases.extend(stall_ms);
+        }
+        assert_eq!(end(&mut leases, USUAL, &Heartbeats::default()), (13_500, 3_500));
+    }
+
+    #[test]
+    fn a_fallback_heartbeat_renews_a_lease_in_every_phase() {
+        let node = NodeName::new("n1");
+        let mut heartbeats = Heartbeats::default();
+        heartbeats.learn(node.clone(), 0, 20_000);
+        for phase in [Phase::Inherited, Phase::Arrived, Phase::Renewed { at_ms: 0, silence_max_ms: 2_500 }] {
+            for led_at_ms in [None, Some(0)] {
+                let mut leases = Leases::new(USUAL, 0, led_at_ms);
+                leases.by_node.insert(node.clone(), Lease { phase, extension_ms: 5_000 });
+                leases.note_fallback(&node);
+                assert_eq!(end(&mut leases, USUAL, &heartbeats), (22_500, 2_500), "{phase:?}");
+            }
+        }
     }
 
     #[test]

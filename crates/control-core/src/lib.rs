@@ -22,7 +22,7 @@ pub mod watch;
 
 pub use callers::{AgentCaller, SenderRefused, check_sender};
 pub use control::{Control, Status};
-pub use heartbeats::HeartbeatAges;
+pub use heartbeats::{FallbackHeartbeat, HeartbeatAges};
 pub use io::{CallError, Config, Input, Output, RecoverError, Recovered, Reply, SnapshotBytes, TICK_MS};
 pub use leader::{CALLS_MAX, IN_FLIGHT_MAX};
 pub use level::known_to_all;

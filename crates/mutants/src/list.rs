@@ -88,6 +88,12 @@ mutants! {
     HoldNotNoted = "hold-not-noted",
     /// A leader calls nodes unreachable without waiting for their leases to end.
     ImpatientLeader = "impatient-leader",
+    /// Only the heartbeats in a session with the leader renew a lease.
+    FallbackHeartbeatsIgnored = "fallback-heartbeats-ignored",
+    /// An agent that cannot reach the leader asks no follower to relay its session.
+    RelayNotRequested = "relay-not-requested",
+    /// Each slow step of the leader extends the leases further.
+    SlowStepsAddUp = "slow-steps-add-up",
     /// The event level is raised although a server that is down has not said which one it knows.
     SilentServerIgnored = "silent-server-ignored",
     /// A server sends messages with the number of another one.

@@ -32,6 +32,7 @@ use crate::{ServerConfig, ServerError, agents};
 use api::internal::agents_server::AgentsServer;
 use api::internal::joining_server::JoiningServer;
 use api::internal::peer_server::PeerServer;
+use api::internal::relay_server::RelayServer;
 use domain::{AppliedBatch, Names};
 use futures_util::future::LocalBoxFuture;
 use monitoring::listen;
@@ -169,14 +170,16 @@ async fn answer(
         core_runtime.clone(),
     ))
     .max_decoding_message_size(peers::MESSAGE_BYTES_MAX);
-    let agents = AgentsServer::new(AgentService::new(addresses, core.clone(), guard.clone(), tunnels.clone(), names))
-        .max_decoding_message_size(agents::MESSAGE_BYTES_MAX);
+    let agents = AgentService::new(&channels, core.clone(), guard.clone(), tunnels.clone(), names);
+    let relay = RelayServer::new(agents.clone()).max_decoding_message_size(agents::MESSAGE_BYTES_MAX);
+    let agents = AgentsServer::new(agents).max_decoding_message_size(agents::MESSAGE_BYTES_MAX);
     let monitor = Monitor::new(config, core.clone(), channels.clone());
     let api = Api::new(Arc::clone(config), forward.clone(), channels, tunnels);
     let kube = Kube::new(api.registry().clone(), guard.clone(), api.tunnels().clone());
     let handing_out = api.registry().clone().run();
     let joining = JoiningServer::new(JoiningService::new(api.clone(), guard.clone()));
-    let routes = Routes::new(health_service).add_service(peer).add_service(agents).add_service(joining);
+    let routes =
+        Routes::new(health_service).add_service(peer).add_service(agents).add_service(relay).add_service(joining);
     let reflection = "the descriptors that this program was built from";
     let routes = grpc::add_all(routes, &api, guard)
         .add_service(reflection_builder().build_v1().expect(reflection))

@@ -72,6 +72,10 @@ pub enum Stream {
     Writers,
     /// The delays of a CSI driver and its sidecars.
     Csi,
+    /// The pauses of agents between their attempts.
+    Jitter,
+    /// Stalls of disks, and cuts between nodes and some of the servers.
+    PartialFailures,
 }
 
 /// One stream.

@@ -98,6 +98,18 @@ pub fn quiet(seed: u64) -> Scenario {
     focus.done()
 }
 
+/// Disks stall and nodes reach only one server, while pods come and go.
+#[must_use]
+pub fn partial_failures(seed: u64) -> Scenario {
+    let servers = if seed.is_multiple_of(5) { 5 } else { 3 };
+    let mut focus = Focus::new(Setup { servers, clients: 5, faults_ms: 120_000, ..Setup::plain(seed) }, Stream::Quiet);
+    focus.steps.extend(generate::partial_failures::steps(seed, &focus.setup));
+    for at_ms in (10_000..focus.setup.faults_ms).step_by(4_000) {
+        focus.stir(at_ms);
+    }
+    focus.done()
+}
+
 /// All servers lose their power before they have a snapshot, and some start again with wrong options.
 #[must_use]
 pub fn wrong_options(seed: u64) -> Scenario {

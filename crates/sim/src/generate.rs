@@ -6,6 +6,7 @@ pub(crate) mod jobs;
 pub(crate) mod late;
 pub(crate) mod objects;
 pub(crate) mod options;
+pub(crate) mod partial_failures;
 pub(crate) mod strangers;
 pub(crate) mod tokens;
 pub(crate) mod writers;
@@ -83,6 +84,7 @@ pub fn scenario(seed: u64) -> Scenario {
 fn on_directories(seed: u64) -> Scenario {
     // Three of eight seeds look at one thing alone.
     match seed % 8 {
+        4 if seed % 32 == 28 => focus::partial_failures(seed),
         4 => focus::pauses(seed),
         5 => focus::crashes(seed),
         7 => focus::assertions(seed),
@@ -99,6 +101,9 @@ fn unfocused(seed: u64) -> Scenario {
     steps.extend(probe_failures(seed, &setup));
     steps.extend(strangers::strangers(seed, &setup));
     steps.extend(options::wrong_options(seed, &setup));
+    if seed % 16 == 10 {
+        steps.extend(partial_failures::steps(seed, &setup));
+    }
     if late::has_late_changes(seed) {
         steps.extend(late::late_changes(seed, &setup));
     }

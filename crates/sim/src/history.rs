@@ -371,6 +371,13 @@ pub enum What {
         /// The node.
         node: NodeName,
     },
+    /// It has changed whether the control plane can hear a node.
+    Reaches {
+        /// The node.
+        node: NodeName,
+        /// The truth from now on.
+        reach: Reach,
+    },
     /// A disk lost everything that was on it.
     DiskLost {
         /// Whose: `s1`, `n2`.
@@ -413,4 +420,19 @@ pub enum Response {
     State(Arc<State>),
     /// It gave up: the change may have been made, or may be made yet.
     Unknown,
+}
+
+/// Whether the control plane can hear a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Reach {
+    /// Its registered agent runs, and has good links to these servers of a working majority.
+    Servers(Vec<u64>),
+    /// It can send nothing, while the leader of this term has a working majority.
+    Silent {
+        /// The term.
+        term: u64,
+    },
+    /// Neither is certain.
+    #[default]
+    Uncertain,
 }

@@ -52,6 +52,9 @@ pub fn prove(mutant: Mutant, seeds: impl IntoIterator<Item = u64>) -> Proof {
 fn judge(mutant: Mutant, seed: u64) -> Ended {
     match mutant {
         Mutant::NoLeaderCheck => judged_quiet(&focus::returns(seed), SteadyLeader::beside_one_server()).ended,
+        Mutant::FallbackHeartbeatsIgnored | Mutant::RelayNotRequested | Mutant::SlowStepsAddUp => {
+            judged(&focus::partial_failures(seed), |_| {}).ended
+        }
         Mutant::PauseIgnored => judged(&focus::rollouts(seed), |_| {}).ended,
         Mutant::SecondAgentAccepted | Mutant::UnknownBootNamed => judged(&focus::namesakes(seed), |_| {}).ended,
         Mutant::EmptyMajorityBegins => judged(&focus::unmounts(seed), |_| {}).ended,

@@ -155,6 +155,7 @@ impl Scene {
             | What::ShutDown { .. }
             | What::Shown { .. }
             | What::Led { .. }
+            | What::Reaches { .. }
             | What::Assigned { .. }
             | What::ReportAccepted { .. }
             | What::Killed { .. }

@@ -1,6 +1,6 @@
 //! Facts and actions as lines that people read. Owns wording, nothing else.
 
-use crate::history::{Fact, Question, Response, What};
+use crate::history::{Fact, Question, Reach, Response, What};
 use crate::scenario::Action;
 use domain::Batch;
 use std::fmt::Write as _;
@@ -68,6 +68,11 @@ fn words(what: &What) -> Option<String> {
         What::ShutDown { node, grace_ms } => format!("{node} is to go down, its pods within {grace_ms} ms"),
         What::CutOff { node } => format!("{node} is cut off"),
         What::Reconnected { node } => format!("{node} is connected again"),
+        What::Reaches { node, reach } => match reach {
+            Reach::Servers(servers) => format!("{node} reaches a working majority by the servers {servers:?}"),
+            Reach::Silent { term } => format!("{node} is silent beside the working majority of term {term}"),
+            Reach::Uncertain => format!("{node} may not reach a working majority"),
+        },
         What::DiskLost { owner } => format!("the disk of {owner} is lost"),
         What::WentBack { state } => format!("the servers go on from older data, at revision {}", state.revision),
         What::Calm => "nothing is broken any more".to_owned(),

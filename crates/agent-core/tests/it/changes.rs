@@ -204,7 +204,6 @@ impl World {
             | Output::Send(_)
             | Output::SaveLedger(_)
             | Output::SaveMilestones { .. }
-            | Output::LookForLeader { .. }
             | Output::ForceUnmount { .. }
             | Output::End => return,
             Output::CloseSession { .. } => return self.pending.push(Input::SessionClosed),

@@ -135,7 +135,7 @@ impl Agent {
         agent
     }
 
-    /// Ends the session, and waits until the agent has stopped asking for a leader.
+    /// Ends the session, and lets some time pass.
     fn lose_servers(&mut self) {
         assert_eq!([self.step(Input::SessionClosed), self.after(500), self.after(6_000)], [[], [], []]);
     }
@@ -147,7 +147,7 @@ impl Agent {
     }
 
     /// The outputs, without the records of milestones, which are no part of a conversation, and without the memory in
-    /// registrations and the search for a leader, which have their own tests.
+    /// registrations, which has its own tests.
     fn step(&mut self, input: Input) -> Vec<Output> {
         let mut out = self.core.step(self.now_ms, input);
         for output in &mut out {
@@ -155,9 +155,7 @@ impl Agent {
                 registration.memory = None;
             }
         }
-        out.into_iter()
-            .filter(|output| !matches!(output, Output::SaveMilestones { .. } | Output::LookForLeader { .. }))
-            .collect()
+        out.into_iter().filter(|output| !matches!(output, Output::SaveMilestones { .. })).collect()
     }
 
     fn hear(&mut self, message: ToAgent) -> Vec<Output> {
@@ -717,43 +715,36 @@ fn reports_are_sent_again_until_they_are_acknowledged() {
 }
 
 #[test]
-fn the_other_servers_are_asked_while_an_answer_is_late() {
-    let looks = |agent: &mut Agent, now_ms, input| {
-        agent.core.step(now_ms, input).into_iter().find_map(|output| match output {
-            Output::LookForLeader { is_on } => Some(is_on),
-            _ => None,
-        })
+fn only_a_timely_response_postpones_the_lookout() {
+    let response = |sent_at_ms| {
+        Input::FromServer(ToAgent::HeartbeatAcked { sent_at_ms, seen: Default::default(), heartbeat_ms: 0 })
     };
-    let answer =
-        || Input::FromServer(ToAgent::HeartbeatAcked { sent_at_ms: 1_000, seen: Default::default(), heartbeat_ms: 0 });
     let mut agent = Agent::registered();
-    assert_eq!(agent.core.next_tick_at_ms(), Some(1_500));
     let table = [
-        (1_499, Input::Tick, None),
-        (1_500, Input::Tick, Some(true)),
-        (1_600, answer(), Some(false)),
-        (1_700, Input::SessionClosed, None),
-        (2_200, Input::Tick, Some(true)),
-        (8_200, Input::Tick, Some(false)),
-        (20_000, Input::SessionClosed, None),
-        (21_000, Input::Tick, None),
+        (1_200, response(1_000), 2_500),
+        (2_000, Input::Tick, 2_500),
+        (2_600, response(2_000), 2_500),
+        (3_500, response(3_000), 4_500),
+        (3_600, Input::SessionClosed, 4_500),
+        (60_000, Input::Tick, 4_500),
     ];
-    for (now_ms, input, expected) in table {
-        assert_eq!(looks(&mut agent, now_ms, input), expected, "at {now_ms} ms");
+    for (now_ms, input, from_ms) in table {
+        agent.now_ms = now_ms;
+        agent.step(input);
+        assert_eq!(agent.core.lookout().map(|plan| plan.from_ms), Some(from_ms), "at {now_ms} ms");
     }
 }
 
 #[test]
-fn a_restarted_agent_asks_the_other_servers_if_the_first_one_is_silent() {
-    let asking = Output::LookForLeader { is_on: true };
-    for first in [Input::Tick, Input::SessionOpened] {
-        for (ledger, has_lease) in [(ledger("b1", 0, &[]), true), (Ledger::default(), false)] {
-            let mut core = Agent::new("b1", ledger, Vec::new()).core;
-            assert!(!core.step(1_000, first.clone()).contains(&asking));
-            assert_eq!(core.next_tick_at_ms() == Some(1_500), has_lease);
-            assert_eq!(core.step(1_500, Input::Tick).contains(&asking), has_lease);
-        }
-    }
+fn the_lookout_runs_only_for_a_node_that_may_have_a_lease() {
+    let from_ms = |agent: &Agent| agent.core.lookout().map(|plan| plan.from_ms);
+    assert_eq!(from_ms(&Agent::new("b1", ledger("b1", 0, &[]), Vec::new())), Some(500));
+    let mut agent = Agent::new("b1", Ledger::default(), Vec::new());
+    assert_eq!(from_ms(&agent), None);
+    agent.register();
+    assert_eq!(from_ms(&agent), Some(1_500));
+    agent.hear(ToAgent::Refused { reason: "the name is in use".to_owned() });
+    assert_eq!(from_ms(&agent), None);
 }
 
 #[test]
@@ -780,7 +771,7 @@ fn a_silent_server_is_left() {
 }
 
 #[test]
-fn only_the_first_registration_waits_long_and_only_for_a_server_that_has_answered() {
+fn a_registration_waits_long_only_for_a_server_that_has_answered() {
     let wait_ms = |agent: &mut Agent, has_answered| {
         agent.step(Input::SessionOpened);
         if has_answered {
@@ -796,7 +787,7 @@ fn only_the_first_registration_waits_long_and_only_for_a_server_that_has_answere
     agent.step(Input::SessionClosed);
     assert_eq!(wait_ms(&mut agent, false), Some(3_000));
     let mut restarted = Agent::new("b1", Ledger { incarnation: Incarnation(1), ..ledger("b1", 0, &[]) }, Vec::new());
-    assert_eq!(wait_ms(&mut restarted, true), Some(3_000));
+    assert_eq!(wait_ms(&mut restarted, true), Some(15_000));
 }
 
 #[test]
@@ -805,7 +796,8 @@ fn an_interval_that_comes_before_the_registration_counts_for_the_first_heartbeat
     agent.step(Input::SessionOpened);
     agent.hear(ToAgent::HeartbeatAcked { sent_at_ms: 0, seen: Default::default(), heartbeat_ms: 10_000 });
     assert_eq!(agent.hear(ToAgent::Registered { incarnation: Incarnation(1) }), [heartbeat(1_000)]);
-    assert_eq!(agent.core.next_tick_at_ms(), Some(6_000), "the other servers are asked after half an interval");
+    assert_eq!(agent.core.next_tick_at_ms(), Some(11_000));
+    assert_eq!(agent.core.lookout().map(|plan| plan.heartbeat_ms), Some(10_000));
 }
 
 #[test]

@@ -82,12 +82,8 @@ impl Agent {
                 self.status = report.status.clone();
             }
         }
-        let is_record = |output: &Output| {
-            matches!(
-                output,
-                Output::Send(_) | Output::SaveLedger(_) | Output::SaveMilestones { .. } | Output::LookForLeader { .. }
-            )
-        };
+        let is_record =
+            |output: &Output| matches!(output, Output::Send(_) | Output::SaveLedger(_) | Output::SaveMilestones { .. });
         out.into_iter().filter(|output| !is_record(output)).collect()
     }
 

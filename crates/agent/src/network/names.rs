@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use access::Channel;
+use agent_core::Backoff;
 use api::internal::NamesRequest;
 use api::internal::agents_client::AgentsClient;
 use domain::Names;
@@ -11,8 +12,8 @@ use domain::names::NamesUpdate;
 use tokio::sync::watch;
 use tonic::Status;
 
-/// The pause before names are requested again from a server that does not send them.
-const PAUSE: Duration = Duration::from_secs(1);
+/// The pauses before names are requested again from a server that does not send them.
+const BACKOFF: Backoff = Backoff::new(1_000, 4_000);
 /// The maximum size of a message: it has room for a service with a hundred thousand pods, as version 0.1.0 sends it.
 const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
 
@@ -43,13 +44,14 @@ impl NamesReceiver {
     pub(crate) async fn listen(&self, channel: Channel) {
         // This is reset when the call or the session ends.
         let _told = Told(&self.is_told);
+        let mut backoff = BACKOFF;
         loop {
             match self.receive(channel.clone()).await {
                 Ok(()) => tracing::debug!("names: the server tells no more"),
                 Err(status) => tracing::debug!(%status, "names: the server does not tell"),
             }
             self.is_told.send_replace(false);
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(Duration::from_millis(backoff.pause_ms(fastrand::u64(..)))).await;
         }
     }
 

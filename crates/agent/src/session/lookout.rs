@@ -1,92 +1,172 @@
-//! Asks all servers whether they lead, while the core wants that. A leader that is cut off or stands still does not close its
-//! sessions, and its successor ends the lease of an agent that waits for it.
+//! Sends fallback heartbeats to all servers, and asks each whether it leads, while the responses of the leader are late. It has its
+//! own thread and its own connections, so it waits for no disk, no pod and no long message.
 
+use std::collections::BTreeMap;
+use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
+use access::Channel;
+use agent_core::{LookoutPlan, NewestTerm};
 use api::internal::agents_client::AgentsClient;
+use api::internal::{NodeHeartbeat, ServersFrame};
+use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
+use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::Instant;
 use tonic::{Code, Status};
 
 use crate::session::connector;
 use crate::session::membership::Membership;
 
-/// The pause before a server is asked again that does not answer.
-const PAUSE: Duration = Duration::from_millis(250);
+/// All simulated nodes of a process share the thread.
+static RUNTIME: LazyLock<io::Result<Runtime>> =
+    LazyLock::new(|| Builder::new_multi_thread().worker_threads(1).thread_name("lookout").enable_all().build());
 
-/// The way to the servers, and the receiver of the number of each one that says that it leads.
+/// The lookout of one node.
 #[derive(Clone, Debug)]
 pub(crate) struct Lookout {
     pub(crate) membership: Membership,
     pub(crate) token_file: Option<PathBuf>,
+    pub(crate) heartbeat: NodeHeartbeat,
+    pub(crate) plans: watch::Receiver<Option<LookoutPlan>>,
+    /// The time 0 of the plans.
+    pub(crate) started: Instant,
+    /// Receives the number of each server that says that it leads.
     pub(crate) found: mpsc::Sender<u64>,
 }
 
-/// The highest term in which a server has said that it leads. A leader whose disk stalls says so even after it was replaced.
-#[derive(Clone, Debug, Default)]
-struct NewestTerm(Arc<AtomicU64>);
+impl Lookout {
+    /// Runs it until the sender of the plans is dropped.
+    pub(crate) fn spawn(self) -> io::Result<JoinHandle<()>> {
+        let runtime = RUNTIME.as_ref().map_err(|error| io::Error::new(error.kind(), error))?;
+        Ok(runtime.spawn(self.run()))
+    }
 
-impl NewestTerm {
-    /// Notes the term of a leader, and returns whether no later one is known. Older versions send 0, and are believed.
-    fn accept(&self, term: u64) -> bool {
-        term == 0 || self.0.fetch_max(term, Ordering::Relaxed) <= term
+    async fn run(mut self) {
+        let mut round = None;
+        loop {
+            let plan = *self.plans.borrow_and_update();
+            let start = plan.map(|plan| self.started + Duration::from_millis(plan.from_ms));
+            let now = Instant::now();
+            let wake_at = match plan.zip(start) {
+                Some((plan, start)) if start <= now => {
+                    round.get_or_insert_with(Round::default).follow_servers(&self, plan);
+                    Some(now + Duration::from_millis(plan.heartbeat_ms))
+                }
+                _ => {
+                    round = None;
+                    start
+                }
+            };
+            tokio::select! {
+                changed = self.plans.changed() => if changed.is_err() { return },
+                () = tokio::time::sleep_until(wake_at.unwrap_or(now)), if wake_at.is_some() => {}
+            }
+        }
     }
 }
 
-impl Lookout {
-    /// Runs until the sender of `is_on` is dropped.
-    pub(crate) async fn run(self, mut is_on: watch::Receiver<bool>) {
-        while is_on.wait_for(|is_on| *is_on).await.is_ok() {
-            tracing::debug!("the leader does not answer: asking all servers");
-            let (servers, newest) = (self.membership.servers().into_iter(), NewestTerm::default());
-            let _asking: JoinSet<()> =
-                servers.map(|(id, address)| self.clone().keep_asking(id, address, newest.clone())).collect();
-            if is_on.changed().await.is_err() {
-                return;
-            }
+/// The calls to all servers, from a late response until a timely one.
+#[derive(Debug, Default)]
+struct Round {
+    /// One task for each number and address.
+    tasks: BTreeMap<(u64, String), JoinSet<()>>,
+    newest: Arc<Mutex<NewestTerm>>,
+}
+
+impl Round {
+    fn follow_servers(&mut self, lookout: &Lookout, plan: LookoutPlan) {
+        let servers = lookout.membership.servers();
+        self.tasks.retain(|(id, address), _| servers.get(id) == Some(address));
+        for (id, address) in servers {
+            self.tasks.entry((id, address.clone())).or_insert_with(|| {
+                let contact = Contact { lookout: lookout.clone(), id, address, newest: Arc::clone(&self.newest) };
+                JoinSet::from_iter([contact.keep(plan)])
+            });
         }
     }
+}
 
-    async fn keep_asking(self, id: u64, address: String, newest: NewestTerm) {
+/// The calls to one server.
+#[derive(Debug)]
+struct Contact {
+    lookout: Lookout,
+    id: u64,
+    address: String,
+    newest: Arc<Mutex<NewestTerm>>,
+}
+
+impl Contact {
+    async fn keep(self, plan: LookoutPlan) {
+        let mut backoff = plan.backoff();
         loop {
-            match self.ask(id, &address, &newest).await {
-                // Version 0.1.0 does not know the call. As a leader, it waits until the agent has tried the servers in turn.
-                Err(status) if status.code() == Code::Unimplemented => return,
-                Err(status) => tracing::debug!(server = address, %status, "asking whether a server leads"),
-                Ok(()) => {}
+            let (last, frames) = watch::channel(None);
+            if let Err(status) = self.call(&last).await {
+                tracing::debug!(server = self.address, %status, "the lookout cannot call a server");
             }
-            tokio::time::sleep(PAUSE).await;
+            if frames.borrow().is_some() {
+                backoff = plan.backoff();
+            }
+            tokio::time::sleep(Duration::from_millis(backoff.pause_ms(fastrand::u64(..)))).await;
         }
     }
 
-    async fn ask(&self, id: u64, address: &str, newest: &NewestTerm) -> Result<(), Status> {
+    /// Uses one connection until it fails. `last` gets each frame of the server.
+    async fn call(&self, last: &watch::Sender<Option<ServersFrame>>) -> Result<(), Status> {
         let unavailable = |error: tonic::transport::Error| Status::unavailable(error.to_string());
-        let channel = connector(address, self.token_file.as_deref())
-            .map_err(unavailable)?
-            .connect()
-            .await
-            .map_err(unavailable)?;
-        let mut frames = AgentsClient::new(channel).servers(self.membership.servers_request()).await?.into_inner();
-        while let Some(frame) = frames.message().await? {
-            self.membership.check(&frame.identity, address)?;
-            if frame.is_leader && newest.accept(frame.term) && self.found.send(id).await.is_err() {
-                break;
+        let connector = connector(&self.address, self.lookout.token_file.as_deref()).map_err(unavailable)?;
+        let client = AgentsClient::new(connector.connect().await.map_err(unavailable)?);
+        tokio::select! {
+            biased;
+            result = self.send_heartbeats(client.clone(), last.subscribe()) => result,
+            result = self.follow_role(client, last) => result,
+        }
+    }
+
+    async fn send_heartbeats(
+        &self,
+        mut client: AgentsClient<Channel>,
+        last: watch::Receiver<Option<ServersFrame>>,
+    ) -> Result<(), Status> {
+        loop {
+            let Some(plan) = *self.lookout.plans.borrow() else { return Ok(()) };
+            let next_at = Instant::now() + Duration::from_millis(plan.heartbeat_ms);
+            // Servers of earlier releases count only the heartbeats in a session.
+            if let Err(status) = client.heartbeat(self.lookout.membership.call(self.lookout.heartbeat.clone())).await
+                && status.code() != Code::Unimplemented
+            {
+                return Err(status);
             }
+            // The session may have gone to a stalled server since. Only one address of a leader repeats its claim, or the session
+            // would move between them.
+            if let Some(frame) = last.borrow().as_ref().filter(|frame| frame.id == self.id) {
+                self.announce(frame);
+            }
+            tokio::time::sleep_until(next_at).await;
+        }
+    }
+
+    async fn follow_role(
+        &self,
+        mut client: AgentsClient<Channel>,
+        last: &watch::Sender<Option<ServersFrame>>,
+    ) -> Result<(), Status> {
+        let mut frames = client.servers(self.lookout.membership.servers_request()).await?.into_inner();
+        while let Some(frame) = frames.message().await? {
+            self.lookout.membership.check(&frame.identity, &self.address)?;
+            self.announce(&frame);
+            last.send_replace(Some(frame));
         }
         Ok(())
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_leader_is_ignored_after_its_successor_has_answered() {
-        let newest = NewestTerm::default();
-        assert_eq!([2, 3, 2, 3, 0, 2].map(|term| newest.accept(term)), [true, true, false, true, true, false]);
+    fn announce(&self, frame: &ServersFrame) {
+        let is_current = self.newest.lock().unwrap_or_else(PoisonError::into_inner).accept(frame.term);
+        if is_current && frame.is_leader {
+            // If the session is busy, the claim is repeated after the next heartbeat.
+            let _ = self.lookout.found.try_send(self.id);
+        }
     }
 }

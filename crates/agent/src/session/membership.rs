@@ -1,7 +1,6 @@
 //! The cluster and the node to which the directory of an agent belongs, and the servers of that cluster. They are saved at the
 //! first registration, before any pod starts. From then on the agent obeys no other cluster, whose assignment would end its pods.
 
-use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -163,7 +162,17 @@ impl Membership {
 
     /// Saves the cluster of the present server, which has registered the agent.
     pub(crate) fn note_registration(&self) {
-        self.lock().note_registration();
+        let (path, now) = {
+            let mut known = self.lock();
+            let now = known.note_registration();
+            (known.path.clone().filter(|_| now != known.saved), now)
+        };
+        // The lookout needs the lock, and must not wait for the disk.
+        match path.map_or(Ok(()), |path| files::write_json(&path, &now)) {
+            Ok(()) => self.lock().saved = now,
+            // Pods go on without the file, and the next registration tries again.
+            Err(error) => tracing::error!(%error, "the agent cannot save the identity and the servers of its cluster"),
+        }
     }
 
     /// Waits until a server has registered the agent.
@@ -178,8 +187,10 @@ impl Membership {
         known.check(&frame.identity, address)?;
         known.offered = frame.identity;
         known.addresses.note_answer(address, frame.id, frame.servers);
-        if *known.is_registered.borrow() {
-            known.note_registration();
+        let is_registered = *known.is_registered.borrow();
+        drop(known);
+        if is_registered {
+            self.note_registration();
         }
         Ok(())
     }
@@ -205,23 +216,16 @@ impl Known {
         )))
     }
 
-    fn note_registration(&mut self) {
+    /// Returns the content that the file should have.
+    fn note_registration(&mut self) -> Saved {
         self.is_registered.send_replace(true);
         self.for_pods.send_replace(vec![self.address.clone()]);
         self.addresses.note_registration();
-        // Pods go on without the file, and the next registration tries again.
-        if let Err(error) = self.save() {
-            tracing::error!(%error, "the agent cannot save the identity and the servers of its cluster");
+        Saved {
+            node: self.node.clone(),
+            cluster: self.cluster.clone(),
+            identity: self.offered.clone(),
+            servers: self.addresses.members.clone(),
         }
-    }
-
-    fn save(&mut self) -> io::Result<()> {
-        let (node, cluster, identity) = (self.node.clone(), self.cluster.clone(), self.offered.clone());
-        let now = Saved { node, cluster, identity, servers: self.addresses.members.clone() };
-        if let Some(path) = self.path.as_ref().filter(|_| now != self.saved) {
-            files::write_json(path, &now)?;
-        }
-        self.saved = now;
-        Ok(())
     }
 }

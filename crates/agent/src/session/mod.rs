@@ -17,6 +17,7 @@ use access::dial::{Connector, DialError};
 use access::liveness::KeepAlive;
 use access::{Channel, Dialer};
 use agent_core::LeaderSearch;
+use api::cluster::{Detail, SERVER_FRAME_BYTES_MAX};
 use api::internal::agents_client::AgentsClient;
 use api::internal::{AgentFrame, ServerFrame};
 use domain::agent::{FromAgent, ToAgent};
@@ -36,8 +37,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const KEEP_ALIVE: KeepAlive = KeepAlive { interval: Duration::from_secs(2), timeout: Duration::from_secs(3) };
 /// If so many bytes arrive in so much time, a long message is under way. Pings are far smaller.
 const TRANSFER: (u64, Duration) = (4_096, Duration::from_secs(1));
-/// The maximum size of a message: it must have room for an assignment in which every pod has several large config maps.
-const FRAME_BYTES_MAX: usize = 1 << 30;
 
 /// An event of the connection.
 #[derive(Debug)]
@@ -147,7 +146,7 @@ pub(crate) async fn run(mut session_config: SessionConfig, mut endings: Endings,
                 }
             }
         }
-        let pause = Duration::from_millis(search.lock().end());
+        let pause = Duration::from_millis(search.lock().end(fastrand::u64(..)));
         if !pause.is_zero() {
             tokio::select! {
                 () = tokio::time::sleep(pause) => {}
@@ -181,7 +180,8 @@ async fn run_session(
     let (names_receiver, renewal) = (session_config.names_receiver.as_ref(), session_config.renewal.clone());
     let receiving_names = receive_names(names_receiver, renewal, channel.clone(), &registered);
     let membership = &session_config.membership;
-    let frames = membership.call(UnboundedReceiverStream::new(frames));
+    let unreachable = search.lock().unreachable_leader().map(|leader| leader.to_string()).unwrap_or_default();
+    let frames = Detail::UnreachableLeader.add(&unreachable, membership.call(UnboundedReceiverStream::new(frames)));
     let (tunnels, token_file) = (&mut session_config.tunnels, session_config.token_file.as_deref());
     tunnels.begin_session();
     let on_tunnel = |number, has_ended| {
@@ -260,7 +260,7 @@ async fn receive_messages(
     on_registered: impl Fn(),
     search: &Search,
 ) {
-    let mut client = AgentsClient::new(channel).max_decoding_message_size(FRAME_BYTES_MAX);
+    let mut client = AgentsClient::new(channel).max_decoding_message_size(SERVER_FRAME_BYTES_MAX);
     let mut stream: Streaming<ServerFrame> = match client.connect(frames).await {
         Ok(response) => response.into_inner(),
         Err(status) => {

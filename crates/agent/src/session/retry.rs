@@ -2,16 +2,24 @@
 
 use std::time::Duration;
 
+use agent_core::Backoff;
 use tokio::time::Instant;
 
-const PAUSE: Duration = Duration::from_secs(1);
+const BACKOFF: Backoff = Backoff::new(500, 4_000);
 /// How often the log says that the attempts still fail.
 const WARNING_PAUSE: Duration = Duration::from_secs(10);
 
 /// A series of attempts.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Retry {
     warned_at: Option<Instant>,
+    backoff: Backoff,
+}
+
+impl Default for Retry {
+    fn default() -> Self {
+        Self { warned_at: None, backoff: BACKOFF }
+    }
 }
 
 impl Retry {
@@ -21,6 +29,6 @@ impl Retry {
             self.warned_at = Some(Instant::now());
             tracing::warn!(reason, "{summary}");
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(Duration::from_millis(self.backoff.pause_ms(fastrand::u64(..)))).await;
     }
 }

@@ -11,8 +11,8 @@ use std::time::Duration;
 use agent::{AgentConfig, AgentError};
 use api::internal::agents_server::{Agents, AgentsServer};
 use api::internal::{
-    AgentFrame, NamesFrame, NamesRequest, RenewTokenReply, RenewTokenRequest, ServerFrame, ServersFrame,
-    ServersRequest, TunnelFrame,
+    AgentFrame, HeartbeatReply, NamesFrame, NamesRequest, NodeHeartbeat, RenewTokenReply, RenewTokenRequest,
+    ServerFrame, ServersFrame, ServersRequest, TunnelFrame,
 };
 use container_runtime::marks::kill_under;
 use container_runtime::processes::Identity;
@@ -69,6 +69,10 @@ impl Agents for Server {
     }
 
     async fn servers(&self, _: Request<ServersRequest>) -> Result<Response<Self::ServersStream>, Status> {
+        Err(Status::unimplemented("as version 0.1.0"))
+    }
+
+    async fn heartbeat(&self, _: Request<NodeHeartbeat>) -> Result<Response<HeartbeatReply>, Status> {
         Err(Status::unimplemented("as version 0.1.0"))
     }
 

@@ -1,12 +1,13 @@
 //! Handles the heartbeats of agents: renews leases, passes the heartbeats on to the other servers, and reports silence.
 
 use super::Control;
-use crate::heartbeats::HeartbeatAges;
+use crate::heartbeats::{FallbackHeartbeat, HeartbeatAges};
 use crate::io::{Output, Reply};
 use crate::leader::{Call, Waiter};
 use crate::lease::Timing;
 use domain::Command;
 use domain::id::NodeName;
+use mutants::{Mutant, is_on};
 
 impl Control {
     /// Agents that are not registered yet count, too, because thousands may start at once.
@@ -58,6 +59,20 @@ impl Control {
     pub(super) fn on_peer_heartbeats(&mut self, ages: HeartbeatAges) {
         for (node, age_ms) in ages.into_iter().filter(|(node, _)| self.state.nodes.contains_key(node)) {
             self.heartbeats.learn(node, age_ms, self.at.now_ms);
+        }
+    }
+
+    /// Followers record them, too, for the next election. A node whose lease has expired returns only by a registration.
+    pub(super) fn on_fallback_heartbeats(&mut self, heartbeats: Vec<FallbackHeartbeat>) {
+        for heartbeat in heartbeats {
+            let is_registered = self.state.nodes.get(&heartbeat.node).is_some_and(|node| heartbeat.is_of(node));
+            if !is_registered || is_on(Mutant::FallbackHeartbeatsIgnored) {
+                continue;
+            }
+            if let Some(leader) = &mut self.leader {
+                leader.leases.note_fallback(&heartbeat.node);
+            }
+            self.heartbeats.learn(heartbeat.node, 0, self.at.now_ms);
         }
     }
 

@@ -1,21 +1,26 @@
 //! The connections of agents: converts frames to inputs, and outputs to frames. Does not interpret them.
 
 pub(crate) mod containers;
+mod fallback;
 pub(crate) mod names;
+mod relay;
 pub(crate) mod tunnels;
 
 use crate::access::{Arrival, Guard, caller, of_other_name};
+use crate::agents::fallback::Fallback;
 use crate::agents::tunnels::{TunnelOrder, Tunnels};
 use crate::cluster::addresses::Addresses;
 use crate::cluster::joining::renew_token;
 use crate::cluster::membership;
+use crate::cluster::peers::Channels;
 use crate::engine::core::Core;
 use ::access::Caller;
 use api::ApiError;
+use api::cluster::Detail;
 use api::internal::agents_server::Agents;
 use api::internal::{
-    AgentFrame, NamesFrame, NamesRequest, RenewTokenReply, RenewTokenRequest, ServerFrame, ServersFrame,
-    ServersRequest, TunnelFrame,
+    AgentFrame, HeartbeatReply, NamesFrame, NamesRequest, NodeHeartbeat, RenewTokenReply, RenewTokenRequest,
+    ServerFrame, ServersFrame, ServersRequest, TunnelFrame,
 };
 use api::name::check_subdomain;
 use control_core::{AgentCaller, Input};
@@ -40,25 +45,45 @@ const LEADER_WAIT: Duration = Duration::from_secs(2);
 /// The largest message from an agent: a report about every pod that a node may have.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
-/// The service that agents call.
-#[derive(Debug)]
+/// A stream of responses.
+type Frames<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+
+/// The service that agents call, directly or through a follower.
+#[derive(Clone, Debug)]
 pub(crate) struct AgentService {
     addresses: Addresses,
     core: Core,
     guard: Guard,
     tunnels: Tunnels,
     names: watch::Receiver<Names>,
+    fallback: Fallback,
+    /// The connections for relayed sessions.
+    relays: Channels,
 }
 
 impl AgentService {
-    pub(crate) const fn new(
-        addresses: Addresses,
+    pub(crate) fn new(
+        channels: &Channels,
         core: Core,
         guard: Guard,
         tunnels: Tunnels,
         names: watch::Receiver<Names>,
     ) -> Self {
-        Self { addresses, core, guard, tunnels, names }
+        let fallback = Fallback::new(core.clone(), channels);
+        Self {
+            addresses: channels.addresses().clone(),
+            core,
+            guard,
+            tunnels,
+            names,
+            fallback,
+            relays: channels.separate(),
+        }
+    }
+
+    /// The leader, if it is another server.
+    fn other_leader(&self) -> Option<u64> {
+        self.core.status().leader.filter(|leader| *leader != self.addresses.own_id())
     }
 
     /// Waits for a leader during an election. Otherwise the agent would try one server after another, with growing
@@ -72,17 +97,9 @@ impl AgentService {
             Err(_) => Err(ApiError::not_leader(None)),
         }
     }
-}
 
-impl Agents for AgentService {
-    type ConnectStream = Pin<Box<dyn Stream<Item = Result<ServerFrame, Status>> + Send>>;
-    type NamesStream = ReceiverStream<Result<NamesFrame, Status>>;
-    type ServersStream = Pin<Box<dyn Stream<Item = Result<ServersFrame, Status>> + Send>>;
-    type TunnelStream = Pin<Box<dyn Stream<Item = Result<TunnelFrame, Status>> + Send>>;
-
-    async fn connect(&self, request: Request<Streaming<AgentFrame>>) -> Result<Response<Self::ConnectStream>, Status> {
-        self.addresses.check_cluster(&request)?;
-        self.wait_for_leader().await?;
+    /// Connects an agent to the core of this server.
+    async fn accept_session(&self, request: Request<Streaming<AgentFrame>>) -> Result<Frames<ServerFrame>, Status> {
         let (sender, frames) = mpsc::channel(FRAMES_MAX);
         let refusals = sender.downgrade();
         let caller = caller(&request);
@@ -105,7 +122,42 @@ impl Agents for AgentService {
         // When the core closes the session, the stream ends, even if tunnels are still requested.
         let messages = ReceiverStream::new(frames).map(encode).chain(tokio_stream::once(None));
         let messages = messages.merge(ReceiverStream::new(tunnel_requests).map(ask));
-        Ok(Response::new(Box::pin(messages.map_while(|frame| frame))))
+        Ok(Box::pin(messages.map_while(|frame| frame)))
+    }
+
+    async fn accept_tunnel(&self, request: Request<Streaming<TunnelFrame>>) -> Result<Frames<TunnelFrame>, Status> {
+        let caller = caller(&request);
+        let frames = self.tunnels.accept(&caller, request.into_inner()).await?;
+        Ok(Box::pin(ReceiverStream::new(frames).map(Ok)))
+    }
+}
+
+impl Agents for AgentService {
+    type ConnectStream = Frames<ServerFrame>;
+    type NamesStream = ReceiverStream<Result<NamesFrame, Status>>;
+    type ServersStream = Frames<ServersFrame>;
+    type TunnelStream = Frames<TunnelFrame>;
+
+    async fn connect(&self, request: Request<Streaming<AgentFrame>>) -> Result<Response<Self::ConnectStream>, Status> {
+        self.addresses.check_cluster(&request)?;
+        self.wait_for_leader().await?;
+        let unreachable = Detail::UnreachableLeader.of(&request).and_then(|number| number.parse().ok());
+        let frames = match self.other_leader() {
+            Some(leader) if Some(leader) == unreachable => Box::pin(self.relay_session(leader, request)).await?,
+            _ => self.accept_session(request).await?,
+        };
+        Ok(Response::new(frames))
+    }
+
+    async fn heartbeat(&self, request: Request<NodeHeartbeat>) -> Result<Response<HeartbeatReply>, Status> {
+        self.addresses.check_cluster(&request)?;
+        let caller = caller(&request);
+        let heartbeat = request.into_inner();
+        if !caller.may_speak_for_node(&heartbeat.node) {
+            return Err(of_other_name(&caller, &format!("node {}", heartbeat.node)).into());
+        }
+        self.fallback.on_agent(heartbeat)?;
+        Ok(Response::new(HeartbeatReply {}))
     }
 
     async fn names(&self, request: Request<NamesRequest>) -> Result<Response<Self::NamesStream>, Status> {
@@ -124,9 +176,11 @@ impl Agents for AgentService {
     }
 
     async fn tunnel(&self, request: Request<Streaming<TunnelFrame>>) -> Result<Response<Self::TunnelStream>, Status> {
-        let caller = caller(&request);
-        let frames = self.tunnels.accept(&caller, request.into_inner()).await?;
-        Ok(Response::new(Box::pin(ReceiverStream::new(frames).map(Ok))))
+        let frames = match self.other_leader() {
+            Some(leader) => self.relay_tunnel(leader, request).await?,
+            None => self.accept_tunnel(request).await?,
+        };
+        Ok(Response::new(frames))
     }
 }
 

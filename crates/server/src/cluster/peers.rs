@@ -97,6 +97,11 @@ impl Channels {
         Self { addresses, tokens, by_id: Arc::default() }
     }
 
+    /// Further connections to the same servers, for traffic that must not share those of this pool.
+    pub(crate) fn separate(&self) -> Self {
+        Self::new(self.addresses.clone(), self.tokens.clone())
+    }
+
     pub(crate) const fn addresses(&self) -> &Addresses {
         &self.addresses
     }

@@ -272,7 +272,7 @@ impl Forward {
 
 /// Waits for a call to the leader, until another server is known to lead. The connection to a machine that has lost its power
 /// breaks only seconds after the election.
-async fn unless_replaced<T>(
+pub(crate) async fn unless_replaced<T>(
     leader: u64,
     mut topology: watch::Receiver<Topology>,
     call: impl Future<Output = T>,

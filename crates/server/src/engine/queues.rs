@@ -83,6 +83,7 @@ pub(crate) fn queue_of(message: &CoreMessage) -> Queue {
             Input::Tick
             | Input::PeerMessages { .. }
             | Input::PeerHeartbeats(_)
+            | Input::FallbackHeartbeats(_)
             | Input::PeerUnreachable { .. }
             | Input::PeerDisconnected { .. }
             | Input::SnapshotReceived { .. }

@@ -33,6 +33,7 @@ mod ownership;
 mod parallel_independence;
 mod partition_alone_changes_nothing;
 mod patience;
+mod reachability;
 mod registers;
 mod replacement_needs_evidence;
 mod replicas;
@@ -80,6 +81,7 @@ pub use ordered_delete::OrderedDelete;
 pub use parallel_independence::ParallelIndependence;
 pub use partition_alone_changes_nothing::PartitionAloneChangesNothing;
 pub use patience::Patience;
+pub use reachability::{DeadHeldInTime, HeardNotHeld};
 pub use registers::Registers;
 pub use replacement_needs_evidence::ReplacementNeedsEvidence;
 pub use replicas::Replicas;
@@ -147,6 +149,8 @@ pub fn all() -> Vec<Box<dyn Checker>> {
         Box::<Grace>::default(),
         Box::<StaleAgentsObey>::default(),
         Box::<Holds>::default(),
+        Box::<HeardNotHeld>::default(),
+        Box::<DeadHeldInTime>::default(),
         Box::<KnownEvents>::default(),
         Box::<OneLeader>::default(),
         Box::<Strangers>::default(),

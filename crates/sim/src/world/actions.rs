@@ -179,6 +179,8 @@ impl World<'_> {
     /// not overtake older ones of its connection.
     pub(super) fn thaw(&mut self, target: Process) {
         self.queue.put_first(self.now_ms, self.frozen.remove(&target).unwrap_or_default());
+        // A follower goes on with the sessions that it relays.
+        self.release_stalled();
     }
 
     fn disks_of(&self, target: Process) -> Vec<MemDisk> {

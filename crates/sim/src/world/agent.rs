@@ -1,13 +1,14 @@
 //! An agent: the real core in a simulated shell, which executes its outputs. The shell mirrors `agent/src/node.rs` (the
 //! loop), `pods/mod.rs` (the actions of a pod, one after another) and `session/mod.rs` (one connection after another).
 
-use super::links::Place;
+use super::lookout::Lookout;
 use super::machine::Machine;
 use super::{Event, World};
 use crate::history::What;
 use crate::scenario::Process;
 use agent_core::{AgentCore, Config, HookKind, Input, LeaderSearch, Ledger, Output, ProbeKind};
 use agent_ledger::LedgerJournal;
+use control_core::FallbackHeartbeat;
 use domain::agent::{AssignedPod, AssignedVolume, HEARTBEAT_MS, ToAgent, VolumeRemoval};
 use domain::id::{Name, Revision, Uid, VolumeName};
 use journal::testing::MemDisk;
@@ -16,8 +17,6 @@ use std::sync::Arc;
 
 /// The shortest and the longest ordinary save of a ledger.
 const SAVE_MS: (u64, u64) = (1, 6);
-/// The time within which an agent that asks the servers hears of a new leader.
-const LOOK_MS: u64 = 100;
 
 /// An event of an agent.
 #[derive(Debug)]
@@ -55,8 +54,8 @@ pub(super) enum AgentEvent {
         attempt: u64,
         connection: u64,
     },
-    /// The servers that are asked whether they lead may have answered.
-    LookForLeader,
+    /// The lookout may have work.
+    LookOut,
     Heard {
         connection: u64,
         message: Box<ToAgent>,
@@ -69,8 +68,8 @@ pub(super) enum AgentEvent {
 /// An agent's process.
 #[derive(Debug)]
 pub(super) struct Agent {
-    core: AgentCore,
-    started_at_ms: u64,
+    pub(super) core: AgentCore,
+    pub(super) started_at_ms: u64,
     inbox: VecDeque<Input>,
     outputs: VecDeque<Output>,
     /// The ledger that is being saved; nothing else is done meanwhile.
@@ -80,11 +79,10 @@ pub(super) struct Agent {
     session: Option<u64>,
     /// The pods that were assigned in this session, and the revision of the last message about them.
     assigned: Option<(Revision, BTreeSet<Uid>)>,
-    search: LeaderSearch,
+    pub(super) search: LeaderSearch,
     /// The number of the present attempt to connect.
     attempt: u64,
-    /// `Some` while the servers are asked whether they lead, with those that have said so.
-    found_leaders: Option<BTreeSet<u64>>,
+    pub(super) lookout: Lookout,
     /// The one of the session, until its end is noticed.
     connection: Option<u64>,
     pub(super) tasks: BTreeMap<Uid, Task>,
@@ -147,9 +145,18 @@ impl Agent {
             assigned: None,
             search: LeaderSearch::default(),
             attempt: 0,
-            found_leaders: None,
+            lookout: Lookout::default(),
             connection: None,
             tasks,
+        }
+    }
+
+    pub(super) fn heartbeat(&self) -> FallbackHeartbeat {
+        let Config { node, registration, .. } = self.core.config();
+        FallbackHeartbeat {
+            node: node.clone(),
+            boot_id: registration.boot_id.clone(),
+            directory_id: registration.directory_id.clone(),
         }
     }
 
@@ -188,6 +195,7 @@ impl World<'_> {
 
     pub(super) fn begin_agent(&mut self, node: u64, life: u64) {
         self.after(0, Event::Agent(node, life, AgentEvent::Connect { attempt: 0 }));
+        self.look_out(node, life);
         self.plan_mount_check(node, life);
         if self.setup.has_csi {
             self.register_driver(node, life);
@@ -219,7 +227,7 @@ impl World<'_> {
             AgentEvent::Connect { attempt } => self.connect_somewhere(node, life, attempt),
             AgentEvent::ConnectFailed { .. } => self.end_attempt(node, life),
             AgentEvent::Connected { connection, .. } => self.begin_session(node, connection),
-            AgentEvent::LookForLeader => self.look_for_leader(node, life),
+            AgentEvent::LookOut => self.look_out(node, life),
             AgentEvent::Heard { connection, message } => self.hear(node, connection, *message),
             AgentEvent::Ended { connection } => self.end_session(node, life, connection),
         }
@@ -286,12 +294,6 @@ impl World<'_> {
                     let Some(life) = self.machines.get(&node).map(|machine| machine.life) else { return };
                     self.end_session(node, life, connection);
                 }
-            }
-            Output::LookForLeader { is_on } => {
-                let Some(machine) = self.machines.get_mut(&node) else { return };
-                machine.agent.iter_mut().for_each(|agent| agent.found_leaders = is_on.then(BTreeSet::new));
-                let event = Event::Agent(node, machine.life, AgentEvent::LookForLeader);
-                self.after(LOOK_MS, event);
             }
             Output::AttachVolume { uid, pod, volume } => self.hand(node, uid, PodAction::Attach { pod, volume }),
             Output::PlaceVolume { uid, volume, .. } => self.hand(node, uid, PodAction::Place { volume }),
@@ -362,20 +364,8 @@ impl World<'_> {
         self.agent(node).is_none_or(|agent| agent.attempt != attempt)
     }
 
-    /// The work of `agent/src/session/lookout.rs`.
-    fn look_for_leader(&mut self, node: u64, life: u64) {
-        let Some(told) = self.agent(node).and_then(|agent| agent.found_leaders.clone()) else { return };
-        self.after(LOOK_MS, Event::Agent(node, life, AgentEvent::LookForLeader));
-        let says_so = |server: &u64| {
-            let running = self.servers.get(server).and_then(|server| server.running.as_ref());
-            running.is_some_and(|running| running.control.status().leader == Some(*server))
-                && self.links.is_open_both_ways(Place::node(node), Place::server(*server))
-                && !self.frozen.contains_key(&Process::Server(*server))
-        };
-        let mut others = self.known_servers().into_iter().filter(|server| !told.contains(server));
-        let Some(leader) = others.find(says_so) else { return };
+    pub(super) fn on_leader_found(&mut self, node: u64, life: u64, leader: u64) {
         let Some(agent) = self.agent(node) else { return };
-        agent.found_leaders.get_or_insert_default().insert(leader);
         if !agent.search.on_leader_found(leader) {
             return;
         }
@@ -396,6 +386,10 @@ impl World<'_> {
         agent.assigned = None;
         agent.connection = Some(connection);
         self.give_agent(node, Input::SessionOpened);
+        let server = self.connections.get(&connection).map(|connection| Process::Server(connection.server));
+        if server.is_some_and(|server| !self.frozen.contains_key(&server)) {
+            self.give_agent(node, Input::ServerAnswered);
+        }
     }
 
     fn hear(&mut self, node: u64, connection: u64, message: ToAgent) {
@@ -423,9 +417,10 @@ impl World<'_> {
     }
 
     fn end_attempt(&mut self, node: u64, life: u64) {
+        let random = self.chances.jitter.draw();
         let Some(agent) = self.agent(node) else { return };
         agent.attempt += 1;
-        let (wait_ms, attempt) = (agent.search.end(), agent.attempt);
+        let (wait_ms, attempt) = (agent.search.end(random), agent.attempt);
         self.after(wait_ms, Event::Agent(node, life, AgentEvent::Connect { attempt }));
     }
 }

@@ -12,7 +12,7 @@ use domain::id::Incarnation;
 use std::collections::BTreeMap;
 
 /// How long connecting is tried.
-const CONNECT_TIMEOUT_MS: u64 = 1_000;
+pub(super) const CONNECT_TIMEOUT_MS: u64 = 1_000;
 /// How often each end asks whether the other is there.
 const KEEPALIVE_MS: u64 = 2_000;
 /// So often in a row without an answer, an end gives up.
@@ -26,6 +26,10 @@ const LEADER_LOOK_MS: u64 = 100;
 pub(super) struct Connection {
     pub(super) node: u64,
     pub(super) server: u64,
+    /// The leader to which a follower should relay the session.
+    unreachable_leader: Option<u64>,
+    /// The follower that relays the session to `server`, and its life.
+    relay: Option<(u64, u64)>,
     agent_life: u64,
     server_life: u64,
     is_open_at_agent: bool,
@@ -39,6 +43,23 @@ pub(super) struct Connection {
     silent_checks: u32,
     up: Lane,
     down: Lane,
+}
+
+impl Connection {
+    /// The links that a packet passes in one direction.
+    fn hops(&self, is_up: bool) -> Vec<(Place, Place)> {
+        let mut places = vec![Place::node(self.node)];
+        places.extend(self.relay.map(|(follower, _)| Place::server(follower)));
+        places.push(Place::server(self.server));
+        if !is_up {
+            places.reverse();
+        }
+        places.windows(2).map(|pair| (pair[0], pair[1])).collect()
+    }
+
+    fn is_relayed_by(&self, server: u64) -> bool {
+        self.relay.is_some_and(|(follower, _)| follower == server)
+    }
 }
 
 /// One direction.
@@ -108,6 +129,8 @@ impl World<'_> {
         let connection = Connection {
             node,
             server,
+            unreachable_leader: self.agent(node).and_then(|agent| agent.search.unreachable_leader()),
+            relay: None,
             agent_life,
             server_life,
             is_open_at_agent: true,
@@ -153,19 +176,28 @@ impl World<'_> {
         self.tell(What::ReportAccepted { server, node, incarnation });
     }
 
+    /// Whether packets get through in one direction now.
+    fn carries(&self, connection: &Connection, is_up: bool) -> bool {
+        let is_relaying = |(follower, life)| {
+            self.servers[&follower].life == life && !self.frozen.contains_key(&Process::Server(follower))
+        };
+        connection.relay.is_none_or(is_relaying)
+            && connection.hops(is_up).into_iter().all(|(from, to)| self.links.is_open(from, to))
+    }
+
     fn send(&mut self, number: u64, packet: Packet) {
-        let Some(connection) = self.connections.get_mut(&number) else { return };
-        let (agent, server) = (Place::node(connection.node), Place::server(connection.server));
         let is_up = packet.is_up();
-        let (from, to) = if is_up { (agent, server) } else { (server, agent) };
-        let is_open = self.links.is_open(from, to);
+        let is_open = self.connections.get(&number).is_some_and(|connection| self.carries(connection, is_up));
+        let Some(connection) = self.connections.get_mut(&number) else { return };
+        let hops = connection.hops(is_up);
         let lane = if is_up { &mut connection.up } else { &mut connection.down };
         if !is_open {
             lane.stalled.push(packet);
             return;
         }
         let earliest_ms = lane.last_at_ms;
-        let at_ms = (self.now_ms + self.draw_delay(from, to)).max(earliest_ms);
+        let delay_ms: u64 = hops.into_iter().map(|(from, to)| self.draw_delay(from, to)).sum();
+        let at_ms = (self.now_ms + delay_ms).max(earliest_ms);
         let Some(connection) = self.connections.get_mut(&number) else { return };
         let lane = if is_up { &mut connection.up } else { &mut connection.down };
         lane.last_at_ms = at_ms;
@@ -199,9 +231,13 @@ impl World<'_> {
             return;
         }
         let (server, node) = (connection.server, connection.node);
-        let knows_leader = self.running(server).is_some_and(|running| running.knows_leader());
+        let unreachable = connection.unreachable_leader;
+        let leader = self.running(server).and_then(|running| running.control.status().leader);
+        let knows_leader = leader.is_some();
         if knows_leader && !self.admits_agent(server, node) {
             self.close_server_end(number);
+        } else if let Some(leader) = leader.filter(|leader| *leader != server && Some(*leader) == unreachable) {
+            self.relay(number, server, leader);
         } else if knows_leader {
             let Some(connection) = self.connections.get_mut(&number) else { return };
             connection.is_accepted = true;
@@ -222,6 +258,22 @@ impl World<'_> {
         } else {
             self.close_server_end(number);
         }
+    }
+
+    /// A follower extends a connection to its leader, as in `server/src/agents/relay.rs`.
+    fn relay(&mut self, number: u64, follower: u64, leader: u64) {
+        if !self.is_running(leader) || !self.links.is_open_both_ways(Place::server(follower), Place::server(leader)) {
+            self.close_server_end(number);
+            return;
+        }
+        let Some(connection) = self.connections.get_mut(&number) else { return };
+        connection.unreachable_leader = None;
+        connection.relay = Some((follower, connection.server_life));
+        connection.server = leader;
+        connection.server_life = self.servers[&leader].life;
+        self.tally("session relayed");
+        let delay_ms = self.draw_delay(Place::server(follower), Place::server(leader));
+        self.after(delay_ms, Event::Connection(number, ConnectionEvent::Accept { until_ms: 0 }));
     }
 
     fn arrive(&mut self, number: u64, packet: Packet) {
@@ -313,7 +365,7 @@ impl World<'_> {
     /// Every connection of a process breaks, and both ends hear of it.
     pub(super) fn break_connections(&mut self, target: Process) {
         let is_meant = |connection: &Connection| match target {
-            Process::Server(number) => connection.server == number,
+            Process::Server(number) => connection.server == number || connection.is_relayed_by(number),
             Process::Node(number) => connection.node == number,
         };
         let meant: Vec<u64> = self.connections.iter().filter(|(_, c)| is_meant(c)).map(|(number, _)| *number).collect();
@@ -334,7 +386,8 @@ impl World<'_> {
             self.servers.get(&server).is_some_and(|s| s.life == connection.server_life && s.running.is_some());
         let is_agent_there =
             self.machines.get(&node).is_some_and(|m| m.life == connection.agent_life && m.agent.is_some());
-        let answers = self.links.is_open_both_ways(Place::node(node), Place::server(server))
+        let answers = self.carries(connection, true)
+            && self.carries(connection, false)
             && is_server_there
             && is_agent_there
             && !self.frozen.contains_key(&Process::Server(server))

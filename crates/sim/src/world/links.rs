@@ -86,6 +86,13 @@ impl Links {
         self.is_open(one, other) && self.is_open(other, one)
     }
 
+    /// Whether both directions are open, lose nothing, and add at most this delay.
+    pub(crate) fn is_within(&self, one: Place, other: Place, delay_ms: u64) -> bool {
+        let mut effects = [(one, other), (other, one)].into_iter().filter_map(|way| self.effects.get(&way));
+        effects
+            .all(|effect| !effect.is_cut && effect.loss_permille == 0 && effect.delay_ms + effect.jitter_ms <= delay_ms)
+    }
+
     /// Draws only for jitter and loss, so that runs without them keep their course.
     pub(crate) fn extra_delay_ms(&self, from: Place, to: Place, chance: &mut Chance) -> u64 {
         let Some(&Effect { delay_ms, jitter_ms, loss_permille, .. }) = self.effects.get(&(from, to)) else { return 0 };

@@ -16,6 +16,7 @@ mod informers;
 mod job_changes;
 mod late_changes;
 mod links;
+mod lookout;
 mod machine;
 pub(crate) mod migration;
 mod mounts;
@@ -25,6 +26,7 @@ mod options;
 mod peers;
 mod pods;
 mod queue;
+mod reach;
 mod server;
 mod storage;
 mod stranger;
@@ -36,7 +38,7 @@ mod writer_changes;
 use crate::chance::{Chance, Stream};
 use crate::checker::Violation;
 use crate::digest::Digest;
-use crate::history::{Fact, What};
+use crate::history::{Fact, Reach, What};
 use crate::scenario::{Process, Scenario, Setup, Step};
 use agent::AgentEvent;
 use client::{Client, ClientEvent};
@@ -80,6 +82,8 @@ enum Event {
     Calm,
     /// A look whether everything is at rest.
     Look,
+    /// A look at which nodes the control plane can hear.
+    Survey,
     /// To a server; with a number, only if it is still in that life.
     Server(u64, Option<u64>, ServerEvent),
     /// To an agent in one of its lives.
@@ -109,6 +113,7 @@ struct Chances {
     clients: Chance,
     processes: Chance,
     csi: Chance,
+    jitter: Chance,
 }
 
 impl Chances {
@@ -122,6 +127,7 @@ impl Chances {
             clients: stream(Stream::Clients),
             processes: stream(Stream::Processes),
             csi: stream(Stream::Csi),
+            jitter: stream(Stream::Jitter),
         }
     }
 }
@@ -153,6 +159,8 @@ pub struct World<'w> {
     frozen: BTreeMap<Process, Vec<Event>>,
     /// Nodes that no server can talk with.
     cut_off: BTreeSet<u64>,
+    /// The last reported reach of each machine.
+    reaches: BTreeMap<u64, Reach>,
     /// The newest state that any server has ever shown. It has the true members of the group.
     newest_ever: Arc<State>,
     is_calm: bool,
@@ -211,6 +219,7 @@ impl<'w> World<'w> {
             informers: informers::Informers::default(),
             frozen: BTreeMap::new(),
             cut_off: BTreeSet::new(),
+            reaches: BTreeMap::new(),
             newest_ever: Arc::default(),
             is_calm: false,
             do_probes_fail: false,
@@ -232,6 +241,7 @@ impl<'w> World<'w> {
             self.queue.put(step.at_ms.min(self.setup.faults_ms), Event::Step(number));
         }
         self.queue.put(self.setup.faults_ms, Event::Calm);
+        self.queue.put(reach::SURVEY_MS, Event::Survey);
         for number in 1..=self.setup.servers {
             self.add_server(number);
         }
@@ -274,7 +284,14 @@ impl<'w> World<'w> {
             return;
         }
         match event {
-            Event::Step(number) => self.execute_step(number),
+            Event::Step(number) => {
+                self.execute_step(number);
+                self.survey();
+            }
+            Event::Survey => {
+                self.survey();
+                self.after(reach::SURVEY_MS, Event::Survey);
+            }
             Event::Calm => self.calm_down(),
             Event::Look => self.look(),
             Event::Server(number, life, event) => self.on_server(number, life, event),
@@ -344,6 +361,7 @@ fn concerned(event: &Event, connections: &BTreeMap<u64, Connection>) -> Option<P
         Event::Step(_)
         | Event::Calm
         | Event::Look
+        | Event::Survey
         | Event::Pod(..)
         | Event::Cache(_)
         | Event::Client(..)

@@ -12,7 +12,8 @@ use bytes::Bytes;
 use control_core::changes::Changes;
 use control_core::watch::Ring;
 use control_core::{
-    CallError, Config, Control, Input, Output, Reply, SenderRefused, SnapshotBytes, TICK_MS, check_sender,
+    CallError, Config, Control, FallbackHeartbeat, Input, Output, Reply, SenderRefused, SnapshotBytes, TICK_MS,
+    check_sender,
 };
 use domain::id::Revision;
 use domain::{AppliedBatch, EventLevel, State};
@@ -49,6 +50,7 @@ pub(super) enum ServerEvent {
         event_level: EventLevel,
         message: Bytes,
     },
+    Heartbeat(FallbackHeartbeat),
     Asked(Asked),
     /// The answer of another server to a forwarded change.
     PassedOn {
@@ -149,8 +151,11 @@ pub(super) struct Running {
     outputs: VecDeque<Output>,
     /// The current operation of the disk.
     pending: Option<Pending>,
+    /// When the last operation of the disk ends.
+    pub(super) disk_done_at_ms: u64,
     has_wake: bool,
     has_stepped: bool,
+    is_tick_due: bool,
     store_free_at_ms: u64,
     last_ticket: u64,
     pub(super) tickets: BTreeMap<u64, Asker>,
@@ -270,8 +275,10 @@ impl Server {
             own_inputs: Vec::new(),
             outputs: VecDeque::new(),
             pending: None,
+            disk_done_at_ms: 0,
             has_wake: false,
             has_stepped: false,
+            is_tick_due: false,
             store_free_at_ms: 0,
             last_ticket: 0,
             tickets: BTreeMap::new(),
@@ -299,10 +306,6 @@ impl Running {
 
     fn is_idle(&self) -> bool {
         self.pending.is_none() && self.outputs.is_empty() && self.inbox.is_empty() && self.own_inputs.is_empty()
-    }
-
-    pub(super) fn knows_leader(&self) -> bool {
-        self.control.status().leader.is_some()
     }
 }
 
@@ -476,7 +479,8 @@ impl World<'_> {
         };
         match event {
             ServerEvent::Tick => {
-                running.inbox.push(Input::Tick);
+                // A core that was busy gets one tick, after the other inputs.
+                running.is_tick_due = true;
                 let next_ms = server.clock.lasting(TICK_MS);
                 let life = server.life;
                 self.after(next_ms, Event::Server(number, Some(life), ServerEvent::Tick));
@@ -497,6 +501,7 @@ impl World<'_> {
             ServerEvent::PeerMessage { from, event_level, message } => {
                 self.give(number, Input::PeerMessages { from, event_level, messages: vec![message] });
             }
+            ServerEvent::Heartbeat(heartbeat) => self.spread_heartbeat(number, &heartbeat),
             ServerEvent::Asked(asked) => self.take_question(number, asked),
             ServerEvent::PassedOn { asker, outcome } => self.conclude(number, asker, outcome),
             ServerEvent::Stranger { pick, until_ms } => self.hear_stranger(number, pick, until_ms),
@@ -515,6 +520,7 @@ impl World<'_> {
             | ServerEvent::DiskDone
             | ServerEvent::Stored { .. }
             | ServerEvent::Input(_)
+            | ServerEvent::Heartbeat(_)
             | ServerEvent::Stranger { .. }
             | ServerEvent::PassedOn { .. } => {}
         }
@@ -552,6 +558,9 @@ impl World<'_> {
             }
             let mut inputs = std::mem::take(&mut running.own_inputs);
             inputs.append(&mut running.inbox);
+            if std::mem::take(&mut running.is_tick_due) {
+                inputs.push(Input::Tick);
+            }
             if inputs.is_empty() {
                 return;
             }
@@ -689,6 +698,10 @@ impl World<'_> {
 
     fn await_disk(&mut self, number: u64, done_ms: u64) {
         let Some(life) = self.servers.get(&number).map(|server| server.life) else { return };
+        let done_at_ms = self.now_ms + done_ms;
+        if let Some(running) = self.running(number) {
+            running.disk_done_at_ms = done_at_ms;
+        }
         self.after(done_ms, Event::Server(number, Some(life), ServerEvent::DiskDone));
     }
 

@@ -44,9 +44,12 @@ fn the_second_half_of_the_bugs_is_caught() {
 }
 
 #[test]
-fn the_bugs_of_writes_owners_workloads_and_fences_are_caught_by_their_own_checkers() {
+fn the_bugs_of_leases_writes_owners_workloads_and_fences_are_caught_by_their_own_checkers() {
     let corpus = corpus();
     for (mutant, checker) in [
+        (Mutant::FallbackHeartbeatsIgnored, "heard-not-held"),
+        (Mutant::RelayNotRequested, "heard-not-held"),
+        (Mutant::SlowStepsAddUp, "dead-held-in-time"),
         (Mutant::PutIgnoresExpected, "no-lost-update"),
         (Mutant::OwnerFoundByName, "collection"),
         (Mutant::CollectorForces, "collection"),

@@ -55,6 +55,20 @@ fn trouble_with_one_server_at_a_time_costs_an_election_or_two() {
 }
 
 #[test]
+fn only_silent_nodes_are_held_beside_stalls_and_partial_partitions() {
+    let mut seen = BTreeSet::new();
+    for seed in 1..=6 {
+        let judged = judged(&focus::partial_failures(seed), |_| {});
+        assert_eq!(judged.ended.violation, None, "seed {seed} of the partial failures");
+        seen.extend(judged.ended.tallies.into_keys());
+        seen.extend(judged.counts.iter().filter(|(_, count)| *count > 0).map(|(name, _)| *name));
+    }
+    for expected in ["session relayed", "heard-not-held", "dead-held-in-time"] {
+        assert!(seen.contains(expected), "no seed has {expected}");
+    }
+}
+
+#[test]
 fn a_server_that_comes_back_takes_no_lead_from_others() {
     for seed in 1..=5 {
         let judged = judged_quiet(&focus::returns(seed), SteadyLeader::beside_one_server());

@@ -4,7 +4,7 @@ mod levels;
 mod members;
 mod world;
 
-use control_core::{AgentCaller, CallError, Input, Output, Reply};
+use control_core::{AgentCaller, CallError, FallbackHeartbeat, Input, Output, Reply};
 use domain::agent::{FromAgent, ToAgent};
 use domain::command::{Command, PodReport, Rejection};
 use domain::event::Registration;
@@ -387,6 +387,29 @@ fn a_server_that_slept_does_not_blame_the_nodes() {
     world.say(leader, session, heartbeat(1, None));
     world.steps(10);
     assert!(world.control(leader).state().nodes[&NodeName::new("n1")].unreachable.is_none());
+}
+
+#[test]
+fn only_the_registered_agent_keeps_a_lease_with_fallback_heartbeats() {
+    for (boot, directory, is_kept) in [("boot-1", "own", true), ("boot-2", "own", false), ("boot-1", "other", false)] {
+        let mut world = World::new(1);
+        let leader = world.elect();
+        let node = NodeName::new("n1");
+        let registration = Registration { directory_id: "own".into(), ..registration("boot-1") };
+        let session = world.open_session(leader);
+        world.say(
+            leader,
+            session,
+            FromAgent::Register { node: node.clone(), registration, running: Vec::new(), takes_changes: true },
+        );
+        let heartbeat = FallbackHeartbeat { node: node.clone(), boot_id: boot.into(), directory_id: directory.into() };
+        // Each step is as slow as a sync of a second.
+        for _ in 0..5 {
+            world.sleep(1_000);
+            world.step_raw(leader, vec![Input::FallbackHeartbeats(vec![heartbeat.clone()]), Input::Tick]);
+        }
+        assert_eq!(world.control(leader).state().nodes[&node].unreachable.is_none(), is_kept, "{heartbeat:?}");
+    }
 }
 
 #[test]
