@@ -420,6 +420,21 @@ pub fn blocklists(seed: u64) -> Scenario {
     focus.done()
 }
 
+/// A node is cut off and removed while its disk stalls over a new assignment. It attaches those volumes after their next node.
+#[must_use]
+pub fn late_attachments(seed: u64) -> Scenario {
+    let mut focus = Focus::new(Setup { clients: 3, faults_ms: 45_000, ..Setup::plain(seed) }, Stream::Assertions);
+    let node = focus.chance.between(1..=focus.setup.nodes);
+    let target = Process::Node(node);
+    focus.put(20_000, Action::SlowDisk { target, sync_ms: 20_000 });
+    for set in SETS {
+        focus.ask(20_000, Operation::Scale { set: set.to_owned(), replicas: 5 });
+    }
+    focus.put(21_000, Action::Partition { target, from: Vec::new(), direction: Direction::Both });
+    focus.ask(25_000, Operation::RemoveNode { node });
+    focus.done()
+}
+
 /// Volumes of a CSI driver, on nodes that are cut off, declared dead and rebooted. Pods on reachable nodes are force-deleted, too.
 #[must_use]
 pub fn csi(seed: u64) -> Scenario {

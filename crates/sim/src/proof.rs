@@ -55,6 +55,9 @@ fn judge(mutant: Mutant, seed: u64) -> Ended {
         Mutant::FallbackHeartbeatsIgnored | Mutant::RelayNotRequested | Mutant::SlowStepsAddUp => {
             judged(&focus::partial_failures(seed), |_| {}).ended
         }
+        Mutant::StaleFenceAccepted => judged(&focus::late_attachments(seed), |_| {}).ended,
+        Mutant::LeftoversNotEndedFirst => judged(&focus::assertions(seed), |_| {}).ended,
+        Mutant::AnswerUnconfirmed => judged(&focus::pauses(seed), |_| {}).ended,
         Mutant::PauseIgnored => judged(&focus::rollouts(seed), |_| {}).ended,
         Mutant::SecondAgentAccepted | Mutant::UnknownBootNamed => judged(&focus::namesakes(seed), |_| {}).ended,
         Mutant::EmptyMajorityBegins => judged(&focus::unmounts(seed), |_| {}).ended,
