@@ -63,7 +63,8 @@ pub(crate) fn exclusive_nodes<'a>(state: &'a State, pod: &Pod, key: &'a Key, vol
         return Vec::new();
     }
     // A node stays staged for writing after its writer has ended, for as long as it has readers.
-    if may_write && volume.is_csi() {
+    let is_for_one_node = state.claims.get(key).is_none_or(|claim| !claim.spec.access.is_shared());
+    if (may_write || is_for_one_node) && volume.is_csi() {
         return volume.attachments.keys().collect();
     }
     let bindings = state.writers(key).filter_map(|(_, writer)| writer.binding.as_ref());

@@ -290,6 +290,19 @@ fn stage_modes(story: &Story) -> Vec<String> {
 }
 
 #[test]
+fn the_readers_of_a_claim_for_one_node_stay_together() {
+    let mut story = cluster(ClassSpec::default());
+    let access = AccessModes { read_write_once: true, ..AccessModes::default() };
+    story.change(apply_claim(ClaimSpec { access, ..set(1).claim_templates[0].spec.clone() }));
+    let mut spec = provisioned(&story);
+    spec.access.read_only_many = true;
+    apply_volume(&mut story, spec);
+    add_user(&mut story, "reader-1", "n1");
+    add_user(&mut story, "reader-2", "n2");
+    assert_eq!(stage_modes(&story), ["reader-1 ro"]);
+}
+
+#[test]
 fn readers_on_other_nodes_wait_for_the_writer_and_stage_for_reading() {
     let mut story = with_two_modes();
     add_user(&mut story, "writer", "n1");

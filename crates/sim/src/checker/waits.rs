@@ -124,7 +124,8 @@ fn has_former_writer(state: &State, key: &Key, claim: &Claim) -> bool {
 fn has_writer_elsewhere(state: &State, name: &NodeName, pod: &Pod, key: &Key, volume: &Volume) -> bool {
     let is_for_reading = state.claims.get(key).is_some_and(|claim| claim.spec.access.is_read_only());
     let mut bindings = writers(state, key).filter_map(|writer| writer.binding.as_ref());
-    let is_elsewhere = match (has_writable_mount(pod, key), volume.is_csi()) {
+    let is_for_one_node = volume.is_csi() && state.claims.get(key).is_some_and(|claim| !claim.spec.access.is_shared());
+    let is_elsewhere = match (has_writable_mount(pod, key) || is_for_one_node, volume.is_csi()) {
         (true, true) => volume.attachments.keys().any(|node| node != name),
         (true, false) | (false, true) => bindings.any(|binding| binding.node != *name),
         (false, false) => false,
