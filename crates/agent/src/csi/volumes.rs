@@ -236,8 +236,9 @@ impl CsiVolumes {
         if driver.capabilities.has(Capability::Stage) {
             driver.undo("NodeUnstageVolume", record, record.staging()).await?;
             self.clear(&record.staging(), STAGING_DEPTH).await?;
+            // As in the kubelet, a driver without staging is believed: it may bind a local disk that is always mounted.
+            self.check_disks_are_free(record, &users).await?;
         }
-        self.check_disks_are_free(record, &users).await?;
         let _records = self.turns.lock_records(record).await;
         let removed = self.uses.remove_disks(record);
         removed.and_then(|()| users.iter().try_for_each(|user| self.uses.remove(user))).map_err(not_deleted)
