@@ -208,8 +208,9 @@ impl From<client::Error> for CliError {
                     .hint("look for the change before you repeat the command: holdfast get KIND NAME")
             }
             client::Error::OutcomeUnknown { request_id, status } => {
-                let hint =
-                    format!("repeat the same command with --request-id {request_id}: it is carried out only once");
+                let hint = format!(
+                    "repeat the same command with --request-id {request_id}: it is carried out only once, while the id is recent"
+                );
                 let error =
                     if status.code() == Code::ResourceExhausted { Self::unreachable("") } else { Self::from(status) };
                 Self { message, hint: Some(hint), cause: Cause::OutcomeUnknown, ..error }

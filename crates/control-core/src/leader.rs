@@ -5,6 +5,7 @@ use crate::io::Reply;
 use crate::lease::{Leases, Moment};
 use crate::level;
 use crate::log_time::LogTime;
+use crate::no_ops::NoOps;
 use bytes::Bytes;
 use codec::EntryWriter;
 use domain::access::Role;
@@ -123,6 +124,7 @@ pub(crate) struct Leader {
     pub(crate) was_dropped: bool,
     /// The sets that may need a migration. `None` once all were looked at.
     pub(crate) unmigrated: Option<(Bound<Key>, Bound<Key>)>,
+    no_ops: NoOps,
     time: LogTime,
     /// The random number of its drafts.
     seed: u64,
@@ -144,6 +146,7 @@ impl Leader {
             omitted_at: None,
             was_dropped: false,
             unmigrated: Some(ALL_SETS),
+            no_ops: NoOps::default(),
             time: LogTime::new(at),
             seed,
         }
@@ -217,7 +220,16 @@ impl Leader {
         let share = self.share(at.now_ms);
         let draft = self.draft.as_mut().expect("invariant: asked only when it may decide");
         draft.set_share(share);
-        let outcome = known.and_then(|request| draft.submit(&request, at_ms));
+        let outcome = known.and_then(|request| {
+            if let Some(revision) = request.id.as_ref().and_then(|id| self.no_ops.get(id)) {
+                return Ok(Outcome::Unchanged(revision));
+            }
+            let outcome = draft.submit(&request, at_ms)?;
+            if let (Outcome::Unchanged(revision), Some(id)) = (&outcome, request.id) {
+                self.no_ops.insert(id, *revision);
+            }
+            Ok(outcome)
+        });
         if is_planning {
             self.planned_until = draft.state().revision;
         } else if matches!((&waiter, &outcome), (Waiter::Call(_), Ok(Outcome::Committed(batch))) if !batch.has_plans())
@@ -341,6 +353,8 @@ impl Leader {
         // Raft would drop the next proposal, too, so planning waits for a tick.
         self.planned_until = Revision(u64::MAX);
         self.was_dropped = true;
+        // Some may have been decided on the dropped batches.
+        self.no_ops = NoOps::default();
         self.unmigrated = Some(ALL_SETS);
         self.draft = Some(Draft::resumed(state).with_seed(self.seed));
         // The end of a lease may have been among the dropped batches, and is reported only once.

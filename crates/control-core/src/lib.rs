@@ -15,6 +15,7 @@ mod lease;
 mod level;
 mod log_end;
 mod log_time;
+mod no_ops;
 mod read;
 mod session;
 pub mod testing;

@@ -573,6 +573,19 @@ fn a_retry_whose_id_is_forgotten_is_not_executed() {
 }
 
 #[test]
+fn a_late_attempt_of_a_no_op_does_not_undo_a_later_change() {
+    let mut world = World::new(1);
+    let leader = world.elect();
+    let responses = [("first", 1), ("no-op", 1), ("later", 3), ("no-op", 1)].map(|(id, replicas)| {
+        let ticket = world.call(leader, request(id, apply_set("web", replicas)));
+        world.run_until("the call is answered", |world| world.has_answer(leader, ticket));
+        world.answer(leader, ticket)
+    });
+    assert_eq!(responses[3], responses[1]);
+    assert_eq!(world.control(leader).state().sets[&Key::new("default", "web")].spec.replicas, 3);
+}
+
+#[test]
 fn one_step_makes_one_record_of_many_calls() {
     let mut world = World::new(1);
     let leader = world.elect();
