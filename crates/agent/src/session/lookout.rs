@@ -1,5 +1,5 @@
 //! Sends fallback heartbeats to all servers, and asks each whether it leads, while the responses of the leader are late. It has its
-//! own thread and its own connections, so it waits for no disk, no pod and no long message.
+//! own thread and its own connections, so it waits for no sync, no pod and no long message.
 
 use std::collections::BTreeMap;
 use std::io;
