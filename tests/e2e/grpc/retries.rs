@@ -9,7 +9,7 @@ use crate::sets::unplaceable;
 fn scale(replicas: i32, request_id: &str) -> v1::ScaleStatefulSetRequest {
     v1::ScaleStatefulSetRequest {
         name: "db".to_owned(),
-        replicas,
+        replicas: Some(replicas),
         request_id: request_id.to_owned(),
         ..Default::default()
     }

@@ -179,7 +179,8 @@ impl World<'_> {
     /// Whether packets get through in one direction now.
     fn carries(&self, connection: &Connection, is_up: bool) -> bool {
         let is_relaying = |(follower, life)| {
-            self.servers[&follower].life == life && !self.frozen.contains_key(&Process::Server(follower))
+            self.servers.get(&follower).is_some_and(|server| server.life == life)
+                && !self.frozen.contains_key(&Process::Server(follower))
         };
         connection.relay.is_none_or(is_relaying)
             && connection.hops(is_up).into_iter().all(|(from, to)| self.links.is_open(from, to))
