@@ -6,6 +6,7 @@ mod levels;
 mod members;
 mod roll_call;
 
+use crate::congestion::Congestion;
 use crate::heartbeats::Heartbeats;
 use crate::io::{CallError, Config, Input, Output, RecoverError, Recovered, SnapshotBytes};
 use crate::leader::{CALLS_MAX, Call, InFlight, Leader, Response, Submitted, Waiter};
@@ -44,6 +45,7 @@ pub struct Control {
     reads: Reads,
     sessions: Sessions,
     heartbeats: Heartbeats,
+    congestion: Congestion,
     /// The time of the last message from a leader.
     led_at_ms: Option<u64>,
     /// The nodes whose agents may need a new assignment.
@@ -149,6 +151,7 @@ impl Control {
             reads: Reads::default(),
             sessions: Sessions::default(),
             heartbeats: Heartbeats::default(),
+            congestion: Congestion::default(),
             led_at_ms: None,
             touched: Touched::default(),
             snapshots: Snapshots::default(),
@@ -303,6 +306,7 @@ impl Control {
         self.expire_transfers();
         self.promote_learners();
         self.complete_omitted();
+        self.congestion.on_tick(self.at.now_ms);
         self.heartbeats.limit(&self.state);
         let Some(leader) = &mut self.leader else { return };
         if leader.draft().is_none() {

@@ -6,6 +6,7 @@
 
 mod callers;
 pub mod changes;
+mod congestion;
 mod control;
 pub mod founding;
 mod heartbeats;

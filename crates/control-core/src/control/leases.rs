@@ -12,7 +12,7 @@ use mutants::{Mutant, is_on};
 impl Control {
     /// Agents that are not registered yet count, too, because thousands may start at once.
     pub(super) fn timing(&self) -> Timing {
-        Timing::of(&self.config, self.state.nodes.len().max(self.sessions.len()))
+        Timing::of(&self.config, self.state.nodes.len().max(self.sessions.len()) + self.congestion.extra_nodes())
     }
 
     /// The interval of heartbeats, if the cluster is too large for the configured one.
@@ -72,6 +72,7 @@ impl Control {
             if let Some(leader) = &mut self.leader {
                 leader.leases.note_fallback(&heartbeat.node);
             }
+            self.congestion.note_fallback(&heartbeat.node);
             self.heartbeats.learn(heartbeat.node, 0, self.at.now_ms);
         }
     }
