@@ -9,7 +9,7 @@
 //! | has `ReadWriteOnce` | unless it may write, and a held or ending pod may still write, too |
 //!
 //! Besides, the pods that write are on one node, unless a mode of the volume lets several nodes write. Such a volume of a CSI
-//! driver is on no other node meanwhile, because it may be a disk.
+//! driver may be a disk, so its readers are on that node, too, unless the claim has only `ReadOnlyMany`.
 
 use crate::driver::DriverInfo;
 use crate::id::{Key, NodeName};
@@ -58,13 +58,11 @@ pub(crate) fn exclusive_nodes<'a>(state: &'a State, pod: &Pod, key: &'a Key, vol
     }
     // A ReadOnlyMany claim says that its pods only read, whatever their mounts allow.
     let is_for_reading = state.claims.get(key).is_some_and(|claim| claim.spec.access.is_read_only());
-    let may_write = state.may_write(pod, key);
-    if access.read_write_many || is_for_reading || !may_write && !volume.is_csi() {
+    if access.read_write_many || is_for_reading || !volume.is_csi() && !state.may_write(pod, key) {
         return Vec::new();
     }
     // A node stays staged for writing after its writer has ended, for as long as it has readers.
-    let is_for_one_node = state.claims.get(key).is_none_or(|claim| !claim.spec.access.is_shared());
-    if (may_write || is_for_one_node) && volume.is_csi() {
+    if volume.is_csi() {
         return volume.attachments.keys().collect();
     }
     let bindings = state.writers(key).filter_map(|(_, writer)| writer.binding.as_ref());

@@ -290,19 +290,6 @@ fn stage_modes(story: &Story) -> Vec<String> {
 }
 
 #[test]
-fn the_readers_of_a_claim_for_one_node_stay_together() {
-    let mut story = cluster(ClassSpec::default());
-    let access = AccessModes { read_write_once: true, ..AccessModes::default() };
-    story.change(apply_claim(ClaimSpec { access, ..set(1).claim_templates[0].spec.clone() }));
-    let mut spec = provisioned(&story);
-    spec.access.read_only_many = true;
-    apply_volume(&mut story, spec);
-    add_user(&mut story, "reader-1", "n1");
-    add_user(&mut story, "reader-2", "n2");
-    assert_eq!(stage_modes(&story), ["reader-1 ro"]);
-}
-
-#[test]
 fn readers_on_other_nodes_wait_for_the_writer_and_stage_for_reading() {
     let mut story = with_two_modes();
     add_user(&mut story, "writer", "n1");
@@ -311,12 +298,11 @@ fn readers_on_other_nodes_wait_for_the_writer_and_stage_for_reading() {
     assert_eq!(story.why(&object(ObjectKind::Pod, "reader-far")).blocking, Some(object(ObjectKind::Pod, "writer")));
     story.delete_pod("writer");
     story.rest();
-    add_user(&mut story, "reader-near", "n1");
-    assert_eq!(stage_modes(&story), ["reader-near ro", "reader-far ro"]);
+    assert_eq!(stage_modes(&story), ["reader-far ro"]);
 }
 
 #[test]
-fn a_writer_waits_for_the_reader_that_keeps_a_former_writers_node_staged() {
+fn other_nodes_wait_for_the_reader_that_keeps_a_former_writers_node_staged() {
     let mut story = with_two_modes();
     add_user(&mut story, "first", "n1");
     add_user(&mut story, "reader", "n1");
@@ -324,7 +310,9 @@ fn a_writer_waits_for_the_reader_that_keeps_a_former_writers_node_staged() {
     story.delete_pod("first");
     story.rest();
     add_user(&mut story, "second", "n2");
-    assert!(story.pod("second").unwrap().binding.is_none());
+    add_user(&mut story, "reader-far", "n2");
+    assert!(["second", "reader-far"].iter().all(|pod| story.pod(pod).unwrap().binding.is_none()));
+    story.delete_pod("reader-far");
     story.delete_pod("reader");
     story.rest();
     assert_eq!(stage_modes(&story), ["second rw"]);

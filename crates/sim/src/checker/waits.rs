@@ -120,15 +120,14 @@ fn has_former_writer(state: &State, key: &Key, claim: &Claim) -> bool {
 }
 
 /// Whether a pod would write to a volume on one node while another pod does on another, and no mode allows that. With a CSI
-/// driver, it is enough that one of them writes.
+/// driver, readers count, too.
 fn has_writer_elsewhere(state: &State, name: &NodeName, pod: &Pod, key: &Key, volume: &Volume) -> bool {
     let is_for_reading = state.claims.get(key).is_some_and(|claim| claim.spec.access.is_read_only());
     let mut bindings = writers(state, key).filter_map(|writer| writer.binding.as_ref());
-    let is_for_one_node = volume.is_csi() && state.claims.get(key).is_some_and(|claim| !claim.spec.access.is_shared());
-    let is_elsewhere = match (has_writable_mount(pod, key) || is_for_one_node, volume.is_csi()) {
-        (true, true) => volume.attachments.keys().any(|node| node != name),
-        (true, false) | (false, true) => bindings.any(|binding| binding.node != *name),
-        (false, false) => false,
+    let is_elsewhere = if volume.is_csi() {
+        volume.attachments.keys().any(|node| node != name)
+    } else {
+        has_writable_mount(pod, key) && bindings.any(|binding| binding.node != *name)
     };
     !volume.spec.access.read_write_many && !is_for_reading && is_elsewhere
 }
