@@ -211,7 +211,7 @@ impl Leader {
     /// Decides a request.
     pub(crate) fn submit(&mut self, call: Call, at: Moment) -> Submitted {
         let at_ms = self.time.at_ms(at);
-        let Call { waiter, request, .. } = call;
+        let Call { waiter, request, sent_after } = call;
         let is_planning = request.command == Command::PassTime;
         if waiter != Waiter::Nobody {
             self.look_again_after(&request.command);
@@ -221,14 +221,11 @@ impl Leader {
         let draft = self.draft.as_mut().expect("invariant: asked only when it may decide");
         draft.set_share(share);
         let outcome = known.and_then(|request| {
-            if let Some(revision) = request.id.as_ref().and_then(|id| self.no_ops.get(id)) {
-                return Ok(Outcome::Unchanged(revision));
-            }
-            let outcome = draft.submit(&request, at_ms)?;
-            if let (Outcome::Unchanged(revision), Some(id)) = (&outcome, request.id) {
-                self.no_ops.insert(id, *revision);
-            }
-            Ok(outcome)
+            self.no_ops.get(&request, sent_after).unwrap_or_else(|| {
+                let result = draft.submit(&request, at_ms);
+                self.no_ops.note(&request, sent_after, &result);
+                result
+            })
         });
         if is_planning {
             self.planned_until = draft.state().revision;

@@ -586,6 +586,24 @@ fn a_late_attempt_of_a_no_op_does_not_undo_a_later_change() {
 }
 
 #[test]
+fn a_rejection_counts_for_all_attempts_of_its_call() {
+    let mut world = World::new(1);
+    let leader = world.elect();
+    let is_executed = |world: &mut World, ticket, sent_after| {
+        let scale =
+            Command::ScaleSet { set: Key::new("default", "web"), replicas: 1, current: None, force_unready: false };
+        let sent_after = Some(Revision(sent_after));
+        world.step_raw(leader, vec![Input::Call { ticket, request: request("scale", scale), sent_after }]);
+        world.run_until("the call is answered", |world| world.has_answer(leader, ticket));
+        matches!(world.answer(leader, ticket), Answer::Replied(Ok(_)))
+    };
+    assert!(!is_executed(&mut world, 1_000, 1));
+    world.call(leader, request("create", apply_set("web", 3)));
+    assert!(!is_executed(&mut world, 1_001, 1), "a late attempt of the same call");
+    assert!(is_executed(&mut world, 1_002, 2), "a new call");
+}
+
+#[test]
 fn one_step_makes_one_record_of_many_calls() {
     let mut world = World::new(1);
     let leader = world.elect();
