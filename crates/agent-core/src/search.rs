@@ -22,6 +22,10 @@ pub struct LeaderSearch {
     /// Whether the present attempt is at a named leader that has sent no message yet.
     awaits_leader: bool,
     unreachable_leader: Option<u64>,
+    /// The server that has last redirected the agent.
+    referrer: Option<u64>,
+    /// The server that is asked to relay next, before the others have their turns.
+    relay: Option<u64>,
     /// Whether the present session is registered.
     is_registered: bool,
     /// Whether there is an attempt or a session, and not the pause after one.
@@ -38,6 +42,8 @@ impl Default for LeaderSearch {
             backoff: BACKOFF,
             awaits_leader: false,
             unreachable_leader: None,
+            referrer: None,
+            relay: None,
             is_registered: false,
             is_trying: false,
         }
@@ -48,12 +54,14 @@ impl LeaderSearch {
     /// The next server to try; `None` if no server is known.
     pub fn next(&mut self, servers: &[u64]) -> Option<u64> {
         let named = self.named.take().filter(|named| servers.contains(named));
+        let relay = self.relay.take().filter(|relay| servers.contains(relay));
         let mut in_turn = || {
             self.turn += 1;
             servers.get(self.turn % servers.len().max(1)).copied()
         };
         // The server that was tried last may still be unreachable, so it is skipped.
-        let chosen = named.or_else(|| in_turn().filter(|server| Some(*server) != self.tried)).or_else(in_turn);
+        let chosen =
+            named.or(relay).or_else(|| in_turn().filter(|server| Some(*server) != self.tried)).or_else(in_turn);
         (self.tried, self.is_trying) = (chosen, true);
         self.awaits_leader = named.is_some();
         chosen
@@ -69,7 +77,10 @@ impl LeaderSearch {
     pub fn on_message(&mut self, message: &ToAgent) {
         self.awaits_leader = false;
         match message {
-            ToAgent::Redirect { leader } => self.named = *leader,
+            ToAgent::Redirect { leader } => {
+                self.named = *leader;
+                self.referrer = self.tried.filter(|tried| Some(*tried) != *leader);
+            }
             ToAgent::Registered { .. } => {
                 self.backoff = BACKOFF;
                 self.redirect_count = 0;
@@ -97,7 +108,8 @@ impl LeaderSearch {
 
     /// Ends an attempt or a session. Returns the pause before the next attempt. `random` is any random number.
     pub fn end(&mut self, random: u64) -> u64 {
-        if std::mem::take(&mut self.awaits_leader) {
+        if std::mem::take(&mut self.awaits_leader) && self.unreachable_leader != self.tried {
+            self.relay = self.referrer.take();
             self.unreachable_leader = self.tried;
         }
         // The leader of a registered agent names itself to make the agent register again.
@@ -172,7 +184,7 @@ mod tests {
         search.end(0);
         assert_eq!((search.next(&SERVERS), search.unreachable_leader()), (Some(1), None));
         search.end(0);
-        assert_eq!((search.next(&SERVERS), search.unreachable_leader()), (Some(2), Some(1)));
+        assert_eq!((search.next(&SERVERS), search.unreachable_leader()), (Some(3), Some(1)));
         search.on_message(&ToAgent::Registered { incarnation: Incarnation(1) });
         assert_eq!(search.unreachable_leader(), None);
     }
