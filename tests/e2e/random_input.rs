@@ -137,6 +137,7 @@ fn archive_of(content: &[u8]) -> Vec<u8> {
     archive.into_inner().expect("memory takes it")
 }
 
+#[allow(clippy::print_stdout, reason = "the output of a failed test names its last input")]
 async fn round(
     cluster: &Cluster,
     pods: &mut PodsClient<Channel>,

@@ -20,9 +20,10 @@ fn every_service_is_published() {
     assert_eq!(
         services,
         [
-            "holdfast.internal.v1.Agents: Connect Tunnel Names RenewToken Servers",
+            "holdfast.internal.v1.Agents: Connect Tunnel Names RenewToken Servers Heartbeat",
             "holdfast.internal.v1.Joining: JoinServer JoinNode",
             "holdfast.internal.v1.Peer: Raft Snapshot Propose Tunnel Founding",
+            "holdfast.internal.v1.Relay: Connect Tunnel Heartbeats",
             "holdfast.v1.Backups: Save EndRollCall",
             "holdfast.v1.Cluster: Status Commit CommitMany ListMembers AddMember RemoveMember TransferLeader",
             "holdfast.v1.Configs: ApplyConfigMap GetConfigMap ListConfigMaps DeleteConfigMap ApplySecret GetSecret \
