@@ -205,10 +205,8 @@ impl Control {
         self.at = Moment { now_ms, wall_ms };
         if let Some(leader) = &mut self.leader {
             leader.was_dropped = false;
-            if self.config.grace_ms < elapsed_ms {
-                leader.leases.extend(elapsed_ms);
-            }
         }
+        self.on_stall(elapsed_ms);
         for input in inputs {
             self.on_input(input);
         }
@@ -248,6 +246,7 @@ impl Control {
     fn on_input(&mut self, input: Input) {
         match input {
             Input::Tick => self.on_tick(),
+            Input::ConnectionsStalled { stall_ms } => self.on_stall(stall_ms),
             Input::PeerMessages { from, event_level, messages } => {
                 self.peer_message_at_ms.insert(from, self.at.now_ms);
                 if self.leader_id == Some(from) {

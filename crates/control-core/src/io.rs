@@ -147,6 +147,11 @@ pub enum RecoverError {
 pub enum Input {
     /// One tick has passed.
     Tick,
+    /// The shell may be too busy to read the connections of agents.
+    ConnectionsStalled {
+        /// For how long it has not read them.
+        stall_ms: u64,
+    },
     /// Messages from another server arrived.
     PeerMessages {
         /// The sender, which [`check_sender`](crate::check_sender) has accepted. A message that names another one is ignored.

@@ -77,6 +77,15 @@ impl Control {
         }
     }
 
+    /// Handles a time in which this server could not hear the agents. The grace covers a short one.
+    pub(super) fn on_stall(&mut self, stall_ms: u64) {
+        if let Some(leader) = &mut self.leader
+            && stall_ms > self.config.grace_ms
+        {
+            leader.leases.extend(stall_ms);
+        }
+    }
+
     pub(super) fn expire_leases(&mut self) {
         let timing = self.timing();
         let Some(leader) = &mut self.leader else { return };

@@ -9,6 +9,7 @@ pub(crate) mod long_work;
 pub(crate) mod pace;
 pub(crate) mod queues;
 pub(crate) mod retries;
+mod stalls;
 pub(crate) mod thread;
 pub(crate) mod tickets;
 
@@ -17,6 +18,7 @@ use crate::cluster::peers::{Channels, Outboxes, PeerMessage};
 use crate::engine::core::{Core, CoreMessage, CoreResponse, Latest};
 use crate::engine::pace::Pace;
 use crate::engine::queues::{Inbox, Queue, pods_compared, pods_of};
+use crate::engine::stalls::StallDetector;
 use crate::engine::tickets::Tickets;
 use crate::monitor::Observer;
 use crate::storage::data_dir::{ServerStore, founders, open_store};
@@ -63,6 +65,7 @@ pub(crate) struct Engine {
     outboxes: Outboxes,
     tickets: Tickets,
     pace: Pace,
+    serving: StallDetector,
     observer: Observer,
     /// Answers that are sent once the state with their changes is published.
     answers: Vec<(u64, CoreResponse)>,
@@ -136,6 +139,7 @@ impl Opened {
             tickets: Tickets::default(),
             answers: Vec::new(),
             pace: Pace::default(),
+            serving: StallDetector::start(),
             status,
             agents: BTreeMap::new(),
             own_inputs: Vec::new(),
@@ -208,6 +212,7 @@ impl Engine {
             }
             let (now, tick_at) = (tokio::time::Instant::now(), next_tick.deadline());
             if tick_at <= now + self.tick / 2 {
+                inputs.push(Input::ConnectionsStalled { stall_ms: millis(self.serving.stall(now)) });
                 // The tick comes after the other inputs of the step, and only once: a core that was busy must not
                 // process all the ticks that it missed. If a tick is nearly due when the core wakes up, it is processed
                 // now, and the next one is not earlier for that.

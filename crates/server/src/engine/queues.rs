@@ -81,6 +81,7 @@ pub(crate) fn queue_of(message: &CoreMessage) -> Queue {
     match message {
         CoreMessage::Input(
             Input::Tick
+            | Input::ConnectionsStalled { .. }
             | Input::PeerMessages { .. }
             | Input::PeerHeartbeats(_)
             | Input::FallbackHeartbeats(_)

@@ -413,6 +413,21 @@ fn only_the_registered_agent_keeps_a_lease_with_fallback_heartbeats() {
 }
 
 #[test]
+fn no_lease_expires_while_the_connections_are_not_read() {
+    let mut world = World::new(1);
+    let leader = world.elect();
+    world.register(leader, "n1", "boot-1");
+    let is_unreachable =
+        |world: &World| world.control(leader).state().nodes[&NodeName::new("n1")].unreachable.is_some();
+    for stall_ms in (200..10_000).step_by(200) {
+        world.sleep(200);
+        world.step_raw(leader, vec![Input::ConnectionsStalled { stall_ms }, Input::Tick]);
+    }
+    assert!(!is_unreachable(&world));
+    world.run_until("the rest of the lease ends", is_unreachable);
+}
+
+#[test]
 fn a_node_whose_agent_hung_up_at_once_is_noticed() {
     let mut world = World::new(1);
     let leader = world.elect();
