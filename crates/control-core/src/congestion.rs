@@ -27,7 +27,11 @@ impl Congestion {
 
     pub(crate) fn note_fallback(&mut self, node: &NodeName) {
         self.late.insert(node.clone());
-        self.extra_nodes = (WEIGHT * self.late.len()).clamp(self.extra_nodes, EXTRA_NODES_MAX);
+        self.raise_to(WEIGHT * self.late.len());
+    }
+
+    pub(crate) fn raise_to(&mut self, extra_nodes: usize) {
+        self.extra_nodes = extra_nodes.clamp(self.extra_nodes, EXTRA_NODES_MAX);
     }
 
     pub(crate) fn on_tick(&mut self, now_ms: u64) {

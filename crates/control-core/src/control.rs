@@ -256,7 +256,7 @@ impl Control {
                 let input = |message| ReplicaInput::Message { from, message };
                 self.raft_inputs.extend(messages.into_iter().map(input));
             }
-            Input::PeerHeartbeats(ages) => self.on_peer_heartbeats(ages),
+            Input::PeerHeartbeats(heartbeats) => self.on_peer_heartbeats(heartbeats),
             Input::FallbackHeartbeats(heartbeats) => self.on_fallback_heartbeats(heartbeats),
             Input::PeerUnreachable { peer } => {
                 self.peer_answer_at_ms.remove(&peer);

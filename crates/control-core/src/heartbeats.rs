@@ -8,6 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Nodes, each with the milliseconds since its last heartbeat.
 pub type HeartbeatAges = Vec<(NodeName, u64)>;
 
+/// The knowledge about heartbeats that a server passes to another one.
+#[derive(Clone, Debug, Default)]
+pub struct SharedHeartbeats {
+    /// The heartbeats.
+    pub ages: HeartbeatAges,
+    /// The number of nodes by which the cluster counts as larger. Without it, a restarted server that becomes the leader would expect
+    /// heartbeats more often than the agents send them.
+    pub extra_nodes: usize,
+}
+
 /// A heartbeat that an agent sends to every server, outside of its session, while the responses of the leader are late.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FallbackHeartbeat {

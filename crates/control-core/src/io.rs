@@ -1,7 +1,7 @@
 //! Every input and output of [`Control`](crate::Control). Plain data, no rules.
 
 use crate::callers::AgentCaller;
-use crate::heartbeats::{FallbackHeartbeat, HeartbeatAges};
+use crate::heartbeats::{FallbackHeartbeat, SharedHeartbeats};
 use bytes::Bytes;
 use domain::agent::{FromAgent, ToAgent};
 use domain::id::{Key, Name, Revision};
@@ -162,7 +162,7 @@ pub enum Input {
         messages: Vec<Bytes>,
     },
     /// The content of another server's [`Output::SendHeartbeats`] arrived.
-    PeerHeartbeats(HeartbeatAges),
+    PeerHeartbeats(SharedHeartbeats),
     /// Agents have sent these to this server or to another one.
     FallbackHeartbeats(Vec<FallbackHeartbeat>),
     /// Messages to another server were lost.
@@ -258,7 +258,7 @@ pub enum Output {
         /// The receiver.
         to: u64,
         /// The heartbeats.
-        ages: HeartbeatAges,
+        heartbeats: SharedHeartbeats,
     },
     /// Append to the journal.
     Persist {

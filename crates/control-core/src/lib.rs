@@ -24,7 +24,7 @@ pub mod watch;
 
 pub use callers::{AgentCaller, SenderRefused, check_sender};
 pub use control::{Control, Status};
-pub use heartbeats::{FallbackHeartbeat, HeartbeatAges};
+pub use heartbeats::{FallbackHeartbeat, HeartbeatAges, SharedHeartbeats};
 pub use io::{CallError, Config, Input, Output, RecoverError, Recovered, Reply, SnapshotBytes, TICK_MS};
 pub use leader::{CALLS_MAX, IN_FLIGHT_MAX};
 pub use level::known_to_all;

@@ -1,7 +1,7 @@
 //! Handles the heartbeats of agents: renews leases, passes the heartbeats on to the other servers, and reports silence.
 
 use super::Control;
-use crate::heartbeats::{FallbackHeartbeat, HeartbeatAges};
+use crate::heartbeats::{FallbackHeartbeat, HeartbeatAges, SharedHeartbeats};
 use crate::io::{Output, Reply};
 use crate::leader::{Call, Waiter};
 use crate::lease::Timing;
@@ -52,11 +52,13 @@ impl Control {
 
     pub(super) fn send_heartbeats(&mut self, to: u64, ages: HeartbeatAges) {
         if to != self.config.id && !ages.is_empty() {
-            self.out.push(Output::SendHeartbeats { to, ages });
+            let heartbeats = SharedHeartbeats { ages, extra_nodes: self.congestion.extra_nodes() };
+            self.out.push(Output::SendHeartbeats { to, heartbeats });
         }
     }
 
-    pub(super) fn on_peer_heartbeats(&mut self, ages: HeartbeatAges) {
+    pub(super) fn on_peer_heartbeats(&mut self, SharedHeartbeats { ages, extra_nodes }: SharedHeartbeats) {
+        self.congestion.raise_to(extra_nodes);
         for (node, age_ms) in ages.into_iter().filter(|(node, _)| self.state.nodes.contains_key(node)) {
             self.heartbeats.learn(node, age_ms, self.at.now_ms);
         }

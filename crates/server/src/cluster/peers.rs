@@ -24,7 +24,7 @@ use api::internal::{
 };
 use bytes::Bytes;
 use consensus::Repetitions;
-use control_core::{HeartbeatAges, Input, SenderRefused, check_sender};
+use control_core::{Input, SenderRefused, SharedHeartbeats, check_sender};
 use domain::EventLevel;
 use domain::id::{Revision, ServerId};
 use std::collections::BTreeMap;
@@ -163,7 +163,7 @@ struct Outbox {
 #[derive(Debug)]
 pub(crate) enum PeerMessage {
     Raft(Bytes),
-    Heartbeats(HeartbeatAges),
+    Heartbeats(SharedHeartbeats),
 }
 
 impl Outboxes {
@@ -353,7 +353,8 @@ impl Link {
                         byte_count += message.len();
                         batch.messages.push(message);
                     }
-                    PeerMessage::Heartbeats(ages) => {
+                    PeerMessage::Heartbeats(SharedHeartbeats { ages, extra_nodes }) => {
+                        batch.extra_nodes = u32::try_from(extra_nodes).unwrap_or(u32::MAX);
                         batch.heartbeat_ages.extend(ages.into_iter().map(|(node, age_ms)| (node.to_string(), age_ms)));
                     }
                 }
@@ -464,7 +465,7 @@ impl PeerService {
         let mut peer = None;
         let ended = loop {
             match batches.message().await {
-                Ok(Some(RaftBatch { messages, from, event_level, heartbeat_ages })) => {
+                Ok(Some(RaftBatch { messages, from, event_level, heartbeat_ages, extra_nodes })) => {
                     self.check_sender(&caller, from)?;
                     if peer.is_none() {
                         self.check_known(from, has_identity)?;
@@ -478,7 +479,8 @@ impl PeerService {
                     let event_level = if may_be_foreign { EventLevel::default() } else { EventLevel(event_level) };
                     if !heartbeat_ages.is_empty() {
                         let ages = heartbeat_ages.into_iter().map(|(node, age_ms)| (node.into(), age_ms)).collect();
-                        self.send_input(Input::PeerHeartbeats(ages)).await?;
+                        let heartbeats = SharedHeartbeats { ages, extra_nodes: extra_nodes as usize };
+                        self.send_input(Input::PeerHeartbeats(heartbeats)).await?;
                     }
                     self.send_input(Input::PeerMessages { from, event_level, messages }).await?;
                 }

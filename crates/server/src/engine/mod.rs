@@ -319,7 +319,7 @@ impl Engine {
                 self.outboxes.send(to, PeerMessage::Raft(message));
                 self.has_sent = true;
             }
-            Output::SendHeartbeats { to, ages } => self.outboxes.send(to, PeerMessage::Heartbeats(ages)),
+            Output::SendHeartbeats { to, heartbeats } => self.outboxes.send(to, PeerMessage::Heartbeats(heartbeats)),
             Output::Persist { record, must_sync } => {
                 if must_sync {
                     self.yield_to_connections().await;

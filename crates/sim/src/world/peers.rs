@@ -5,7 +5,7 @@ use super::links::Place;
 use super::server::ServerEvent;
 use super::{Event, World};
 use bytes::Bytes;
-use control_core::{HeartbeatAges, Input};
+use control_core::{Input, SharedHeartbeats};
 use domain::EventLevel;
 use std::collections::BTreeMap;
 
@@ -67,12 +67,12 @@ impl World<'_> {
         self.after(delay_ms, Event::Server(to, None, event));
     }
 
-    pub(super) fn send_heartbeats(&mut self, from: u64, to: u64, ages: HeartbeatAges) {
+    pub(super) fn send_heartbeats(&mut self, from: u64, to: u64, heartbeats: SharedHeartbeats) {
         let (here, there) = (Place::server(from), Place::server(to));
         let is_lost = !self.is_calm && self.chances.network.hits(self.setup.network.loss_permille);
         if self.links.is_open(here, there) && !is_lost {
             let delay_ms = self.draw_delay(here, there);
-            self.after(delay_ms, Event::Server(to, None, ServerEvent::Input(Input::PeerHeartbeats(ages))));
+            self.after(delay_ms, Event::Server(to, None, ServerEvent::Input(Input::PeerHeartbeats(heartbeats))));
         }
     }
 

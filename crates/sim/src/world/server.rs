@@ -606,7 +606,7 @@ impl World<'_> {
         let Some(running) = self.running(number) else { return Ok(()) };
         match output {
             Output::Send { to, message } => self.send_to_peer(number, to, message),
-            Output::SendHeartbeats { to, ages } => self.send_heartbeats(number, to, ages),
+            Output::SendHeartbeats { to, heartbeats } => self.send_heartbeats(number, to, heartbeats),
             Output::Persist { record, must_sync } => self.persist(number, &record, must_sync)?,
             Output::SaveSnapshot(snapshot) => {
                 running.pending = Some(Pending::Save(snapshot));

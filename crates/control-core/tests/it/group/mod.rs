@@ -4,7 +4,7 @@ mod levels;
 mod members;
 mod world;
 
-use control_core::{AgentCaller, CallError, FallbackHeartbeat, Input, Output, Reply};
+use control_core::{AgentCaller, CallError, FallbackHeartbeat, Input, Output, Reply, SharedHeartbeats};
 use domain::agent::{FromAgent, ToAgent};
 use domain::command::{Command, PodReport, Rejection};
 use domain::event::Registration;
@@ -425,6 +425,25 @@ fn no_lease_expires_while_the_connections_are_not_read() {
     }
     assert!(!is_unreachable(&world));
     world.run_until("the rest of the lease ends", is_unreachable);
+}
+
+#[test]
+fn the_next_leader_knows_that_heartbeats_were_slowed_down() {
+    let mut world = World::new(3);
+    let old = world.elect();
+    let session = world.register(old, "n1", "boot-1");
+    world.run_until("the node is there", |world| {
+        world.frames(session).iter().any(|frame| matches!(frame, ToAgent::Registered { .. }))
+    });
+    world.step_raw(old, vec![Input::PeerHeartbeats(SharedHeartbeats { ages: Vec::new(), extra_nodes: 4_000 })]);
+    world.say(old, session, FromAgent::Heartbeat { sent_at_ms: 1, shutdown_within_ms: None, looks_for_leader: true });
+    world.steps(10);
+    world.cut_off(old);
+    let new = world.elect_other_than(old);
+    let session = world.register(new, "n1", "boot-1");
+    world.run_until("the agent gets the long interval", |world| {
+        world.frames(session).iter().any(|frame| matches!(frame, ToAgent::HeartbeatAcked { heartbeat_ms: 5_000.., .. }))
+    });
 }
 
 #[test]

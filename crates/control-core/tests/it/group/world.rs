@@ -209,7 +209,7 @@ impl World {
                 let event_level = self.configs[&id].event_level;
                 self.deliver(id, to, Input::PeerMessages { from: id, event_level, messages: vec![message] });
             }
-            Output::SendHeartbeats { to, ages } => drop(self.deliver(id, to, Input::PeerHeartbeats(ages))),
+            Output::SendHeartbeats { to, heartbeats } => drop(self.deliver(id, to, Input::PeerHeartbeats(heartbeats))),
             Output::Persist { record, .. } => self.disks.get_mut(&id).unwrap().records.push(record.to_vec()),
             Output::SaveSnapshot(snapshot) => self.disks.get_mut(&id).unwrap().snapshot = Some(snapshot),
             Output::SnapshotRefused { index, source } => panic!("snapshot {index} cannot be read: {source}"),
