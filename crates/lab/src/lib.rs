@@ -8,6 +8,8 @@
 
 mod commands;
 pub mod experiment;
+#[cfg(test)]
+mod golden;
 mod report;
 pub mod scenario;
 mod search;

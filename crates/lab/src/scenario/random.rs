@@ -246,4 +246,9 @@ pub(crate) mod tests {
         );
         assert_eq!([most(1, false), most(3, false), most(3, true)], [(1, 1), (3, 1), (3, 3)]);
     }
+
+    #[test]
+    fn a_seed_gives_the_recorded_scenario() {
+        crate::golden::check("random.txt", &(1..=5).map(|seed| example(seed, 3, false)).collect::<String>());
+    }
 }

@@ -262,4 +262,26 @@ mod tests {
             assert_eq!(verbs.len(), Kind::value_variants().iter().filter(|kind| kind.is_of_pods()).count());
         }
     }
+
+    #[test]
+    fn a_seed_gives_the_recorded_schedules() {
+        let choice = choice(&[]);
+        let mut text = String::new();
+        for seed in 1..=5 {
+            let mut targets = Targets::default();
+            targets.namespace = if seed == 3 { "shop" } else { "default" }.into();
+            targets.labels = if seed == 4 { "" } else { "app=db,tier in (a,b)" }.into();
+            targets.names = (0..5).map(|ordinal| format!("db-{ordinal}")).collect();
+            targets.picks = vec!["primary".into()];
+            targets.have_fixed_names = seed % 2 == 1;
+            let kinds = Kind::value_variants().iter().filter(|kind| kind.is_of_pods()).map(|kind| (*kind, 9)).collect();
+            let mut schedules = Schedules::new(&choice, kinds, &targets, seed);
+            for _ in 0..10 {
+                let Plan { steps, seed, .. } = schedules.draw();
+                text +=
+                    &crate::scenario::writing::to_text(&[], json!({"seed": seed, "steps": steps}).as_object().unwrap());
+            }
+        }
+        crate::golden::check("search.txt", &text);
+    }
 }

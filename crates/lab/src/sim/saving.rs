@@ -213,8 +213,9 @@ mod tests {
 
     #[test]
     fn the_steps_of_a_seed_are_a_file_that_can_be_played() {
-        for seed in 1..=8 {
-            let (text, _) = to_file(&sim::generate::scenario(seed));
+        let texts: Vec<String> = (1..=8).map(|seed| to_file(&sim::generate::scenario(seed)).0).collect();
+        crate::golden::check("sim.txt", &texts[..5].concat());
+        for (seed, text) in (1..).zip(texts) {
             let script = script(&text).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
             assert!(10 < script.plan.actions.len(), "{text}");
             assert_eq!(script.play(seed).judged(|_| {}).ended.violation, None, "seed {seed}");

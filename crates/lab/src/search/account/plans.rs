@@ -398,4 +398,21 @@ mod tests {
         assert_eq!(lines(Kind::Stale, 0), stale);
         assert_eq!(lines(Kind::Lag, 1), "+create; +fault lag account/a s; grow; shrink; fault heal account/a; +delete");
     }
+
+    #[test]
+    fn a_recorded_run_gives_the_recorded_plans() {
+        let dir = tempfile::tempdir().unwrap();
+        let archive = std::fs::File::open(crate::golden::path("buggy-operator.tar.gz")).unwrap();
+        tar::Archive::new(flate2::read::GzDecoder::new(archive)).unpack(dir.path()).unwrap();
+        let run = cli::past::kept::read(dir.path()).unwrap().unwrap();
+        let steps = api::manifest::parse_value("", &run.source.text).unwrap()["steps"].as_array().cloned().unwrap();
+        let operator = Operator { account: "default/store-operator".into(), ..Operator::default() };
+        let runs = [run.trace()];
+        let planner = Planner::new(&operator, &steps, &runs);
+        let plans = [Kind::Crash, Kind::Stale, Kind::Lag].into_iter().flat_map(|kind| planner.plans(kind).unwrap());
+        let text = |plan: FaultPlan| {
+            crate::scenario::writing::to_text(&[plan.title], json!({"steps": plan.steps}).as_object().unwrap())
+        };
+        crate::golden::check("plans.txt", &plans.map(text).collect::<String>());
+    }
 }
