@@ -221,7 +221,10 @@ impl Leader {
         let draft = self.draft.as_mut().expect("invariant: asked only when it may decide");
         draft.set_share(share);
         let outcome = known.and_then(|request| {
-            self.no_ops.get(&request, sent_after).unwrap_or_else(|| {
+            // A later call with the same id may have taken effect.
+            let is_in_log = || request.id.as_ref().is_some_and(|id| draft.state().requests.contains(id));
+            let no_op = self.no_ops.get(&request, sent_after).filter(|_| !is_in_log());
+            no_op.unwrap_or_else(|| {
                 let result = draft.submit(&request, at_ms);
                 self.no_ops.note(&request, sent_after, &result);
                 result

@@ -635,6 +635,7 @@ fn a_rejection_counts_for_all_attempts_of_its_call() {
     world.call(leader, request("create", apply_set("web", 3)));
     assert!(!is_executed(&mut world, 1_001, 1), "a late attempt of the same call");
     assert!(is_executed(&mut world, 1_002, 2), "a new call");
+    assert!(is_executed(&mut world, 1_003, 1), "the log has the id now");
 }
 
 #[test]
