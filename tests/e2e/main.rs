@@ -1,17 +1,15 @@
 //! The built binary as its users run it: whole processes, a real disk, real links.
 //!
-//! Tests start in the order of their names. Those of `applications` take longest, so that name is early in the alphabet.
+//! `.ci/long` runs the ignored tests below every module named `long`, and `.ci/run` runs the others.
 
 mod abilities;
 mod access;
 mod agent_restarts;
-mod applications;
 mod attach;
 mod backups;
 mod bad_input;
 mod bench;
 mod bodies;
-mod ceph;
 mod cgroups_v2;
 mod clients;
 mod configs;
@@ -39,8 +37,8 @@ mod links;
 mod local;
 mod lockouts;
 mod logs;
+mod long;
 mod lost_data;
-mod machines;
 mod manifests;
 mod members;
 mod monitoring;
@@ -54,7 +52,6 @@ mod other_kinds;
 mod output;
 mod overlays;
 mod own_sets;
-mod patches;
 mod placement;
 mod pod_networks;
 mod port_forward;
@@ -76,7 +73,6 @@ mod texts;
 mod tls;
 mod tokens;
 mod transcripts;
-mod upgrades;
 mod users;
 mod verbs;
 mod volumes;

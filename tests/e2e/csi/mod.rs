@@ -2,10 +2,9 @@
 
 mod disk;
 mod exits;
-mod kills;
+mod long;
 mod mock;
 mod refusals;
-mod troubles;
 mod unmounts;
 mod walk;
 

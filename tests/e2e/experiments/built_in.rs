@@ -25,7 +25,7 @@ macro_rules! passing {
             let listed = crate::harness::without_cluster(&["fault", "scenarios"]).stdout;
             let names = listed.lines().skip(1).filter_map(|line| line.split(' ').next());
             let others: Vec<_> = names.filter(|name| ![$(stringify!($name)),*].contains(&name.replace('-', "_").as_str())).collect();
-            let tests = [include_str!("programs.rs"), include_str!("findings.rs"), include_str!("operators.rs"), include_str!("databases.rs")].concat();
+            let tests = [include_str!("long/programs.rs"), include_str!("long/findings.rs"), include_str!("operators.rs"), include_str!("long/databases.rs")].concat();
             let has_test = |name: &&str| ['"', ' '].iter().any(|end| tests.contains(&format!("has_verdict(\"{name}{end}")));
             assert_eq!(others.into_iter().filter(|name| !has_test(name)).collect::<Vec<_>>(), ["two-writers", "careless-force"]);
         }

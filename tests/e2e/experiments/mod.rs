@@ -2,18 +2,16 @@
 
 mod accounts;
 mod built_in;
-mod databases;
 mod faults;
-mod findings;
 mod histories;
 mod kept;
-mod operator_search;
+mod long;
 mod operators;
+mod outcomes;
 mod page;
 mod past;
 mod pod_faults;
 mod power_loss;
-mod programs;
 mod runs;
 mod search;
 mod sharing;

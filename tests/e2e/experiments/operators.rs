@@ -1,7 +1,7 @@
 //! Scenarios with custom objects, and what their reports say of operators.
 
 use super::histories::run;
-use super::programs::has_verdict;
+use super::outcomes::has_verdict;
 use super::*;
 
 const STORES: &str = "

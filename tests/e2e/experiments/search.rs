@@ -9,7 +9,7 @@ use time_limit::ChildInTime as _;
 use super::*;
 use crate::harness::{PATIENCE, eventually};
 
-const STORE: &str = include_str!("search.yaml");
+pub(super) const STORE: &str = include_str!("search.yaml");
 /// Only its crash refutes its expectation.
 const PADDED: &str = "
 cluster: {servers: 1, nodes: 1}
@@ -22,7 +22,7 @@ expect: [{never: 'wait --for=jsonpath={.status.containerStatuses[0].restartCount
 rest: 5s
 ";
 
-fn place_with(scenario: &str) -> Cluster {
+pub(super) fn place_with(scenario: &str) -> Cluster {
     let place = Cluster::prepared(&[]);
     place.file("mine.yaml", scenario);
     place
@@ -34,31 +34,12 @@ fn kept_runs(place: &Cluster) -> Vec<String> {
 }
 
 /// The verbs of the faults in a file, by the alphabet.
-fn faults_in(place: &Cluster, file: &str) -> Vec<String> {
+pub(super) fn faults_in(place: &Cluster, file: &str) -> Vec<String> {
     let text = read(place, file);
     let mut verbs: Vec<_> =
         text.split("fault ").skip(1).filter_map(|rest| rest.split(' ').next()).map(str::to_owned).collect();
     verbs.sort();
     verbs
-}
-
-#[test]
-#[ignore = "needs user namespaces and flock"]
-fn a_loss_that_needs_two_overlapping_faults_is_found_and_shrunk_to_them() {
-    let place = place_with(STORE);
-    // With this seed the first schedule with several faults has the overlap, which keeps the test short.
-    let said = alone(
-        &place,
-        "experiment search mine.yaml --kinds crash,pause --faults 3 --longest 20s --seed 243 --jobs 2 --shrink-for 1m --save found.yaml",
-    );
-    assert_eq!(said.code, Some(1), "{said:#?}");
-    assert_eq!(faults_in(&place, "found.yaml"), ["crash", "pause"], "{said:#?}");
-    assert!(read(&place, "found.yaml").starts_with(STORE));
-    assert_eq!(names_in(&place), ["found.yaml", "holdfast-runs", "mine.yaml"]);
-    let run = said.stderr.trim_end().rsplit('/').next().unwrap();
-    assert!(read(&place, &format!("holdfast-runs/{run}/report.html")).contains(" of 5 runs"));
-    assert!(alone(&place, &format!("experiment judge --run {run}")).stderr.contains(" of 5 runs"));
-    assert!(result(&place, run)["again"].as_str().unwrap().starts_with("holdfast experiment run found.yaml --seed"));
 }
 
 #[test]

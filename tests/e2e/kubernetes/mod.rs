@@ -1,23 +1,19 @@
 //! The Kubernetes API, with the real programs of its users.
 
 mod both_apis;
-mod conformance;
-mod contention;
 mod deployments;
 mod driver;
 mod fault_objects;
 mod from_pods;
-mod helm;
 mod holds;
 mod in_turn;
 mod jobs;
 mod kubectl;
+mod long;
 mod nodes;
-mod operators;
 mod proxy;
 mod python;
 mod rules;
-mod terraform;
 mod tutorial;
 mod websockets;
 

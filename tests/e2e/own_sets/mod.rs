@@ -2,11 +2,11 @@
 
 mod bare_pods;
 mod charts;
-mod databases;
 mod features;
 mod images;
 mod inside;
 mod layers;
+mod long;
 mod pulling;
 mod pulling_nodes;
 pub(crate) mod registries;

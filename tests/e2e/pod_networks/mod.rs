@@ -3,8 +3,8 @@
 mod crashes;
 mod fallback;
 mod faults;
+mod long;
 pub(crate) mod outside;
-mod private;
 mod reaching;
 mod services;
 

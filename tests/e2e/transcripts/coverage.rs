@@ -11,15 +11,15 @@ const REASONS: [&str; 5] =
 
 /// The sections whose commands other tests run: the guide, the start of their headings, and the file of those tests.
 const RUN_ELSEWHERE: [(&str, &str, &str); 9] = [
-    ("ceph", "Fail over without a person", "tests/e2e/ceph/mod.rs"),
-    ("locked-out", "", "tests/e2e/machines.rs"),
-    ("machines", "", "tests/e2e/machines.rs"),
-    ("own-program", "Does your program lose writes?", "tests/e2e/experiments/programs.rs"),
-    ("own-program", "2. Say how to write and read", "tests/e2e/experiments/programs.rs"),
-    ("own-program", "5. Send it to the authors", "tests/e2e/experiments/programs.rs"),
+    ("ceph", "Fail over without a person", "tests/e2e/long/ceph/mod.rs"),
+    ("locked-out", "", "tests/e2e/long/machines.rs"),
+    ("machines", "", "tests/e2e/long/machines.rs"),
+    ("own-program", "Does your program lose writes?", "tests/e2e/experiments/long/programs.rs"),
+    ("own-program", "2. Say how to write and read", "tests/e2e/experiments/long/programs.rs"),
+    ("own-program", "5. Send it to the authors", "tests/e2e/experiments/long/programs.rs"),
     ("rust", "A client in Rust", "tests/clients/test_documents.py"),
-    ("upgrading", "Upgrading the ", "tests/e2e/machines.rs"),
-    ("upgrading", "The end of an upgrade", "tests/e2e/machines.rs"),
+    ("upgrading", "Upgrading the ", "tests/e2e/long/machines.rs"),
+    ("upgrading", "The end of an upgrade", "tests/e2e/long/machines.rs"),
 ];
 
 pub(super) fn read_guide(guide: &str) -> String {
@@ -52,7 +52,7 @@ fn every_block_of_commands_is_typed_or_marked() {
         let commands: Vec<_> = blocks.iter().flat_map(Block::steps).map(|step| step.command).collect();
         assert!(commands.is_empty(), "no test types these commands of {page}.md, and they have no mark: {commands:#?}");
     };
-    let tests: String = [include_str!("mod.rs"), include_str!("guides.rs")].concat().split_whitespace().collect();
+    let tests: String = [include_str!("mod.rs"), include_str!("long/guides.rs")].concat().split_whitespace().collect();
     for guide in guides().iter().filter(|guide| !tests.contains(&format!(".follow_guide({guide:?},"))) {
         assert_no_commands(guide, &own_blocks(guide, &read_guide(guide)));
     }

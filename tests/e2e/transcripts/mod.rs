@@ -7,7 +7,7 @@
 
 mod blocks;
 mod coverage;
-mod guides;
+mod long;
 mod output;
 mod terminal;
 

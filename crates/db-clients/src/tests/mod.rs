@@ -2,7 +2,7 @@
 
 mod contract;
 mod harness;
-mod mariadb;
+mod long;
 mod postgresql;
 mod program;
 mod proxy;

@@ -1,8 +1,8 @@
 //! `--pod-addresses=private`: no pod sees a loopback address for another pod, a node or a service.
 
-use super::services::{select, text, wait_answer};
-use super::*;
 use crate::harness::LONG_LEASE;
+use crate::pod_networks::services::{select, text, wait_answer};
+use crate::pod_networks::*;
 
 #[test]
 #[ignore = "needs root, user namespaces and python3"]

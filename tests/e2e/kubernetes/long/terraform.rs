@@ -12,7 +12,7 @@ fn opentofu_creates_changes_and_destroys_objects_and_a_second_plan_is_empty() {
     let providers = std::env::var("HOLDFAST_TOFU_PROVIDERS")
         .expect("this test needs HOLDFAST_TOFU_PROVIDERS, a directory with hashicorp/kubernetes");
     let cluster = Cluster::up_with(&SMALL);
-    cluster.file("main.tf", include_str!("manifests/main.tf"));
+    cluster.file("main.tf", include_str!("../manifests/main.tf"));
     let tofu = |line: &str| {
         let mut command = Command::new("tofu");
         command.args(line.split(' ')).args(["-no-color", "-input=false"]).current_dir(cluster.working_dir());

@@ -211,7 +211,7 @@ fn workloads_of_the_third_release_keep_their_pods_in_an_upgrade() {
 
 fn upgrade_with_workloads(released: &Path) {
     const OBJECTS: [&str; 2] =
-        [include_str!("../levels/2/objects.yaml"), include_str!("../released/02f4c64/objects.yaml")];
+        [include_str!("../../levels/2/objects.yaml"), include_str!("../../released/02f4c64/objects.yaml")];
     let mut cluster = Cluster::prepared(&[&SMALL[..], &["--runtime=process"]].concat());
     let program = Path::new(&cluster.data_dir()).with_file_name("holdfast");
     install(released, &program);

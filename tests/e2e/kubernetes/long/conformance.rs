@@ -38,12 +38,14 @@ fn random_writes_have_the_results_of_kube_apiserver() {
 
 #[test]
 fn the_page_of_differences_names_the_known_cases_and_no_others() {
-    let known = [include_str!("../../conformance/known.txt"), include_str!("../../conformance/differential/known.txt")]
-        .into_iter()
-        .flat_map(str::lines)
-        .filter(|line| !line.starts_with('#'));
+    let known =
+        [include_str!("../../../conformance/known.txt"), include_str!("../../../conformance/differential/known.txt")]
+            .into_iter()
+            .flat_map(str::lines)
+            .filter(|line| !line.starts_with('#'));
     let known: std::collections::BTreeSet<&str> = known.filter_map(|line| line.split_whitespace().next()).collect();
-    let rows = include_str!("../../../docs/reference/differences.md").lines().filter_map(|row| row.strip_suffix('|'));
+    let rows =
+        include_str!("../../../../docs/reference/differences.md").lines().filter_map(|row| row.strip_suffix('|'));
     let named = rows.filter_map(|row| row.rsplit('|').next()).flat_map(|cell| cell.split('`').skip(1).step_by(2));
     assert_eq!(named.collect::<std::collections::BTreeSet<_>>(), known);
 }

@@ -1,20 +1,7 @@
 //! The built-in scenarios with real programs: each goes wrong in one setting, and is right in the other.
 
-use super::*;
-
-pub(super) const LOST: &str = "acknowledged writes are lost";
-pub(super) const KEPT: &str = "acknowledged writes are kept";
-
-/// Runs a scenario, and checks the exit code and the verdict on its load. Returns the place of the run.
-#[track_caller]
-pub(super) fn has_verdict(line: &str, code: i32, words: &str) -> Cluster {
-    let place = Cluster::prepared(&[]);
-    let said = alone(&place, &format!("fault run {line} --keep-volumes=never"));
-    assert!(said.code == Some(code) && said.stdout.replace("writes is", "writes are").contains(words), "{said:#?}");
-    let result = result(&place, &format!("{}-1", line.split(' ').next().expect("it has a name")));
-    assert!(result["failure"].is_null() && result["checkers"]["isMet"] == true, "{said:#?}");
-    place
-}
+use crate::experiments::outcomes::{KEPT, LOST, has_verdict};
+use crate::experiments::*;
 
 #[test]
 #[ignore = "needs redis-server and user namespaces"]
@@ -67,7 +54,7 @@ fn tickets_are_sold_twice_unless_the_volume_refuses_the_old_seller() {
 #[test]
 #[ignore = "needs redis-server and user namespaces"]
 fn the_scenario_of_the_guide_passes_without_and_with_its_fault() {
-    let guide = include_str!("../../../docs/guide/own-program.md");
+    let guide = include_str!("../../../../docs/guide/own-program.md");
     let blocks: Vec<_> = guide.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     let place = Cluster::prepared(&[]);
     place.file("redis.yaml", &alone(&place, "example redis").stdout);

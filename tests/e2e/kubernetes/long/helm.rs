@@ -1,7 +1,7 @@
-//! Helm 3 and Helm 4, with the chart in `chart/`.
+//! Helm 3 and Helm 4, with the chart in `../chart/`.
 
-use super::driver::{Kubectl, assert_has};
 use crate::harness::{Cluster, LONG_LEASE, PATIENCE, Said};
+use crate::kubernetes::driver::{Kubectl, assert_has};
 use crate::needs;
 use std::process::{Command, Stdio};
 use time_limit::CommandInTime as _;

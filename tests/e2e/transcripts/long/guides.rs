@@ -2,14 +2,14 @@
 
 use serde_json::json;
 
-use super::blocks::blocks;
-use super::terminal::{Terminal, replaced};
-use super::{parts_of_readme, read};
 use crate::free_port::free_port;
 use crate::harness::Cluster;
 use crate::needs;
 use crate::own_sets::make_image;
 use crate::own_sets::registries::Registries;
+use crate::transcripts::blocks::blocks;
+use crate::transcripts::terminal::{Terminal, replaced};
+use crate::transcripts::{parts_of_readme, read};
 
 const UP_SMALL: &str = "holdfast up --detach --servers=1 --agents=1";
 

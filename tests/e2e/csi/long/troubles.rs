@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use super::exits::NO_FENCE;
-use super::mock::{Fault, Mock};
-use super::{DRIVER, Writer, apply, wait_shown};
+use crate::csi::exits::NO_FENCE;
+use crate::csi::mock::{Fault, Mock};
+use crate::csi::{DRIVER, Writer, apply, wait_shown};
 use crate::harness::LONG_LEASE;
 use crate::kubernetes::Kubectl;
 use crate::other_kinds::{ok, run};

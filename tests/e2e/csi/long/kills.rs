@@ -2,8 +2,8 @@
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::mock::{Fault, Mock};
-use super::{Writer, request_size, wait_for_size, wait_shown};
+use crate::csi::mock::{Fault, Mock};
+use crate::csi::{Writer, request_size, wait_for_size, wait_shown};
 use crate::other_kinds::ok;
 use crate::procs;
 

@@ -1,7 +1,7 @@
 //! Ready-made clients and transactions, with real databases.
 
-use super::programs::{KEPT, LOST, has_verdict};
-use super::*;
+use crate::experiments::outcomes::{KEPT, LOST, has_verdict};
+use crate::experiments::*;
 
 const NO_ANOMALY: &str = "✓ lists: ";
 

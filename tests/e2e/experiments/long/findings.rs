@@ -1,6 +1,6 @@
 //! The built-in scenarios that repeat findings of Jepsen: each goes wrong in one setting, and is right in the other.
 
-use super::programs::{KEPT, LOST, has_verdict};
+use crate::experiments::outcomes::{KEPT, LOST, has_verdict};
 
 #[test]
 #[ignore = "needs mongod, pymongo and user namespaces"]

@@ -1,7 +1,7 @@
 //! Unchanged programs that call the API from pods, while their nodes are cut off.
 
-use super::driver::{Kubectl, assert_has};
 use crate::harness::{Cluster, SHORT_LEASE, Said, eventually};
+use crate::kubernetes::driver::{Kubectl, assert_has};
 use crate::needs;
 use std::process::Command;
 use std::time::Duration;
@@ -40,7 +40,7 @@ fn patroni_fails_over_and_its_old_primary_returns_as_a_replica() {
         let logs = || ["pg-0", "pg-1"].map(|pod| cluster.run(&["logs", pod, "--tail=400"]).stdout).join("\n");
         assert!(eventually(PATRONI_PATIENCE, holds), "{what}\n{}", logs());
     };
-    kubectl.apply(include_str!("manifests/patroni.yaml"));
+    kubectl.apply(include_str!("../manifests/patroni.yaml"));
     wait("both are ready", &|| cluster.is_ready("pg-0") && cluster.is_ready("pg-1"));
     wait("the primary takes a table", &|| {
         sql("pg-1", "pg-primary", "create table rows as select 1 as n").contains("SELECT 1")
@@ -67,7 +67,7 @@ fn patroni_fails_over_and_its_old_primary_returns_as_a_replica() {
 fn two_controller_managers_hand_their_lease_over_across_a_partition() {
     let cluster = up("--agents=2");
     let kubectl = Kubectl::newest(&cluster);
-    kubectl.apply(&with_program(include_str!("manifests/controller-manager.yaml"), "kube-controller-manager"));
+    kubectl.apply(&with_program(include_str!("../manifests/controller-manager.yaml"), "kube-controller-manager"));
     let holder =
         || kubectl.each("leases -n kube-system", "spec.holderIdentity").concat().split('_').next().unwrap().to_owned();
     kubectl.wait("wait --for=jsonpath={.status.readyReplicas}=1 rc/idle");
@@ -92,9 +92,9 @@ fn two_controller_managers_hand_their_lease_over_across_a_partition() {
 fn an_operator_keeps_its_set_through_each_of_the_three_exits() {
     let cluster = up("--agents=3");
     let kubectl = Kubectl::newest(&cluster);
-    cluster.file("stores.py", include_str!("stores.py"));
+    cluster.file("stores.py", include_str!("../stores.py"));
     kubectl.ok("create configmap operator --from-file=stores.py");
-    kubectl.apply(&with_program(include_str!("manifests/stores.yaml"), "kopf"));
+    kubectl.apply(&with_program(include_str!("../manifests/stores.yaml"), "kopf"));
     kubectl.apply("{apiVersion: example.com/v1, kind: Store, metadata: {name: a}}");
     let wait_state = |state: &str| kubectl.wait(&format!("wait --for=jsonpath={{.status.state}}={state} store/a"));
     wait_state("Ready");

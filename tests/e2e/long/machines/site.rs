@@ -70,7 +70,7 @@ impl Site {
             fs::create_dir(site.join(name)).expect("the test's directory is empty");
         }
         fs::write(site.join("hosts"), "").expect("the test's file can be written");
-        for (from, to) in [("tests/e2e/machines/bin", "."), ("cluster-config", "release")] {
+        for (from, to) in [("tests/e2e/long/machines/bin", "."), ("cluster-config", "release")] {
             let copied = command("cp", site).arg("-r").arg(repository().join(from)).arg(to).status_in_time();
             assert!(copied.expect("there is cp").success());
         }

@@ -5,10 +5,10 @@ use std::fs;
 use rustix::process::Signal;
 use serde_json::json;
 
-use super::contract::{self, txn};
-use super::harness::{PASSWORD, Program, settings};
-use super::proxy::Proxy;
-use super::server::Server;
+use crate::tests::contract::{self, txn};
+use crate::tests::harness::{PASSWORD, Program, settings};
+use crate::tests::proxy::Proxy;
+use crate::tests::server::Server;
 use crate::{Data, Settings};
 
 const COMMON: &str = "--no-defaults --datadir=$PWD/data --tmpdir=$PWD --skip-name-resolve --innodb-log-file-size=8M --innodb-buffer-pool-size=32M";

@@ -1,6 +1,6 @@
 //! The search for the bugs of an operator, with the planted ones of `buggy-operator`.
 
-use super::*;
+use crate::experiments::*;
 
 const SEARCH: &str = "--account default/store-operator --jobs 3";
 const MENDED: &str = "--with mended=crash,stale,lag";

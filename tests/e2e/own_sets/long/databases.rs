@@ -5,8 +5,8 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use super::*;
 use crate::harness::{SHORT_LEASE, eventually};
+use crate::own_sets::*;
 use crate::pod_networks::outside::on_machine;
 
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -97,7 +97,7 @@ fn a_redis_cluster_keeps_its_keys() {
         $(for n in 0 1 2; do getent hosts db-$n.db | sed 's/ .*/:6379/'; done); false; }";
     let redis = Database {
         programs: vec!["/usr/bin/redis-server".to_owned(), "/usr/bin/redis-cli".to_owned()],
-        manifest: include_str!("manifests/redis-cluster.yaml"),
+        manifest: include_str!("../manifests/redis-cluster.yaml"),
         set_up: vec!["sh", "-c", create],
         write: vec!["sh", "-c", "redis-cli -c set KEY KEY | grep -x OK"],
         read: vec!["redis-cli", "-c", "get", "KEY"],
@@ -113,7 +113,7 @@ fn a_redis_cluster_keeps_its_keys() {
 fn three_members_of_etcd_keep_their_keys() {
     let etcd = Database {
         programs: vec!["/usr/bin/etcd".to_owned(), "/usr/bin/etcdctl".to_owned()],
-        manifest: include_str!("manifests/etcd.yaml"),
+        manifest: include_str!("../manifests/etcd.yaml"),
         set_up: vec!["etcdctl", "endpoint", "health"],
         write: vec!["etcdctl", "put", "KEY", "KEY"],
         read: vec!["etcdctl", "get", "--consistency=s", "--print-value-only", "KEY"],
@@ -154,7 +154,7 @@ fn postgresql_and_its_replicas_keep_their_rows() {
     let sql = |statement| vec!["psql", "-U", "postgres", "-qAt", "-v", "ON_ERROR_STOP=1", "-c", statement];
     let postgresql = Database {
         programs: files.iter().map(|file| format!("{top}/{file}")).collect(),
-        manifest: include_str!("manifests/postgresql.yaml"),
+        manifest: include_str!("../manifests/postgresql.yaml"),
         set_up: sql("create table if not exists kept (key text)"),
         write: sql("insert into kept values ('KEY')"),
         read: sql("select key from kept where key = 'KEY'"),

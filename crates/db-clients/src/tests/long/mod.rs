@@ -1,0 +1,3 @@
+//! The long tests of the clients, which `.ci/long` runs.
+
+mod mariadb;

@@ -1,0 +1,4 @@
+//! The long tests of CSI drivers, which `.ci/long` runs.
+
+mod kills;
+mod troubles;

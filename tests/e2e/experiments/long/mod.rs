@@ -1,0 +1,8 @@
+//! The long tests of experiments, which `.ci/long` runs.
+
+mod databases;
+mod findings;
+mod operator_search;
+mod page;
+mod programs;
+mod search;

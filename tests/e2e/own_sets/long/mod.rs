@@ -1,0 +1,3 @@
+//! The long tests of users' own sets, which `.ci/long` runs.
+
+mod databases;

@@ -1,0 +1,3 @@
+//! The long tests of pod networks, which `.ci/long` runs.
+
+mod private;

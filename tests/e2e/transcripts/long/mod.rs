@@ -1,0 +1,3 @@
+//! The long tests of transcripts, which `.ci/long` runs.
+
+mod guides;
