@@ -1,13 +1,12 @@
 //! Ready-made clients and transactions, with real databases.
 
-use crate::experiments::outcomes::{KEPT, LOST, has_verdict};
+use crate::experiments::outcomes::{KEPT, LOST, assert_verdict, finds_anomaly, has_verdict, repeat_while_passing};
 use crate::experiments::*;
 
 const NO_ANOMALY: &str = "✓ lists: ";
 
-/// Runs a built-in scenario with `client` in the place of its commands, once for each setting.
-#[track_caller]
-fn has_verdicts_with(name: &str, client: &str, verdicts: &[(&str, i32, &str)]) -> Cluster {
+/// A place whose `mine.yaml` is a built-in scenario with `client` instead of its commands.
+fn place_with_client(name: &str, client: &str) -> Cluster {
     let place = Cluster::prepared(&[]);
     let text = alone(&place, &format!("experiment scenarios {name}")).stdout;
     let mut scenario = api::manifest::parse_value(name, &text).expect("it is YAML");
@@ -17,12 +16,19 @@ fn has_verdicts_with(name: &str, client: &str, verdicts: &[(&str, i32, &str)]) -
         api::manifest::parse_value("client", client).expect("it is YAML").as_object_mut().expect("it is a map"),
     );
     place.file("mine.yaml", &scenario.to_string());
+    place
+}
+
+fn run_mine(place: &Cluster, flags: &str) -> Said {
+    alone(place, &format!("experiment run mine.yaml --keep-volumes=never {flags}"))
+}
+
+/// Runs a built-in scenario with `client` in the place of its commands, once for each setting.
+#[track_caller]
+fn has_verdicts_with(name: &str, client: &str, verdicts: &[(&str, i32, &str)]) -> Cluster {
+    let place = place_with_client(name, client);
     for (flags, code, words) in verdicts {
-        let said = alone(&place, &format!("experiment run mine.yaml --keep-volumes=never {flags}"));
-        assert!(
-            said.code == Some(*code) && said.stdout.replace("writes is", "writes are").contains(words),
-            "{said:#?}"
-        );
+        assert_verdict(&run_mine(&place, flags), *code, words);
     }
     place
 }
@@ -85,13 +91,15 @@ fn patroni_keeps_all_rows_only_if_it_is_synchronous() {
 #[ignore = "needs mariadb-server, galera-4, rsync, pymysql and user namespaces"]
 fn galera_has_stale_reads_unless_they_wait() {
     let client = "{client: 'mysql://root@localhost/t', before: ['set wsrep_sync_wait = {wait}']}";
-    has_verdicts_with("galera-reads", client, &[("", 1, "not linearizable"), ("--with wait=7", 0, "are linearizable")]);
+    let place = place_with_client("galera-reads", client);
+    assert_verdict(&repeat_while_passing(|| run_mine(&place, "")), 1, "not linearizable");
+    assert_verdict(&run_mine(&place, "--with wait=7"), 0, "are linearizable");
 }
 
 #[test]
 #[ignore = "needs mariadb-server, galera-4, rsync and user namespaces"]
 fn galera_is_serializable_only_at_one_member() {
-    has_verdict("galera-updates", 1, "✗ lists: ");
+    finds_anomaly("galera-updates", "✗ lists: ");
     has_verdict("galera-updates --with host=db-0.db", 0, NO_ANOMALY);
 }
 

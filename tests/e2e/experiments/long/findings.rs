@@ -1,6 +1,6 @@
 //! The built-in scenarios that repeat findings of Jepsen: each goes wrong in one setting, and is right in the other.
 
-use crate::experiments::outcomes::{KEPT, LOST, has_verdict};
+use crate::experiments::outcomes::{KEPT, LOST, finds_anomaly, has_verdict};
 
 #[test]
 #[ignore = "needs mongod, pymongo and user namespaces"]
@@ -12,20 +12,20 @@ fn mongodb_rolls_back_what_no_majority_has_acknowledged() {
 #[test]
 #[ignore = "needs mariadb-server, galera-4, rsync, pymysql and user namespaces"]
 fn reads_of_galera_are_stale_unless_they_wait() {
-    has_verdict("galera-reads", 1, "not linearizable");
+    finds_anomaly("galera-reads", "not linearizable");
     has_verdict("galera-reads --with wait=7", 0, "operations are linearizable");
 }
 
 #[test]
 #[ignore = "needs nats-server, root and loop devices"]
 fn nats_loses_messages_if_all_its_nodes_lose_power() {
-    has_verdict("nats-power-loss", 1, LOST);
+    finds_anomaly("nats-power-loss", LOST);
     has_verdict("nats-power-loss --with 'fault=restart nodes --new-boot'", 0, KEPT);
 }
 
 #[test]
 #[ignore = "needs nats-server, root and loop devices"]
 fn nats_loses_messages_by_the_power_loss_of_one_node() {
-    has_verdict("nats-one-power-loss", 1, LOST);
+    finds_anomaly("nats-one-power-loss", LOST);
     has_verdict("nats-one-power-loss --with 'fault=restart --new-boot'", 0, KEPT);
 }
