@@ -456,7 +456,7 @@ fn pages_named(text: &str) -> impl Iterator<Item = &str> {
 fn every_page_that_the_code_names_is_there() {
     let code = [("crates", ".rs"), ("tests", ".rs"), ("tests", ".sh"), ("proto", ".proto")];
     let code = code.into_iter().flat_map(|(directory, end)| files_below(directory, end));
-    let others = ["Cargo.toml", ".cargo/config.toml", ".ci/run"].map(str::to_owned);
+    let others = ["Cargo.toml", ".cargo/config.toml", ".ci/quick", ".ci/run"].map(str::to_owned);
     let mut missing = String::new();
     for path in code.chain(others) {
         for page in pages_named(&read(&root().join(&path))).filter(|page| !root().join("docs").join(page).exists()) {
