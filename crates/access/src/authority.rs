@@ -263,7 +263,7 @@ impl fmt::Debug for Authority {
 mod tests {
     use super::*;
     use crate::token::{Grant, Token};
-    use domain::access::Role;
+    use domain_types::role::Role;
 
     #[test]
     fn an_authority_survives_its_file_and_differs_from_others() {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use domain::access::Role;
+use domain_types::role::Role;
 
 use crate::rights::{Right, rights_of};
 use crate::token::Grant;

@@ -20,7 +20,7 @@ pub mod token;
 pub use authority::{Authority, Fingerprint};
 pub use caller::Caller;
 pub use dial::{Channel, Credentials, Dialer};
-pub use domain::access::Role;
+pub use domain_types::role::Role;
 pub use rights::Right;
 pub use ring::digest;
 pub use token::{Grant, Token};

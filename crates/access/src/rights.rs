@@ -2,7 +2,7 @@
 //! missing here is refused.
 
 use Right::{Admin, Anybody, Join, Node, Server, View};
-use domain::access::Role;
+use domain_types::role::Role;
 
 /// A right that a caller needs for a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

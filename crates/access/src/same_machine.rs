@@ -60,7 +60,7 @@ fn user_by(source: Source, accepted: impl AsFd) -> io::Result<Option<u32>> {
     if ![IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)].contains(&there.0) {
         return Ok(None);
     }
-    let pods = domain::address::PODS;
+    let pods = domain_types::address::PODS;
     if matches!(here.0, IpAddr::V4(address) if (pods.first..pods.first + pods.count).contains(&address.to_bits())) {
         return Ok(None);
     }

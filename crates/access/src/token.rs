@@ -10,7 +10,7 @@ use std::str::FromStr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use domain::access::Role;
+use domain_types::role::Role;
 use ring::hmac;
 
 use crate::authority::Fingerprint;

@@ -7,7 +7,7 @@
 use crate::kinds::{ApiResource, Kinds, Verb};
 use crate::v1;
 use domain::id::{Key, Name, NodeName, Revision, VolumeName};
-use domain::record::Record;
+use domain::record::{Record, StoreExt as _};
 use domain::{Event, ObjectKind, State};
 use std::collections::BTreeSet;
 

@@ -4,7 +4,7 @@
 use domain::State;
 use domain::change::Change;
 use domain::id::{Key, Revision};
-use domain::record::{Record, Store, Value};
+use domain::record::{Record, Store, StoreExt as _, Value};
 use mutants::{Mutant, is_on};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -1,13 +1,12 @@
 //! The changes of objects that a batch makes: each object before and after it. Every server finds the same ones.
 
-use crate::config::ConfigKind;
 use crate::event::{Batch, Event, revisions_of};
 use crate::id::{Key, NodeName, Revision, RevisionName, VolumeName};
 use crate::object_kind::ObjectKind;
-use crate::record::{Record, Store};
+use crate::record::{Record, Store, StoreExt as _};
 use crate::state::State;
 use crate::status::{NOTED_SINCE, Status};
-use crate::workload::WorkloadKind;
+use domain_types::store::store_of;
 use foldhash::fast::RandomState;
 use indexmap::IndexMap;
 use mutants::{Mutant, is_on};
@@ -208,28 +207,4 @@ pub fn written_by(batch: &Batch, state: &State, kind: ObjectKind, key: &Key) -> 
         }
     }
     store.find(&state, key)
-}
-
-/// The store with the objects of a kind.
-pub(crate) const fn store_of(kind: ObjectKind) -> Option<Store> {
-    Some(match kind {
-        ObjectKind::ConfigMap => Store::Configs(ConfigKind::ConfigMap),
-        ObjectKind::Secret => Store::Configs(ConfigKind::Secret),
-        ObjectKind::Namespace => Store::Namespaces,
-        ObjectKind::Deployment => Store::Workloads(WorkloadKind::Deployment),
-        ObjectKind::ReplicaSet => Store::Workloads(WorkloadKind::ReplicaSet),
-        ObjectKind::CronJob => Store::Workloads(WorkloadKind::CronJob),
-        ObjectKind::DaemonSet => Store::Workloads(WorkloadKind::DaemonSet),
-        ObjectKind::Job => Store::Workloads(WorkloadKind::Job),
-        ObjectKind::Stored(kind) => Store::Stored(kind),
-        ObjectKind::Node => Store::Nodes,
-        ObjectKind::PersistentVolume => Store::Volumes,
-        ObjectKind::PersistentVolumeClaim => Store::Claims,
-        ObjectKind::Pod => Store::Pods,
-        ObjectKind::PodDisruptionBudget => Store::Budgets,
-        ObjectKind::Service => Store::Services,
-        ObjectKind::StatefulSet => Store::Sets,
-        ObjectKind::StorageClass => Store::Classes,
-        ObjectKind::Cluster | ObjectKind::Server | ObjectKind::Token => return None,
-    })
 }

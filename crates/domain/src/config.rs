@@ -3,44 +3,15 @@
 
 use crate::id::{Key, Name};
 use crate::object::Meta;
-use crate::object_kind::ObjectKind;
 use crate::spec::{Container, EnvValue, LocalSource, Template};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+pub use domain_types::object_kind::ConfigKind;
+
 /// The contents of one object may be this long together, as in Kubernetes: larger ones are refused.
 pub const CONFIG_BYTES_MAX: usize = 1 << 20;
-
-/// Which of the two kinds.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum ConfigKind {
-    /// Its content is public.
-    #[default]
-    ConfigMap,
-    /// Kept out of descriptions and events.
-    Secret,
-}
-
-impl ConfigKind {
-    /// The kind of such objects.
-    #[must_use]
-    pub const fn kind(self) -> ObjectKind {
-        match self {
-            Self::ConfigMap => ObjectKind::ConfigMap,
-            Self::Secret => ObjectKind::Secret,
-        }
-    }
-
-    /// As people type it.
-    #[must_use]
-    pub const fn word(self) -> &'static str {
-        match self {
-            Self::ConfigMap => "configmap",
-            Self::Secret => "secret",
-        }
-    }
-}
 
 /// Shared bytes, whose debug output does not show them.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]

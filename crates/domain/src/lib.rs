@@ -16,7 +16,6 @@ pub mod config;
 mod continuation;
 pub mod cron;
 pub mod csi;
-mod custom_kind;
 mod daemon_set;
 mod decide;
 mod draft;
@@ -34,7 +33,6 @@ mod level;
 mod lookup;
 pub mod names;
 pub mod object;
-mod object_kind;
 mod plan;
 pub mod record;
 mod requests;
@@ -54,6 +52,8 @@ mod summary;
 pub mod why;
 pub mod workload;
 mod writers;
+
+use domain_types::{custom_kind, object_kind};
 
 pub use applied::AppliedBatch;
 pub use apply::{ANNOTATION_CHANGE_CAUSE, LABEL_POD_INDEX, LABEL_POD_NAME, LABEL_REVISION};

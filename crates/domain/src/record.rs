@@ -3,52 +3,17 @@
 use crate::config::{Config, ConfigKind};
 use crate::id::{ClassName, Key, Name, NodeName, Revision, VolumeName};
 use crate::object::{Budget, Claim, Class, Meta, Namespace, Node, Pod, Service, Set, Stored, TemplateRevision, Volume};
-use crate::object_kind::{ObjectKind, StoredKind};
+use crate::object_kind::StoredKind;
 use crate::spec::Labels;
 use crate::state::State;
 use crate::workload::{Workload, WorkloadKind};
 use imbl::OrdMap;
 use std::sync::Arc;
 
+pub use domain_types::store::Store;
+
 /// The labels of objects that have none.
 static NO_LABELS: Labels = Labels::new();
-
-/// The part of the state that holds the objects of a kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Store {
-    /// [`State::sets`].
-    Sets,
-    /// [`State::pods`].
-    Pods,
-    /// [`State::claims`].
-    Claims,
-    /// [`State::volumes`].
-    Volumes,
-    /// [`State::classes`].
-    Classes,
-    /// [`State::nodes`].
-    Nodes,
-    /// [`State::services`].
-    Services,
-    /// One object for each service, derived from the pods that it selects.
-    Endpoints,
-    /// [`State::configs`].
-    Configs(ConfigKind),
-    /// [`State::budgets`].
-    Budgets,
-    /// [`State::namespaces`].
-    Namespaces,
-    /// [`State::workloads`].
-    Workloads(WorkloadKind),
-    /// [`State::stored`].
-    Stored(StoredKind),
-    /// The attachments of all volumes.
-    Attachments,
-    /// The templates that all sets remember.
-    Revisions,
-    /// Events are in the log, and not in the state.
-    Log,
-}
 
 /// One object. It shares its data with the state, so it is cheap to make and to clone.
 #[derive(Clone, Debug)]
@@ -108,19 +73,23 @@ pub struct Position<'a> {
 
 type Records<'a> = Box<dyn Iterator<Item = Record> + 'a>;
 
-impl Store {
-    /// The kind of its objects. `None` if they are derived from others.
-    #[must_use]
-    pub fn kind(self) -> Option<ObjectKind> {
-        match self {
-            Self::Stored(kind) => Some(ObjectKind::Stored(kind)),
-            _ => ObjectKind::ALL.iter().copied().find(|kind| crate::change::store_of(*kind) == Some(self)),
-        }
-    }
-
+/// Reads the objects of a [`Store`] from a state.
+pub trait StoreExt {
     /// The object with this key. The namespace is ignored if the kind has none.
     #[must_use]
-    pub fn find(self, state: &State, key: &Key) -> Option<Record> {
+    fn find(self, state: &State, key: &Key) -> Option<Record>;
+
+    /// The objects in the order of their keys, from `first` on.
+    #[must_use]
+    fn by_key<'a>(self, state: &'a State, first: &Key) -> Records<'a>;
+
+    /// The objects in the order of their positions, from the namespace and the name of `first` on.
+    #[must_use]
+    fn range<'a>(self, state: &'a State, first: &Key) -> Records<'a>;
+}
+
+impl StoreExt for Store {
+    fn find(self, state: &State, key: &Key) -> Option<Record> {
         fn one<K: MapKey + Ord, T>(
             map: &OrdMap<K, Arc<T>>,
             key: &K,
@@ -158,9 +127,7 @@ impl Store {
         }
     }
 
-    /// The objects in the order of their keys, from `first` on.
-    #[must_use]
-    pub fn by_key<'a>(self, state: &'a State, first: &Key) -> Records<'a> {
+    fn by_key<'a>(self, state: &'a State, first: &Key) -> Records<'a> {
         match self {
             Self::Pods => records(state.pods.range(first.clone()..), Value::Pod),
             Self::Revisions => {
@@ -173,9 +140,7 @@ impl Store {
         }
     }
 
-    /// The objects in the order of their positions, from the namespace and the name of `first` on.
-    #[must_use]
-    pub fn range<'a>(self, state: &'a State, first: &Key) -> Records<'a> {
+    fn range<'a>(self, state: &'a State, first: &Key) -> Records<'a> {
         let name = first.name.shared();
         match self {
             Self::Sets => records(state.sets.range(first.clone()..), Value::Set),

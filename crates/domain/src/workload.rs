@@ -15,6 +15,8 @@ use mutants::{Mutant, is_on};
 use std::ops::{Index, IndexMut};
 use std::sync::Arc;
 
+pub use domain_types::object_kind::WorkloadKind;
+
 /// The label that tells the replica sets of a deployment, and their pods, apart.
 pub const LABEL_TEMPLATE_HASH: &str = "pod-template-hash";
 /// The number of a replica set in the history of its deployment.
@@ -23,45 +25,6 @@ pub const ANNOTATION_REVISION: &str = "deployment.kubernetes.io/revision";
 pub const ANNOTATION_DESIRED: &str = "deployment.kubernetes.io/desired-replicas";
 /// The same with the surge.
 pub const ANNOTATION_MAX: &str = "deployment.kubernetes.io/max-replicas";
-
-/// The kinds that have a [`Workload`] as their record.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum WorkloadKind {
-    /// It makes replica sets.
-    #[default]
-    Deployment,
-    /// It makes pods.
-    ReplicaSet,
-    /// It makes a pod for each node.
-    DaemonSet,
-    /// It makes pods until enough have succeeded.
-    Job,
-    /// It makes jobs.
-    CronJob,
-}
-
-impl WorkloadKind {
-    /// All of them, in the order of their declaration.
-    pub const ALL: [Self; 5] = [Self::Deployment, Self::ReplicaSet, Self::DaemonSet, Self::Job, Self::CronJob];
-
-    /// The kind of workload that a kind of object is, if any.
-    #[must_use]
-    pub fn of(kind: ObjectKind) -> Option<Self> {
-        Self::ALL.into_iter().find(|own| own.kind() == kind)
-    }
-
-    /// The kind of such objects.
-    #[must_use]
-    pub const fn kind(self) -> ObjectKind {
-        match self {
-            Self::Deployment => ObjectKind::Deployment,
-            Self::ReplicaSet => ObjectKind::ReplicaSet,
-            Self::DaemonSet => ObjectKind::DaemonSet,
-            Self::Job => ObjectKind::Job,
-            Self::CronJob => ObjectKind::CronJob,
-        }
-    }
-}
 
 /// One value for each kind of workload.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

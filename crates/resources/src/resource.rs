@@ -5,7 +5,7 @@ use crate::events::Notice;
 use crate::stored_kinds;
 use api::kinds::{self, ApiResource, Kinds, Scope, Verb};
 use domain::id::{Key, Revision};
-use domain::record::{Record, Store, Value};
+use domain::record::{Record, Store, StoreExt as _, Value};
 use domain::workload::WorkloadKind;
 use domain::{ObjectKind, State, StoredKind};
 use schema::{Message, ObjectType};

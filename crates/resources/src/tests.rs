@@ -6,7 +6,7 @@ use api::manifest::{self, Object};
 use domain::event::Registration;
 use domain::id::Key;
 use domain::object::{ContainerStatus, Phase, Pod, PodStatus};
-use domain::record::{Record, Value as Stored};
+use domain::record::{Record, StoreExt as _, Value as Stored};
 use domain::spec::Resources;
 use domain::{Command, Draft, EventLevel, Request, State};
 use serde_json::{Value, json};

@@ -19,6 +19,7 @@ use domain::event::RemovalCause;
 use domain::id::{ClassName, Key, NodeName, Ordinal, Uid, VolumeName};
 use domain::names::NamedService;
 use domain::object::{Phase, PodStatus, Set};
+use domain::record::StoreExt as _;
 use domain::spec::{AccessModes, Amount, Hook, PodManagement, ProbeAction, Reclaim, TargetPort, UpdateStrategy};
 use domain::{Batch, Event, EventLevel, ObjectKind, State};
 use serde_json::{Value, json};

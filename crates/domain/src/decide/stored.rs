@@ -9,7 +9,7 @@ use crate::facts::Facts;
 use crate::id::{Key, Name};
 use crate::lookup::DEFINITION;
 use crate::object_kind::{ObjectKind, StoredKind};
-use crate::record::Store;
+use crate::record::{Store, StoreExt as _};
 use crate::spec::Labels;
 use crate::state::State;
 

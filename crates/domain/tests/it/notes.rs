@@ -3,7 +3,7 @@
 use crate::story::{Story, key, labels, running, set};
 use domain::id::{Key, Revision};
 use domain::names::NamedService;
-use domain::record::Store;
+use domain::record::{Store, StoreExt as _};
 use domain::spec::{Amount, BudgetBound, BudgetSpec, Labels, ServiceSpec};
 use domain::status::NOTED_SINCE;
 use domain::{Command, Event, EventLevel, assignment, budget_state};

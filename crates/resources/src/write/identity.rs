@@ -6,7 +6,7 @@ use super::{Content, Live, Part, Planning, Refusal, Subject, Write};
 use crate::custom::DEFINITION;
 use crate::json::{put, take, text};
 use domain::id::Key;
-use domain::record::Record;
+use domain::record::{Record, StoreExt as _};
 use domain::{ObjectKind, State, StoredKind};
 use serde_json::{Value, json};
 

@@ -6,6 +6,7 @@ use crate::{Form, View};
 use api::convert::Desired;
 use api::manifest::{self, Object};
 use domain::event::Registration;
+use domain::record::StoreExt as _;
 use domain::spec::Resources;
 use domain::{Draft, EventLevel, Outcome, Request};
 use proptest::prelude::*;

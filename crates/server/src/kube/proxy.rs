@@ -9,6 +9,7 @@ use access::Right;
 use api::ApiError;
 use api::kinds::Verb;
 use domain::id::Key;
+use domain::record::StoreExt as _;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::header::{CONNECTION, HOST, HeaderName, HeaderValue, LOCATION, UPGRADE};

@@ -11,7 +11,7 @@ use api::kinds::{ApiResource, Verb};
 use api::{ApiError, reason};
 use domain::event::USER;
 use domain::id::{Key, Name, RequestId, Revision};
-use domain::record::Record;
+use domain::record::{Record, StoreExt as _};
 use domain::{Command, Draft, Request, State};
 use resources::Resource;
 use resources::webhooks::{Unseen, Webhooks};

@@ -7,7 +7,7 @@ use api::ApiError;
 use api::kinds::{ApiResource, Verb};
 use domain::Command;
 use domain::id::{Key, Name};
-use domain::record::Store;
+use domain::record::{Store, StoreExt as _};
 
 /// How an object is deleted. A kind ignores the options that it does not have.
 #[derive(Clone, Debug, Default)]

@@ -1,7 +1,7 @@
 //! The records of a kind that has a message. Written Endpoints take the place of those that follow from the service of their name.
 
 use domain::id::Key;
-use domain::record::{Record, Store};
+use domain::record::{Record, Store, StoreExt as _};
 use domain::{State, StoredKind};
 
 /// The store with the written objects of a kind that is otherwise derived.

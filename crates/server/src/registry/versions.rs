@@ -11,7 +11,7 @@ use control_core::changes::{Expired, Listing};
 use control_core::watch::Poll;
 use domain::change::{Change, Seen};
 use domain::id::{Key, Name, Revision};
-use domain::record::Store;
+use domain::record::{Store, StoreExt as _};
 use domain::status::NOTED_SINCE;
 use domain::{AppliedBatch, State, StoredKind};
 use futures_util::FutureExt as _;

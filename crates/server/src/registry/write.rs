@@ -10,7 +10,7 @@ use api::{ApiError, reason};
 use domain::change::written_by;
 use domain::event::USER;
 use domain::id::{Key, Name, RequestId, Revision};
-use domain::record::{Record, Value};
+use domain::record::{Record, StoreExt as _, Value};
 use domain::status::NOTED_SINCE;
 use domain::{Batch, Command, Draft, Outcome, Request, State};
 use futures_util::future::BoxFuture;

@@ -10,7 +10,7 @@ use domain::change::Seen;
 use domain::id::{Key, Revision};
 use domain::names::NamedService;
 use domain::object::{Pod, Set};
-use domain::record::{Record, Value};
+use domain::record::{Record, StoreExt as _, Value};
 use domain::status::{NOTED_SINCE, SetStatus};
 use domain::workload::Workload;
 use domain::workload::WorkloadKind;

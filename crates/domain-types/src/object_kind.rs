@@ -155,6 +155,75 @@ impl fmt::Display for ObjectKind {
     }
 }
 
+/// The kinds that hold configuration.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum ConfigKind {
+    /// Its content is public.
+    #[default]
+    ConfigMap,
+    /// Kept out of descriptions and events.
+    Secret,
+}
+
+impl ConfigKind {
+    /// The kind of such objects.
+    #[must_use]
+    pub const fn kind(self) -> ObjectKind {
+        match self {
+            Self::ConfigMap => ObjectKind::ConfigMap,
+            Self::Secret => ObjectKind::Secret,
+        }
+    }
+
+    /// As people type it.
+    #[must_use]
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::ConfigMap => "configmap",
+            Self::Secret => "secret",
+        }
+    }
+}
+
+/// The kinds that make pods without identities.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum WorkloadKind {
+    /// It makes replica sets.
+    #[default]
+    Deployment,
+    /// It makes pods.
+    ReplicaSet,
+    /// It makes a pod for each node.
+    DaemonSet,
+    /// It makes pods until enough have succeeded.
+    Job,
+    /// It makes jobs.
+    CronJob,
+}
+
+impl WorkloadKind {
+    /// All of them, in the order of their declaration.
+    pub const ALL: [Self; 5] = [Self::Deployment, Self::ReplicaSet, Self::DaemonSet, Self::Job, Self::CronJob];
+
+    /// The kind of workload that a kind of object is, if any.
+    #[must_use]
+    pub fn of(kind: ObjectKind) -> Option<Self> {
+        Self::ALL.into_iter().find(|own| own.kind() == kind)
+    }
+
+    /// The kind of such objects.
+    #[must_use]
+    pub const fn kind(self) -> ObjectKind {
+        match self {
+            Self::Deployment => ObjectKind::Deployment,
+            Self::ReplicaSet => ObjectKind::ReplicaSet,
+            Self::DaemonSet => ObjectKind::DaemonSet,
+            Self::Job => ObjectKind::Job,
+            Self::CronJob => ObjectKind::CronJob,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
