@@ -1,45 +1,14 @@
-//! Fields of Kubernetes that have no effect here. Messages carry them in `kept_fields`, and YAML and JSON in their own places.
-//!
-//! A path is relative to its message, with `/` between its parts. An element of a list is called by its name, or else by its index:
-//! `containers/db/securityContext/seccompProfile`.
+//! Finds the places in which messages carry the fields of Kubernetes that have no effect here: `kept_fields` and `disabled_flags`.
 
 use std::collections::BTreeMap;
 
-use serde::ser::Error as _;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use serde_json::{Map, Value};
-
+use crate::manifest::Object;
 use crate::v1;
 
 pub(crate) use domain::kept::{LINKS_SERVICES, MOUNTS_TOKEN};
 
 /// The flags that `disabled_flags` can name. Earlier servers drop that field, whereas a kept field would change their digest.
 pub(crate) const FLAGS: [&str; 2] = [MOUNTS_TOKEN, LINKS_SERVICES];
-
-/// The derived code of these messages is in functions of their own, which leave `kept_fields` out.
-macro_rules! with_kept_fields {
-    ($($message:ident $($flags:ident)?),*) => {$(
-        impl Serialize for v1::$message {
-            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                if self.kept_fields.is_empty() $(&& self.$flags.is_empty())? {
-                    return Self::serialize(self, serializer);
-                }
-                let mut value = Self::serialize(self, serde_json::value::Serializer).map_err(S::Error::custom)?;
-                put_back(&mut value, &self.kept_fields).map_err(S::Error::custom)?;
-                $(self.$flags.iter().for_each(|flag| value[flag] = false.into());)?
-                value.serialize(serializer)
-            }
-        }
-
-        impl<'de> Deserialize<'de> for v1::$message {
-            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                Self::deserialize(deserializer)
-            }
-        }
-    )*};
-}
-
-with_kept_fields!(PodSpec disabled_flags, PersistentVolumeClaimSpec, PersistentVolumeSpec, StorageClass, ServiceSpec);
 
 /// Moves the flags that are false from the kept fields to `disabled_flags`.
 pub(crate) fn set_flags_apart(spec: &mut v1::PodSpec) {
@@ -51,25 +20,73 @@ pub(crate) fn set_flags_apart(spec: &mut v1::PodSpec) {
     }
 }
 
-/// A field is left out if its element of a list is gone.
-fn put_back(message: &mut Value, kept: &BTreeMap<String, String>) -> serde_json::Result<()> {
-    for (path, json) in kept {
-        let mut parts = path.split('/');
-        let field = parts.next_back().unwrap_or_default();
-        if let Some(Value::Object(parent)) = parts.try_fold(&mut *message, child) {
-            parent.entry(field).or_insert(serde_json::from_str(json)?);
-        }
+/// The spec of a pod, or of the pods that an object makes.
+pub(crate) fn pod_spec_mut(object: &mut Object) -> Option<&mut v1::PodSpec> {
+    match object {
+        Object::StatefulSet(set) => set.spec.as_mut()?.template.as_mut()?.spec.as_mut(),
+        Object::ControllerRevision(revision) => revision.data.as_mut()?.spec.as_mut()?.template.as_mut()?.spec.as_mut(),
+        Object::Pod(pod) => pod.spec.as_mut(),
+        _ => None,
     }
-    Ok(())
 }
 
-fn child<'a>(parent: &'a mut Value, part: &str) -> Option<&'a mut Value> {
-    match parent {
-        Value::Object(fields) => Some(fields.entry(part).or_insert_with(|| Map::new().into())),
-        Value::Array(items) => {
-            let index = items.iter().position(|item| item["name"] == part).or_else(|| part.parse().ok())?;
-            items.get_mut(index)
+/// Whether any message of an object has kept fields.
+pub(crate) fn has_kept_fields(object: &Object) -> bool {
+    let of_template = |template: &v1::PodTemplateSpec| template.spec.iter().any(|spec| !spec.kept_fields.is_empty());
+    let of_claim = |claim: &v1::PersistentVolumeClaim| claim.spec.iter().any(|spec| !spec.kept_fields.is_empty());
+    match object {
+        Object::StatefulSet(set) => set
+            .spec
+            .iter()
+            .any(|spec| spec.template.iter().any(of_template) || spec.volume_claim_templates.iter().any(of_claim)),
+        Object::ControllerRevision(revision) => {
+            revision.data.iter().flat_map(|data| &data.spec).flat_map(|spec| &spec.template).any(of_template)
         }
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => None,
+        Object::Pod(pod) => pod.spec.iter().any(|spec| !spec.kept_fields.is_empty()),
+        Object::PersistentVolumeClaim(claim) => of_claim(claim),
+        Object::PersistentVolume(volume) => volume.spec.iter().any(|spec| !spec.kept_fields.is_empty()),
+        Object::Service(service) => service.spec.iter().any(|spec| !spec.kept_fields.is_empty()),
+        Object::StorageClass(class) => !class.kept_fields.is_empty(),
+        Object::Node(_)
+        | Object::Endpoints(_)
+        | Object::ConfigMap(_)
+        | Object::Secret(_)
+        | Object::PodDisruptionBudget(_)
+        | Object::VolumeAttachment(_)
+        | Object::Event(_) => false,
     }
+}
+
+/// The `kept_fields` that hold a field with this path from the top of the object, and the rest of the path.
+pub(crate) fn kept_fields<'o, 'p>(
+    object: &'o mut Object,
+    path: &'p str,
+) -> Option<(&'o mut BTreeMap<String, String>, &'p str)> {
+    let in_spec = path.strip_prefix("spec/");
+    Some(match object {
+        Object::StatefulSet(set) => {
+            let (spec, path) = (set.spec.as_mut()?, in_spec?);
+            if let Some(rest) = path.strip_prefix("template/spec/") {
+                return Some((&mut spec.template.as_mut()?.spec.as_mut()?.kept_fields, rest));
+            }
+            let (index, rest) = path.strip_prefix("volumeClaimTemplates/")?.split_once("/spec/")?;
+            (&mut spec.volume_claim_templates.get_mut(index.parse::<usize>().ok()?)?.spec.as_mut()?.kept_fields, rest)
+        }
+        Object::ControllerRevision(revision) => {
+            let template = revision.data.as_mut()?.spec.as_mut()?.template.as_mut()?;
+            (&mut template.spec.as_mut()?.kept_fields, path.strip_prefix("data/spec/template/spec/")?)
+        }
+        Object::Pod(pod) => (&mut pod.spec.as_mut()?.kept_fields, in_spec?),
+        Object::PersistentVolumeClaim(claim) => (&mut claim.spec.as_mut()?.kept_fields, in_spec?),
+        Object::PersistentVolume(volume) => (&mut volume.spec.as_mut()?.kept_fields, in_spec?),
+        Object::Service(service) => (&mut service.spec.as_mut()?.kept_fields, in_spec?),
+        Object::StorageClass(class) => (&mut class.kept_fields, path),
+        Object::Node(_)
+        | Object::Endpoints(_)
+        | Object::ConfigMap(_)
+        | Object::Secret(_)
+        | Object::PodDisruptionBudget(_)
+        | Object::VolumeAttachment(_)
+        | Object::Event(_) => return None,
+    })
 }

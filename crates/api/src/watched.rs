@@ -9,6 +9,7 @@ use crate::v1;
 use domain::id::{Key, Name, NodeName, Revision, VolumeName};
 use domain::record::{Record, StoreExt as _};
 use domain::{Event, ObjectKind, State};
+use messages::object::into_watched;
 use std::collections::BTreeSet;
 
 /// The type of the event that a watch makes when the pods of a set change its status.
@@ -31,28 +32,16 @@ pub fn find(state: &State, kind: ObjectKind, key: &Key) -> Option<Record> {
     Kinds::built_in().get(kind.as_str())?.store.find(state, key)
 }
 
-impl v1::Event {
-    /// Whether it only records a consequence of other events: a changed status, or a new namespace and its built-in objects.
-    #[must_use]
-    pub fn is_note(&self) -> bool {
-        matches!(self.r#type.as_str(), "NamespaceCreated" | "AccountCreated" | "BuiltInApplied" | "StatusNoted")
-    }
-
-    /// Whether it is a note, or about a lease or a posted event. Programs write those every few seconds.
-    #[must_use]
-    pub fn is_routine(&self) -> bool {
-        self.is_note() || matches!(self.kind.as_str(), "Lease" | "Event")
-    }
-}
-
-impl v1::WatchedObject {
-    /// An object as a state has it, or the news that it is gone.
-    #[must_use]
-    pub fn of(state: &State, kind: ObjectKind, key: &Key) -> Self {
-        let object =
-            find(state, kind, key).and_then(|record| crate::convert::record_to_wire(state, &record).into_watched());
-        let (namespace, name) = (key.namespace.to_string(), key.name.to_string());
-        Self { kind: kind.to_string(), namespace, name, gone: object.is_none(), object }
+/// The message with an object as a state has it, or with the news that it is gone.
+#[must_use]
+pub fn to_wire(state: &State, kind: ObjectKind, key: &Key) -> v1::WatchedObject {
+    let object = find(state, kind, key).and_then(|record| into_watched(crate::convert::record_to_wire(state, &record)));
+    v1::WatchedObject {
+        kind: kind.to_string(),
+        namespace: key.namespace.to_string(),
+        name: key.name.to_string(),
+        gone: object.is_none(),
+        object,
     }
 }
 

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use api::cluster_file;
+use messages::cluster_file;
 use serde::Deserialize;
 
 use crate::error::Error;

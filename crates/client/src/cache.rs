@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use api::manifest::{Object, Typed};
-use api::{reason, v1};
+use messages::object::{Object, Typed};
+use messages::{reason, v1};
 
 use crate::connection::{Client, ROUND_PAUSE};
 use crate::error::Error;
@@ -55,7 +55,7 @@ impl<T: Typed + PartialEq> Cache<T> {
     /// One object. The namespace of kinds without one is ignored.
     #[must_use]
     pub fn get(&self, namespace: &str, name: &str) -> Option<&T> {
-        let namespace = if T::KIND.is_namespaced { api::convert::namespace_of(namespace) } else { "" };
+        let namespace = if T::KIND.is_namespaced { messages::object::namespace_of(namespace) } else { "" };
         self.objects.get(&(namespace.to_owned(), name.to_owned()))
     }
 

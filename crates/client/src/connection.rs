@@ -10,8 +10,8 @@ use std::time::Duration;
 use access::dial::{Connector, Credentials, DialError, LateValue};
 use access::liveness::silence_behind;
 use access::{Channel, Dialer};
-use api::reason;
 use futures_util::future::BoxFuture;
+use messages::reason;
 use tokio::time::Instant;
 use tonic::transport::Endpoint;
 use tonic::{Code, Response, Status};
@@ -214,7 +214,7 @@ impl Client {
     /// If there is no cluster at the address, or the token cannot be read.
     pub fn lasting(address: &ClusterAddress) -> Result<Self, Error> {
         let (mut caller, cluster) = (caller_for(address)?, LateValue::default());
-        caller.dialer = caller.dialer.with_metadata(api::cluster::ID_METADATA, Arc::clone(&cluster));
+        caller.dialer = caller.dialer.with_metadata(messages::cluster::ID_METADATA, Arc::clone(&cluster));
         let servers = address.servers()?.into_iter().map(|address| Server::new(&caller, address));
         let servers = servers.collect::<Result<Vec<_>, _>>()?;
         let health = Some(HealthTracker::start(servers.iter().map(Server::channel), cluster));
@@ -457,7 +457,7 @@ impl Client {
         sent_after: &LateValue,
     ) -> Attempt<'a> {
         let sent_after = Arc::clone(sent_after);
-        let credentials = server.credentials.for_call(api::cluster::SENT_AFTER_METADATA, Arc::clone(&sent_after));
+        let credentials = server.credentials.for_call(messages::cluster::SENT_AFTER_METADATA, Arc::clone(&sent_after));
         let attempt = call(Channel::new(server.transport.clone(), credentials));
         Box::pin(async move {
             if sent_after.get().is_none() {

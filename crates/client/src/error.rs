@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use api::reason;
+use messages::reason;
 use tonic::{Code, Status};
 
 use crate::resource::Resource;
@@ -83,7 +83,7 @@ pub enum Error {
     Json(String),
     /// A rollout waits for something that the cluster cannot bring about itself.
     #[error("the rollout is stuck: {}", .0.sentence)]
-    Stuck(Box<api::v1::RolloutObstacle>),
+    Stuck(Box<messages::v1::RolloutObstacle>),
     /// The time for a rollout is over. The text says how far it is.
     #[error("the rollout is not done in time: {0}")]
     RolloutLate(String),

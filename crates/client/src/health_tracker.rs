@@ -49,7 +49,7 @@ impl HealthTracker {
     }
 
     pub(crate) fn note_answer(&self, metadata: &MetadataMap) {
-        if let Some(id) = metadata.get(api::cluster::ID_METADATA) {
+        if let Some(id) = metadata.get(messages::cluster::ID_METADATA) {
             self.cluster.get_or_init(|| id.clone());
         }
     }

@@ -1,22 +1,22 @@
 //! Objects of any kind: get, list, apply and delete them through the services of their kinds.
 
-use api::convert::check_if_large;
-use api::manifest::Object;
-use api::v1;
-use api::v1::cluster_client::ClusterClient;
-use api::v1::configs_client::ConfigsClient;
-use api::v1::disruptions_client::DisruptionsClient;
-use api::v1::nodes_client::NodesClient;
-use api::v1::pods_client::PodsClient;
-use api::v1::services_client::ServicesClient;
-use api::v1::stateful_sets_client::StatefulSetsClient;
-use api::v1::storage_client::StorageClient;
 use futures_util::future::BoxFuture;
+use messages::object::Object;
+use messages::v1;
+use messages::v1::cluster_client::ClusterClient;
+use messages::v1::configs_client::ConfigsClient;
+use messages::v1::disruptions_client::DisruptionsClient;
+use messages::v1::nodes_client::NodesClient;
+use messages::v1::pods_client::PodsClient;
+use messages::v1::services_client::ServicesClient;
+use messages::v1::stateful_sets_client::StatefulSetsClient;
+use messages::v1::storage_client::StorageClient;
 use tonic::Status;
 
 use crate::connection::{Client, REPLY_BYTES_MAX, request_id_or_new};
 use crate::dynamic::Deleted;
 use crate::error::Error;
+use crate::oversized::oversized_field;
 use crate::resource::Resource;
 use crate::watch::{past_events, whole_history};
 use crate::{change, read};
@@ -212,7 +212,7 @@ impl ApplyOptions {
     /// stay. It is refused if somebody else has changed the object meanwhile.
     #[must_use]
     pub fn changing(self, before: &Object, after: &Object) -> Self {
-        let mut update_mask = api::mask::paths_between(before, after);
+        let mut update_mask = messages::mask::paths_between(before, after);
         // Owners of different kinds may have the same name, so their list is named as a whole.
         for path in update_mask.iter_mut().filter(|path| path.starts_with(OWNERS_PATH)) {
             path.truncate(OWNERS_PATH.len());
@@ -241,7 +241,9 @@ fn apply_boxed<'a>(
     options: &'a ApplyOptions,
 ) -> BoxFuture<'a, Result<(Object, Vec<String>), Error>> {
     Box::pin(async move {
-        check_if_large(&object).map_err(|error| Status::invalid_argument(error.to_string()))?;
+        if let Some(field) = oversized_field(&object) {
+            return Err(Status::invalid_argument(field.to_string()).into());
+        }
         let request_id = request_id_or_new(options.request_id.as_ref())?;
         let ApplyOptions { dry_run, expected_revision, .. } = *options;
         let update_mask =
@@ -430,7 +432,7 @@ pub async fn claim_usage(
 /// An event in the form of an object, as [`list`] returns it.
 #[must_use]
 pub fn event_object(event: v1::Event) -> Object {
-    let at = api::time::format_ms(event.at_ms);
+    let at = messages::time::format_ms(event.at_ms);
     let metadata = v1::ObjectMeta {
         name: format!("{}.{}", event.name, event.revision),
         namespace: event.namespace.clone(),

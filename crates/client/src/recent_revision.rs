@@ -5,8 +5,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use access::Channel;
-use api::v1::StatusRequest;
-use api::v1::cluster_client::ClusterClient;
+use messages::v1::StatusRequest;
+use messages::v1::cluster_client::ClusterClient;
 use tokio::time::Instant;
 use tonic::Status;
 

@@ -1,6 +1,6 @@
 //! The kinds of objects that can be asked for.
 
-use api::kinds::{self, ApiResource, Scope};
+use messages::kinds::{self, ApiResource, Scope};
 use std::sync::LazyLock;
 
 /// A kind of objects that can be asked for.
@@ -148,15 +148,24 @@ impl Resource {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use api::manifest;
+    use messages::object::KINDS;
 
     #[test]
     fn every_kind_of_a_manifest_is_a_resource() {
-        for kind in manifest::KINDS {
+        for kind in KINDS {
             let resource = Resource::of_kind(kind.kind).unwrap_or_else(|| panic!("no resource for {}", kind.kind));
             assert_eq!(resource.is_namespaced(), kind.is_namespaced, "{}", kind.kind);
         }
-        assert_eq!(Resource::all().count(), manifest::KINDS.len());
+        assert_eq!(Resource::all().count(), KINDS.len());
+    }
+
+    /// Programs can call these released methods, although they cannot name their types.
+    #[test]
+    fn an_object_leads_to_its_store_and_its_event_subject() {
+        let row = crate::Object::from(crate::v1::Pod::default()).resource();
+        let kind = row.event_subject().unwrap();
+        assert_eq!(row.store.kind(), Some(kind));
+        assert_eq!((kind.as_str(), kind.word(), kind.is_namespaced()), ("Pod", "pod", true));
     }
 
     #[test]

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use api::v1::stateful_sets_client::StatefulSetsClient;
-use api::v1::{self, StatefulSetReply};
+use messages::v1::stateful_sets_client::StatefulSetsClient;
+use messages::v1::{self, StatefulSetReply};
 use tokio::time::Instant;
 
 use crate::connection::{Client, new_request_id};
@@ -28,7 +28,7 @@ impl Client {
     /// A set, which need not exist yet.
     #[must_use]
     pub fn set(&self, namespace: &str, name: &str) -> Set {
-        let namespace = api::convert::namespace_of(namespace).to_owned();
+        let namespace = messages::object::namespace_of(namespace).to_owned();
         Set { client: self.clone(), namespace, name: name.to_owned() }
     }
 }

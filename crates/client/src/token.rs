@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use access::{Authority, Dialer, Token, authority};
-use api::cluster_file;
+use messages::cluster_file;
 
 use crate::address::{ClusterAddress, ROOT};
 use crate::connection::Caller;

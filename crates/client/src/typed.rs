@@ -1,8 +1,8 @@
 //! Objects by the types of their messages: `client.get::<v1::Pod>("default", "web-0")`.
 
-use api::manifest::{Object, Typed};
-use api::v1;
-use api::v1::history_client::HistoryClient;
+use messages::object::{Object, Typed};
+use messages::v1;
+use messages::v1::history_client::HistoryClient;
 
 use crate::connection::Client;
 use crate::error::Error;

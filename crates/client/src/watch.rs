@@ -1,8 +1,8 @@
 //! The events of a cluster, followed from server to server.
 
-use api::v1;
-use api::v1::history_client::HistoryClient;
 use futures_util::future::BoxFuture;
+use messages::v1;
+use messages::v1::history_client::HistoryClient;
 
 use crate::connection::Client;
 use crate::error::Error;

@@ -10,9 +10,6 @@ use std::sync::Arc;
 
 pub use domain_types::object_kind::ConfigKind;
 
-/// The contents of one object may be this long together, as in Kubernetes: larger ones are refused.
-pub const CONFIG_BYTES_MAX: usize = 1 << 20;
-
 /// Shared bytes, whose debug output does not show them.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Blob(pub Arc<[u8]>);

@@ -2,20 +2,13 @@
 
 use domain::id::Name;
 use domain::spec::Labels;
+use messages::limits::{ANNOTATION_BYTES_MAX, LABEL_BYTES_MAX};
+use messages::object::LAST_APPLIED;
 use schema::size::parse_json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
 
 use crate::name::{NameError, check_label_key, check_label_value};
-
-/// The annotation in which `apply` stores the applied object, as kubectl does. A field that is missing in the next
-/// apply was removed.
-pub const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
-/// The maximum size of all other annotations of an object, as in Kubernetes: lists of objects must stay readable.
-const ANNOTATION_BYTES_MAX: usize = 256 << 10;
-/// The maximum size of all labels of an object, and of a selector. Labels are short by their rules, and every object of a
-/// list is compared with them: this is room for a thousand.
-const LABEL_BYTES_MAX: usize = 64 << 10;
 
 /// The maximum size of the fields without effect in a specification, and the most parts in the path of one.
 const KEPT_BYTES_MAX: usize = 64 << 10;

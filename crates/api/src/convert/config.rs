@@ -8,8 +8,9 @@ use crate::v1;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use domain::State;
-use domain::config::{Blob, CONFIG_BYTES_MAX, Config, ConfigSpec};
+use domain::config::{Blob, Config, ConfigSpec};
 use domain::id::{Key, Name};
+use messages::limits::CONFIG_BYTES_MAX;
 use std::collections::BTreeMap;
 
 const KEY_LEN_MAX: usize = 253;

@@ -12,20 +12,13 @@ use domain::spec::Labels;
 use domain::uid_text;
 use std::collections::BTreeMap;
 
+pub use messages::object::{DEFAULT_NAMESPACE, namespace_of};
+
 /// More finalizers than this are refused: each is the word of a program that has to remove it.
 const FINALIZERS_MAX: usize = 100;
 /// The longest `generateName`. Nothing else of it is checked: it has no effect beside a name, and the prefix of a workload's pod need
 /// not be a valid name.
 const PREFIX_BYTES_MAX: usize = 512;
-
-/// The namespace of objects that name none.
-pub const DEFAULT_NAMESPACE: &str = "default";
-
-/// The namespace that a request means.
-#[must_use]
-pub const fn namespace_of(namespace: &str) -> &str {
-    if namespace.is_empty() { DEFAULT_NAMESPACE } else { namespace }
-}
 
 /// The marks of an object that users write.
 pub(super) struct Marks {

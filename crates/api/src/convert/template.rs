@@ -19,6 +19,7 @@ use domain::spec::{
     ClaimTemplate, Container, HostAlias, Labels, LocalVolume, Mount, NamedClaim, PodOptions, Port, Resources,
     RestartPolicy, Template, Toleration,
 };
+use messages::limits::TEMPLATE_BYTES_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 
 const GRACE_SECONDS_DEFAULT: i64 = 30;
@@ -32,8 +33,6 @@ const TOLERATIONS_MAX: usize = 100;
 const GATES_MAX: usize = 32;
 /// More entries of `/etc/hosts` than this are refused: every program reads the file from its beginning.
 const HOST_ALIASES_MAX: usize = 100;
-/// How large a template may be. Nodes hear of all their pods at once, each with its template, and must not be silent meanwhile.
-const TEMPLATE_BYTES_MAX: usize = 256 << 10;
 pub(super) const HOST_TO_CONTAINER: &str = "HostToContainer";
 pub(super) const BIDIRECTIONAL: &str = "Bidirectional";
 pub(super) const EPHEMERAL_STORAGE: &str = "ephemeral-storage";

@@ -1,14 +1,9 @@
-//! An error as gRPC carries it: a code, a message, and the reason and details both as `google.rpc.ErrorInfo` and as metadata.
+//! Converts an error to a gRPC status, and back.
 
 use super::ApiError;
 use crate::reason;
-use std::collections::HashMap;
-use tonic::metadata::AsciiMetadataKey;
 use tonic::{Code, Status};
-use tonic_types::{ErrorDetails, StatusExt as _};
-
-const DOMAIN: &str = "holdfast";
-const METADATA_PREFIX: &str = "holdfast-";
+use tonic_types::StatusExt as _;
 
 impl ApiError {
     /// The gRPC code.
@@ -44,18 +39,7 @@ impl From<ApiError> for Status {
         if error.reason.is_empty() {
             return Self::new(code, error.message);
         }
-        let details: HashMap<_, _> = error.details.iter().cloned().collect();
-        let details = ErrorDetails::with_error_info(error.reason(), DOMAIN, details);
-        let mut status = Self::with_error_details(code, error.message(), details);
-        let details = error.details.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        for (name, value) in [(reason::METADATA, error.reason())].into_iter().chain(details) {
-            let name = format!("{METADATA_PREFIX}{}", name.strip_prefix(METADATA_PREFIX).unwrap_or(name));
-            // A value that is no valid metadata is still in the `ErrorInfo`.
-            if let (Ok(name), Ok(value)) = (name.parse::<AsciiMetadataKey>(), value.parse()) {
-                status.metadata_mut().insert(name, value);
-            }
-        }
-        status
+        messages::status::with_reason(code, error.reason(), error.message(), error.details())
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use domain::security::CONTAINER_CAPABILITIES;
 
-use super::object::Object;
+use super::Object;
 use crate::v1;
 
 /// The path of each such field of an object, and a sentence.

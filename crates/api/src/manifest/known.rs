@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use prost_reflect::MessageDescriptor;
 use schema::Message;
 
-use super::object::KINDS;
+use super::KINDS;
 use crate::kinds::{self, ENDPOINT_SLICE, ENDPOINTS};
 use crate::mask::descriptor;
 use crate::text::quoted;

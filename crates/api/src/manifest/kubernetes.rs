@@ -5,8 +5,8 @@ use schema::validation::{self, Cause};
 use schema::{Message, defaults};
 use serde_json::Value;
 
+use super::Object;
 use super::node::Node;
-use super::object::Object;
 use super::untyped::UntypedDocument;
 use crate::kinds::Verb;
 use crate::text::{quoted, shown};

@@ -13,7 +13,7 @@ mod known;
 mod kubernetes;
 mod mend;
 mod node;
-mod object;
+mod output;
 mod reader;
 pub mod settings;
 mod syntax;
@@ -28,8 +28,9 @@ pub use body::{BodyError, parse_body};
 pub use encoding::{EncodingError, decode};
 pub use known::is_kind_elsewhere;
 pub use kubernetes::objections_to_change;
+pub use messages::object::{KINDS, Kind, Object, Typed};
 pub use node::Place;
-pub use object::{KINDS, Kind, ListWriter, Object, Typed, list_to_json, list_to_yaml, to_json, to_yaml};
+pub use output::{ListWriter, list_to_json, list_to_yaml, to_json, to_yaml};
 pub use unsupported::kept_field_names;
 pub use untyped::UntypedDocument;
 pub use value::{parse_value, parse_values};
@@ -222,7 +223,7 @@ pub fn read_template(value: &serde_json::Value) -> Result<(v1::PodTemplateSpec, 
 /// The sentences about the fields of an object that have no effect, or less than in Kubernetes.
 #[must_use]
 pub fn warnings(object: &Object) -> Vec<String> {
-    if !object.has_kept_fields() {
+    if !crate::kept::has_kept_fields(object) {
         let advice = advice::advice(object).into_iter().map(|(_, sentence)| Finding::at(Place::default(), sentence));
         return each_once("", advice.collect()).into_iter().map(|warning| warning.message).collect();
     }
@@ -385,7 +386,7 @@ impl Found {
 
     fn read_object(&mut self, node: &Node, kind: Kind, is_former: bool) -> Option<Document> {
         let notes = Notes::default();
-        let read = Object::read(kind.kind, Reader::new(node, String::new(), &notes));
+        let read = messages::object::read(kind.kind, Reader::new(node, String::new(), &notes));
         let read = read.inspect_err(|error| self.note(node, "", error.to_string())).ok()?;
         let mut object = read.expect("invariant: every kind in KINDS can be read");
         self.findings.extend(notes.findings.take());
@@ -393,9 +394,9 @@ impl Found {
             if unsupported::is_used_by_driver(&object, &kept.path) {
                 kept.warning = None;
             }
-            self.keep(object.kept_fields(&kept.path), &kept);
+            self.keep(crate::kept::kept_fields(&mut object, &kept.path), &kept);
         }
-        if let Some(spec) = object.pod_spec_mut() {
+        if let Some(spec) = crate::kept::pod_spec_mut(&mut object) {
             crate::kept::set_flags_apart(spec);
         }
         if let (true, Object::StatefulSet(set)) = (is_former, &mut object)

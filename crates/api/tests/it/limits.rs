@@ -3,10 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 use api::convert::{
-    FieldError, check_if_large, claim_from_wire, class_from_wire, finalizers_of, marks_of, service_from_wire,
-    set_from_wire,
+    FieldError, claim_from_wire, class_from_wire, finalizers_of, marks_of, service_from_wire, set_from_wire,
 };
-use api::manifest::Object;
 use api::v1;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
@@ -212,11 +210,7 @@ fn a_template_is_refused_by_its_size_before_it_is_read() {
 }
 
 #[test]
-fn an_object_that_no_server_would_read_is_refused_with_its_field() {
-    let map = |bytes: usize| {
-        let map = json!({"metadata": {"name": "large"}, "data": {"key": "x".repeat(bytes)}});
-        Object::from(serde_json::from_value::<v1::ConfigMap>(map).unwrap())
-    };
-    assert_eq!(check_if_large(&map(4 << 20)).unwrap_err().path, "data");
-    assert_eq!(check_if_large(&map(2 << 20)), Ok(()), "a server can say it");
+fn grpc_and_json_have_the_same_limit_on_values() {
+    assert_eq!(messages::limits::VALUES_MAX, schema::size::VALUES_MAX);
+    assert_eq!(messages::limits::MAP_VALUES, schema::size::MAP_VALUES);
 }

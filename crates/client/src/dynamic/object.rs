@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::v1;
+use messages::v1;
 use serde::de::DeserializeOwned;
 use serde::{Serialize, Serializer};
 use serde_json::Value;

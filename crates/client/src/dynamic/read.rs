@@ -1,7 +1,7 @@
 //! Gets and lists.
 
-use api::v1;
-use api::v1::objects_client::ObjectsClient;
+use messages::v1;
+use messages::v1::objects_client::ObjectsClient;
 
 use super::{ApiResource, DynamicObject};
 use crate::connection::Client;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use api::v1::objects_client::ObjectsClient;
-use api::{reason, v1};
+use messages::v1::objects_client::ObjectsClient;
+use messages::{reason, v1};
 use tonic::Code;
 
 use crate::connection::Client;

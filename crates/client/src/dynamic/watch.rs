@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use api::v1;
-use api::v1::objects_client::ObjectsClient;
+use messages::v1;
+use messages::v1::objects_client::ObjectsClient;
 
 use super::{ApiResource, DynamicObject, ListOptions};
 use crate::connection::Client;

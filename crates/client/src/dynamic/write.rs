@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use api::v1;
-use api::v1::objects_client::ObjectsClient;
+use messages::v1;
+use messages::v1::objects_client::ObjectsClient;
 use serde_json::Value;
 
 use super::{ApiResource, DynamicObject, get};

@@ -269,7 +269,7 @@ impl Watcher {
                 if !self.filter.selects(kind, &key) {
                     continue;
                 }
-                let object = WatchedObject::of(&state, kind, &key);
+                let object = watched::to_wire(&state, kind, &key);
                 let size = object.encoded_len();
                 if bytes + size > OBJECT_BYTES_PER_REPLY_MAX && !objects.is_empty() {
                     let (revision, at_ms, objects) = (self.cursor.0, state.at_ms, std::mem::take(&mut objects));

@@ -1,9 +1,7 @@
 //! The table of kinds: the names, the scope, the verbs and the readers of each kind of object, and where the state keeps its objects.
 
-use domain::config::ConfigKind;
-use domain::record::Store;
-use domain::workload::WorkloadKind;
-use domain::{ObjectKind, StoredKind};
+use domain_types::object_kind::{ConfigKind, ObjectKind, StoredKind, WorkloadKind};
+use domain_types::store::Store;
 use std::borrow::Cow;
 use std::fmt;
 use std::sync::LazyLock;
@@ -342,19 +340,6 @@ mod tests {
     fn no_two_kinds_share_a_name() {
         let names: Vec<_> = Kinds::built_in().iter().chain(untyped()).flat_map(ApiResource::names).collect();
         assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), names.len(), "{names:?}");
-    }
-
-    #[test]
-    fn every_kind_of_kubernetes_has_a_row_a_type_and_rules() {
-        for &kind in ObjectKind::ALL {
-            if matches!(kind, ObjectKind::Cluster | ObjectKind::Server | ObjectKind::Token) {
-                assert_eq!(api_version_of(kind), None);
-                continue;
-            }
-            let api_version = api_version_of(kind).unwrap_or_else(|| panic!("{kind} has no row in this file"));
-            assert!(schema::Message::find(api_version, kind.as_str()).is_some(), "{kind} is not in the table of types");
-            assert!(schema::has_rules(kind.as_str()), "{kind} has no row in crates/schema/src/kinds.rs");
-        }
     }
 
     #[test]

@@ -129,7 +129,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .field_attribute(".holdfast.v1.WatchReply.objects", "#[serde(skip)]")
         .field_attribute(".holdfast.v1.WatchReply.has_more", "#[serde(skip)]")
         .field_attribute(".holdfast.v1.Event.derived", "#[serde(skip)]");
-    // The objects that a watch carries are boxed, as in `manifest::Object`.
+    // The objects that a watch carries are boxed, as in `object::Object`.
     let watched =
         files.file.iter().flat_map(|file| &file.message_type).find(|message| message.name() == "WatchedObject");
     for field in watched.ok_or("no message WatchedObject")?.field.iter().filter(|field| field.oneof_index.is_some()) {

@@ -5,7 +5,7 @@
 //! an element: `` metadata.labels.`app.kubernetes.io/name` ``, `spec.template.spec.containers.main.image`.
 
 use crate::kinds;
-use crate::manifest::{Kind, Object};
+use crate::object::{Kind, Object};
 use crate::text::quoted;
 use prost::Message as _;
 use prost_reflect::{
@@ -99,7 +99,8 @@ pub fn paths_between(before: &Object, after: &Object) -> Vec<String> {
 }
 
 /// The message of a kind.
-pub(crate) fn descriptor(kind: Kind) -> MessageDescriptor {
+#[must_use]
+pub fn descriptor(kind: Kind) -> MessageDescriptor {
     let name = if kind.kind == kinds::EVENT.kind { "ObjectEvent" } else { kind.kind };
     MESSAGES.get_message_by_name(&format!("holdfast.v1.{name}")).expect("invariant: each kind has a message")
 }

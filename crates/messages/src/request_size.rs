@@ -1,4 +1,4 @@
-//! The [limit on values](schema::size) for the requests of the public gRPC services. It is checked on the bytes of a request,
+//! The [limit on values](VALUES_MAX) for the requests of the public gRPC services. It is checked on the bytes of a request,
 //! because two of them can stand for a message that takes more than a kilobyte in memory.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,12 +9,12 @@ use bytes::Buf as _;
 use prost::encoding::{WireType, decode_key, decode_varint};
 use prost::{Message, Name};
 use prost_reflect::MessageDescriptor;
-use schema::size::{Budget, Excess, MAP_VALUES, Position, VALUES_MAX};
 use tonic::Status;
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
 use tonic_prost::{ProstDecoder, ProstEncoder};
 
-use crate::{ApiError, reason};
+use crate::limits::{MAP_VALUES, VALUES_MAX};
+use crate::{reason, status};
 
 const PUBLIC: &str = "holdfast.v1";
 /// Each change in this request has the limit of a whole request.
@@ -33,6 +33,14 @@ static REQUESTS: LazyLock<BTreeMap<String, Layout>> = LazyLock::new(|| {
     let requests = methods.iter().map(|method| method.input()).filter(|input| !responses.contains(input.name()));
     requests.map(|input| (input.name().to_owned(), Layout::of(&input))).collect()
 });
+
+/// Where a message stands in its parent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Position {
+    Field,
+    /// An element of a list or of a map.
+    Element,
+}
 
 /// The parts of a message that count.
 #[derive(Debug)]
@@ -70,8 +78,8 @@ impl Layout {
 /// The limit that a request exceeds.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 enum TooLarge {
-    #[error(transparent)]
-    Values(#[from] Excess),
+    #[error("more than {VALUES_MAX} values, where a map counts as {MAP_VALUES}")]
+    Values,
     #[error("more than {FIELDS_MAX} fields, with those that are not set")]
     Fields,
 }
@@ -79,14 +87,15 @@ enum TooLarge {
 impl From<TooLarge> for Status {
     fn from(excess: TooLarge) -> Self {
         let limit = if excess == TooLarge::Fields { FIELDS_MAX } else { VALUES_MAX };
-        let error = ApiError::new(reason::REQUEST_TOO_LARGE, format!("request: has {excess}"));
-        error.with_detail("limit", limit).into()
+        let message = format!("request: has {excess}");
+        let details = [("limit".to_owned(), limit.to_string())];
+        status::with_reason(reason::code(reason::REQUEST_TOO_LARGE), reason::REQUEST_TOO_LARGE, &message, &details)
     }
 }
 
 #[derive(Default)]
 struct Counter {
-    budget: Budget,
+    values: usize,
     fields: usize,
 }
 
@@ -97,21 +106,27 @@ impl Counter {
             match layout.messages.get(&number) {
                 Some((position, inner)) if !inner.is_map_entry => {
                     if is_batch {
-                        self.budget = Budget::default();
+                        self.values = 0;
                     }
-                    self.budget.add(if content.is_empty() { position.map_values(true) } else { MAP_VALUES }, 0)?;
+                    // An empty element of a list counts in full, because defaults fill it.
+                    self.add_values(if content.is_empty() && *position == Position::Field { 1 } else { MAP_VALUES })?;
                     self.add_fields(if *position == Position::Element { inner.fields } else { 1 })?;
                     self.count(content, inner, false)?;
                 }
                 _ => {
                     // A packed integer takes one byte at least.
                     let values = if layout.packed.contains(&number) { content.len().max(1) } else { 1 };
-                    self.budget.add(values, 0)?;
+                    self.add_values(values)?;
                     self.add_fields(values)?;
                 }
             }
         }
         Ok(())
+    }
+
+    fn add_values(&mut self, values: usize) -> Result<(), TooLarge> {
+        self.values += values;
+        if self.values > VALUES_MAX { Err(TooLarge::Values) } else { Ok(()) }
     }
 
     fn add_fields(&mut self, fields: usize) -> Result<(), TooLarge> {

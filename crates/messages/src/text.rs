@@ -1,4 +1,4 @@
-//! Texts of users within messages.
+//! Texts of users within error messages.
 
 use std::borrow::Cow;
 
@@ -6,7 +6,8 @@ use std::borrow::Cow;
 const SHOWN_MAX: usize = 100;
 
 /// A text as a message shows it: its beginning if it is long, with control characters written as in Rust.
-pub(crate) fn shown(text: &str) -> Cow<'_, str> {
+#[must_use]
+pub fn shown(text: &str) -> Cow<'_, str> {
     let is_long = text.char_indices().nth(SHOWN_MAX);
     if is_long.is_none() && !text.contains(char::is_control) {
         return Cow::Borrowed(text);
@@ -21,8 +22,9 @@ pub(crate) fn shown(text: &str) -> Cow<'_, str> {
     Cow::Owned(shown)
 }
 
-/// The same in quotes.
-pub(crate) fn quoted(text: &str) -> String {
+/// A text in quotes, cut off if it is long.
+#[must_use]
+pub fn quoted(text: &str) -> String {
     match text.char_indices().nth(SHOWN_MAX) {
         Some((end, _)) => format!("{:?}…", &text[..end]),
         None => format!("{text:?}"),
