@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use domain::id::Key;
-use domain::record::Record;
+use domain::record::{Record, StoreExt as _};
 use domain::{ObjectKind, State};
 use resources::{Definitions, Form, Item, Resource, View};
 use serde_json::Value;

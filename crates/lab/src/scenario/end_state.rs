@@ -7,7 +7,7 @@ use cli::past::objects::{Renderer, fields_of};
 use cli::past::spans::object_name;
 use cli::past::trace::Trace;
 use domain::id::Key;
-use domain::record::{Record, Value as Typed};
+use domain::record::{Record, StoreExt as _, Value as Typed};
 use domain::{Event, ObjectKind, State};
 use resources::Resource;
 use serde_json::Value;

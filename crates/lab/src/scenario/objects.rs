@@ -10,7 +10,7 @@ use cli::past::objects::Renderer;
 use cli::targets::{Selection, Targets, is_csi_attachment};
 use client::Resource;
 use domain::id::{Key, Uid};
-use domain::record::{Record, Store};
+use domain::record::{Record, Store, StoreExt as _};
 use domain::{ObjectKind, State, StoredKind};
 use serde_json::Value;
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use client::Client;
 use client::dynamic::{ApiResource, ListOptions, Watch};
 use domain::id::Key;
-use domain::record::Store;
+use domain::record::{Store, StoreExt as _};
 use domain::{State, StoredKind};
 use instruments::AccountFault;
 use local_cluster::FaultKind;

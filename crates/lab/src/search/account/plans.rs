@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cli::past::objects::{Renderer, fields_of};
 use cli::past::trace::Trace;
 use domain::id::{Key, Revision};
+use domain::record::StoreExt as _;
 use domain::{ObjectKind, State};
 use instruments::{ApiRequest, WritePattern};
 use local_cluster::fault::account_name;
