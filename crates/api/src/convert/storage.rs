@@ -281,9 +281,7 @@ pub fn volume_onto(known: &Volume, spec: VolumeSpec, drops_claim: bool) -> Volum
     let is_bound = spec.claim.is_some() && spec.claim.as_ref() == bound;
     let is_echo = is_bound && known.spec.claim.is_none() && !drops_claim;
     let claim = if is_echo { None } else { spec.claim };
-    // An export that is applied again must not bring back the uid of its former claim.
-    let is_reserved_by_name = known.spec.claim == claim && known.spec.claim_uid.as_str().is_empty();
-    let is_free = drops_claim || known.phase == VolumePhase::Available && !is_reserved_by_name;
+    let is_free = drops_claim || known.accepts_claim_uid(claim.as_ref());
     let claim_uid = if is_free { spec.claim_uid } else { known.spec.claim_uid.clone() };
     VolumeSpec { nodes, claim, claim_uid, ..spec }
 }

@@ -2,10 +2,12 @@
 //! agent makes the calls of a node. CSI has no fence, so only the hold prevents a second writer.
 
 mod attachment;
+mod exports;
 mod settings;
 mod volume;
 
 pub use attachment::CsiAttachment;
+pub use exports::VolumeOrigin;
 pub use volume::{CsiVolume, VolumeWait};
 
 use crate::driver::{DriverInfo, REASON_NOT_CLEANED};

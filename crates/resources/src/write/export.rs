@@ -8,7 +8,9 @@ use api::convert::record_to_wire;
 use api::kinds::Kinds;
 use api::time::format_with_ms;
 use domain::ObjectKind;
+use domain::csi::VolumeOrigin;
 use domain::record::Value as Typed;
+use domain::spec::Reclaim;
 use serde_json::Value;
 
 impl Planning<'_> {
@@ -33,21 +35,27 @@ impl Planning<'_> {
         }
     }
 
-    /// With the uid of a former claim, a new volume is released at once, and its provisioner deletes it. That is right only for a
-    /// volume which the provisioner itself has created too late.
+    /// Removes the uid from the `claimRef` of a new volume that may not keep it.
     fn protect_restored_volume(&self, given: &mut Value) {
         if self.kind != ObjectKind::PersistentVolume || self.live.is_some() {
             return;
         }
-        let may_be_provisioned = matches!(self.write.content, Content::Create(..))
-            && given["metadata"]["uid"].as_str().is_none_or(str::is_empty)
-            && self.write.manager.as_deref().is_some_and(|name| !name.starts_with("kubectl"));
-        if !may_be_provisioned
-            && given["spec"]["persistentVolumeReclaimPolicy"] == "Delete"
+        let reclaim =
+            if given["spec"]["persistentVolumeReclaimPolicy"] == "Delete" { Reclaim::Delete } else { Reclaim::Retain };
+        if !self.volume_origin(given).keeps_claim_uid(reclaim)
             && let Some(Value::Object(claim)) = given.pointer_mut("/spec/claimRef")
         {
             claim.remove("uid");
         }
+    }
+
+    /// An export whose metadata was cleaned has the same content as the request of a provisioner, and both may come from a service
+    /// account. Then only the field manager tells them apart.
+    fn volume_origin(&self, given: &Value) -> VolumeOrigin {
+        let may_be_provisioned = matches!(self.write.content, Content::Create(..))
+            && given["metadata"]["uid"].as_str().is_none_or(str::is_empty)
+            && self.write.manager.as_deref().is_some_and(|name| !name.starts_with("kubectl"));
+        if may_be_provisioned { VolumeOrigin::Provisioner } else { VolumeOrigin::Manifest }
     }
 
     /// An export has the time of the creation with milliseconds, even if they are zero. Kubernetes clients know only its second.

@@ -2,6 +2,7 @@
 
 use api::ApiError;
 use api::convert::{claim_onto, drops_claim, volume_onto};
+use domain::csi::VolumeOrigin;
 use domain::id::{Name, Revision};
 use domain::{Command, Rejection, State};
 use std::sync::Arc;
@@ -78,8 +79,7 @@ impl Defaulting {
                     read_at = Some(known.meta.modified);
                     *drops = drops_claim(state, known, claim.as_ref(), has_precondition);
                     *spec = volume_onto(known, spec.clone(), *drops);
-                } else {
-                    // No provisioner uses this API, so the uid is that of an export. With it, the volume could be deleted at once.
+                } else if !VolumeOrigin::TypedService.keeps_claim_uid(spec.reclaim) {
                     spec.claim_uid = Name::default();
                 }
             }

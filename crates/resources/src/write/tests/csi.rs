@@ -69,11 +69,12 @@ fn the_claim_of_an_ephemeral_volume_gets_its_data_source() {
 fn a_late_volume_of_a_provisioner_is_released_and_an_export_is_not() {
     let create: fn(Value) -> Content = |object| Content::Create(object, 0);
     let apply: fn(Value) -> Content = |object| Content::Apply { object, force: false };
-    for (manager, content, has_uid, phase) in [
-        ("csi-provisioner", create, false, "Released"),
-        ("restore", create, true, "Available"),
-        ("restore", apply, false, "Available"),
-        ("kubectl-create", create, false, "Available"),
+    for (manager, content, has_uid, policy, phase, next_claim) in [
+        ("csi-provisioner", create, false, "Delete", "Released", "Pending"),
+        ("restore", create, true, "Delete", "Available", "Bound"),
+        ("restore", apply, false, "Delete", "Available", "Bound"),
+        ("kubectl-create", create, false, "Delete", "Available", "Bound"),
+        ("kubectl-create", create, true, "Retain", "Available", "Pending"),
     ] {
         let mut cluster = with_class();
         cluster.put(&claim()).unwrap();
@@ -81,12 +82,14 @@ fn a_late_volume_of_a_provisioner_is_released_and_an_export_is_not() {
         cluster.submit(Command::DeleteClaim { claim: Key::new("default", "one-data") });
         let mut volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "pv"},
             "spec": {"storageClassName": "disk", "accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"},
-                "persistentVolumeReclaimPolicy": "Delete", "claimRef": {"namespace": "default", "name": "one-data", "uid": uid},
+                "persistentVolumeReclaimPolicy": policy, "claimRef": {"namespace": "default", "name": "one-data", "uid": uid},
                 "csi": {"driver": "disk.example.com", "volumeHandle": "a"}}});
         if has_uid {
             volume["metadata"]["uid"] = uid;
         }
         cluster.write_as(Some(manager), &volume, content(volume.clone())).unwrap();
-        assert_eq!(cluster.get(&volume)["status"]["phase"], phase, "{manager}");
+        assert_eq!(cluster.get(&volume)["status"]["phase"], phase, "{manager}, {policy}");
+        cluster.put(&claim()).unwrap();
+        assert_eq!(cluster.get(&claim())["status"]["phase"], next_claim, "{manager}, {policy}");
     }
 }
