@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use container_runtime::cgroups::Limits;
@@ -14,6 +15,7 @@ use container_runtime::marks::kill_under;
 use container_runtime::privileges::Privileges;
 use container_runtime::runtime::{ContainerRuntime, Handle, RunSpec};
 use tempfile::TempDir;
+use time_limit::CommandInTime as _;
 
 /// The program that knows the hidden verbs.
 pub(crate) const EXE: &str = env!("CARGO_BIN_EXE_container-runtime-test-program");
@@ -83,6 +85,20 @@ impl Drop for Containers {
             assert!(removed.is_ok() || std::thread::panicking(), "{removed:?}");
         }
     }
+}
+
+/// Runs the test with this full name in a process without other tests. Returns `false` in that process.
+pub(crate) fn has_passed_in_own_process(test: &str) -> bool {
+    const VARIABLE: &str = "CONTAINER_RUNTIME_TEST_IS_ALONE";
+    if std::env::var_os(VARIABLE).is_some() {
+        return false;
+    }
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    let ended = command.args(["--include-ignored", "--exact", test]).env(VARIABLE, "1").output_in_time().unwrap();
+    let stdout = String::from_utf8_lossy(&ended.stdout);
+    let stderr = String::from_utf8_lossy(&ended.stderr);
+    assert!(ended.status.success() && stdout.contains(" 1 passed"), "{stdout}{stderr}");
+    true
 }
 
 pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {

@@ -19,7 +19,7 @@ use container_runtime::sandbox::{OWN_PROGRAM, RootKind, Sandbox, SandboxKind, Sa
 use container_runtime::sandbox_probe::probe;
 use rustix::process::Signal;
 
-use crate::fixture::{Containers, EXE, LONG_GRACE, exec, output, until};
+use crate::fixture::{Containers, EXE, LONG_GRACE, exec, has_passed_in_own_process, output, until};
 
 /// Containers in sandboxes of one kind.
 struct Sandboxed {
@@ -402,12 +402,16 @@ async fn a_directory_that_the_agent_has_inherited_leads_to_no_program_of_the_hos
 #[tokio::test]
 #[ignore = "needs root and user namespaces"]
 async fn a_working_directory_or_a_command_outside_of_the_root_is_refused() {
+    // A new runtime of another test would keep the leaked directory from being inherited.
+    if has_passed_in_own_process("sandbox::a_working_directory_or_a_command_outside_of_the_root_is_refused") {
+        return;
+    }
     for sandboxed in all_kinds().await {
         let leaked = rustix::io::dup(File::open("/").unwrap()).unwrap();
         let outside = format!("/proc/self/fd/{}", leaked.as_raw_fd());
         let handle = sandboxed.start(1, &RunSpec { cwd: outside.clone().into(), ..sandboxed.spec(&["true"]) }).await;
         let reason = sandboxed.wait(&handle).await.message.unwrap_or_default();
-        assert!(reason.contains("working directory"), "{:?}: {reason}", sandboxed.kind);
+        assert!(reason.contains("it is outside of the container"), "{:?}: {reason}", sandboxed.kind);
 
         let handle = sandboxed.sh("exec sleep 600").await;
         let context = ExecContext::of(&handle.dir, Path::new(EXE)).unwrap();
