@@ -363,7 +363,9 @@ pub enum ProcessState {
 /// A connection to a running launcher.
 #[derive(Debug)]
 pub struct Control {
-    stream: BufReader<UnixStream>,
+    path: PathBuf,
+    /// `None` after a request without a reply, because a late reply would be taken for that of the next request.
+    stream: Option<BufReader<UnixStream>>,
     by: String,
 }
 
@@ -399,8 +401,7 @@ impl Control {
 
     pub(crate) async fn connect_to(layout: &Layout, file: &ClusterFile) -> anyhow::Result<Self> {
         let path = file.own_control_socket(layout).context("the directory was moved since its cluster was started")?;
-        let stream = UnixStream::connect(path).await.with_context(|| format!("connecting to {}", path.display()))?;
-        Ok(Self { stream: BufReader::new(stream), by: String::new() })
+        Ok(Self { path: path.to_owned(), stream: Some(open_stream(path).await?), by: String::new() })
     }
 
     /// Names who asks for the faults of this connection [default: the number of the user].
@@ -409,7 +410,8 @@ impl Control {
         Self { by: by.into(), ..self }
     }
 
-    /// Sends a request, and returns the answer. A refusal is an error ([`Refused`]). A timeout closes the connection.
+    /// Sends a request, and returns the answer. A refusal is an error ([`Refused`]). A timeout closes the connection,
+    /// and the next request opens a new one.
     pub async fn ask(&mut self, request: &Request) -> anyhow::Result<Response> {
         match self.ask_within(request, ANSWER_MS_MAX).await? {
             Response::Refused { message, hint } => Err(Refused { message, hint }.into()),
@@ -426,26 +428,38 @@ impl Control {
     }
 
     pub(crate) async fn ask_within(&mut self, request: &Request, within_ms: u64) -> anyhow::Result<Response> {
+        let mut stream = match self.stream.take() {
+            Some(stream) => stream,
+            None => open_stream(&self.path).await?,
+        };
         let asking = async {
             let mut line = serde_json::to_vec(&Signed { request: request.clone(), by: self.by.clone() })?;
             line.push(b'\n');
-            self.stream.write_all(&line).await?;
+            stream.write_all(&line).await?;
             let mut answer = String::new();
-            self.stream.read_line(&mut answer).await?;
+            stream.read_line(&mut answer).await?;
             anyhow::ensure!(!answer.is_empty(), "it closed the connection without a reply");
             Ok(serde_json::from_str(&answer)?)
         };
         let within = Duration::from_millis(within_ms);
         let answer = tokio::time::timeout(within, asking).await.unwrap_or_else(|_| {
-            // This cancels a fault, and keeps the late reply from being taken for that of the next request.
-            rustix::net::shutdown(self.stream.get_ref(), rustix::net::Shutdown::Both)?;
+            // This cancels a fault at once, even if a forked child still has the socket.
+            rustix::net::shutdown(stream.get_ref(), rustix::net::Shutdown::Both)?;
             if request.begins_fault() {
                 anyhow::bail!("it did not reply in time; the fault is cancelled unless it had begun already");
             }
             anyhow::bail!("it did not reply in time")
         });
+        if answer.is_ok() {
+            self.stream = Some(stream);
+        }
         answer.context("sending a request to the launcher")
     }
+}
+
+async fn open_stream(path: &Path) -> anyhow::Result<BufReader<UnixStream>> {
+    let stream = UnixStream::connect(path).await.with_context(|| format!("connecting to {}", path.display()))?;
+    Ok(BufReader::new(stream))
 }
 
 /// Whether this user may not connect to a launcher.
@@ -590,11 +604,30 @@ mod tests {
     #[tokio::test]
     async fn the_launcher_sees_that_a_request_has_timed_out() {
         let (near, far) = UnixStream::pair().unwrap();
-        let mut control = Control { stream: BufReader::new(near), by: String::new() };
+        let mut control = Control { path: PathBuf::new(), stream: Some(BufReader::new(near)), by: String::new() };
         let client = Client::Socket(far.into_std().unwrap().into());
         assert!(!client.has_left().unwrap());
         let error = control.ask_within(&Request::Kill { target: ProcessName::Node(1) }, 1).await.unwrap_err();
         assert!(format!("{error:#}").contains("the fault is cancelled"), "{error:#}");
         assert!(client.has_left().unwrap());
+    }
+
+    #[tokio::test]
+    async fn a_request_after_a_timeout_gets_its_own_reply() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("socket");
+        let listener = UnixListener::bind(&path).unwrap();
+        let mut control = Control { path, stream: None, by: String::new() };
+        control.ask_within(&Request::Status, 1).await.unwrap_err();
+
+        let (sender, mut requests) = mpsc::channel::<Asked>(1);
+        let (_finish, finished) = oneshot::channel();
+        tokio::spawn(serve(listener, sender, finished));
+        tokio::spawn(async move {
+            while let Some(Asked { request, answer, .. }) = requests.recv().await {
+                answer.send(Response::Done { message: format!("{request:?}") }).unwrap();
+            }
+        });
+        assert_eq!(control.ask(&Request::List).await.unwrap(), Response::Done { message: "List".to_owned() });
     }
 }
