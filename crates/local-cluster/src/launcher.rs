@@ -2,6 +2,7 @@
 //! It does not restart a process that ended by itself, except for the network daemon.
 
 mod account_faults;
+mod damage_faults;
 mod faults;
 mod link_faults;
 mod pod_changes;
@@ -28,8 +29,10 @@ use journal::DirLock;
 use rustix::process::Signal;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
 
 use self::account_faults::AccountFaults;
+use self::damage_faults::{DamageOutcome, DamageRequest};
 use self::pod_changes::PodChanges;
 use self::pod_faults::Scarcity;
 use crate::access::Access;
@@ -98,6 +101,8 @@ pub(crate) struct Launcher {
     accounts: AccountFaults,
     scarcity: Scarcity,
     pod_changes: PodChanges,
+    /// At most one for each connection, which waits for the reply.
+    damages: JoinSet<DamageOutcome>,
     clock: Clock,
     exits: mpsc::Receiver<Exit>,
     exit_sender: mpsc::Sender<Exit>,
@@ -171,6 +176,7 @@ impl Launcher {
             accounts: AccountFaults::open(&parts.layout).context("ending the faults of accounts")?,
             scarcity: Scarcity::default(),
             pod_changes: PodChanges::default(),
+            damages: JoinSet::new(),
             parts,
             own,
             links,
@@ -312,20 +318,12 @@ impl Launcher {
                 () = self.scarcity.next_turn() => self.impose_scarcity(),
                 () = self.accounts.next_turn() => self.crash_victims(),
                 () = self.pod_changes.next_turn() => self.follow_pods(),
-                Some(Asked { request, by, client, answer }) = asked.recv() => {
-                    while let Ok(exit) = self.exits.try_recv() {
-                        self.on_exit(exit);
-                    }
-                    // A timer may fire after a request that was sent later.
-                    if self.faults.next_end_ms().is_some_and(|at_ms| at_ms <= self.clock.now_ms()) {
-                        self.end_due_faults().await;
-                        self.record_ends();
-                    }
-                    self.faults.by = by;
-                    let result = self.on_request(request, &client).await;
-                    self.record_ends();
-                    // The client may have disconnected.
-                    let _ = answer.send(result.unwrap_or_else(refusal));
+                Some(outcome) = self.damages.join_next() => match outcome {
+                    Ok(outcome) => self.finish_damage(outcome),
+                    Err(error) => self.notify(Notice::Failed { message: format!("damaging a file: {error}") }),
+                },
+                Some(next) = asked.recv() => {
+                    self.on_asked(next).await;
                     // The cluster is stopped, even if its data could not be removed.
                     if self.parts.file.launcher.is_none() {
                         break;
@@ -355,20 +353,31 @@ impl Launcher {
         }
     }
 
-    /// Cancels a fault whose client has timed out or was interrupted, because nobody expects that fault any more.
-    fn check_is_awaited(&self, client: &Client) -> anyhow::Result<()> {
-        if client.has_left().context("checking the connection of the client")? {
-            let message = "a fault is not injected, because its client has stopped waiting";
-            self.notify(Notice::Failed { message: message.to_owned() });
-            return Err(Refused::new(message).into());
+    async fn on_asked(&mut self, asked: Asked) {
+        while let Ok(exit) = self.exits.try_recv() {
+            self.on_exit(exit);
         }
-        Ok(())
+        // A timer may fire after a request that was sent later.
+        if self.faults.next_end_ms().is_some_and(|at_ms| at_ms <= self.clock.now_ms()) {
+            self.end_due_faults().await;
+            self.record_ends();
+        }
+        self.note_ready();
+        if let Some((FaultKind::Damage { target, volume, path, damage, seed }, _)) = asked.request.fault() {
+            self.begin_damage(DamageRequest { target, volume, path, damage, seed }, asked);
+            return;
+        }
+        let Asked { request, by, client, answer } = asked;
+        self.faults.by = by;
+        let result = self.on_request(request, &client).await;
+        self.record_ends();
+        // The client may have disconnected.
+        let _ = answer.send(result.unwrap_or_else(refusal));
     }
 
     async fn on_request(&mut self, request: Request, client: &Client) -> anyhow::Result<Response> {
-        self.note_ready();
         if request.begins_fault() {
-            self.check_is_awaited(client)?;
+            check_is_awaited(client, &self.parts.notices)?;
         }
         let message = match request {
             Request::Status => return Ok(Response::Status(Box::new(self.status()))),
@@ -509,6 +518,7 @@ impl Launcher {
 
     async fn on_down(&mut self, purge: bool) -> anyhow::Result<String> {
         self.notify(Notice::Stopping);
+        self.damages.shutdown().await;
         // Processes that stand still would not end.
         self.faults.end(|fault| matches!(fault.kind, FaultKind::Cpu { .. } | FaultKind::PodPause { .. }));
         self.impose_scarcity();
@@ -676,6 +686,17 @@ fn reached_at(network: Option<&Network>, name: ProcessName) -> Ipv4Addr {
 fn refusal(error: anyhow::Error) -> Response {
     let hint = error.downcast_ref::<Refused>().and_then(|refused| refused.hint.clone());
     Response::Refused { message: format!("{error:#}"), hint }
+}
+
+/// Cancels a fault whose client has timed out or was interrupted, because nobody expects that fault any more.
+fn check_is_awaited(client: &Client, notices: &mpsc::Sender<Notice>) -> anyhow::Result<()> {
+    if client.has_left().context("checking the connection of the client")? {
+        let message = "a fault is not injected, because its client has stopped waiting";
+        // The reader of the notices may have stopped reading.
+        let _ = notices.try_send(Notice::Failed { message: message.to_owned() });
+        return Err(Refused::new(message).into());
+    }
+    Ok(())
 }
 
 /// Times in milliseconds since 1970. Faults last as long as they should even if the clock of the machine is changed.

@@ -8,8 +8,10 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use container_runtime::marks::{NODE_DIR_VARIABLE, environ, variable};
-use domain::id::ServerId;
+use domain::id::{ServerId, Uid};
 use domain::{Event, State};
+use instruments::Observation;
+use rustix::fs::{CWD, FileType, Mode, mknodat};
 use rustix::process::Signal;
 use time_limit::ChildInTime as _;
 
@@ -444,4 +446,50 @@ async fn a_fault_whose_client_has_left_is_not_injected() {
     running.down(true).await.unwrap();
     assert!(matches!(&notice, Notice::Failed { message } if message.contains("not injected")), "{notice:?}");
     assert_eq!(state, ProcessState::Running);
+}
+
+/// Records the pod `default/db-0` with one volume on n1, as an agent does. Returns the path of the volume, which does not exist yet.
+fn record_pod_with_volume(layout: &Layout) -> PathBuf {
+    let node_dir = layout.process_dir(N1);
+    let uses = agent::layout::volume_uses_dir(&node_dir).join("driver/handle");
+    fs::create_dir_all(&uses).unwrap();
+    fs::write(uses.join(Uid(1).to_string()), r#"{"name": "data", "fence": 1}"#).unwrap();
+    let dir = agent::layout::pod_dir(&node_dir, Uid(1));
+    let volume = agent::layout::volume_link(&dir, "data");
+    fs::create_dir_all(volume.parent().unwrap()).unwrap();
+    let started = Observation::Started {
+        at_ms: 0,
+        node: N1.to_string(),
+        pod: "default/db-0".to_owned(),
+        uid: 1,
+        container: "main".to_owned(),
+        dir,
+    };
+    record::note(layout, &started);
+    volume
+}
+
+#[tokio::test]
+async fn damage_to_a_hung_volume_delays_no_other_request() {
+    let fixture = Fixture::new();
+    let running = fixture.up().await;
+    let volume = record_pod_with_volume(running.layout());
+    // Opening a named pipe hangs until it has a writer.
+    mknodat(CWD, &volume, FileType::Fifo, Mode::RWXU, 0).unwrap();
+    let target = Endpoint::of_pod("default/db-0");
+    let fault = FaultKind::Damage { target, volume: None, path: "file".into(), damage: Damage::Bit, seed: 1 };
+    let request = Request::begin(fault, None);
+    let mut control = fixture.control().await;
+    let release = async {
+        // The first request may overtake the damage.
+        for _ in 0..2 {
+            fixture.status_of(N1).await;
+        }
+        fs::File::options().read(true).write(true).open(&volume).unwrap()
+    };
+    let (response, _writer) = tokio::join!(control.ask(&request), release);
+    down(&fixture.data_dir(), false).await.unwrap();
+    // A launcher that waits for the volume reports a timeout instead.
+    let error = response.unwrap_err();
+    assert!(refused(&error).message.contains("Not a directory"), "{error:#}");
 }

@@ -2,9 +2,8 @@
 
 use instruments::AccountFault;
 
-use super::Launcher;
+use super::{Launcher, check_is_awaited};
 use crate::control::Client;
-use crate::damage::Damaged;
 use crate::faults::Begun;
 use crate::{Endpoint, Fault, FaultKind, Notice, Refused};
 
@@ -42,16 +41,10 @@ impl Launcher {
             FaultKind::PodPause { target } => self.check_pauses(target)?,
             FaultKind::PodClock { target, .. } => {
                 self.check_has_clock(target).await?;
-                self.check_is_awaited(client)?;
+                check_is_awaited(client, &self.parts.notices)?;
             }
             FaultKind::Volume { target, volume, .. } => self.check_volumes(target, volume.as_deref())?,
-            FaultKind::Damage { target, volume, path, damage, seed } => {
-                let Damaged { path, place } = self.damage(target, volume.as_deref(), path, *damage, *seed, client)?;
-                // The record names the file that the seed has chosen.
-                let (target, volume) = (target.clone(), volume.clone());
-                let kind = FaultKind::Damage { target, volume, path, damage: *damage, seed: *seed };
-                return Ok(format!("{}: {place}", self.add_fault(kind, self.clock.now_ms(), None)?));
-            }
+            FaultKind::Damage { .. } => unreachable!("invariant: `on_asked` gives damage to a task"),
             FaultKind::OfAccount { account, fault: AccountFault::Stale { .. } } => {
                 return self.begin_stale(account, kind.clone(), for_ms);
             }

@@ -1,11 +1,8 @@
-//! The faults of the volumes of a pod: finds the volumes, refuses those that cannot have the fault, and damages files.
+//! The faults of the volumes of a pod: finds the volumes, and refuses those that cannot have the fault.
 
 use std::io;
-use std::path::Path;
-use std::sync::mpsc;
-use std::time::Duration;
 
-use agent::layout::{attempt_dirs, pod_dir, volume_link};
+use agent::layout::{attempt_dirs, pod_dir};
 use agent::volume::{CsiLink, UsedVolume};
 use anyhow::Context as _;
 use container_runtime::container_dir::ShimFile;
@@ -14,12 +11,7 @@ use rustix::process::Signal;
 
 use super::Launcher;
 use super::pods::StartedPod;
-use crate::control::Client;
-use crate::damage::{self, Damaged};
-use crate::{Damage, Endpoint, Refused};
-
-/// How long the launcher waits for each step in a volume.
-const VOLUME_TIMEOUT: Duration = Duration::from_secs(6);
+use crate::{Endpoint, Refused};
 
 impl Launcher {
     /// Refuses a pod whose volumes cannot be made full or failing.
@@ -46,48 +38,6 @@ impl Launcher {
         }
         Ok(())
     }
-
-    pub(super) fn damage(
-        &self,
-        target: &Endpoint,
-        name: Option<&str>,
-        path: &Path,
-        kind: Damage,
-        seed: u64,
-        client: &Client,
-    ) -> anyhow::Result<Damaged> {
-        let pod = self.started(target)?;
-        let names = volume_names(&pod, target, name)?;
-        let [name] = &names[..] else {
-            let refused = Refused::new(format!("{target} has several volumes: {}", names.join(", ")));
-            return Err(refused.hint("name one with --volume").into());
-        };
-        if let Some(link) = csi_link(&pod, &names) {
-            link.check_usable().with_context(|| format!("opening volume {name} of {target}"))?;
-        }
-        let context = || format!("damaging {} in volume {name} of {target}", path.display());
-        let root = volume_link(&pod.dir(), name);
-        let below = path.to_owned();
-        let victim = in_time(VOLUME_TIMEOUT, move || damage::choose(&root, &below, seed)).with_context(context)?;
-        self.check_is_awaited(client)?;
-        match in_time(VOLUME_TIMEOUT, move || damage::inflict(victim, kind, seed)) {
-            Err(error) if error.kind() == io::ErrorKind::TimedOut => {
-                Err(error).context("the write has begun, and may still damage the file").with_context(context)
-            }
-            damaged => damaged.with_context(context),
-        }
-    }
-}
-
-/// Runs work in a volume on a thread that is left behind after the timeout. A volume hangs while its storage is away, or while
-/// its CSI driver is paused, which only the launcher can end.
-fn in_time<T: Send + 'static>(
-    timeout: Duration,
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> io::Result<T> {
-    let (sender, result) = mpsc::channel();
-    std::thread::Builder::new().name("volume".to_owned()).spawn(move || drop(sender.send(work())))?;
-    result.recv_timeout(timeout).map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "the volume does not respond"))?
 }
 
 /// The volumes that a pod has from built-in drivers, each with its name in the pod: all of them, or the one with this name.
@@ -101,7 +51,7 @@ pub(super) fn volumes_of(pod: &StartedPod, wanted: Option<&str>) -> anyhow::Resu
 }
 
 /// The names of the volumes of a pod's claims, of any driver: all of them, or the wanted one. Refuses if there is none.
-fn volume_names(pod: &StartedPod, target: &Endpoint, wanted: Option<&str>) -> anyhow::Result<Vec<String>> {
+pub(super) fn volume_names(pod: &StartedPod, target: &Endpoint, wanted: Option<&str>) -> anyhow::Result<Vec<String>> {
     let mut all: Vec<String> = volumes_of(pod, None)?.into_iter().map(|(name, _)| name).collect();
     all.extend(CsiLink::of_pod(&pod.node_dir, pod.uid).into_iter().map(|link| link.name));
     let text = match wanted {
@@ -114,7 +64,7 @@ fn volume_names(pod: &StartedPod, target: &Endpoint, wanted: Option<&str>) -> an
 }
 
 /// The first of these volumes that has a CSI driver.
-fn csi_link(pod: &StartedPod, names: &[String]) -> Option<CsiLink> {
+pub(super) fn csi_link(pod: &StartedPod, names: &[String]) -> Option<CsiLink> {
     CsiLink::of_pod(&pod.node_dir, pod.uid).into_iter().find(|link| names.contains(&link.name))
 }
 
@@ -130,16 +80,4 @@ pub(super) fn mend(volume: &UsedVolume) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn work_that_hangs_is_left_behind() {
-        let (_release, released) = mpsc::channel::<()>();
-        let error = in_time(Duration::from_millis(1), move || Ok(released.recv())).unwrap_err();
-        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
-    }
 }
