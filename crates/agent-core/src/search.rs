@@ -19,17 +19,24 @@ pub struct LeaderSearch {
     named: Option<u64>,
     redirect_count: u32,
     backoff: Backoff,
-    /// Whether the present attempt is at a named leader that has sent no message yet.
-    awaits_leader: bool,
+    relay: Relay,
+    /// The named leader that has last failed. It outlasts the attempts, until the agent is registered.
     unreachable_leader: Option<u64>,
-    /// The server that has last redirected the agent.
-    referrer: Option<u64>,
-    /// The server that is asked to relay next, before the others have their turns.
-    relay: Option<u64>,
     /// Whether the present session is registered.
     is_registered: bool,
     /// Whether there is an attempt or a session, and not the pause after one.
     is_trying: bool,
+}
+
+/// The steps towards a relayed session. The `referrer` is the server that has last redirected the agent.
+#[derive(Clone, Copy, Debug)]
+enum Relay {
+    /// The end of the present attempt gives no reason for a relay.
+    Idle { referrer: Option<u64> },
+    /// The present attempt is at a named leader that has sent no message yet.
+    AwaitingLeader { referrer: Option<u64> },
+    /// That attempt has failed. This server is asked to relay next, before the others have their turns.
+    Due { server: u64 },
 }
 
 impl Default for LeaderSearch {
@@ -40,10 +47,8 @@ impl Default for LeaderSearch {
             named: None,
             redirect_count: 0,
             backoff: BACKOFF,
-            awaits_leader: false,
+            relay: Relay::Idle { referrer: None },
             unreachable_leader: None,
-            referrer: None,
-            relay: None,
             is_registered: false,
             is_trying: false,
         }
@@ -54,7 +59,10 @@ impl LeaderSearch {
     /// The next server to try; `None` if no server is known.
     pub fn next(&mut self, servers: &[u64]) -> Option<u64> {
         let named = self.named.take().filter(|named| servers.contains(named));
-        let relay = self.relay.take().filter(|relay| servers.contains(relay));
+        let (relay, referrer) = match self.relay {
+            Relay::Idle { referrer } | Relay::AwaitingLeader { referrer } => (None, referrer),
+            Relay::Due { server } => (servers.contains(&server).then_some(server), None),
+        };
         let mut in_turn = || {
             self.turn += 1;
             servers.get(self.turn % servers.len().max(1)).copied()
@@ -63,7 +71,7 @@ impl LeaderSearch {
         let chosen =
             named.or(relay).or_else(|| in_turn().filter(|server| Some(*server) != self.tried)).or_else(in_turn);
         (self.tried, self.is_trying) = (chosen, true);
-        self.awaits_leader = named.is_some();
+        self.relay = if named.is_some() { Relay::AwaitingLeader { referrer } } else { Relay::Idle { referrer } };
         chosen
     }
 
@@ -75,11 +83,13 @@ impl LeaderSearch {
 
     /// Handles a message from the current server.
     pub fn on_message(&mut self, message: &ToAgent) {
-        self.awaits_leader = false;
+        if let Relay::AwaitingLeader { referrer } = self.relay {
+            self.relay = Relay::Idle { referrer };
+        }
         match message {
             ToAgent::Redirect { leader } => {
                 self.named = *leader;
-                self.referrer = self.tried.filter(|tried| Some(*tried) != *leader);
+                self.relay = Relay::Idle { referrer: self.tried.filter(|tried| Some(*tried) != *leader) };
             }
             ToAgent::Registered { .. } => {
                 self.backoff = BACKOFF;
@@ -108,8 +118,11 @@ impl LeaderSearch {
 
     /// Ends an attempt or a session. Returns the pause before the next attempt. `random` is any random number.
     pub fn end(&mut self, random: u64) -> u64 {
-        if std::mem::take(&mut self.awaits_leader) && self.unreachable_leader != self.tried {
-            self.relay = self.referrer.take();
+        if let Relay::AwaitingLeader { referrer } = self.relay {
+            self.relay = match referrer {
+                Some(server) if self.unreachable_leader != self.tried => Relay::Due { server },
+                Some(_) | None => Relay::Idle { referrer },
+            };
             self.unreachable_leader = self.tried;
         }
         // The leader of a registered agent names itself to make the agent register again.
