@@ -56,14 +56,14 @@ fn a_paused_follower_does_not_undo_a_later_change() {
             assert!(!first.is_finished(), "the follower has not forwarded the change");
         }
         let paused = cluster.freeze(&follower.name);
+        // A partition only holds the response back.
+        cluster.run(&["fault", "reset", &follower.name]);
         cluster.run(&["fault", "heal", &follower.name]);
         overtake(&at_leader).await;
         drop(paused);
 
-        // The response may still arrive. No error may say that nothing was done.
-        if let Err(status) = first.await.expect("it ends") {
-            assert!(api::ApiError::from_status(&status).leaves_outcome_unknown(), "{status:?}");
-        }
+        // Only a retry ends with this reason.
+        refusal(first.await.expect("it ends"), reason::OUTCOME_FORGOTTEN);
         assert_eq!(replicas(&at_leader).await, Some(3));
     });
 }
