@@ -186,6 +186,18 @@ pub(crate) enum NodeCall {
     Expand,
 }
 
+impl NodeCall {
+    const ALL: [Self; 3] = [Self::Stage, Self::Publish, Self::Expand];
+
+    const fn secret_path(self) -> &'static str {
+        match self {
+            Self::Stage => "csi/nodeStageSecretRef",
+            Self::Publish => "csi/nodePublishSecretRef",
+            Self::Expand => "csi/nodeExpandSecretRef",
+        }
+    }
+}
+
 impl VolumeSpec {
     pub(crate) fn fs_type(&self) -> Name {
         value(&self.kept, "csi/fsType").as_str().unwrap_or_default().into()
@@ -200,32 +212,22 @@ impl VolumeSpec {
     }
 
     pub(crate) fn secret_of(&self, call: NodeCall) -> Option<Key> {
-        let path = match call {
-            NodeCall::Stage => "csi/nodeStageSecretRef",
-            NodeCall::Publish => "csi/nodePublishSecretRef",
-            NodeCall::Expand => "csi/nodeExpandSecretRef",
-        };
-        let reference = value(&self.kept, path);
+        let reference = value(&self.kept, call.secret_path());
         Some(Key::new(reference["namespace"].as_str()?, reference["name"].as_str()?))
     }
 
     /// Whether a CSI driver attaches and mounts both with the same arguments, apart from the mount options.
     pub(crate) fn has_source_of(&self, other: &Self) -> bool {
-        let secrets = [
-            "csi/controllerPublishSecretRef",
-            "csi/nodeStageSecretRef",
-            "csi/nodePublishSecretRef",
-            "csi/nodeExpandSecretRef",
-        ];
+        let is_same = |path: &str| value(&self.kept, path) == value(&other.kept, path);
         self.fs_type() == other.fs_type()
             && self.attributes() == other.attributes()
-            && secrets.iter().all(|path| value(&self.kept, path) == value(&other.kept, path))
+            && is_same("csi/controllerPublishSecretRef")
+            && NodeCall::ALL.into_iter().all(|call| is_same(call.secret_path()))
     }
 
     /// Whether a node needs this secret for the volume.
     pub(crate) fn names_secret(&self, secret: &Key) -> bool {
-        let calls = [NodeCall::Stage, NodeCall::Publish, NodeCall::Expand];
-        calls.into_iter().any(|call| self.secret_of(call).as_ref() == Some(secret))
+        NodeCall::ALL.into_iter().any(|call| self.secret_of(call).as_ref() == Some(secret))
     }
 }
 

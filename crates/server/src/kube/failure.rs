@@ -57,6 +57,10 @@ impl Failure {
         Self::new(StatusCode::TOO_MANY_REQUESTS, "TooManyRequests", message).passing()
     }
 
+    pub(super) fn unavailable(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", message)
+    }
+
     pub(super) fn no_route() -> Self {
         Self::new(StatusCode::NOT_FOUND, "NotFound", "the server could not find the requested resource")
     }
@@ -123,7 +127,6 @@ impl Failure {
 impl From<ApiError> for Failure {
     fn from(error: ApiError) -> Self {
         let message = error.message();
-        let unavailable = || Self::new(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", message);
         let timeout = || Self::new(StatusCode::GATEWAY_TIMEOUT, "Timeout", message);
         match (error.code(), error.reason()) {
             (_, reason::COMPACTED) => Self::expired(message),
@@ -131,8 +134,8 @@ impl From<ApiError> for Failure {
                 let cause = json!({"reason": "ResourceVersionTooLarge", "message": "Too large resource version"});
                 Self { details: json!({"causes": [cause]}), ..timeout() }.passing()
             }
-            (_, reason) if LASTING.contains(&reason) => unavailable(),
-            (Code::Unavailable, _) | (_, reason::SERVERS_OUTDATED) => unavailable().passing(),
+            (_, reason) if LASTING.contains(&reason) => Self::unavailable(message),
+            (Code::Unavailable, _) | (_, reason::SERVERS_OUTDATED) => Self::unavailable(message).passing(),
             (Code::Unauthenticated, _) => Self::unauthorized(message),
             (Code::PermissionDenied, _) => Self::forbidden(message),
             (Code::NotFound, _) => Self::new(StatusCode::NOT_FOUND, "NotFound", message),

@@ -52,7 +52,7 @@ impl Observed {
     /// Serves the request, with the faults of its account.
     pub(super) async fn serve(self: Arc<Self>, call: Call, request: &mut Request) -> Result<Response, Failure> {
         let result = if request.method() != Method::GET && self.is_of_victim() {
-            Err(unavailable("a fault is killing this pod"))
+            Err(Failure::unavailable("a fault is killing this pod"))
         } else {
             call.route(request).await
         };
@@ -140,7 +140,7 @@ impl Call {
         let stale = match registry.snapshot(&self.context, verb, resource, At::Exactly(revision)).await {
             // The client has not asked for that revision, so it must not get 410. The fault counts as not hit.
             Err(error) if error.reason() == reason::COMPACTED => {
-                return Err(unavailable(&format!(
+                return Err(Failure::unavailable(format!(
                     "fault {id} asks for a stale view of revision {revision}, which this server no longer has"
                 )));
             }
@@ -186,10 +186,6 @@ impl Gate {
             .record();
         Passage::Expired
     }
-}
-
-fn unavailable(message: &str) -> Failure {
-    Failure::new(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", message)
 }
 
 fn rules_for(files: &AccountRules, request: &ApiRequest) -> Vec<AccountRule> {

@@ -128,7 +128,7 @@ async fn find(call: &Call, resource: &Resource, key: &Key, port: &str) -> Result
 
 /// This error has no `Retry-After`, because the pod may have executed the request.
 fn unavailable(why: &str) -> Failure {
-    Failure::new(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", format!("error trying to reach service: {why}"))
+    Failure::unavailable(format!("error trying to reach service: {why}"))
 }
 
 /// The path of the subresource, and the request for the pod. The rest of the path keeps its escapes.
