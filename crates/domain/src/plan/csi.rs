@@ -84,12 +84,6 @@ pub(super) fn reconcile_attachments(draft: &mut Draft, name: &VolumeName) {
     }
 }
 
-/// The allowed topologies of each class that has yet to provision a volume for a pod.
-pub(super) fn allowed_topologies(state: &State, pod: &Pod) -> Vec<Vec<NodeTerm>> {
-    let classes = pod.claims.iter().filter_map(|used| state.provisioning_class(state.claims.get(&used.claim)?));
-    classes.map(|class| class.spec.allowed_topologies()).collect()
-}
-
 /// Refuses a node on which a pod would exceed a driver's limit of volumes.
 pub(super) fn limit_refusal(state: &State, pod: &Pod, name: &NodeName, node: &Node) -> Option<String> {
     let driver_of = |claim: &Key| {

@@ -254,22 +254,26 @@ impl<'a> Search<'a> {
         let siblings = state.siblings(&Key { namespace: key.namespace.clone(), name: pod.group().clone() });
         let fewest = siblings.filter(|counts| state.nodes.len() <= counts.len()).and_then(|c| c.values().min());
         let siblings_min = fewest.copied().unwrap_or(0);
-        let volumes: Vec<_> = state.volumes_of(pod).map(|(_, volume)| volume).collect();
-        let mut drivers: BTreeSet<&Name> = volumes.iter().map(|volume| &volume.spec.driver).collect();
-        let unbound = pod.claims.iter().filter_map(|pod_claim| state.claims.get(&pod_claim.claim));
-        for claim in unbound.filter(|claim| claim.volume.is_none()) {
-            let provisioner = class_of(state, claim.spec.class.as_ref()).map(|(_, class)| &class.spec.provisioner);
-            drivers.extend(provisioner.filter(|driver| DriverInfo::of(driver).can_provision));
-        }
-        let (requests, host_ports) = (pod.template.requests(), pod.template.host_ports().collect());
-        let needs_new_agent = pod.template.needs_new_agent();
+        let mut volumes = Vec::new();
+        let mut drivers: BTreeSet<&Name> = BTreeSet::new();
         let mut exclusive_nodes = BTreeSet::new();
+        let mut topologies = Vec::new();
         for used in &pod.claims {
-            let volume = state.claims.get(&used.claim).and_then(|claim| state.volumes.get(claim.volume.as_ref()?));
-            if let Some(volume) = volume {
+            let Some(claim) = state.claims.get(&used.claim) else { continue };
+            let Some(name) = &claim.volume else {
+                let provisioner = class_of(state, claim.spec.class.as_ref()).map(|(_, class)| &class.spec.provisioner);
+                drivers.extend(provisioner.filter(|driver| DriverInfo::of(driver).can_provision));
+                topologies.extend(state.provisioning_class(claim).map(|class| class.spec.allowed_topologies()));
+                continue;
+            };
+            if let Some(volume) = state.volumes.get(name) {
+                volumes.push(volume);
+                drivers.insert(&volume.spec.driver);
                 exclusive_nodes.extend(sharing::exclusive_nodes(state, pod, &used.claim, volume));
             }
         }
+        let (requests, host_ports) = (pod.template.requests(), pod.template.host_ports().collect());
+        let needs_new_agent = pod.template.needs_new_agent();
         Self {
             state,
             key,
@@ -283,7 +287,7 @@ impl<'a> Search<'a> {
             volumes,
             exclusive_nodes,
             drivers,
-            topologies: csi::allowed_topologies(state, pod),
+            topologies,
             rules: state.index.anti_affinity.against(key, pod),
         }
     }
