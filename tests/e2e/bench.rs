@@ -35,9 +35,8 @@ fn pods_of_simulated_agents_become_ready() {
 
 #[test]
 fn all_simulated_nodes_start_although_only_some_may_at_a_time() {
-    // The measurement begins only when all nodes are ready.
-    let found = measured(&["schedule", "--pods", "1", "--agents", "70"]);
-    assert_eq!(found.pointer("/schedule/0/nodes"), Some(&Value::from(70)), "{found}");
+    let found = measured(&["schedule", "--pods", "1", "--agents", "70", "--calm", "1"]);
+    assert_eq!(found.pointer("/calm/0/nodes_ready"), Some(&Value::from(70)), "{found}");
 }
 
 #[test]
