@@ -362,7 +362,8 @@ impl FaultKind {
             _ => return Vec::new(),
         };
         let (is_in, is_out) = (direction != Direction::Out, direction != Direction::In);
-        let of_target = |target| faults::Fault { target, others: others.clone(), is_in, is_out, harm, port: None };
+        let of_target =
+            |target| faults::Fault { target, others: others.clone(), is_in, is_out, harm, port: None, id: None };
         self.targets().into_iter().map(of_target).collect()
     }
 

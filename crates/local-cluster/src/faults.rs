@@ -115,7 +115,11 @@ impl Faults {
     }
 
     fn on_links(&self) -> Vec<faults::Fault<Endpoint>> {
-        self.active.values().flat_map(|fault| fault.kind.on_links()).collect()
+        let mut all = Vec::new();
+        for fault in self.active.values() {
+            all.extend(fault.kind.on_links().into_iter().map(|links| faults::Fault { id: Some(fault.id), ..links }));
+        }
+        all
     }
 
     /// The effects of all faults on the link by which `from` connects to `to`.

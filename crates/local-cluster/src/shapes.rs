@@ -28,6 +28,7 @@ fn partitions(members: &[Endpoint], is_cut: impl Fn(usize, usize) -> bool) -> Ve
             is_out: true,
             harm: Harm::Cut,
             port: None,
+            id: None,
         })
     };
     members.iter().enumerate().filter_map(of_member).collect()

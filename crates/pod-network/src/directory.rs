@@ -7,7 +7,8 @@
 //! | `faults` | the launcher | the active faults |
 //! | `launcher`, `daemon` | that process | the descriptors with which it keeps namespaces open |
 //! | `pods/NODE-UID` | the agent | name, address and ports of a pod |
-//! | `port-PORT` | the daemon | a time at which the latest faults of this port have hit a packet |
+//! | `port-PORT-ID` | the daemon | a time at which the fault of this port with this number has hit a packet |
+//! | `port-PORT` | the daemon | that time for all faults of the port, if the launcher is of an earlier release |
 //! | `socket` | the daemon | takes one request on each connection |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -134,13 +135,25 @@ impl Directory {
         Ok(files::read_json(&self.path("faults"))?.unwrap_or_default())
     }
 
-    pub(crate) fn note_hit(&self, port: u16) -> io::Result<()> {
-        write_json_of_boot(&self.path(&format!("port-{port}")), &SystemTime::now())
+    pub(crate) fn note_hit(&self, port: u16, id: Option<u64>) -> io::Result<()> {
+        write_json_of_boot(&self.hit_path(port, id), &SystemTime::now())
     }
 
-    /// Whether a fault of this port has hit a packet since a time at which the faults have changed.
-    pub fn has_hit(&self, port: u16, since: SystemTime) -> io::Result<bool> {
-        Ok(read_json_if_whole::<SystemTime>(&self.path(&format!("port-{port}")))?.is_some_and(|at| since <= at))
+    /// Whether the fault of a port has hit a packet. `since` is its beginning, because each launcher uses the same numbers.
+    pub fn has_hit(&self, port: u16, id: u64, since: SystemTime) -> io::Result<bool> {
+        for id in [Some(id), None] {
+            if read_json_if_whole::<SystemTime>(&self.hit_path(port, id))?.is_some_and(|at| at >= since) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn hit_path(&self, port: u16, id: Option<u64>) -> PathBuf {
+        match id {
+            Some(id) => self.path(&format!("port-{port}-{id}")),
+            None => self.path(&format!("port-{port}")),
+        }
     }
 
     /// Replaces or removes the record of a pod.

@@ -43,14 +43,17 @@ pub struct Fault<P = Party> {
     /// Only the packets of TCP and UDP to or from this port.
     #[serde(default)]
     pub port: Option<u16>,
+    /// The launcher's number of the fault, under which its hits are recorded. Launchers of earlier releases give none.
+    #[serde(default)]
+    pub id: Option<u64>,
 }
 
 impl<P> Fault<P> {
     /// The part of the fault between those parties that `convert` knows, if there is such a part.
     pub fn among<Q>(self, convert: impl Fn(&P) -> Option<Q>) -> Option<Fault<Q>> {
         let (target, others): (Q, Vec<Q>) = (convert(&self.target)?, self.others.iter().filter_map(convert).collect());
-        let Self { is_in, is_out, harm, port, .. } = self;
-        (others.is_empty() == self.others.is_empty()).then_some(Fault { target, others, is_in, is_out, harm, port })
+        let Self { is_in, is_out, harm, port, id, .. } = self;
+        (others.is_empty() == self.others.is_empty()).then_some(Fault { target, others, is_in, is_out, harm, port, id })
     }
 }
 
@@ -146,8 +149,15 @@ mod tests {
             ('a', "2", false, [false, true, false, false, false]),
             ('b', "a", true, [true, false, false, false, false]),
         ] {
-            let faults =
-                [Fault { target, others: others.chars().collect(), is_in, is_out: true, harm: Harm::Cut, port: None }];
+            let faults = [Fault {
+                target,
+                others: others.chars().collect(),
+                is_in,
+                is_out: true,
+                harm: Harm::Cut,
+                port: None,
+                id: None,
+            }];
             let cuts = ways.map(|(from, to)| Effect::of(&faults, |p| from.contains(*p), |p| to.contains(*p)).is_cut);
             assert_eq!(cuts, expected, "{faults:?}");
         }

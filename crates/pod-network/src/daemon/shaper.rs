@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -44,8 +45,8 @@ pub(super) struct FaultTable {
     /// A pod in the network of its node is also listed with the address of the node.
     pods: Vec<(Ipv4Addr, Party)>,
     directory: Arc<Directory>,
-    /// The ports whose faults have hit a packet.
-    hit_ports: Mutex<BTreeSet<u16>>,
+    /// For each of `faults`, whether a hit is recorded.
+    hits: Vec<AtomicBool>,
 }
 
 impl FaultTable {
@@ -63,20 +64,22 @@ impl FaultTable {
                 named.extend(node.into_iter().chain([pod.address]).map(|address| (address, party.clone())));
             }
         }
-        Self { addresses, faults: faults.to_vec(), pods: named, directory, hit_ports: Mutex::default() }
+        let hits = faults.iter().map(|_| AtomicBool::new(false)).collect();
+        Self { addresses, faults: faults.to_vec(), pods: named, directory, hits }
     }
 
     pub(super) fn effect(&self, ends: [Ipv4Addr; 2], ports: &[u16]) -> Effect {
         self.effect_of(&self.faults, ends, ports)
     }
 
-    /// Records the first packet that the faults of a port hit, so that a run can tell a fault of an unused port.
+    /// Records the first packet that each fault of a port hits, so that a run can tell a fault without an effect.
     fn note_hits(&self, ends: [Ipv4Addr; 2], ports: &[u16]) {
-        for fault in &self.faults {
+        for (fault, has_hit) in self.faults.iter().zip(&self.hits) {
             if let Some(port) = fault.port
+                && !has_hit.load(Ordering::Relaxed)
                 && self.effect_of(std::slice::from_ref(fault), ends, ports) != Effect::default()
-                && crate::lock(&self.hit_ports).insert(port)
-                && let Err(error) = self.directory.note_hit(port)
+                && !has_hit.swap(true, Ordering::Relaxed)
+                && let Err(error) = self.directory.note_hit(port, fault.id)
             {
                 tracing::warn!(%error, port, "recording the effect of a fault");
             }
@@ -269,5 +272,42 @@ fn shape(tap: &Tap, mut conntrack: Option<Conntrack>, table: &watch::Receiver<Ar
                 std::thread::sleep(ERROR_PAUSE);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::UNIX_EPOCH;
+
+    use super::*;
+    use crate::faults::Harm;
+
+    /// Whether the faults 1 and 2, of the nodes 1 and 2, count as hit after a packet from node 1 to node 3.
+    fn recorded_hits(has_ids: bool) -> [bool; 2] {
+        let dir = tempfile::tempdir().unwrap();
+        let directory = Arc::new(Directory::create(dir.path()).unwrap());
+        let addresses = Addresses::candidates()[0];
+        let faults = [1, 2].map(|node: u8| Fault {
+            target: Party::Node(node),
+            others: Vec::new(),
+            is_in: true,
+            is_out: true,
+            harm: Harm::Cut,
+            port: Some(7000),
+            id: has_ids.then_some(u64::from(node)),
+        });
+        let table = FaultTable::new(addresses, &faults, std::iter::empty(), Arc::clone(&directory));
+        table.note_hits([addresses.node(1), addresses.node(3)], &[40_000, 7000]);
+        [1, 2].map(|id| directory.has_hit(7000, id, UNIX_EPOCH).unwrap())
+    }
+
+    #[test]
+    fn a_hit_counts_only_for_its_own_fault() {
+        assert_eq!(recorded_hits(true), [true, false]);
+    }
+
+    #[test]
+    fn a_hit_without_a_number_counts_for_all_faults_of_its_port() {
+        assert_eq!(recorded_hits(false), [true, true]);
     }
 }
