@@ -1,6 +1,6 @@
 //! One run of a scenario on a local cluster: it is carried out, recorded, judged and kept, however far it gets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -285,9 +285,8 @@ impl Experiment<'_> {
                 let Facts { commits, faults, leads, processes, pod_links, .. } = facts;
                 run.facts = Facts { commits, faults, leads, processes, pod_links, ..run.facts };
                 run.facts.end_at(run.facts.ended_ms);
-                match self.unused_ports(&run.facts) {
-                    Ok(ports) => run.facts.unused_ports = ports,
-                    Err(error) => drop(course.abort.get_or_insert(error.into())),
+                if let Err(error) = self.read_hits(&mut run.facts) {
+                    course.abort.get_or_insert(error.into());
                 }
                 run.logs = logs_after(&logs, log.start.revision);
                 Checks::of_logs(
@@ -306,17 +305,26 @@ impl Experiment<'_> {
         (run, checked)
     }
 
-    /// The ports whose faults have hit no packet.
-    fn unused_ports(&self, facts: &Facts) -> anyhow::Result<Vec<u16>> {
-        let mut are_used = BTreeMap::<u16, bool>::new();
+    /// Records which faults of ports have hit no packet.
+    fn read_hits(&self, facts: &mut Facts) -> anyhow::Result<()> {
+        const READING: &str = "reading the network of the cluster";
+        if !facts.faults.iter().any(|fault| matches!(fault.kind, FaultKind::OfPort { .. })) {
+            return Ok(());
+        }
+        let network = Directory::open(&self.layout()?.network()).context(READING)?;
+        let mut hits = Vec::new();
+        let mut unused = BTreeSet::new();
         for fault in &facts.faults {
             let FaultKind::OfPort { port, .. } = fault.kind else { continue };
-            let network = Directory::open(&Layout::open(&self.dir)?.network());
-            let has_hit =
-                network.and_then(|network| network.has_hit(port, UNIX_EPOCH + Duration::from_millis(fault.since_ms)));
-            *are_used.entry(port).or_default() |= has_hit.context("reading the network of the cluster")?;
+            if network.has_hit(port, fault.id, UNIX_EPOCH + Duration::from_millis(fault.since_ms)).context(READING)? {
+                hits.push((port, fault.id));
+            } else {
+                unused.insert(port);
+            }
         }
-        Ok(are_used.into_iter().filter(|(_, is_used)| !is_used).map(|(port, _)| port).collect())
+        facts.faults_with_hits = hits.into_iter().filter(|(port, _)| unused.contains(port)).map(|(_, id)| id).collect();
+        facts.unused_ports = unused.into_iter().collect();
+        Ok(())
     }
 
     /// Judges a run, and keeps it. It has no containers if it has not got past the checks of its cluster.
