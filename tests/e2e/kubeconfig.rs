@@ -1,4 +1,4 @@
-//! The kubeconfig of a cluster, its token, and the lasting port.
+//! The kubeconfig of a cluster, its token, and the stable port.
 
 use crate::harness::{Cluster, Follower, PATIENCE, SERVERS, SMALL, Said};
 use crate::joining::{First, Place};
@@ -67,7 +67,7 @@ fn ask_readiness(address: &str) -> io::Result<(TcpStream, String)> {
     Ok((stream, head))
 }
 
-/// A connection through the lasting port to a ready follower.
+/// A connection through the stable port to a ready follower.
 fn connect_to_follower(cluster: &Cluster) -> TcpStream {
     let (address, mut found) = (address(&saved(cluster)), None);
     cluster.wait("the port leads to a ready follower", || {
@@ -78,7 +78,7 @@ fn connect_to_follower(cluster: &Cluster) -> TcpStream {
     found.expect("the wait has found it").0
 }
 
-/// The server to which the lasting port leads now.
+/// The server to which the stable port leads now.
 fn chosen_server(cluster: &Cluster) -> Option<&'static str> {
     let config = saved(cluster);
     let mut command = cluster.command(&["--cluster", &address(&config), "status", "-o", "json"]);

@@ -92,7 +92,7 @@ fn apply_service_to_server(cluster: &Cluster) -> [String; 2] {
 }
 
 #[test]
-fn services_node_ports_links_and_the_lasting_port_need_a_token() {
+fn services_node_ports_links_and_the_stable_port_need_a_token() {
     let cluster = on_machine_network();
     let token = token(&cluster);
     let routes = std::fs::read_to_string(cluster.path("routes/n1")).unwrap();

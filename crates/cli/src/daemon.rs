@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::ValueEnum;
-use instruments::{DiskFault, InjectedFaults};
+use fault_hooks::{DiskFault, InjectedFaults};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
@@ -140,7 +140,7 @@ pub(crate) fn catch_ignored_signals() -> Result<(), CliError> {
 
 /// In a local cluster, lets the disk and the clock of this process have the faults that the launcher imposes, from now on.
 pub(crate) fn follow_imposed_faults() -> Result<(), CliError> {
-    let Some(path) = instruments::own_path() else { return Ok(()) };
+    let Some(path) = fault_hooks::own_path() else { return Ok(()) };
     let mut changed = listen(SignalKind::from_raw(Signal::URG.as_raw()))?;
     let follow = move || match InjectedFaults::read(&path) {
         Ok(InjectedFaults { disk, clock_ahead_ms }) => {

@@ -2,7 +2,7 @@
 
 use agent::PullOptions;
 use clap::Args;
-use registry::Mirror;
+use image_pull::Mirror;
 
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct RegistryFlags {
@@ -10,7 +10,7 @@ pub(crate) struct RegistryFlags {
     #[arg(long = "registry-mirror", value_name = "REGISTRY=URL", value_parser = mirror)]
     mirrors: Vec<String>,
     /// Use plain HTTP for this registry if it has no HTTPS; can be repeated. Registries on loopback do not need it.
-    #[arg(long = "insecure-registry", value_name = "HOST[:PORT]", value_parser = registry::parse_host)]
+    #[arg(long = "insecure-registry", value_name = "HOST[:PORT]", value_parser = image_pull::parse_host)]
     insecure: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! The container images of a machine. They are loaded from archives and directories; the crate `registry` downloads them.
+//! The container images of a machine. They are loaded from archives and directories; the crate `image-pull` downloads them.
 //!
 //! * [`Store`] has the images, and each of their layers once, as a directory for overlays.
 //! * `source` reads the formats of archives, and `layer` unpacks a layer as a change to the `stack` below it.

@@ -7,7 +7,7 @@
 //! | `layers/DIGEST` | the files of a layer, by a digest of it and of those below it; the shim of each container that uses it keeps it locked |
 //! | `incoming` | the unfinished work of a change |
 //! | `pulled` | another store, of the images that nodes have pulled |
-//! | `downloads` | the unfinished work of the crate `registry` |
+//! | `downloads` | the unfinished work of the crate `image-pull` |
 //!
 //! A change locks the directory, and writes `names.json` last. So readers need no lock, and a crash leaves only unused files.
 

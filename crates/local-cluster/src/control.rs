@@ -301,7 +301,7 @@ pub struct Status {
     /// A sentence about a part of the pods' networks that the machine does not allow.
     #[serde(default)]
     pub network_note: Option<String>,
-    /// A sentence about the lasting port, if the launcher had to take another one.
+    /// A sentence about the stable port, if the launcher had to take another one.
     #[serde(default)]
     pub port_note: Option<String>,
     /// Servers, then agents.

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use api::quantity::format_bytes;
-use instruments::{AccountFault, DiskFault};
+use fault_hooks::{AccountFault, DiskFault};
 use pod_network::faults::{self, Harm};
 use serde::{Deserialize, Serialize};
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use instruments::InjectedFaults;
+use fault_hooks::InjectedFaults;
 use pod_network::faults::{self, Party};
 
 use crate::Refused;

@@ -24,7 +24,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
 use container_runtime::processes::Identity;
-use instruments::InjectedFaults;
+use fault_hooks::InjectedFaults;
 use journal::DirLock;
 use rustix::process::Signal;
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -40,15 +40,15 @@ use crate::control::{Asked, Client, ControlSocket, ProcessState, ProcessStatus, 
 use crate::fault::{Fault, FaultKind};
 use crate::faults::Faults;
 use crate::held_port::{self, HeldPort};
-use crate::lasting_port::LastingPort;
 use crate::layout::{ANY_PORT, ClusterFile, Layout, ProcessName};
 use crate::link::Link;
-use crate::network::Network;
+use crate::network::{self, Network};
 use crate::pod_networks::PodNetworks;
 use crate::procfs::KILL_MS_MAX;
 use crate::record::FaultRecord;
+use crate::stable_port::StablePort;
 use crate::up::{Notice, SERVERS_MAX};
-use crate::{Refused, kubeconfig, network, process, stop};
+use crate::{Refused, kubeconfig, process, stop};
 
 /// How many ended processes may wait to be handled.
 const EXITS_MAX: usize = 64;
@@ -88,8 +88,8 @@ pub(crate) struct Launcher {
     held_ports: BTreeMap<u64, HeldPort>,
     /// The same for the metrics of the agents.
     _metrics_ports: Vec<HeldPort>,
-    lasting_port: LastingPort,
-    /// A sentence for the user, if the lasting port has changed.
+    stable_port: StablePort,
+    /// A sentence for the user, if the stable port has changed.
     port_note: Option<String>,
     slots: BTreeMap<ProcessName, Slot>,
     /// The processes of version 0.1.0.
@@ -138,7 +138,7 @@ impl Launcher {
             held_ports.insert(id, port);
         }
         let metrics_ports = hold_metrics_ports(&mut parts).context("finding a free port")?;
-        let (lasting_port, port_note) = open_lasting_port(&mut parts.file).await?;
+        let (stable_port, port_note) = open_stable_port(&mut parts.file).await?;
         let own = Identity::of_self().context("reading the entry of this process in /proc")?;
         parts.file.launcher = Some(own);
         parts.file.write(&parts.layout)?;
@@ -183,7 +183,7 @@ impl Launcher {
             network,
             held_ports,
             _metrics_ports: metrics_ports,
-            lasting_port,
+            stable_port,
             port_note,
             slots,
             without_token: BTreeSet::new(),
@@ -271,7 +271,7 @@ impl Launcher {
         let spawn = || {
             let _inside = runtime.enter();
             let mut command = process::command(executable, &arguments, &layout.log(name))?;
-            command.env(instruments::VARIABLE, &instruments);
+            command.env(fault_hooks::VARIABLE, &instruments);
             // With `false`, an agent refuses the option among its further arguments, which may come from a scenario.
             command.env(agent::privileged::VARIABLE, self.parts.allows_privileged.to_string());
             process::start(command, input, true)
@@ -503,9 +503,9 @@ impl Launcher {
         self.links.iter().filter_map(to_server).collect()
     }
 
-    /// Passes the present list of servers on to the lasting port, the kubeconfig, and the routes of all processes.
+    /// Passes the present list of servers on to the stable port, the kubeconfig, and the routes of all processes.
     fn publish_servers(&mut self) -> anyhow::Result<()> {
-        self.lasting_port.set_servers(&self.parts.file.servers);
+        self.stable_port.set_servers(&self.parts.file.servers);
         // The cluster works without a kubeconfig.
         if let Err(error) = kubeconfig::update(&self.parts.layout, &self.parts.file, None) {
             self.notify(Notice::Failed { message: format!("updating the kubeconfig: {error:#}") });
@@ -643,9 +643,9 @@ impl Launcher {
     }
 }
 
-/// Opens the lasting port, and records it in the description. Returns a sentence with it if the former port is taken.
-async fn open_lasting_port(file: &mut ClusterFile) -> anyhow::Result<(LastingPort, Option<String>)> {
-    let port = LastingPort::listen(file.kubernetes).await.context("opening the port for Kubernetes clients")?;
+/// Opens the stable port, and records it in the description. Returns a sentence with it if the former port is taken.
+async fn open_stable_port(file: &mut ClusterFile) -> anyhow::Result<(StablePort, Option<String>)> {
+    let port = StablePort::listen(file.kubernetes).await.context("opening the port for Kubernetes clients")?;
     let address = port.address();
     let taken = file.kubernetes.replace(address).filter(|former| *former != address);
     let note = taken.map(|former| {

@@ -296,7 +296,7 @@ pub struct ClusterFile {
     pub(crate) host_boot_id: String,
     /// The addresses of the servers themselves, without proxies, for clients.
     pub servers: BTreeMap<u64, SocketAddr>,
-    /// The lasting port, which leads Kubernetes clients to a ready server. `None` until a launcher that has one starts.
+    /// The stable port, which leads Kubernetes clients to a ready server. `None` until a launcher that has one starts.
     #[serde(default)]
     pub kubernetes: Option<SocketAddr>,
     /// The servers that the control plane was founded with. Empty in a file that is older than this field: then all of

@@ -21,7 +21,6 @@ pub mod fault;
 mod faults;
 mod held_port;
 pub mod kubeconfig;
-mod lasting_port;
 mod launcher;
 pub mod layout;
 pub mod link;
@@ -37,6 +36,7 @@ pub mod record;
 mod recovery;
 mod running;
 mod shapes;
+mod stable_port;
 mod stop;
 mod subvolume_owner;
 #[cfg(test)]

@@ -16,7 +16,7 @@ use container_runtime::marks::{
     self, CONTAINER_DIR_VARIABLE, NODE_DIR_VARIABLE, NODE_MARK_VARIABLE, node_mark, variable,
 };
 use container_runtime::processes::{self, Identity};
-use instruments::Observation;
+use fault_hooks::Observation;
 use tokio::process::{Child, Command};
 
 use crate::layout::{ClusterFile, LOGS_DIR, Layout, NETWORK_DIR, ProcessName};
@@ -267,7 +267,7 @@ pub(crate) fn kill_node(layout: &Layout, file: &ClusterFile, name: ProcessName) 
         abort_ceph_mounts(&dir).with_context(|| format!("ending the mounts of {name}"))?;
     }
     procfs::kill_families(is_of_node).with_context(|| format!("processes of {name} are still running"))?;
-    crate::record::note(layout, &Observation::NodeDied { at_ms: instruments::true_ms(), node: name.to_string() });
+    crate::record::note(layout, &Observation::NodeDied { at_ms: fault_hooks::true_ms(), node: name.to_string() });
     agent::privileged::release_mounts(&dir).with_context(|| format!("unmounting the host paths of {name}"))
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use instruments::{FACTS, Observation, Record};
+use fault_hooks::{FACTS, Observation, Record};
 use serde::{Deserialize, Serialize};
 
 use crate::{Fault, Layout};
@@ -60,7 +60,7 @@ impl FaultRecord {
 /// Every recorded fault of a cluster, oldest first. `until_ms` is its true end, and `None` while it lasts.
 pub fn recorded_faults(layout: &Layout) -> io::Result<Vec<Fault>> {
     let (mut faults, mut active) = (Vec::<Fault>::new(), Vec::<usize>::new());
-    for line in instruments::read_all(&layout.records(), FAULTS)? {
+    for line in fault_hooks::read_all(&layout.records(), FAULTS)? {
         let (id, at_ms) = match line {
             Line::Began(fault) => {
                 let until_ms = fault.kind.is_momentary().then_some(fault.since_ms);

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use container_runtime::marks::{NODE_DIR_VARIABLE, environ, variable};
 use domain::id::{ServerId, Uid};
 use domain::{Event, State};
-use instruments::Observation;
+use fault_hooks::Observation;
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 use rustix::process::Signal;
 use time_limit::ChildInTime as _;

@@ -24,7 +24,7 @@ fn provider() -> CryptoProvider {
 ///
 /// # Errors
 /// If the handshake fails.
-pub async fn connect(stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+pub async fn connect_unverified(stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
     let config = ClientConfig::builder_with_provider(Arc::new(provider())).with_safe_default_protocol_versions();
     let config = config.map_err(io::Error::other)?.dangerous().with_custom_certificate_verifier(Arc::new(AnyServer));
     TlsConnector::from(Arc::new(config.with_no_client_auth())).connect(stream.peer_addr()?.ip().into(), stream).await

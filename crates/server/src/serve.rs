@@ -193,7 +193,7 @@ async fn answer(
         Connections::new(files.connections, guard.asks_for_users(), certificates).accept(listener, accepted);
     let routes = Counted::new(routes, Arc::clone(&monitor)).map_response(|response| response.map(Body::new));
     tokio::select! {
-        () = protocols::serve(incoming, kube.beside(routes)) => Ok(()),
+        () = protocols::serve(incoming, kube.route(routes)) => Ok(()),
         () = accepting => Ok(()),
         () = announcing => Ok(()),
         () = answering => Ok(()),

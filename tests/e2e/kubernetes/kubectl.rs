@@ -162,7 +162,7 @@ fn sees_a_partition(program: &'static str) {
     let cluster = Cluster::up();
     apply_shop(&cluster);
     let (kubectl, node) = (Kubectl::new(&cluster, program), cluster.node_of("shop-1"));
-    // The lasting port may lead to the leader for a moment.
+    // The stable port may lead to the leader for a moment.
     let (leader, followers) = cluster.leader();
     let watch = kubectl.follow(&format!("get pods -w --context holdfast-{}", followers[0]));
     watch.next_line("shop-1");

@@ -1,4 +1,4 @@
-//! `image pull` from a real registry. `crates/registry/tests` has one that misbehaves.
+//! `image pull` from a real registry. `crates/image-pull/tests` has one that misbehaves.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

@@ -11,13 +11,12 @@ use container_runtime::cleanup::kill_everything_under;
 use container_runtime::container_dir::{ExitStatus, ShimFile, log_path};
 use container_runtime::errors::with_causes;
 use container_runtime::exec::ExecContext;
-use container_runtime::files;
-use container_runtime::logs;
 use container_runtime::runtime::{Adoption, Handle, RunSpec, RuntimeError, WaitingShim};
+use container_runtime::{files, logs};
 use domain::agent::{AssignedPod, ip_of};
 use domain::id::{Name, Uid};
 use domain::spec::{self, ProbeAction};
-use instruments::Observation;
+use fault_hooks::Observation;
 use pod_network::listeners::Protocol;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -25,8 +24,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
 use crate::layout;
-use crate::network::ports;
-use crate::network::shared_ports;
+use crate::network::{ports, shared_ports};
 use crate::node_context::NodeContext;
 use crate::pods::run_spec::{IMAGE_PREFIX, failure, run_spec};
 use crate::pods::{milestones, termination, used_images};
@@ -161,8 +159,8 @@ pub(crate) async fn start(
         },
     };
     tracing::info!(pod = %pod.pod, container = %name, pid = handle.container.pid, runs = record.runs, "started");
-    instruments::observe(|| Observation::Started {
-        at_ms: instruments::true_ms(),
+    fault_hooks::observe(|| Observation::Started {
+        at_ms: fault_hooks::true_ms(),
         node: context.node.to_string(),
         pod: pod.pod.to_string(),
         uid: pod.uid.0,
@@ -248,7 +246,7 @@ pub(crate) async fn adopt(
 }
 
 fn observe_end(dir: &Path, status: &ExitStatus) {
-    instruments::observe(|| Observation::Ended { at_ms: status.finished_at_ms.cast_unsigned(), dir: dir.to_owned() });
+    fault_hooks::observe(|| Observation::Ended { at_ms: status.finished_at_ms.cast_unsigned(), dir: dir.to_owned() });
 }
 
 /// The directory of the attempt before this one, if it is still there, and how that ended.

@@ -10,7 +10,7 @@ use domain::agent::AssignedPod;
 use domain::id::{Name, Uid};
 use domain::images::{BUILT_IN_PREFIX, CREATING, INVALID_NAME, NEVER_PULLED, PULL_FAILED, PULLED, PULLING, PullPolicy};
 use domain::spec::Container;
-use registry::Reference;
+use image_pull::Reference;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 

@@ -87,8 +87,9 @@ async fn request(network: Network, target: &Target, http: &HttpOptions) -> Resul
         request.body(Empty::new()).map_err(|error| format!("the request to {address} is invalid: {error}"))?;
     let stream = network.connect(*address).await?;
     let response = if http.has_tls {
-        let stream =
-            Box::pin(tls::connect(stream)).await.map_err(|error| format!("beginning TLS with {address}: {error}"))?;
+        let stream = Box::pin(tls::connect_unverified(stream))
+            .await
+            .map_err(|error| format!("beginning TLS with {address}: {error}"))?;
         exchange(Box::new(stream), request).await
     } else {
         exchange(Box::new(stream), request).await

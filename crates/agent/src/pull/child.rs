@@ -8,8 +8,8 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use container_runtime::ids::SubordinateIds;
+use image_pull::{Logins, Progress, Puller, Reference};
 use images::{Owners, Store};
-use registry::{Logins, Progress, Puller, Reference};
 use rustix::thread::CapabilitySet;
 
 use super::{PullState, Request};

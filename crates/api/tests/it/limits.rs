@@ -5,7 +5,6 @@
 use api::convert::{
     FieldError, claim_from_wire, class_from_wire, finalizers_of, marks_of, service_from_wire, set_from_wire,
 };
-use api::v1;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 

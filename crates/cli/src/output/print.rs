@@ -42,7 +42,7 @@ struct Record {
 /// Carries out a command, and also returns the end of its output, with a mark if that is not all.
 pub async fn recording<T>(command: impl Future<Output = T>, bytes_max: usize, is_shown: bool) -> (T, String) {
     let text = |record: &Record| {
-        let mark = record.is_cut.get().then_some(history::CUT);
+        let mark = record.is_cut.get().then_some(consistency::CUT);
         mark.into_iter().chain(String::from_utf8_lossy(&record.bytes.borrow()).chars()).collect()
     };
     let recorded = async { (command.await, RECORD.with(text)) };

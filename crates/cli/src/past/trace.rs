@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use domain::id::Revision;
 use domain::{Batch, Event, State};
-use instruments::{ApiRequest, FACTS, Observation};
+use fault_hooks::{ApiRequest, FACTS, Observation};
 use local_cluster::{ClusterFile, Fault, FaultKind, Identity, Layout, PodLinks};
 use serde::{Deserialize, Serialize};
 use sim::recording::Recording;
@@ -83,7 +83,7 @@ pub struct Role {
 #[serde(rename_all = "camelCase")]
 pub struct LoadHistory {
     pub load: String,
-    pub model: history::Model,
+    pub model: consistency::Model,
     /// The time from which those of its entries count.
     pub began_ms: u64,
     /// `NAMESPACE/NAME` of the pods in which its clients ran. Empty if they had pods of their own.
@@ -94,7 +94,7 @@ pub struct LoadHistory {
     pub versions: BTreeSet<String>,
     /// They have a file of their own.
     #[serde(skip)]
-    pub entries: Arc<[history::Entry]>,
+    pub entries: Arc<[consistency::Entry]>,
 }
 
 impl LoadHistory {
@@ -196,7 +196,7 @@ impl Trace {
         anyhow::ensure!(!logs.is_empty(), "{} is neither a run nor the data directory of a cluster", dir.display());
         let (layout, log) = (Layout::open(dir)?, longest(logs));
         let failed = || format!("reading {}", layout.records().display());
-        let observations: Vec<Observation> = instruments::read_all(&layout.records(), FACTS).with_context(failed)?;
+        let observations: Vec<Observation> = fault_hooks::read_all(&layout.records(), FACTS).with_context(failed)?;
         let mut facts = Facts {
             commits: commit_times(&log.batches, &observations),
             faults: local_cluster::record::recorded_faults(&layout).with_context(failed)?,
@@ -220,7 +220,7 @@ impl Trace {
         let file = ClusterFile::read(&layout).ok().flatten();
         facts.pod_links = file.as_ref().map(ClusterFile::pod_links).unwrap_or_default();
         let is_running = file.and_then(|file| file.launcher).is_some_and(Identity::is_alive);
-        facts.ended_ms = if is_running { last_ms.max(instruments::true_ms()) } else { last_ms };
+        facts.ended_ms = if is_running { last_ms.max(fault_hooks::true_ms()) } else { last_ms };
         Ok(Self { log, facts })
     }
 

@@ -28,8 +28,9 @@ pub(crate) struct Session {
 impl Session {
     pub(crate) async fn start(stream: TcpStream, settings: &Settings) -> Result<Self> {
         let mut session = if settings.target.tls == TlsMode::Require {
-            let stream =
-                outbound::tls::connect(stream).await.map_err(|error| Error::failed(error).context("beginning TLS"))?;
+            let stream = outbound::tls::connect_unverified(stream)
+                .await
+                .map_err(|error| Error::failed(error).context("beginning TLS"))?;
             Self::new(Box::new(stream), settings).await?
         } else {
             Self::new(stream, settings).await?

@@ -18,7 +18,7 @@ impl TlsConnect<TcpStream> for Connector {
     type Future = Pin<Box<dyn Future<Output = io::Result<Stream>> + Send>>;
 
     fn connect(self, stream: TcpStream) -> Self::Future {
-        Box::pin(async move { outbound::tls::connect(stream).await.map(Stream) })
+        Box::pin(async move { outbound::tls::connect_unverified(stream).await.map(Stream) })
     }
 }
 

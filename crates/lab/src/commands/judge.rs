@@ -10,8 +10,8 @@ use cli::error::{CliError, Failure};
 use cli::output::print;
 use cli::past::kept;
 use cli::past::logs::read_logs;
+use consistency::{Conclusion, History, Level, Model};
 use domain::id::Revision;
-use history::{Conclusion, History, Level, Model};
 use serde_json::Value;
 
 use crate::report::Outcome;
@@ -73,7 +73,7 @@ pub(crate) fn run_history(args: &Judge, path: &Path, model: Model) -> Result<(),
     if let Some(initial) = &args.initial {
         history = history.with_initial(initial).map_err(|error| CliError::usage(format!("--initial: {error}")))?;
     }
-    let verdict = history::judge(&history, history.first_ns(), level);
+    let verdict = consistency::judge(&history, history.first_ns(), level);
     let (mark, outcome) = match verdict.conclusion {
         Conclusion::Right => ('✓', Ok(())),
         Conclusion::Wrong => ('✗', Err(CliError::quiet())),

@@ -9,7 +9,7 @@ use cli::output::Output;
 use cli::output::print::{self, NONE, Table};
 use cli::past::spans::short;
 use cli::past::{self, kept, trace};
-use instruments::ApiRequest;
+use fault_hooks::ApiRequest;
 
 use crate::report::requests::remark;
 

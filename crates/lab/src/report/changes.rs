@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cli::past::trace::{self, LoadHistory, Trace};
-use history::{History, Kind, Operation};
+use consistency::{History, Kind, Operation};
 use serde::Serialize;
 
 use super::relative;

@@ -1,7 +1,7 @@
 //! Draws a cycle of transactions: a column of boxes with an arrow from each to the next, and one from the last back to the first.
 //! The name of each links to its mark in the time line, and that mark links back.
 
-use history::CycleStep;
+use consistency::CycleStep;
 
 use super::html::escape;
 use super::proof::period;

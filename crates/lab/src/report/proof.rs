@@ -1,6 +1,6 @@
 //! Draws the operations that prove a register wrong. Only their order counts, so equal distances stand for unequal times.
 
-use history::{Function, ProofStep};
+use consistency::{Function, ProofStep};
 
 use super::html::escape;
 use super::time_line::lane_name;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cli::past::trace::Trace;
-use instruments::{AccountFault, ApiRequest};
+use fault_hooks::{AccountFault, ApiRequest};
 use local_cluster::{Fault, FaultKind};
 use serde::Serialize;
 

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD};
-use history::CUT;
+use consistency::CUT;
 use local_cluster::shell_word;
 
 use self::spelling::Plain;

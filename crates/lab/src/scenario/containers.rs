@@ -11,7 +11,7 @@ use container_runtime::container_dir::ShimFile;
 use container_runtime::exec_session::{self, ExecProcess, ExecSpec, ExecStreams};
 use container_runtime::runtime::ContainerRuntime;
 use container_runtime::streams::Source;
-use instruments::{FACTS, Observation};
+use fault_hooks::{FACTS, Observation};
 use local_cluster::{ClusterFile, Layout};
 
 use super::enter;
@@ -87,11 +87,11 @@ impl Containers {
     pub(super) fn all(&self) -> anyhow::Result<Vec<Container>> {
         let reading = |path: &Path| format!("reading {}", path.display());
         let Known { lengths, seen, all } = &mut *self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        let present = instruments::lengths(&self.records, FACTS).with_context(|| reading(&self.records))?;
+        let present = fault_hooks::lengths(&self.records, FACTS).with_context(|| reading(&self.records))?;
         if *lengths == present {
             return Ok(all.clone());
         }
-        for observation in instruments::read_all(&self.records, FACTS).with_context(|| reading(&self.records))? {
+        for observation in fault_hooks::read_all(&self.records, FACTS).with_context(|| reading(&self.records))? {
             if let Observation::Started { at_ms, node, pod, uid, container, dir } = observation
                 && seen.insert((dir.clone(), at_ms))
                 && let Some(processes) = ShimFile::read_of_boot(&dir, &self.boot_id).with_context(|| reading(&dir))?
@@ -207,7 +207,7 @@ pub(super) async fn read_errors(source: Option<&Source>, last: &mut Vec<u8>) -> 
         && read_more(source, last).await?
     {
         if let Some(surplus @ 1..) = last.len().checked_sub(ERRORS_BYTES_MAX) {
-            last.splice(..surplus, history::CUT.to_string().into_bytes());
+            last.splice(..surplus, consistency::CUT.to_string().into_bytes());
         }
     }
     Ok(())
@@ -217,7 +217,7 @@ impl Output {
     /// The exit code, with the command's own words.
     pub(super) fn reason(&self) -> String {
         let said = if self.errors.is_empty() { &self.printed } else { &self.errors };
-        let said = history::shorten(said, ERRORS_BYTES_MAX + 1);
+        let said = consistency::shorten(said, ERRORS_BYTES_MAX + 1);
         if said.is_empty() { format!("exit code {}", self.code) } else { format!("exit code {}: {said}", self.code) }
     }
 }

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 
 use cli::past::spans::Span;
 use cli::past::trace::{StepDone, Trace, is_of_config, seconds};
+use consistency::{Conclusion, History, Level, Verdict};
 use domain::{Event, State};
-use history::{Conclusion, History, Level, Verdict};
 use serde::Serialize;
 
 use super::checks::Checked;
@@ -174,7 +174,7 @@ impl Evaluator<'_> {
         let origin_ns = self.trace.facts.began_ms.saturating_sub(recorded.began_ms) * 1_000_000;
         let verdict = match History::of(recorded.model, &recorded.entries) {
             Ok(history) => {
-                stakes::qualify(history::judge(&history, origin_ns, level), recorded, self.scenario, self.trace)
+                stakes::qualify(consistency::judge(&history, origin_ns, level), recorded, self.scenario, self.trace)
             }
             Err(error) => Verdict::new(Conclusion::Undecided, format!("undecided: {}: {error}", recorded.file())),
         };

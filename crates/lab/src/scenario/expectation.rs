@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cli::commands::fault::injection::Injection;
 use cli::output::duration;
 use cli::past::trace::seconds;
-use history::{Level, Model};
+use consistency::{Level, Model};
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -117,7 +117,7 @@ pub(super) struct FileLoad {
     pub(super) password: Option<serde_json::Value>,
     pub(super) isolation: Option<String>,
     pub(super) before: Option<serde_json::Value>,
-    pub(super) operations: Option<Vec<history::Function>>,
+    pub(super) operations: Option<Vec<consistency::Function>>,
 }
 
 impl FileLoad {
@@ -132,7 +132,7 @@ impl FileLoad {
             return Err("run: expected a program".to_owned());
         }
         let model = ModelLoad::read(&self, program.as_ref(), reader)?;
-        let is_append = model.as_ref().is_some_and(|load| load.model == history::Model::Append);
+        let is_append = model.as_ref().is_some_and(|load| load.model == consistency::Model::Append);
         let default = if is_append { APPEND_CLIENTS_DEFAULT } else { 1 };
         let clients = self.clients.as_ref().map_or(Some(default), |text| reader.fill(text).parse().ok());
         let clients = clients

@@ -16,7 +16,7 @@ use cli::past::trace::{Facts, Trace, requests_of};
 use client::{Client, ClusterAddress};
 use domain::State;
 use domain::id::Revision;
-use instruments::Observation;
+use fault_hooks::Observation;
 use local_cluster::{FaultKind, Layout};
 use pod_network::directory::Directory;
 use sim::recording::Recording;

@@ -9,7 +9,7 @@ use cli::commands::fault::accounts::parse_account;
 use cli::error::CliError;
 use cli::output::{duration, print};
 use cli::past::trace::requests_of;
-use instruments::{ApiRequest, WritePattern};
+use fault_hooks::{ApiRequest, WritePattern};
 use local_cluster::record::recorded_faults;
 use local_cluster::{Endpoint, Fault, FaultKind, Layout};
 use serde::Deserialize;

@@ -6,7 +6,7 @@ use cli::commands::fault::injection::Injection;
 use cli::output::print::some_names;
 use cli::past::spans::{is_of_user, short};
 use cli::past::trace::{Facts, LoadHistory, Process, Trace};
-use history::{Conclusion, Kind, NO_CONTENTION, Verdict};
+use consistency::{Conclusion, Kind, NO_CONTENTION, Verdict};
 use local_cluster::{Endpoint, Fault, FaultKind};
 
 use super::{Scenario, Step};
@@ -59,7 +59,7 @@ pub(super) fn qualify(mut verdict: Verdict, history: &LoadHistory, scenario: &Sc
         return verdict;
     }
     if let Some(reason) =
-        lack(&verdict, history, scenario, trace).or_else(|| starvation(history, scenario, &trace.facts))
+        undecided_reason(&verdict, history, scenario, trace).or_else(|| starvation(history, scenario, &trace.facts))
     {
         let former = verdict.withdraw(&reason);
         verdict.evidence.insert(0, former);
@@ -94,7 +94,7 @@ fn starvation(history: &LoadHistory, scenario: &Scenario, facts: &Facts) -> Opti
     })
 }
 
-fn lack(verdict: &Verdict, history: &LoadHistory, scenario: &Scenario, trace: &Trace) -> Option<String> {
+fn undecided_reason(verdict: &Verdict, history: &LoadHistory, scenario: &Scenario, trace: &Trace) -> Option<String> {
     let facts = &trace.facts;
     if verdict.lacks_contention {
         return Some(format!("{NO_CONTENTION}: give the load more `clients`, or a shorter `every`"));
@@ -189,11 +189,11 @@ mod tests {
         }
     }
 
-    fn verdict(facts: Facts, entries: &[history::Entry]) -> (Conclusion, String) {
+    fn verdict(facts: Facts, entries: &[consistency::Entry]) -> (Conclusion, String) {
         let pods = ["default/db-0", "default/db-1"].map(str::to_owned).into();
         let history = LoadHistory {
             load: "w".into(),
-            model: history::Model::Set,
+            model: consistency::Model::Set,
             began_ms: 0,
             pods,
             versions: [].into(),
@@ -233,7 +233,7 @@ mod tests {
         use Conclusion::{Right, Undecided};
         let entries = |kind: &str, is_final: bool, count: usize| {
             let entry = serde_json::json!({"type": kind, "process": 0, "f": "read", "final": is_final});
-            vec![serde_json::from_value::<history::Entry>(entry).unwrap(); count]
+            vec![serde_json::from_value::<consistency::Entry>(entry).unwrap(); count]
         };
         for (acknowledged, unknown, took_ms, expected) in [
             (8, 48, 2_000, Undecided),

@@ -133,11 +133,11 @@ impl Runner {
 
     /// Waits for the next run that ends, and prints its line. `None` if none runs, or after a signal.
     pub(super) async fn next(&mut self) -> Result<Option<Trial>, CliError> {
-        Ok(self.next_silently().await?.inspect(|trial| self.tell(trial, &trial.summary())))
+        Ok(self.next_silently().await?.inspect(|trial| self.print_run(trial, &trial.summary())))
     }
 
     /// Prints the line of a run.
-    pub(super) fn tell(&self, trial: &Trial, text: &str) {
+    pub(super) fn print_run(&self, trial: &Trial, text: &str) {
         // A run has the name of the file that a finding would get. A mistake in its setup is one of the user's file.
         let [own, given] = [&trial.run.source.path, &self.draft.original].map(|path| path.display().to_string());
         let text = if trial.run.never_began { text.replacen(&own, &given, 1) } else { text.to_owned() };

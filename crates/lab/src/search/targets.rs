@@ -6,9 +6,9 @@ use api::selector::Selector;
 use cli::error::CliError;
 use cli::output::print;
 use cli::past::trace::{Facts, Trace};
+use consistency::Function;
 use domain::driver::DRIVER_LOOP;
 use domain::object::Pod;
-use history::Function;
 use local_cluster::PodLinks;
 use pod_network::netlink::sockets;
 
@@ -129,7 +129,7 @@ impl Targets {
 /// The pod in which all writes of the first load were acknowledged, if there is one.
 fn only_writer(facts: &Facts) -> Option<String> {
     let entries = facts.histories.first()?.entries.iter();
-    let writes = entries.filter(|entry| entry.kind == history::Kind::Ok && entry.function != Function::Read);
+    let writes = entries.filter(|entry| entry.kind == consistency::Kind::Ok && entry.function != Function::Read);
     // The name of a client begins with that of its pod.
     let pods: BTreeSet<&str> = writes.filter_map(|entry| entry.client.as_str()?.split(' ').next()).collect();
     pods.first().filter(|_| pods.len() == 1).map(ToString::to_string)

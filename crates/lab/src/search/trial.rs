@@ -75,11 +75,11 @@ impl Trial {
         wrong.sort_by_key(|one| one.history.is_none());
         // The run has also checked the log of its setup, which is not kept.
         let own_error = (!status.success() && !has_refused_faults).then_some("the run has ended with an error");
-        let (conclusion, headline) = match lack(&run.facts, &hits).or(own_error) {
+        let (conclusion, headline) = match undecided_reason(&run.facts, &hits).or(own_error) {
             Some(reason) if outcome.conclusion == Conclusion::Passed => {
                 (Conclusion::Undecided, format!("Undecided: {reason}"))
             }
-            _ => (outcome.conclusion, history::shorten(&outcome.headline, HEADLINE_CHARS_MAX)),
+            _ => (outcome.conclusion, consistency::shorten(&outcome.headline, HEADLINE_CHARS_MAX)),
         };
         Ok(Self {
             is_grave: checked.is_err() || wrong.iter().any(|one| one.history.is_some()),
@@ -138,7 +138,7 @@ fn forget_refused_faults(facts: &mut Facts, scenario: &Scenario) -> bool {
 }
 
 /// A single run passes with such a remark. Nobody reads the remarks of the runs of a search, so here it is undecided.
-fn lack(facts: &Facts, hits: &[Hit]) -> Option<&'static str> {
+fn undecided_reason(facts: &Facts, hits: &[Hit]) -> Option<&'static str> {
     if facts.histories.iter().any(|history| !has_recovered(history, facts)) {
         return Some(NO_RECOVERY);
     }
@@ -222,7 +222,7 @@ mod tests {
                 ..Facts::default()
             };
             let hit = Hit { verb: "kill".into(), roles: is_touched.then_some(None).into_iter().collect() };
-            assert_eq!(lack(&facts, &[hit]), expected, "{writes_ms:?}");
+            assert_eq!(undecided_reason(&facts, &[hit]), expected, "{writes_ms:?}");
         }
     }
 }

@@ -294,7 +294,7 @@ fn check_fault(fault: &Injection) -> Result<(), String> {
     for (kind, for_ms) in requests.iter().filter_map(local_cluster::Request::fault) {
         let time_ms = match kind {
             FaultKind::Delay { delay_ms: ms, .. }
-            | FaultKind::Disk { fault: instruments::DiskFault::Slow { sync_ms: ms }, .. } => ms,
+            | FaultKind::Disk { fault: fault_hooks::DiskFault::Slow { sync_ms: ms }, .. } => ms,
             FaultKind::Crash { container: Some(_), .. } => return Err("simulated pods have one container".to_owned()),
             FaultKind::PodPause { .. } | FaultKind::PodClock { .. } => return Err(NO_PROGRAMS.to_owned()),
             FaultKind::Volume { .. } | FaultKind::Damage { .. } => {

@@ -1,7 +1,7 @@
 //! The actions of a simulated scenario so far, and its faults, with the same rules as in a local cluster.
 
 use cli::commands::fault::end_request;
-use instruments::DiskFault;
+use fault_hooks::DiskFault;
 use local_cluster::{Endpoint, Fault, FaultKind, Faults, ProcessName, Request};
 use pod_network::faults::Harm;
 use sim::scenario::{Action, Direction, Operation, Process, Scenario, Setup, Step};

@@ -67,7 +67,7 @@ pub(crate) fn is_only_ours(layout: &Layout) -> bool {
 pub(crate) fn update(layout: &Layout, file: &ClusterFile, credentials: Option<Credentials>) -> anyhow::Result<()> {
     let before = read(layout)?;
     let Some(credentials) = credentials.or_else(|| before.as_ref()?.credentials(CONTEXT)) else { return Ok(()) };
-    let address = file.kubernetes.context("the cluster has no lasting port")?;
+    let address = file.kubernetes.context("the cluster has no stable port")?;
     let servers: Vec<_> = file.servers.iter().map(|(&id, address)| (id, address.to_string())).collect();
     let mut config = before.clone().unwrap_or_default();
     set_contexts(&mut config, &address.to_string(), &servers, &credentials);

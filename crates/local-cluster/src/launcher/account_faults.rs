@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use instruments::{AccountFault, AccountRule, AccountRules, ApiRequest};
+use fault_hooks::{AccountFault, AccountRule, AccountRules, ApiRequest};
 use tokio::time::{Interval, MissedTickBehavior};
 
 use super::Launcher;

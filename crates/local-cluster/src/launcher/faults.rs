@@ -1,6 +1,6 @@
 //! Begins and ends faults of all kinds, and records them.
 
-use instruments::AccountFault;
+use fault_hooks::AccountFault;
 
 use super::{Launcher, check_is_awaited};
 use crate::control::Client;

@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use container_runtime::container_dir::ShimFile;
 use container_runtime::processes::Identity;
 use domain::id::Uid;
-use instruments::{FACTS, Observation};
+use fault_hooks::{FACTS, Observation};
 
 use super::Launcher;
 use crate::{Endpoint, Refused};
@@ -83,6 +83,6 @@ impl Launcher {
     }
 
     fn facts(&self) -> anyhow::Result<Vec<Observation>> {
-        instruments::read_all(&self.parts.layout.records(), FACTS).context("reading the records of the agents")
+        fault_hooks::read_all(&self.parts.layout.records(), FACTS).context("reading the records of the agents")
     }
 }

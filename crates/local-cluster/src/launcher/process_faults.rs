@@ -1,7 +1,7 @@
 //! Brings about the faults of servers and agents: signals, restarts, and those of their disks and clocks.
 
 use anyhow::Context as _;
-use instruments::DiskFault;
+use fault_hooks::DiskFault;
 use rustix::process::Signal;
 
 use super::Launcher;

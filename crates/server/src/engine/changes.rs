@@ -65,7 +65,7 @@ pub(crate) struct Portion {
 
 /// In a local cluster, changes do not age, because a fault may show an account any earlier state. Their size is still limited.
 fn time_for_ages(now_ms: u64) -> u64 {
-    if instruments::is_observing() { 0 } else { now_ms }
+    if fault_hooks::is_observing() { 0 } else { now_ms }
 }
 
 impl SharedChanges {

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 impl Call {
     /// Carries a write out, with the checks that it needs.
-    pub(super) async fn carry_out(
+    pub(super) async fn execute(
         &self,
         context: &Context,
         write: Write,

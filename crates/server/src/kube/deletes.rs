@@ -4,7 +4,7 @@ use super::body::{self, Format};
 use super::failure::Failure;
 use super::options::DeleteOptions;
 use super::route::Target;
-use super::writes::{respond, warn};
+use super::writes::{response_for, warn};
 use super::{Call, PATIENCE, Request, Response, lists, media};
 use crate::registry::{At, Context, WriteError, Written};
 use api::kinds::Verb;
@@ -33,7 +33,7 @@ async fn given(call: &Call, request: &mut Request) -> Result<Option<Value>, Fail
     call.kube.renderer.run(move || body.object(format?).map(Some)).await
 }
 
-async fn carry_out(
+async fn execute(
     call: &Call,
     resource: &Arc<Resource>,
     key: Key,
@@ -50,14 +50,14 @@ async fn carry_out(
         expected: None,
     };
     let context = Context { caller: call.context.caller.clone(), deadline: Instant::now() + PATIENCE };
-    call.carry_out(&context, write, is_dry_run).await
+    call.execute(&context, write, is_dry_run).await
 }
 
 /// Deletes one object.
 pub(super) async fn one(call: Call, target: &Target, request: &mut Request) -> Result<Response, Failure> {
     let (resource, place) = (&target.resource, call.kube.writes.take(1)?);
     let options = DeleteOptions::of(&call.query, given(&call, request).await?)?;
-    let written = carry_out(&call, resource, target.key(), Content::Delete(options.deletion), options.is_dry_run).await;
+    let written = execute(&call, resource, target.key(), Content::Delete(options.deletion), options.is_dry_run).await;
     let Written { record, is_removed, warnings, .. } = written.map_err(|error| Failure::of_write(error, resource))?;
     let record = record.ok_or_else(|| Failure::not_found(resource, &target.key()))?;
     let (cluster, resource) = (call.kube.registry.cluster(), Arc::clone(resource));
@@ -84,7 +84,7 @@ pub(super) async fn one(call: Call, target: &Target, request: &mut Request) -> R
         json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "details": details})
     };
     let code = if options.is_old_cascade && !is_removed { StatusCode::ACCEPTED } else { StatusCode::OK };
-    Ok(respond(&call, code, place, &warnings, show))
+    Ok(response_for(&call, code, place, &warnings, show))
 }
 
 /// Deletes the objects that the selectors match, one by one, and answers with their list.
@@ -106,7 +106,7 @@ pub(super) async fn all(call: Call, target: &Target, request: &mut Request) -> R
     };
     let deletions: Vec<_> = items.iter().map(deletion_of).collect();
     let mut results = stream::iter(deletions)
-        .map(|(key, content)| carry_out(&call, resource, key, content, options.is_dry_run))
+        .map(|(key, content)| execute(&call, resource, key, content, options.is_dry_run))
         .buffered(AT_ONCE_MAX);
     let mut warnings = Vec::new();
     while let Some(result) = results.next().await {
@@ -136,8 +136,8 @@ pub(super) async fn evict(call: Call, target: &Target, request: &mut Request) ->
     }
     let options =
         DeleteOptions::of(&call.query, Some(eviction["deleteOptions"].take()).filter(|options| !options.is_null()))?;
-    let written = carry_out(&call, &target.resource, key, Content::Evict(options.deletion), options.is_dry_run).await;
+    let written = execute(&call, &target.resource, key, Content::Evict(options.deletion), options.is_dry_run).await;
     let warnings = written.map_err(|error| Failure::of_write(error, &target.resource))?.warnings;
     let show = || json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201});
-    Ok(respond(&call, StatusCode::CREATED, place, &warnings, show))
+    Ok(response_for(&call, StatusCode::CREATED, place, &warnings, show))
 }

@@ -18,7 +18,7 @@ const FIRST_PIECE_MAX: Duration = Duration::from_secs(1);
 /// The time in which a connection writes the last line of a log that broke. HTTP/1.1 drops its buffer when an answer breaks.
 const LAST_LINE: Duration = Duration::from_millis(100);
 
-pub(super) async fn answer(call: Call, key: &Key) -> Result<Response, Failure> {
+pub(super) async fn respond(call: Call, key: &Key) -> Result<Response, Failure> {
     let query = &call.query;
     let request = LogsRequest {
         follow: query.flag("follow"),

@@ -161,7 +161,7 @@ impl Kube {
     }
 
     /// Answers the requests for its paths, and passes all others on.
-    pub(crate) fn beside<S>(
+    pub(crate) fn route<S>(
         self,
         others: S,
     ) -> impl Service<Request, Response = Response, Error = Infallible, Future: Send> + Clone + Send
@@ -174,7 +174,7 @@ impl Kube {
                 tracing::debug!("a request has arrived");
                 if route::is_ours(request.uri().path()) {
                     Either::Left(
-                        self.clone().answer(request).map(|answer| Ok(answer.unwrap_or_else(Response::from))).boxed(),
+                        self.clone().respond(request).map(|answer| Ok(answer.unwrap_or_else(Response::from))).boxed(),
                     )
                 } else {
                     Either::Right(others.clone().oneshot(request))
@@ -184,7 +184,7 @@ impl Kube {
         })
     }
 
-    async fn answer(self, request: Request) -> Result<Response, Failure> {
+    async fn respond(self, request: Request) -> Result<Response, Failure> {
         let (kube, headers) = (self.0, request.headers());
         let origin: Origin = request.extensions().get().cloned().unwrap_or_default();
         origin.is_of_kubernetes.store(true, std::sync::atomic::Ordering::Relaxed);
@@ -192,7 +192,7 @@ impl Kube {
         let (credentials, caller, user) = callers::find(&kube, headers, &origin, deadline).await?;
         let query = Query::parse(request.uri().query().unwrap_or_default());
         let context = Context { caller, deadline };
-        Call { kube, context, credentials, user, origin, query, observed: None }.answer(request).await
+        Call { kube, context, credentials, user, origin, query, observed: None }.respond(request).await
     }
 }
 
@@ -208,7 +208,7 @@ impl Shared {
 }
 
 impl Call {
-    async fn answer(mut self, mut request: Request) -> Result<Response, Failure> {
+    async fn respond(mut self, mut request: Request) -> Result<Response, Failure> {
         let deadline = self.context.deadline;
         self.observed = Observed::of(&self, &request);
         let answer = match self.observed.clone() {
@@ -244,10 +244,10 @@ impl Call {
         };
         match route.ok_or_else(Failure::no_route)? {
             Route::Review { api_version, kind, namespace } if method == Method::POST => {
-                reviews::answer(self, (api_version, kind), namespace, request).await
+                reviews::respond(self, (api_version, kind), namespace, request).await
             }
             Route::Review { kind, .. } => Err(Failure::not_allowed(format!("a {kind} can only be posted"))),
-            Route::Unserved(unserved) => unserved.answer(&self, request),
+            Route::Unserved(unserved) => unserved.respond(&self, request),
             Route::Objects(target) => {
                 let deprecation = target.resource.deprecation().map(str::to_owned);
                 let mut response = self.answer_for(target, request).await?;
@@ -294,7 +294,7 @@ impl Call {
             if !self.context.caller.may(Right::Admin) {
                 return Err(of_role(&self.context.caller, &format!("pods/{name}"), Right::Admin).into());
             }
-            return streams::answer(self, name, &target.key(), std::mem::take(request)).await;
+            return streams::respond(self, name, &target.key(), std::mem::take(request)).await;
         }
         if method != Method::GET {
             return self.write(&target, request).await;
@@ -303,11 +303,11 @@ impl Call {
             return Err(Failure::not_allowed(format!("the subresource {name} can only be posted")));
         }
         if target.subresource == Some("log") {
-            return logs::answer(self, &target.key()).await;
+            return logs::respond(self, &target.key()).await;
         }
         let form = media::form(request.headers(), &self.query)?;
         if target.is_watch || (target.name.is_none() && self.query.flag("watch")) {
-            watches::answer(self, &target, form).await
+            watches::respond(self, &target, form).await
         } else if target.name.is_some() {
             lists::get(self, &target, form).await
         } else {
@@ -342,11 +342,11 @@ impl Call {
             return Err(Failure::too_many(format!("a caller may write {EVENTS_MAX} Events in a second")));
         }
         match verb {
-            "create" if target.subresource == Some("token") => tokens::answer(self, &target.key(), request).await,
+            "create" if target.subresource == Some("token") => tokens::respond(self, &target.key(), request).await,
             "delete" => deletes::one(self, target, request).await,
             "deletecollection" => deletes::all(self, target, request).await,
             "create" if target.subresource.is_some() => deletes::evict(self, target, request).await,
-            _ => writes::answer(self, target, request).await,
+            _ => writes::respond(self, target, request).await,
         }
     }
 

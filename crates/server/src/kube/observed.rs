@@ -1,18 +1,20 @@
 //! In a local cluster, the requests of service accounts are recorded, and can have faults. docs/reference/account-faults.md says why
 //! Kubernetes may do the same to a client.
 
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use api::kinds::Verb;
+use api::reason;
+use domain::id::Revision;
+use fault_hooks::{AccountFault, AccountRule, AccountRules, ApiRequest};
+use hyper::{Method, StatusCode};
+use resources::Resource;
+use resources::write::Write;
+
 use super::failure::Failure;
 use super::route::{self, Path};
 use super::{Call, PATIENCE, Request, Response};
 use crate::registry::{At, Snapshot, Written};
-use api::kinds::Verb;
-use api::reason;
-use domain::id::Revision;
-use hyper::{Method, StatusCode};
-use instruments::{AccountFault, AccountRule, AccountRules, ApiRequest};
-use resources::Resource;
-use resources::write::Write;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// No valid name is longer. The record cuts off the rest.
 const NAME_CHARS_MAX: usize = 320;
@@ -34,7 +36,7 @@ impl Observed {
         let path = Path::of(&parts)?;
         let [plural, name, subresource] = path.names();
         let mut noted = ApiRequest {
-            at_ms: instruments::true_ms(),
+            at_ms: fault_hooks::true_ms(),
             account: format!("{}/{}", bound.namespace, bound.serviceaccount.name),
             pod: bound.pod.as_ref().map(|pod| format!("{}/{}", bound.namespace, pod.name)),
             verb: call.verb(&path, request.method())?.to_owned(),
@@ -182,7 +184,7 @@ impl Gate {
             return Passage::Open;
         }
         let code = Some(StatusCode::GONE.as_u16());
-        ApiRequest { at_ms: instruments::true_ms(), code, revision: cursor.0, fault: self.lag, ..self.request.clone() }
+        ApiRequest { at_ms: fault_hooks::true_ms(), code, revision: cursor.0, fault: self.lag, ..self.request.clone() }
             .record();
         Passage::Expired
     }

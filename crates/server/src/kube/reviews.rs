@@ -3,7 +3,7 @@
 use super::body::{self, texts};
 use super::callers::ask_guard;
 use super::failure::Failure;
-use super::writes::respond;
+use super::writes::response_for;
 use super::{Call, Request, Response, proxy, streams, tokens};
 use crate::access::of_role;
 use crate::engine::long_work::make_room;
@@ -29,7 +29,7 @@ fn is_own(kind: &str) -> bool {
 }
 
 /// Answers a review of this kind. `namespace` is that of its path.
-pub(super) async fn answer(
+pub(super) async fn respond(
     call: Call,
     (api_version, kind): (&'static str, &'static str),
     namespace: Option<String>,
@@ -54,7 +54,7 @@ pub(super) async fn answer(
     if kind != "SelfSubjectReview" {
         review["spec"] = if spec.is_object() { spec } else { json!({}) };
     }
-    Ok(respond(&call, StatusCode::CREATED, read, &[], move || review))
+    Ok(response_for(&call, StatusCode::CREATED, read, &[], move || review))
 }
 
 fn text(value: &Value) -> &str {

@@ -87,7 +87,7 @@ impl Kube {
             origin: origin.clone(),
             query,
         };
-        call.answer(request).await.unwrap_or_else(Response::from)
+        call.respond(request).await.unwrap_or_else(Response::from)
     }
 
     async fn get(&self, path: &str) -> Value {

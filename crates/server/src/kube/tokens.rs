@@ -2,7 +2,7 @@
 
 use super::body;
 use super::failure::Failure;
-use super::writes::respond;
+use super::writes::response_for;
 use super::{Call, Request, Response};
 use crate::registry::At;
 use access::account_token::{Bound, Claims, Reference};
@@ -92,7 +92,7 @@ pub(super) fn bound_user(state: &State, bound: &Bound, signer: &Token, now_ms: u
 }
 
 /// Answers a `TokenRequest` for an account.
-pub(super) async fn answer(call: Call, key: &Key, request: &mut Request) -> Result<Response, Failure> {
+pub(super) async fn respond(call: Call, key: &Key, request: &mut Request) -> Result<Response, Failure> {
     let place = call.kube.writes.take(1)?;
     let mut spec = body::typed(&call, request, (API_VERSION, KIND)).await?["spec"].take();
     let accounts = Resource::find("v1", "serviceaccounts").expect("invariant: accounts are built in");
@@ -124,7 +124,7 @@ pub(super) async fn answer(call: Call, key: &Key, request: &mut Request) -> Resu
         labels: &Labels::new(),
     };
     let warnings = call.kube.registry.webhooks().warn_of(&state, unseen);
-    Ok(respond(&call, StatusCode::CREATED, place, &warnings, move || answer))
+    Ok(response_for(&call, StatusCode::CREATED, place, &warnings, move || answer))
 }
 
 /// Adds the object with which a token ends.

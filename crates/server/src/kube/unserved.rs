@@ -47,7 +47,7 @@ impl Unserved {
     }
 
     /// A cluster has no objects of such a kind, and says so: `kubectl apply --prune` lists them.
-    pub(super) fn answer(self, call: &Call, request: &Request) -> Result<Response, Failure> {
+    pub(super) fn respond(self, call: &Call, request: &Request) -> Result<Response, Failure> {
         let method = request.method();
         let why = match self {
             Self::Kind { has_name: true, .. } if method == Method::GET || method == Method::DELETE => {

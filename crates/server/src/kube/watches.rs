@@ -34,7 +34,7 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 3_600);
 const INITIAL_EVENTS_END: &str = "k8s.io/initial-events-end";
 
 /// Starts a watch.
-pub(super) async fn answer(call: Call, target: &Target, form: Form) -> Result<Response, Failure> {
+pub(super) async fn respond(call: Call, target: &Target, form: Form) -> Result<Response, Failure> {
     let (kube, context, query, resource) = (&call.kube, &call.context, &call.query, &target.resource);
     let (filter, at, asked_for_objects) = (query.filter(target)?, query.at()?, initial_events(query)?);
     let ends_at = end_of(query)?;

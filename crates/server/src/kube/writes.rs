@@ -33,7 +33,7 @@ const SMALL_BYTES_MAX: usize = 4 << 10;
 /// Makes the content of a write of its body.
 type Reading = Box<dyn FnOnce(&mut body::Body) -> Result<Content, Failure> + Send>;
 
-pub(super) async fn answer(call: Call, target: &Target, request: &mut Request) -> Result<Response, Failure> {
+pub(super) async fn respond(call: Call, target: &Target, request: &mut Request) -> Result<Response, Failure> {
     let form = media::form(request.headers(), &call.query)?;
     let (kind, reading) = reading(&call, request)?;
     let options = WriteOptions::of(kind, &call.query, request.headers())?;
@@ -68,7 +68,7 @@ pub(super) async fn answer(call: Call, target: &Target, request: &mut Request) -
     };
     // A large body may have taken long to arrive and to be parsed.
     let context = Context { caller: call.context.caller.clone(), deadline: Instant::now() + PATIENCE };
-    let written = call.carry_out(&context, write, options.is_dry_run).await;
+    let written = call.execute(&context, write, options.is_dry_run).await;
     let Written { record, former_version, json_bytes, mut warnings, .. } =
         written.map_err(|error| Failure::of_write(error, resource))?;
     warnings.extend(duplicates);
@@ -89,7 +89,7 @@ pub(super) async fn answer(call: Call, target: &Target, request: &mut Request) -
         warn(&mut response, &warnings);
         return Ok(response);
     }
-    Ok(respond(&call, code, place, &warnings, show))
+    Ok(response_for(&call, code, place, &warnings, show))
 }
 
 /// The kind of the options of a request, and how its body is read.
@@ -126,7 +126,7 @@ fn reading(call: &Call, request: &Request) -> Result<(&'static str, Reading), Fa
 }
 
 /// The answer to a write.
-pub(super) fn respond(
+pub(super) fn response_for(
     call: &Call,
     code: StatusCode,
     place: OwnedSemaphorePermit,

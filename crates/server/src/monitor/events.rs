@@ -1,17 +1,19 @@
 //! The part of monitoring in the core's thread: looks at inputs and outputs, logs the events of the cluster, and counts.
 
-use super::members::Probe;
-use super::stamps::Stamps;
-use crate::ServerConfig;
-use crate::engine::core::Core;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
 use control_core::{Input, Output};
 use domain::agent::{FromAgent, ToAgent};
 use domain::id::{NodeName, ServerId};
 use domain::{AppliedBatch, Batch, Event, revisions_of};
-use instruments::Observation;
+use fault_hooks::Observation;
 use monitoring::{Pulse, REVIEW_INTERVAL, clock};
-use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+
+use super::members::Probe;
+use super::stamps::Stamps;
+use crate::ServerConfig;
+use crate::engine::core::Core;
 
 /// How many events of one batch are logged. A node may have thousands of pods.
 const BATCH_LINES_MAX: usize = 20;
@@ -116,17 +118,17 @@ impl Observer {
     }
 
     fn note_commit(&mut self, applied: &AppliedBatch) {
-        if applied.batch.begins_term && instruments::is_observing() {
+        if applied.batch.begins_term && fault_hooks::is_observing() {
             self.stamps = Some(Stamps::default());
         }
-        if let Some(fact) = self.stamps.as_mut().and_then(|stamps| stamps.note(applied, instruments::true_ms())) {
-            instruments::observe(|| fact);
+        if let Some(fact) = self.stamps.as_mut().and_then(|stamps| stamps.note(applied, fault_hooks::true_ms())) {
+            fault_hooks::observe(|| fact);
         }
     }
 
     fn on_role(&mut self, term: u64, leader: Option<u64>, is_leader: bool) {
         if is_leader && !self.is_leader {
-            instruments::observe(|| Observation::Led { at_ms: instruments::true_ms(), server: self.id, term });
+            fault_hooks::observe(|| Observation::Led { at_ms: fault_hooks::true_ms(), server: self.id, term });
         }
         if std::mem::replace(&mut self.is_leader, is_leader) && !is_leader {
             self.pulses.clear();

@@ -2,7 +2,7 @@
 //! a batch had to wait for a majority.
 
 use domain::AppliedBatch;
-use instruments::Observation;
+use fault_hooks::Observation;
 
 /// A smaller change of the difference between stamps and true times is not recorded.
 const TOLERANCE_MS: u64 = 200;

@@ -4,13 +4,15 @@
 //! [`order::search`] looks for such an order. It ignores revisions, which `linearizable` relies on. A history is cut wherever no
 //! operation is in progress, so each search is short.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use consistency::order::{self, Call, Found, Goal};
+use domain::id::{Key, RequestId};
+use domain::{Command, Rejection, Request};
+
 use super::{Checker, Committed};
 use crate::history::{Fact, Question, Response, What};
 use crate::scene::Scene;
-use domain::id::{Key, RequestId};
-use domain::{Command, Rejection, Request};
-use history::order::{self, Call, Found, Goal};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// A search has at most so many operations.
 const OPERATIONS_MAX: usize = 128;

@@ -8,7 +8,7 @@ use client::dynamic::{ApiResource, ListOptions, Watch};
 use domain::id::Key;
 use domain::record::{Store, StoreExt as _};
 use domain::{State, StoredKind};
-use instruments::AccountFault;
+use fault_hooks::AccountFault;
 use local_cluster::FaultKind;
 
 use super::injection::Injection;

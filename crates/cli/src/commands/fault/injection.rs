@@ -4,7 +4,7 @@ use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
-use instruments::{DiskFault, WritePattern};
+use fault_hooks::{DiskFault, WritePattern};
 use local_cluster::{Damage, Endpoint, FaultKind, Request, VolumeFault};
 
 use super::accounts::parse_account;

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use domain::images::BUILT_IN_PREFIX;
+use image_pull::{Logins, Progress, Puller, Reference};
 use images::Store;
-use registry::{Logins, Progress, Puller, Reference};
 
 use crate::error::CliError;
 use crate::manifests::{Manifest, Sources};

@@ -9,7 +9,7 @@ use std::path::Path;
 use anyhow::Context as _;
 use api::v1;
 use cli::past::spans::short;
-use instruments::{FACTS, Observation};
+use fault_hooks::{FACTS, Observation};
 use local_cluster::Layout;
 use serde::Serialize;
 
@@ -80,7 +80,7 @@ pub(super) fn on_removed_nodes<'a>(
 
 /// The facts that the processes of a local cluster have recorded.
 pub(super) fn read_facts(dir: &Path) -> anyhow::Result<Vec<Observation>> {
-    let read = || instruments::read_all(&Layout::open(dir)?.records(), FACTS);
+    let read = || fault_hooks::read_all(&Layout::open(dir)?.records(), FACTS);
     read().with_context(|| format!("reading the records of {}", dir.display()))
 }
 

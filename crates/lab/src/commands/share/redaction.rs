@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use cli::past::kept::SecretValue;
-use history::Entry;
+use consistency::Entry;
 use serde_json::Value;
 
 use crate::report::html::escape;

@@ -23,7 +23,7 @@ impl Evaluator<'_> {
             return finding.withdraw("its step was not carried out");
         };
         let windows = self.windows(expectation, origin_ms);
-        if let Some(reason) = self.lack(expectation, finding.is_met, &windows) {
+        if let Some(reason) = self.undecided_reason(expectation, finding.is_met, &windows) {
             finding.withdraw(&reason);
         } else if finding.is_met {
             finding.not_covered = self.not_covered(expectation, origin_ms, &windows);
@@ -31,7 +31,7 @@ impl Evaluator<'_> {
     }
 
     /// Why the run says nothing about an expectation.
-    fn lack(&self, expectation: &Expectation, is_met: bool, windows: &[Span]) -> Option<String> {
+    fn undecided_reason(&self, expectation: &Expectation, is_met: bool, windows: &[Span]) -> Option<String> {
         let lacks_log = self.trace.facts.lacks_first_batches;
         let is_steady = matches!(expectation.mode, Mode::SteadyBefore | Mode::SteadyAfter);
         let reason = match &expectation.claim {

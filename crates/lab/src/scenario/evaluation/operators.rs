@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cli::past::spans::is_of_user;
 use cli::past::trace::Process;
-use instruments::{AccountFault, ApiRequest};
+use fault_hooks::{AccountFault, ApiRequest};
 use local_cluster::{Fault, FaultKind};
 
 use super::Evaluator;

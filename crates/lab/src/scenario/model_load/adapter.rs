@@ -3,9 +3,9 @@
 use std::io;
 use std::time::Duration;
 
+use consistency::{Function, Kind, Model};
 use container_runtime::exec_session::ExecStreams;
 use db_clients::Settings;
-use history::{Function, Kind, Model};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -211,14 +211,16 @@ fn of_output(model: Model, output: &Output, fails_with: &[u8]) -> Answer {
 
 fn of_reply(line: &str, read: impl Fn(&Value) -> Result<Value, Expected>) -> Result<Answer, String> {
     let wrong = |expected: &str| {
-        let quoted = history::shorten(line.trim(), QUOTED_CHARS_MAX);
+        let quoted = consistency::shorten(line.trim(), QUOTED_CHARS_MAX);
         format!("the program has printed `{quoted}`: expected {expected}")
     };
     let reply = serde_json::from_str::<Reply>(line).ok().filter(|reply| reply.kind != Kind::Invoke);
     let reply = reply.ok_or_else(|| wrong("a JSON object whose `type` is ok, fail or info"))?;
     let reason = || match &reply.error {
         Value::Null => "the program has given no reason".to_owned(),
-        error => history::shorten(&error.as_str().map_or_else(|| error.to_string(), str::to_owned), QUOTED_CHARS_MAX),
+        error => {
+            consistency::shorten(&error.as_str().map_or_else(|| error.to_string(), str::to_owned), QUOTED_CHARS_MAX)
+        }
     };
     Ok(match reply.kind {
         Kind::Ok => Answer::Done(read(&reply.value).map_err(wrong)?),

@@ -12,9 +12,9 @@ use base64::prelude::BASE64_STANDARD;
 use cli::error::CliError;
 use cli::output::{duration, print};
 use client::Client;
+use consistency::Model;
 use container_runtime::container_dir::RunFile;
 use db_clients::{Data, Isolation, Protocol, Settings, Target};
-use history::Model;
 use serde::Deserialize;
 
 use crate::scenario::Load;

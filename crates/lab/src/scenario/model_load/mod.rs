@@ -17,7 +17,7 @@ mod transactions;
 
 use std::collections::BTreeMap;
 
-use history::{Function, Model};
+use consistency::{Function, Model};
 
 pub(super) use self::client_pods::remove as remove_client_pods;
 pub(super) use self::clients::ModelClients;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cli::output::duration;
 use cli::past::trace::{Change, LoadHistory};
-use history::{Entry, Function, Kind, Model};
+use consistency::{Entry, Function, Kind, Model};
 use serde::Serialize;
 use serde_json::{Value, json};
 use sim::chance::{Chance, Stream};

@@ -46,7 +46,7 @@ pub(super) async fn watch(
         if let Some(version) = status["version"].as_str() {
             let versions = &mut lock(servers).versions;
             if versions.len() < VERSIONS_MAX {
-                versions.insert(history::shorten(version, VERSION_CHARS_MAX));
+                versions.insert(consistency::shorten(version, VERSION_CHARS_MAX));
             }
         }
         tokio::time::sleep(PAUSE).await;

@@ -278,7 +278,7 @@ impl Hunt<'_> {
         let attempt = Attempt::new(plan, trial, &self.operator.account);
         let names = self.symptoms(&attempt).names();
         if !names.is_empty() {
-            self.runner.tell(&attempt.trial, &format!("{}. Alarm: {}", attempt.plan.title, summary(&names)));
+            self.runner.print_run(&attempt.trial, &format!("{}. Alarm: {}", attempt.plan.title, summary(&names)));
             self.alarms.push_back(attempt);
             return Ok(());
         }
@@ -290,7 +290,7 @@ impl Hunt<'_> {
             Conclusion::Passed => (Fate::Passed, "Passed"),
             _ => (Fate::Undecided, trial.headline.as_str()),
         };
-        self.runner.tell(&trial, &format!("{}. {words}", plan.title));
+        self.runner.print_run(&trial, &format!("{}. {words}", plan.title));
         self.close(&plan, trial, fate)
     }
 
@@ -325,7 +325,7 @@ impl Hunt<'_> {
     }
 
     fn on_control(&mut self, alarm: Attempt, control: Trial) -> Result<(), CliError> {
-        self.runner.tell(&control, &format!("no fault. {}", control.headline));
+        self.runner.print_run(&control, &format!("no fault. {}", control.headline));
         let has_passed = control.conclusion == Conclusion::Passed;
         // The first runs were too short to show a slow heartbeat.
         let is_only_restless = control.run.facts.operator_unrest.is_some() && control.refuted.len() == 1;
@@ -348,7 +348,7 @@ impl Hunt<'_> {
         let common: Vec<String> = before.iter().filter(|name| again.contains(name)).cloned().collect();
         let is_repeated = repeat.conclusion == Conclusion::Wrong && !common.is_empty();
         let words = if is_repeated { "The alarm has come again" } else { "The alarm has not come again" };
-        self.runner.tell(&repeat, &format!("repeat of run {}. {words}", first.number));
+        self.runner.print_run(&repeat, &format!("repeat of run {}. {words}", first.number));
         let (shown, symptoms, count) = match Proof::of(is_repeated, [first.is_grave, repeat.is_grave]) {
             Some(Proof::Both) => (&repeat, common, 2),
             Some(Proof::First) => (&first, before, 1),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cli::past::trace::{Facts, Trace};
-use instruments::WritePattern;
+use fault_hooks::WritePattern;
 use serde_json::{Value, json};
 
 use crate::scenario::operator::{Operator, QUIET_MS_DEFAULT};

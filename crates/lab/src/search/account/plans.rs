@@ -7,7 +7,7 @@ use cli::past::trace::Trace;
 use domain::id::{Key, Revision};
 use domain::record::StoreExt as _;
 use domain::{ObjectKind, State};
-use instruments::{ApiRequest, WritePattern};
+use fault_hooks::{ApiRequest, WritePattern};
 use local_cluster::fault::account_name;
 use serde_json::{Value, json};
 

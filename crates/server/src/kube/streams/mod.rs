@@ -25,7 +25,7 @@ fn next_part(input: &mut Bytes) -> Option<Frame> {
 
 /// Answers a request for one of the [`SUBRESOURCES`]. The tunnel is opened after the upgrade: a client repeats a
 /// failed upgrade with the other protocol, and its command must not run twice.
-pub(super) async fn answer(call: Call, subresource: &str, key: &Key, request: Request) -> Result<Response, Failure> {
+pub(super) async fn respond(call: Call, subresource: &str, key: &Key, request: Request) -> Result<Response, Failure> {
     let place = call.kube.streams.take(1)?;
     if subresource == "portforward" {
         let container = call.container(key, None).await?;

@@ -1,6 +1,6 @@
 //! A small multi-version store that keeps exactly one isolation level, and clients that run random transactions on it.
 
-use history::{Entry, Function, Kind, Level};
+use consistency::{Entry, Function, Kind, Level};
 use serde_json::{Value, json};
 
 const CLIENTS: usize = 5;

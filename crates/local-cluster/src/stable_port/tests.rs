@@ -1,4 +1,4 @@
-//! The lasting port in front of stand-ins for servers.
+//! The stable port in front of stand-ins for servers.
 
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 
@@ -30,7 +30,7 @@ async fn answer(mut stream: TcpStream, role: &str) -> io::Result<()> {
 }
 
 /// A connection through the port, and the answer of its server.
-async fn call(port: &LastingPort) -> io::Result<(BufReader<TcpStream>, String)> {
+async fn call(port: &StablePort) -> io::Result<(BufReader<TcpStream>, String)> {
     let mut stream = BufReader::new(TcpStream::connect(port.address()).await?);
     stream.write_all(b"hello\n").await?;
     let mut line = String::new();
@@ -42,7 +42,7 @@ async fn call(port: &LastingPort) -> io::Result<(BufReader<TcpStream>, String)> 
 async fn connections_go_to_a_follower_without_rights_until_it_is_removed() {
     let mut servers =
         BTreeMap::from([(1, stand_in("leader").await.unwrap()), (2, stand_in("follower").await.unwrap())]);
-    let mut port = LastingPort::listen(None).await.unwrap();
+    let mut port = StablePort::listen(None).await.unwrap();
     port.set_servers(&servers);
     // An open connection keeps the probes running, so the choice does not depend on their speed.
     let _first = call(&port).await.unwrap();
@@ -61,7 +61,7 @@ async fn a_connection_is_closed_when_its_server_stays_silent_and_another_is_read
     // The first server answers no probe, and keeps its connection open.
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let mut servers = BTreeMap::from([(1, listener.local_addr().unwrap())]);
-    let mut port = LastingPort::listen(None).await.unwrap();
+    let mut port = StablePort::listen(None).await.unwrap();
     port.set_servers(&servers);
     let mut stream = TcpStream::connect(port.address()).await.unwrap();
     stream.write_all(b"hello").await.unwrap();
@@ -93,7 +93,7 @@ async fn a_client_loses_its_place_some_time_after_the_server_has_closed() {
 
 #[tokio::test]
 async fn probes_end_after_the_last_connection() {
-    let mut port = LastingPort::listen(None).await.unwrap();
+    let mut port = StablePort::listen(None).await.unwrap();
     port.set_servers(&BTreeMap::from([(1, stand_in("leader").await.unwrap())]));
     let connection = call(&port).await.unwrap();
     assert!(port.servers.borrow().has_ready());
@@ -104,8 +104,8 @@ async fn probes_end_after_the_last_connection() {
 
 #[tokio::test]
 async fn a_port_that_is_taken_is_replaced() {
-    let first = LastingPort::listen(None).await.unwrap();
-    let second = LastingPort::listen(Some(first.address())).await.unwrap();
+    let first = StablePort::listen(None).await.unwrap();
+    let second = StablePort::listen(Some(first.address())).await.unwrap();
     assert_ne!(first.address(), second.address());
     assert!([first, second].iter().all(|port| PORTS.contains(&port.address().port())));
 }

@@ -4,8 +4,8 @@ use std::fs::{self, File};
 use std::sync::mpsc;
 use std::time::{Duration, Instant, SystemTime};
 
+use image_pull::{Logins, Progress, Puller};
 use images::Owners;
-use registry::{Logins, Progress, Puller};
 
 use crate::mock::{Repository, Request, Response, Server, layer};
 use crate::site::{Site, block_on};

@@ -1,7 +1,7 @@
 //! Verdicts on sets and registers: histories that are written out, and generated ones with planted faults.
 
-use history::order::{Action, Call, Found, Goal, search};
-use history::{Conclusion, Entry, Function, History, Kind, Level, Model, Verdict, judge};
+use consistency::order::{Action, Call, Found, Goal, search};
+use consistency::{Conclusion, Entry, Function, History, Kind, Level, Model, Verdict, judge};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 

@@ -3,8 +3,8 @@
 use std::cell::RefCell;
 use std::fs;
 
+use image_pull::{Logins, Progress, PullError, Pulled, Puller, Settings};
 use images::{Owners, Store};
-use registry::{Logins, Progress, PullError, Pulled, Puller, Settings};
 use serde_json::Value;
 use tempfile::TempDir;
 

@@ -2,7 +2,7 @@
 
 use std::io::{self, BufReader, Read as _};
 
-use history::{Conclusion, History, Level, Model, Verdict, judge};
+use consistency::{Conclusion, History, Level, Model, Verdict, judge};
 use proptest::prelude::*;
 use serde_json::json;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use consistency::{Conclusion, Entry, Kind, Level};
 use fastrand::Rng;
-use history::{Conclusion, Entry, Kind, Level};
 use serde_json::json;
 
 use crate::store::entry;

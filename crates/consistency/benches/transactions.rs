@@ -8,8 +8,8 @@ mod store;
 use std::cell::LazyCell;
 use std::time::Duration;
 
+use consistency::{History, Level, Model, judge};
 use criterion::{Criterion, SamplingMode, Throughput, criterion_group, criterion_main};
-use history::{History, Level, Model, judge};
 use rustix::time::{ClockId, clock_gettime};
 
 const TRANSACTIONS: [usize; 2] = [100_000, 1_000_000];

@@ -1,4 +1,4 @@
-//! Asks a server for `/readyz` while the lasting port has connections.
+//! Asks a server for `/readyz` while the stable port has connections.
 
 use std::io;
 use std::net::SocketAddr;

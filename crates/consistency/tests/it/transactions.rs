@@ -1,8 +1,8 @@
 //! Verdicts on transactions: of simulated stores, with planted anomalies, and with final reads.
 
-use history::Conclusion::{Right, Undecided, Wrong};
-use history::Level::{ReadCommitted, Serializable, SnapshotIsolation, StrictSerializable};
-use history::{Entry, History, Kind, Level, Model, Verdict, judge};
+use consistency::Conclusion::{Right, Undecided, Wrong};
+use consistency::Level::{ReadCommitted, Serializable, SnapshotIsolation, StrictSerializable};
+use consistency::{Entry, History, Kind, Level, Model, Verdict, judge};
 use serde_json::{Value, json};
 
 use crate::store::{entry, simulate};
@@ -205,7 +205,7 @@ fn a_pass_says_if_no_transactions_have_met() {
         }
         let found = verdict(&entries, Serializable);
         assert_eq!(
-            (found.conclusion, found.evidence.concat().contains(history::NO_CONTENTION)),
+            (found.conclusion, found.evidence.concat().contains(consistency::NO_CONTENTION)),
             (Right, !has_met),
             "{text}"
         );

@@ -1,4 +1,4 @@
-//! The lasting port: one address for Kubernetes clients, which know only one server and do not fail over.
+//! The stable port: one address for Kubernetes clients, which know only one server and do not fail over.
 //!
 //! It forwards each connection to one server, without reading it, and never moves a connection: no byte is sent twice. Any user
 //! can connect, so its connections to the servers are [`outbound`] ones, which give no rights.
@@ -40,7 +40,7 @@ const LINGER_MAX: Duration = Duration::from_secs(30);
 
 /// A proxy to the servers that runs until it is dropped.
 #[derive(Debug)]
-pub(crate) struct LastingPort {
+pub(crate) struct StablePort {
     address: SocketAddr,
     servers: watch::Sender<Servers>,
     /// Whether any connection is open. Servers are probed only then.
@@ -49,7 +49,7 @@ pub(crate) struct LastingPort {
     _listener: JoinSet<()>,
 }
 
-impl LastingPort {
+impl StablePort {
     /// Listens on the former port if that is free, else on another one.
     pub(crate) async fn listen(former: Option<SocketAddr>) -> io::Result<Self> {
         let listener = bind(former).await?;
