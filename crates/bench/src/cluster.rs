@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use access::{Authority, Dialer, Grant, Role, private_file};
 use anyhow::Context as _;
 use api::v1;
-use cli::error::CliError;
 use client::{Channel, Client, ClusterAddress, objects};
+use console::error::CliError;
 use control_core::testing::TestCluster;
 use domain::id::Name;
 use journal::{DirDisk, SnapshotStore};
@@ -22,10 +22,9 @@ use tokio::net::TcpStream;
 use tokio::process::Child;
 use tonic::transport::Endpoint;
 
-use super::Common;
-use super::kube;
 use super::machine::{Usage, wait_until_idle};
 use super::report::{Cell, Rows};
+use super::{Common, kube};
 
 /// How long the processes may take to become ready.
 const READY_WITHIN: Duration = Duration::from_secs(60);
@@ -125,7 +124,7 @@ impl Drop for Own {
             let _ = child.start_kill();
         }
         if let Err(error) = std::fs::remove_dir_all(&self.root) {
-            cli::output::print::note(format!("warning: cannot remove {}: {error}", self.root.display()));
+            console::print::note(format!("warning: cannot remove {}: {error}", self.root.display()));
         }
     }
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use cli::error::CliError;
 use client::new_request_id;
+use console::error::CliError;
 use tokio::task::JoinSet;
 
 use super::Common;

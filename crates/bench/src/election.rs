@@ -1,9 +1,10 @@
 //! Measures simulated elections. `bench failover` measures real ones.
 
-use clap::Args;
-use cli::error::CliError;
-use sim::elections::{self, Failure};
 use std::time::Duration;
+
+use clap::Args;
+use console::error::CliError;
+use sim::elections::{self, Failure};
 
 use super::Common;
 use super::load::Latencies;

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use access::{Channel, Dialer};
-use cli::error::CliError;
+use console::error::CliError;
 use local_cluster::HeldPort;
 use tokio::process::{Child, Command};
 use tonic::Status;
@@ -75,7 +75,7 @@ impl Drop for Etcd {
             let _ = child.start_kill();
         }
         if let Err(error) = std::fs::remove_dir_all(&self.root) {
-            cli::output::print::note(format!("warning: cannot remove {}: {error}", self.root.display()));
+            console::print::note(format!("warning: cannot remove {}: {error}", self.root.display()));
         }
     }
 }
@@ -87,7 +87,7 @@ impl Etcd {
             return Ok(None);
         }
         if Command::new(PROGRAM).arg("--version").stdout(Stdio::null()).status().await.is_err() {
-            cli::output::print::note("warning: etcd is not installed on this machine, so it is not measured");
+            console::print::note("warning: etcd is not installed on this machine, so it is not measured");
             return Ok(None);
         }
         let root = scratch.join(format!("holdfast-etcd-{}", std::process::id()));

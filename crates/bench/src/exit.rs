@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use api::v1;
 use clap::Args;
-use cli::error::CliError;
 use client::objects::{self, DeleteOptions};
 use client::{Client, Resource};
+use console::error::CliError;
 use local_cluster::{Direction, ProcessName, Request};
 
 use super::Common;

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use api::v1;
 use clap::Args;
-use cli::error::CliError;
 use client::Client;
 use client::objects::{self, ApplyOptions};
+use console::error::CliError;
 use local_cluster::{Direction, ProcessName, Request};
 use tokio::task::JoinSet;
 

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use cli::error::CliError;
+use console::error::CliError;
 use journal::{DirDisk, Journal, Options};
 
 use super::Common;

@@ -31,14 +31,15 @@ mod up;
 mod watch;
 mod week;
 
+use std::path::PathBuf;
+
 use clap::{Args, Subcommand};
-use cli::error::CliError;
 use cli::globals::Globals;
-use cli::output::print;
+use console::error::CliError;
+use console::print;
 use container_runtime::processes::ignored_signals;
 use futures_util::future::LocalBoxFuture;
 use rustix::process::Signal;
-use std::path::PathBuf;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// The benchmarks.

@@ -4,7 +4,7 @@ use std::process::Stdio;
 use std::time::Instant;
 
 use clap::Args;
-use cli::error::CliError;
+use console::error::CliError;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 

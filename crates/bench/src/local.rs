@@ -4,14 +4,13 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use api::manifest;
-use api::v1;
+use api::{manifest, v1};
 use cli::commands::agent::Runtime;
 use cli::commands::apply::{Report, apply_all};
-use cli::error::CliError;
 use cli::manifests::{STORAGE_CLASSES, read_classes};
 use client::objects::{self, ApplyOptions};
 use client::{Client, ClusterAddress, Watch};
+use console::error::CliError;
 use local_cluster::{Control, ProcessName, ProcessState, Request, Response, UpOptions};
 
 use super::Common;
@@ -47,7 +46,7 @@ impl Drop for Local {
             runtime.map(|runtime| runtime.block_on(local_cluster::down(&data_dir, true)))
         });
         if !matches!(ending.join(), Ok(Ok(Ok(_)))) {
-            cli::output::print::note(format!("warning: cannot stop the cluster in {}", self.data_dir.display()));
+            console::print::note(format!("warning: cannot stop the cluster in {}", self.data_dir.display()));
         }
     }
 }

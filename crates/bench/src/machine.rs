@@ -5,7 +5,7 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use cli::error::CliError;
+use console::error::CliError;
 use serde_json::{Value, json};
 
 use super::load::Latencies;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use api::manifest::Object;
 use api::v1;
 use clap::Args;
-use cli::error::CliError;
 use client::Resource;
 use client::objects::{self, ApplyOptions, DeleteOptions};
+use console::error::CliError;
 
 use super::Common;
 use super::cluster::Cluster;

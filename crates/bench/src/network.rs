@@ -6,9 +6,9 @@ use anyhow::Context as _;
 use api::manifest::Object;
 use clap::Args;
 use cli::commands::readiness::wait_ready;
-use cli::error::CliError;
-use cli::output::duration;
 use client::{Resource, objects};
+use console::duration;
+use console::error::CliError;
 use container_runtime::sandbox::OWN_PROGRAM;
 use pod_network::addresses::Addresses;
 

@@ -7,8 +7,8 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use cli::daemon::LogFormat;
-use cli::error::CliError;
-use cli::output::print;
+use console::error::CliError;
+use console::print;
 
 use super::load::Latencies;
 

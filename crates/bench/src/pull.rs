@@ -1,14 +1,13 @@
 //! Measures `image pull` beside `skopeo copy` and `umoci unpack`, with Debian's `docker-registry` on loopback.
 
-use std::fs;
-use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
+use std::{fs, io};
 
 use clap::Args;
-use cli::error::CliError;
+use console::error::CliError;
 use local_cluster::HeldPort;
 use serde_json::json;
 use tokio::net::TcpStream;

@@ -1,6 +1,6 @@
 //! The results of a benchmark, as tables or as JSON.
 
-use cli::output::print::{self, Table};
+use console::print::{self, Table};
 use serde_json::{Map, Value, json};
 
 use super::machine::Machine;

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use clap::Args;
-use cli::error::CliError;
+use console::error::CliError;
 
 use super::Common;
 use super::load::Latencies;

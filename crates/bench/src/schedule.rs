@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use api::manifest;
-use api::v1;
+use api::{manifest, v1};
 use clap::Args;
 use cli::commands::apply::{self, apply_all};
-use cli::error::CliError;
 use cli::manifests::{STORAGE_CLASSES, read_classes};
 use client::Watch;
 use client::objects::{self, ApplyOptions};
+use console::error::CliError;
 
 use super::Common;
 use super::cluster::Cluster;

@@ -4,7 +4,7 @@
 use std::time::Instant;
 
 use clap::Args;
-use cli::error::CliError;
+use console::error::CliError;
 
 use super::Common;
 use super::machine::Machine;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use cli::commands::agent::Runtime;
-use cli::error::CliError;
+use console::error::CliError;
 use images::Store;
 
 use super::Common;

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use api::v1::services_client::ServicesClient;
 use clap::Args;
-use cli::error::CliError;
-use cli::output::print;
 use client::Channel;
+use console::error::CliError;
+use console::print;
 use domain::id::Name;
 
 use super::Common;

@@ -8,8 +8,8 @@ use api::v1;
 use api::v1::history_client::HistoryClient;
 use api::v1::services_client::ServicesClient;
 use clap::Args;
-use cli::error::CliError;
 use client::{Channel, new_request_id};
+use console::error::CliError;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 

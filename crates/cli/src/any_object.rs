@@ -4,9 +4,9 @@ use api::manifest::Object;
 use api::v1;
 use client::dynamic::{self, DynamicObject, ListOptions};
 use client::{Client, objects};
+use console::error::CliError;
 use serde::Serialize;
 
-use crate::error::CliError;
 use crate::kinds::Kind;
 
 /// An object of a [`Kind`].

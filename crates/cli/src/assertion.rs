@@ -4,9 +4,9 @@ use api::manifest::Object;
 use api::v1;
 use client::dynamic::{self, ApiResource, Propagation, WriteOptions};
 use client::{Client, Resource, objects};
+use console::print;
 
 use crate::kinds::Kind;
-use crate::output::print;
 
 /// Prints the assertion, and what the volumes of the pods do if it is false. If the servers do not say that, their error is
 /// returned.

@@ -1,6 +1,6 @@
 //! Changes of single values on the command line: `KEY=VALUE`, or `KEY-` to remove one.
 
-use crate::error::CliError;
+use console::error::CliError;
 
 /// The form of a change, for error messages.
 pub(crate) const FORM: &str = "KEY=VALUE or KEY-";

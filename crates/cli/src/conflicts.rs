@@ -4,11 +4,11 @@
 use api::convert::LAST_APPLIED;
 use client::Client;
 use client::objects::ApplyOptions;
+use console::error::CliError;
 use serde_json::Value;
 
 use crate::any_object::{self, AnyObject};
 use crate::commands::apply::{check_applicable, send};
-use crate::error::CliError;
 use crate::merge::{like, merge, without_server_fields};
 use crate::served::Entry;
 

@@ -6,14 +6,13 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::ValueEnum;
+use console::error::CliError;
+use console::{duration, print};
 use fault_hooks::{DiskFault, InjectedFaults};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
-
-use crate::error::CliError;
-use crate::output::{duration, print};
 
 /// Users select these log lines by their target, so it does not follow the name of the crate.
 const LOG_TARGET: &str = "holdfast::daemon";

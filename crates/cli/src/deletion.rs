@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use client::Client;
+use console::error::CliError;
+use console::print;
 use tokio::time::Instant;
 
 use crate::any_object::{self, AnyObject};
 use crate::commands::why;
-use crate::error::CliError;
 use crate::kinds::Kind;
-use crate::output::print;
 
 /// The pause between two reads of an object that is being deleted.
 const GONE_PAUSE_MS: u64 = 100;

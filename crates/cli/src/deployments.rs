@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use client::Client;
 use client::dynamic::{self, ApiResource, Patch, WriteOptions};
+use console::error::CliError;
+use console::{duration, print};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::commands::why;
-use crate::error::CliError;
 use crate::kinds::Kind;
-use crate::output::{duration, print};
 
 /// The pause between two reads of a rollout that is followed.
 const READ_PAUSE: Duration = Duration::from_millis(100);

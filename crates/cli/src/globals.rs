@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 use client::{CLUSTER_VARIABLE, ClusterAddress};
+use console::error::CliError;
+use console::print;
 
-use crate::error::CliError;
-use crate::output::print;
 use crate::past::runs;
 
 /// The heading of the options that every verb takes.

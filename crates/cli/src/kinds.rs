@@ -6,10 +6,10 @@ use api::kinds::Kinds;
 use api::manifest;
 use client::dynamic::ApiResource;
 use client::{Client, Resource};
+use console::error::CliError;
 use futures_util::future::BoxFuture;
 
 use crate::any_object::Pages;
-use crate::error::CliError;
 
 /// The kinds that `all` means.
 pub(crate) const ALL: [Resource; 3] = [Resource::Pod, Resource::Service, Resource::StatefulSet];

@@ -3,9 +3,8 @@
 use std::path::Path;
 
 use client::{ClusterAddress, DATA_DIR};
+use console::error::{Cause, CliError, Failure};
 use local_cluster::{ClusterFile, Layout, shell_word};
-
-use crate::error::{Cause, CliError, Failure};
 
 /// The directory of the local cluster, for verbs that work on nothing else.
 pub fn local_dir(address: &ClusterAddress) -> Result<&Path, CliError> {

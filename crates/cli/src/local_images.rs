@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use agent::image::Catalogue;
 use api::manifest::Object;
 use client::{Client, ClusterAddress, Resource, objects};
+use console::print;
 use domain::feature::Feature;
 use domain::images::STAND_IN_FEATURE;
 use domain::object::Node;
@@ -17,7 +18,6 @@ use local_cluster::{ClusterFile, Layout};
 
 use crate::local::local_dir;
 use crate::manifests::Manifest;
-use crate::output::print;
 
 #[derive(Debug)]
 pub(crate) struct LocalImages {

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use api::manifest::{self, Document, ManifestError, Object, UntypedDocument};
 use clap::Args;
+use console::error::CliError;
+use console::print;
 use serde_json::Value;
 
-use crate::error::CliError;
 use crate::kustomize;
-use crate::output::print;
 
 /// The storage classes of a new cluster.
 pub const STORAGE_CLASSES: &str = include_str!("../../../cluster-config/storage-classes.yaml");

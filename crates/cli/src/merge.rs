@@ -3,10 +3,10 @@
 use api::convert::LAST_APPLIED;
 use api::manifest;
 use api::patch::three_way;
+use console::error::CliError;
 use serde_json::{Value, json};
 
 use crate::any_object::AnyObject;
-use crate::error::CliError;
 
 /// Merges a manifest into the object as it is now, and records it as the last applied one.
 pub(crate) fn merge(given: &AnyObject, live: Option<&AnyObject>) -> Result<AnyObject, CliError> {

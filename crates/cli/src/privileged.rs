@@ -2,8 +2,7 @@
 
 use agent::privileged::VARIABLE;
 use clap::Args;
-
-use crate::error::CliError;
+use console::error::CliError;
 
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub struct PrivilegedFlag {

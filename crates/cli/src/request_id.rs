@@ -1,6 +1,6 @@
 //! `--request-id`: repeats a change whose outcome is unknown. The servers carry it out once.
 
-use crate::error::CliError;
+use console::error::CliError;
 
 /// Refuses an id for several changes: the servers would answer all of them as the first.
 pub(crate) fn check_single_change(request_id: Option<&String>, count: usize) -> Result<(), CliError> {

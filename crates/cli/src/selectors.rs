@@ -6,11 +6,11 @@ mod pods;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use console::error::CliError;
 use local_cluster::{Endpoint, ProcessName};
 use sim::chance::{Chance, Stream};
 
 pub use self::pods::SomePods;
-use crate::error::CliError;
 
 const EXPECTED: &str = "expected a server (s1), a node (n1), a pod (pod/NAME), leader, followers, servers, nodes, all, \
                         stopped, any server, any 2 nodes, node of pod/NAME, zone/NAME, pods, any pod, or \

@@ -4,14 +4,14 @@ use api::manifest::Object;
 use client::dynamic::ApiResource;
 use client::objects::ApplyOptions;
 use client::{Client, Resource};
+use console::error::CliError;
+use console::print;
 use serde_json::Value;
 
 use crate::any_object::AnyObject;
 use crate::commands::apply::send;
-use crate::error::CliError;
 use crate::kinds::Kind;
 use crate::manifests::{Body, Manifest, nothing_changed};
-use crate::output::print;
 
 /// A manifest of a kind that the cluster serves.
 #[derive(Debug)]

@@ -8,14 +8,14 @@ use api::v1::pods_client::PodsClient;
 use client::dynamic::{self, ApiResource, DynamicObject, Patch, WriteOptions};
 use client::objects::ApplyOptions;
 use client::{Client, Resource, change, request_id_or_new};
+use console::error::CliError;
+use console::print;
 use serde_json::{Value, json};
 
 use crate::any_object::{self, AnyObject};
 use crate::commands::apply::send;
-use crate::error::CliError;
 use crate::kinds::Kind;
 use crate::merge::is_changed;
-use crate::output::print;
 
 /// How often a change is repeated because somebody else has changed the object meanwhile.
 pub(crate) const CONFLICTS_MAX: usize = 15;

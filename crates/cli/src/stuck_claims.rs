@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::manifest::Object;
 use client::{Client, Resource, objects};
+use console::error::CliError;
+use console::print;
 use serde_json::Value;
 
 use crate::commands::why;
-use crate::error::CliError;
 use crate::kinds::Kind;
 use crate::manifests::{Body, Manifest};
-use crate::output::print;
 
 /// The reasons for which a claim waits until a person acts.
 const STUCK_CLAIM_REASONS: [&str; 5] =

@@ -10,15 +10,15 @@ use api::v1::stateful_sets_client::StatefulSetsClient;
 use clap::Args;
 use client::dynamic::ApiResource;
 use client::{Client, Resource, objects, read};
+use console::error::CliError;
+use console::print;
 use futures_util::future::BoxFuture;
 use resources::selector_text;
 use serde_json::json;
 
 use crate::any_object::{self, Pages};
-use crate::error::CliError;
 use crate::kinds::{ALL, Catalogue, Kind, built_in_rows, parse_kind, parse_list};
 use crate::output::columns::pairs;
-use crate::output::print;
 
 /// The kinds or objects that a command line names.
 #[derive(Clone, Debug, PartialEq, Eq)]

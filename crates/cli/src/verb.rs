@@ -2,6 +2,7 @@
 
 use clap::Subcommand;
 use client::{Client, ClusterAddress};
+use console::error::CliError;
 use futures_util::future::LocalBoxFuture;
 
 use crate::commands;
@@ -39,7 +40,6 @@ use crate::commands::token::Token;
 use crate::commands::up::Up;
 use crate::commands::wait::Wait;
 use crate::commands::why::Why;
-use crate::error::CliError;
 use crate::globals::Globals;
 use crate::local::hint_if_unreachable;
 use crate::past::view::View;

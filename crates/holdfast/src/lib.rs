@@ -13,11 +13,11 @@ use std::process::ExitCode;
 use agent::workload::run_workload;
 use clap::CommandFactory as _;
 use cli::daemon::LogFormat;
-use cli::error::CliError;
 use cli::globals::Globals;
 use cli::local::hint_if_unreachable;
 use cli::options::Options;
-use cli::output::print;
+use console::error::CliError;
+use console::print;
 use container_runtime::open_files::allow_many;
 
 use crate::args::{Cli, Verb};

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use cli::commands::changes::{self, Changes};
 use cli::commands::fault::{self, Fault};
-use cli::error::CliError;
 use cli::globals::Globals;
 use cli::local::hint_if_unreachable;
 use cli::past::{self, runs};
+use console::error::CliError;
 use futures_util::future::LocalBoxFuture;
 
 use crate::commands::compare::{self, Compare};

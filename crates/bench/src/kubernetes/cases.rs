@@ -1,7 +1,7 @@
 //! The order of the cases, and the turns of the clusters in each.
 
 use anyhow::{Result, ensure};
-use cli::output::print;
+use console::print;
 
 use super::results::{Results, Unit};
 use super::side::{Side, settle};

@@ -11,8 +11,8 @@ mod writes;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum, value_parser};
-use cli::error::CliError;
-use cli::output::print;
+use console::error::CliError;
+use console::print;
 
 use crate::machine::Machine;
 use crate::report::Report;

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use cli::output::print;
+use console::print;
 use hyper::{Method, StatusCode};
 use serde_json::json;
 use tokio::task::JoinSet;

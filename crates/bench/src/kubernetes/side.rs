@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use cli::error::CliError;
+use console::error::CliError;
 
 use super::namespace;
 use crate::Common;

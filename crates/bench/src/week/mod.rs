@@ -10,8 +10,8 @@ use std::{fs, io};
 
 use anyhow::Context as _;
 use clap::{Args, value_parser};
-use cli::error::CliError;
-use cli::output::print;
+use console::error::CliError;
+use console::print;
 
 use crate::Common;
 use crate::cluster::Cluster;

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use access::{Role, Token};
 use clap::{Args, ValueEnum};
+use console::duration;
+use console::error::CliError;
 use futures_util::future::LocalBoxFuture;
 use pod_network::node::NodeNetwork;
 use rustix::process::Signal;
 use tokio::signal::unix::SignalKind;
 
 use crate::daemon::{DnsFlag, LogFormat, listen, start_log, termination_signal};
-use crate::error::CliError;
-use crate::output::duration;
 use crate::privileged::PrivilegedFlag;
 use crate::registry_flags::RegistryFlags;
 

@@ -6,14 +6,14 @@ use api::v1::attach_request::Content;
 use api::v1::pods_client::PodsClient;
 use clap::Args;
 use client::Client;
+use console::error::CliError;
+use console::print;
+use console::terminal::{self, REQUESTS_MAX, RawMode};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use crate::error::CliError;
-use crate::output::print;
 use crate::targets::{self, ContainerTarget, PodTarget};
-use crate::terminal::{self, REQUESTS_MAX, RawMode};
 
 #[derive(Debug, Args)]
 pub struct Attach {

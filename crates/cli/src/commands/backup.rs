@@ -10,13 +10,12 @@ use api::v1;
 use api::v1::backups_client::BackupsClient;
 use clap::Subcommand;
 use client::{Client, ClusterAddress, change, read, request_id_or_new};
+use console::error::CliError;
+use console::print;
 use local_cluster::{Recovery, shell_word};
 use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 use tonic::Streaming;
-
-use crate::error::CliError;
-use crate::output::print;
 
 /// How long the server may take for the next piece of a backup.
 const PATIENCE: Duration = Duration::from_secs(30);

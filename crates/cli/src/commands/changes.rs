@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use clap::Args;
+use console::error::CliError;
+use console::print::{self, Table};
 
-use crate::error::CliError;
 use crate::output::Output;
-use crate::output::print::{self, Table};
 use crate::past::moment::Range;
 use crate::past::{self, summary};
 

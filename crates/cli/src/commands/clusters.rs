@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 
 use api::manifest;
 use clap::Args;
+use console::duration;
+use console::error::CliError;
+use console::print::{self, Table};
 use local_cluster::{ProcessName, RunningCluster, running_clusters};
 use serde::Serialize;
 
-use crate::error::CliError;
 use crate::output::Output;
-use crate::output::duration;
-use crate::output::print::{self, Table};
 
 #[derive(Debug, Args)]
 pub struct Clusters {

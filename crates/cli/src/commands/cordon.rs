@@ -4,9 +4,9 @@ use api::v1;
 use api::v1::nodes_client::NodesClient;
 use clap::Args;
 use client::{Client, change, request_id_or_new};
+use console::error::CliError;
+use console::print;
 
-use crate::error::CliError;
-use crate::output::print;
 use crate::request_id::check_single_change;
 
 /// The flags of both verbs.

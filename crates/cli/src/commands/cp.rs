@@ -10,13 +10,13 @@ use api::v1::copy_request::Content;
 use api::v1::pods_client::PodsClient;
 use clap::Args;
 use client::{Client, Resource, read};
+use console::error::CliError;
+use console::print;
 use container_runtime::archive::{self, Onto};
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use crate::error::CliError;
-use crate::output::print;
 use crate::targets::Targets;
 
 /// How many pieces of the stream are buffered before reading pauses.

@@ -5,17 +5,16 @@ use clap::{Args, Subcommand};
 use client::dynamic::{self, ApiResource, WriteOptions};
 use client::objects::ApplyOptions;
 use client::{Client, ClusterAddress};
+use console::error::CliError;
+use console::print;
 use serde_json::{Value, json};
 
 use super::apply::{DryRun, check_applicable, print_node_ports, refuse_all};
-use crate::any_object;
-use crate::error::CliError;
 use crate::kustomize::{Generator, generate};
-use crate::local_images;
 use crate::manifests::{Manifests, Sources, with_location};
 use crate::merge::merge;
-use crate::output::print;
 use crate::served::{Entry, Served};
+use crate::{any_object, local_images};
 
 #[derive(Debug, Args)]
 pub struct Create {

@@ -8,14 +8,14 @@ use api::manifest::{self, Object};
 use clap::Args;
 use client::Client;
 use client::objects::ApplyOptions;
+use console::error::CliError;
+use console::print;
 use serde_json::Value;
 use similar::{Algorithm, DiffTag, capture_diff_slices_deadline, group_diff_ops};
 
 use crate::any_object::AnyObject;
 use crate::commands::apply::apply_one;
-use crate::error::CliError;
 use crate::manifests::{Sources, with_location};
-use crate::output::print;
 use crate::served::Served;
 
 /// How many equal lines are printed around a difference.

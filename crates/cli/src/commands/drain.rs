@@ -7,15 +7,14 @@ use api::v1;
 use api::v1::pods_client::PodsClient;
 use clap::Args;
 use client::{Client, Resource, change, new_request_id, objects};
+use console::error::CliError;
+use console::{duration, print};
 use tokio::time::Instant;
 
 use crate::commands::{cordon, why};
 use crate::deletion::PendingDeletion;
-use crate::error::CliError;
 use crate::kinds::Kind;
 use crate::output::columns;
-use crate::output::duration;
-use crate::output::print;
 
 /// The pause before an eviction that a budget refused is tried again.
 const RETRY_PAUSE_MS: u64 = 500;

@@ -9,13 +9,13 @@ use std::path::PathBuf;
 use api::manifest;
 use clap::{ArgGroup, Args};
 use client::{Client, new_request_id};
+use console::error::{Cause, CliError, Failure};
+use console::print;
 use serde_json::{Map, Value};
 
 use crate::any_object;
-use crate::error::{Cause, CliError, Failure};
 use crate::kinds::Kind;
 use crate::manifests::{Sources, read_value};
-use crate::output::print;
 use crate::served::{Entry, Served};
 use crate::stored_object::StoredObject;
 use crate::targets::Targets;

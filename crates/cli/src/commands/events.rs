@@ -2,17 +2,16 @@
 
 use std::path::PathBuf;
 
-use api::manifest;
-use api::v1;
+use api::{manifest, v1};
 use clap::Args;
 use client::{ClusterAddress, Watch, whole_history};
+use console::error::CliError;
+use console::print;
 
-use crate::error::CliError;
 use crate::kinds::built_in_rows;
 use crate::object_events::ObjectEvents;
 use crate::output::Output;
 use crate::output::columns::events_table;
-use crate::output::print;
 use crate::past;
 use crate::past::moment::{Moment, Range};
 use crate::past::view::{At, View};

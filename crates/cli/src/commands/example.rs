@@ -2,8 +2,7 @@
 //! copy of the repository.
 
 use clap::{Args, ValueEnum};
-
-use crate::output::print;
+use console::print;
 
 /// The flags of `example`.
 #[derive(Debug, Args)]

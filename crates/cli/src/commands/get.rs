@@ -10,15 +10,15 @@ use std::str::FromStr;
 use api::manifest::{self, ListWriter};
 use clap::{Args, ValueEnum as _};
 use client::Client;
+use console::error::CliError;
+use console::print::{self, NONE, Table};
 
 use crate::any_object::{self, AnyObject, Pages};
-use crate::error::CliError;
 use crate::kinds::{Kind, list_of_kinds};
 use crate::output::Output;
 use crate::output::columns::{self, TableOptions};
 use crate::output::filter::{self, FieldSelector};
 use crate::output::jsonpath::{Path, outside_of_brackets};
-use crate::output::print::{self, NONE, Table};
 use crate::output::template::Template;
 use crate::past::view::{At, View};
 use crate::targets::Targets;

@@ -5,11 +5,10 @@ mod pull;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use console::error::CliError;
+use console::print::{self, Table};
 use container_runtime::ids::SubordinateIds;
 use images::{Owners, Store};
-
-use crate::error::CliError;
-use crate::output::print::{self, Table};
 
 /// How many digits of an id are shown.
 const ID_DIGITS: usize = 12;

@@ -8,15 +8,15 @@ use access::Role;
 use api::v1;
 use clap::Args;
 use client::{ANSWER_MS_MAX, Client, ClusterAddress, objects};
+use console::error::CliError;
+use console::print;
 use local_cluster::kubeconfig::{self, Credentials};
 use local_cluster::shell_word;
 use tonic::codegen::http::uri::Authority;
 
-use crate::error::CliError;
 use crate::kubeconfig::local::{IfRevoked, LocalCluster};
 use crate::kubeconfig::user_files::{self, UserFiles};
 use crate::kubeconfig::{authorities, authority_data, merged_name};
-use crate::output::print;
 
 /// The bits of a mode that let the group or others read.
 const READABLE_BY_OTHERS: u32 = 0o044;

@@ -3,9 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-
-use crate::error::CliError;
-use crate::output::print;
+use console::error::CliError;
+use console::print;
 
 #[derive(Debug, Args)]
 pub struct Kustomize {

@@ -2,11 +2,11 @@
 
 use clap::Args;
 use client::Client;
+use console::error::CliError;
+use console::print;
 use serde_json::{Value, json};
 
 use crate::assignments;
-use crate::error::CliError;
-use crate::output::print;
 use crate::request_id::check_single_change;
 use crate::stored_object::StoredObject;
 use crate::targets::{self, Selection};

@@ -4,13 +4,13 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::Args;
+use console::error::CliError;
+use console::print;
 use futures_util::future::LocalBoxFuture;
 use local_cluster::UpOptions;
 
 use crate::commands::up::node_flags::NodeFlags;
 use crate::commands::up::{Network, print_progress, wait_until_ready};
-use crate::error::CliError;
-use crate::output::print;
 
 #[derive(Debug, Args)]
 pub struct Launcher {

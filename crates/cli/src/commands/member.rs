@@ -4,19 +4,17 @@
 use std::path::Path;
 use std::time::Duration;
 
-use api::manifest;
-use api::v1;
 use api::v1::cluster_client::ClusterClient;
+use api::{manifest, v1};
 use clap::Subcommand;
 use client::{ANSWER_MS_MAX, Client, ClusterAddress, request_id_or_new};
+use console::error::CliError;
+use console::print::{self, Table};
+use console::{duration, terminal};
 use local_cluster::{Control, ProcessName, Request, Response};
 use tokio::time::Instant;
 
-use crate::error::CliError;
 use crate::output::Output;
-use crate::output::duration;
-use crate::output::print::{self, Table};
-use crate::terminal;
 
 /// The pause between two reads of a server that is not a voter yet.
 const READ_PAUSE: Duration = Duration::from_millis(50);

@@ -4,12 +4,12 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
+use console::error::CliError;
+use console::print;
 use container_runtime::{files, open_files};
 use pod_network::daemon::{Daemon, Started};
 
 use crate::daemon::{LogFormat, start_log};
-use crate::error::CliError;
-use crate::output::print;
 
 /// With `--dir DIR`, runs until it is killed. With `--remove PATH`, removes files that belong to the user's subordinate ids. The
 /// process must have one thread.

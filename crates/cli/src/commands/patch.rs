@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use api::patch::{PatchKind, patch as apply_patch};
 use clap::{Args, ValueEnum};
 use client::{Client, dynamic};
+use console::error::{CliError, Failure};
+use console::print;
 use serde_json::Value;
 
-use crate::error::{CliError, Failure};
 use crate::kinds::Kind;
 use crate::manifests::{read_text, read_value};
-use crate::output::print;
 use crate::stored_object::StoredObject;
 use crate::targets::Targets;
 

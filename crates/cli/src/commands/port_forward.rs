@@ -16,6 +16,8 @@ use api::v1::port_forward_request::Content;
 use api::v1::services_client::ServicesClient;
 use clap::Args;
 use client::{Client, read};
+use console::error::CliError;
+use console::print;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -27,10 +29,7 @@ use tonic::Streaming;
 
 use self::abandoned::{Abandoned, KEPT_MAX};
 use crate::commands::why;
-use crate::error::CliError;
-use crate::output::columns;
-use crate::output::namespace;
-use crate::output::print;
+use crate::output::{columns, namespace};
 use crate::targets::{self, PodTarget};
 
 /// How many connections may be open at once; further ones wait.

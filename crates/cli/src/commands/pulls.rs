@@ -6,13 +6,14 @@ use std::time::Duration;
 use api::manifest::Object;
 use api::v1;
 use client::{Client, Resource, objects};
+use console::error::CliError;
+use console::print;
 use domain::images::{CREATING, INVALID_NAME, NEVER_PULLED, PULL_BACK_OFF, PULL_FAILED, PULLED, PULLING};
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::why;
-use crate::error::CliError;
-use crate::output::{columns, print};
+use crate::output::columns;
 
 const READ_PAUSE: Duration = Duration::from_millis(200);
 /// How long the agent of a new pod may take to say whether it pulls.

@@ -7,13 +7,14 @@ use api::manifest::Object;
 use api::v1;
 use api::v1::stateful_sets_client::StatefulSetsClient;
 use client::{Client, Resource, objects, read};
+use console::error::CliError;
+use console::print;
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::pulls::Pulls;
 use super::why;
-use crate::error::CliError;
-use crate::output::{columns, print};
+use crate::output::columns;
 
 const READ_PAUSE: Duration = Duration::from_millis(100);
 /// A reason is printed when it has lasted so long, because most are over in no time.

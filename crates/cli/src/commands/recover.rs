@@ -5,13 +5,12 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::Args;
 use client::ClusterAddress;
+use console::error::CliError;
+use console::{duration, print, terminal};
 use local_cluster::{Recovery, shell_word};
 use server::{DataFound, StoppedServer};
 
-use crate::error::CliError;
 use crate::local::{cluster_flag, local_dir};
-use crate::output::{duration, print};
-use crate::terminal;
 
 /// The answer that a user has to type.
 const YES: &str = "yes";

@@ -2,20 +2,19 @@
 
 use std::time::Duration;
 
-use api::manifest;
-use api::v1;
 use api::v1::stateful_sets_client::StatefulSetsClient;
+use api::{manifest, v1};
 use clap::Subcommand;
 use client::{Client, change, read, request_id_or_new};
+use console::duration;
+use console::error::CliError;
+use console::print::{self, Table};
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use crate::deployments::Deployment;
-use crate::error::CliError;
 use crate::kinds::{Kind, for_kubectl};
 use crate::output::columns::change_cause;
-use crate::output::duration;
-use crate::output::print::{self, Table};
 use crate::targets::{Targets, name_of_set};
 
 /// The pause between two reads of a rollout that is followed.

@@ -7,12 +7,12 @@ use api::v1;
 use clap::Args;
 use client::objects::{self, DeleteOptions};
 use client::{Client, ClusterAddress, Resource};
+use console::error::CliError;
+use console::{duration, print};
 use serde_json::{Map, Value, json};
 
 use super::apply::DryRun;
 use super::{attach, create, logs, why};
-use crate::error::CliError;
-use crate::output::{duration, print};
 
 /// The pause between two reads of the pod.
 const READ_PAUSE: Duration = Duration::from_millis(50);

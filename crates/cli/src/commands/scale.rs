@@ -5,11 +5,11 @@ use api::v1::stateful_sets_client::StatefulSetsClient;
 use clap::Args;
 use client::dynamic::{ApiResource, Patch};
 use client::{Client, Resource, change, request_id_or_new};
+use console::error::CliError;
+use console::print;
 use serde_json::{Value, json};
 
-use crate::error::CliError;
 use crate::kinds::Kind;
-use crate::output::print;
 use crate::request_id::check_single_change;
 use crate::stored_object::StoredObject;
 use crate::targets::{self, Selection};

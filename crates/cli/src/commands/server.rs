@@ -7,14 +7,14 @@ use std::path::PathBuf;
 
 use access::{Role, Token};
 use clap::Args;
+use console::duration;
+use console::error::{CliError, Failure};
 use futures_util::future::LocalBoxFuture;
 
 use self::names::{FirstServers, Listen};
 use crate::daemon::{DnsFlag, LogFormat, start_log, termination_signal};
-use crate::error::{CliError, Failure};
 use crate::local_images::LocalImages;
 use crate::manifests::class_commands;
-use crate::output::duration;
 
 /// Users select these log lines by their target, so it does not follow the name of the crate.
 const LOG_TARGET: &str = "holdfast::commands::server";

@@ -2,12 +2,12 @@
 
 use clap::Subcommand;
 use client::{Client, Resource};
+use console::error::CliError;
+use console::print;
 use serde_json::{Map, Value, json};
 
 use crate::assignments;
-use crate::error::CliError;
 use crate::kinds::Kind;
-use crate::output::print;
 use crate::stored_object::StoredObject;
 use crate::targets::Targets;
 

@@ -4,16 +4,14 @@ use api::manifest::{self, Object};
 use api::v1;
 use clap::Args;
 use client::{ANSWER_MS_MAX, Client, ClusterAddress, Resource, objects};
+use console::error::{CliError, Failure};
+use console::{duration, print};
 use local_cluster::{Control, ProcessStatus};
 
 use crate::any_object::AnyObject;
 use crate::commands::{member, why};
-use crate::error::{CliError, Failure};
 use crate::kinds::Kind;
-use crate::output::Output;
-use crate::output::columns;
-use crate::output::duration;
-use crate::output::print;
+use crate::output::{Output, columns};
 
 /// How long to wait for the leader's answer before any server may answer.
 const LEADER_MS_MAX: u64 = 4_000;

@@ -1,19 +1,18 @@
 //! `token`: makes, lists and revokes tokens, and replaces the authority that signs them. A token is printed once, when it is
 //! made.
 
-use api::manifest;
-use api::v1;
 use api::v1::tokens_client::TokensClient;
+use api::{manifest, v1};
 use clap::{Args, Subcommand, ValueEnum};
 use client::{ANSWER_MS_MAX, Client, ClusterAddress, change, objects, read, request_id_or_new};
+use console::duration;
+use console::error::CliError;
+use console::print::{self, Table};
 use local_cluster::Layout;
 use tonic::Code;
 
-use crate::error::CliError;
 use crate::kubeconfig::local::{IfRevoked, refresh_or_warn};
 use crate::output::Output;
-use crate::output::duration;
-use crate::output::print::{self, Table};
 use crate::request_id::check_single_change;
 
 /// The name of a token for a new server, if the user gives none.

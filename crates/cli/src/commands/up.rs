@@ -16,6 +16,8 @@ use api::manifest::Object;
 use clap::{Args, ValueEnum};
 use client::objects::{self, ApplyOptions};
 use client::{Client, ClusterAddress, Resource};
+use console::error::CliError;
+use console::{print, terminal};
 use domain::driver::{DRIVER_CEPHFS, DRIVER_DIR, DRIVER_LOOP};
 use domain::feature::Feature;
 use futures_util::future::BoxFuture;
@@ -26,13 +28,10 @@ use crate::commands::apply::{Report, apply_all};
 use crate::commands::readiness::Waiting;
 use crate::commands::up::node_flags::NodeFlags;
 use crate::commands::up::replacement::replace_lost_servers;
-use crate::error::CliError;
 use crate::kubeconfig::local::{IfRevoked, LocalCluster, refresh_or_warn};
 use crate::local::local_dir;
 use crate::manifests::{Manifest, STORAGE_CLASSES, Sources, read_classes};
-use crate::output::print;
 use crate::privileged::PrivilegedFlag;
-use crate::terminal;
 
 /// The line of `storage-classes.yaml` that names the class for volumes of a CSI driver.
 const CSI_CLASS: &str = "name: csi-fs-sc";

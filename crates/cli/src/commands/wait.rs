@@ -6,6 +6,8 @@ use api::v1;
 use api::v1::history_client::HistoryClient;
 use clap::Args;
 use client::{Client, Resource, read};
+use console::error::CliError;
+use console::{duration, print};
 use futures_util::future::BoxFuture;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -13,11 +15,8 @@ use tokio::time::Instant;
 use crate::any_object;
 use crate::commands::why;
 use crate::deletion::PendingDeletion;
-use crate::error::CliError;
 use crate::kinds::Kind;
-use crate::output::duration;
 use crate::output::jsonpath::{Path, outside_of_brackets, split_braces};
-use crate::output::print;
 use crate::targets::{self, Selection};
 
 /// The pause between two reads of an object.

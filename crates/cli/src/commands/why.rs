@@ -6,14 +6,14 @@ use api::v1::history_client::HistoryClient;
 use clap::Args;
 use client::dynamic::ApiResource;
 use client::{Client, Resource, read};
+use console::duration;
+use console::error::CliError;
+use console::print::{self, Table, section};
 use futures_util::future::BoxFuture;
 use tonic::Code;
 
-use crate::error::CliError;
 use crate::kinds::Kind;
-use crate::output::duration;
 use crate::output::namespace;
-use crate::output::print::{self, Table, section};
 use crate::past::view::{At, View};
 use crate::targets::Targets;
 

@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use client::dynamic::{self, ApiResource, DynamicObject, ListOptions, Patch, Watch, WriteOptions};
 use client::{Client, ClusterAddress};
+use console::error::CliError;
+use console::print;
 use local_cluster::Control;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -17,8 +19,6 @@ use tokio::task::JoinSet;
 use self::spec::FaultSpec;
 use crate::commands::fault::injection::Injection;
 use crate::commands::fault::{Injector, draw_seed, end_request, send};
-use crate::error::CliError;
-use crate::output::print;
 
 const DEFINITION: &str = include_str!("definition.yaml");
 /// The name of the definition.

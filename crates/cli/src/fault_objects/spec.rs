@@ -2,11 +2,11 @@
 //! new fault needs nothing here, unless it has a new option.
 
 use clap::Parser;
+use console::error::CliError;
 use local_cluster::{Endpoint, ProcessName};
 use serde::Deserialize;
 
 use crate::commands::fault::injection::Injection;
-use crate::error::CliError;
 use crate::selectors::{Selector, Sort};
 
 /// `definition.yaml` describes the fields.

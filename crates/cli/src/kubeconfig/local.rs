@@ -7,15 +7,15 @@ use std::time::Duration;
 use api::v1;
 use api::v1::tokens_client::TokensClient;
 use client::{Client, ClusterAddress, change, read, request_id_or_new};
+use console::error::{CliError, Failure};
+use console::print;
 use local_cluster::kubeconfig::{self, CONTEXT, Credentials};
 use local_cluster::{ClusterFile, Control, Layout, Request};
 use tonic::Code;
 
 use super::user_files::UserFiles;
 use super::{authorities, authority_data, merged_name};
-use crate::error::{CliError, Failure};
 use crate::local::cluster_flag;
-use crate::output::print;
 
 /// The name of the token in `token list`.
 const TOKEN_NAME: &str = "local-kubeconfig";

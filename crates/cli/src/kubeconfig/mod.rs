@@ -8,9 +8,8 @@ use api::v1::tokens_client::TokensClient;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use client::{Client, read};
+use console::error::CliError;
 use local_cluster::kubeconfig::CONTEXT;
-
-use crate::error::CliError;
 
 /// How many digits of a random cluster id are in the name of its context.
 const ID_DIGITS_SHOWN: usize = 8;

@@ -9,10 +9,9 @@ use std::time::{Duration, Instant};
 
 use access::private_file;
 use anyhow::{Context as _, ensure};
+use console::error::CliError;
 use local_cluster::kubeconfig::Kubeconfig;
 use local_cluster::shell_word;
-
-use crate::error::CliError;
 
 /// How long another program may hold the lock of a file. kubectl holds it only while it writes.
 const LOCK_WAIT: Duration = Duration::from_secs(2);

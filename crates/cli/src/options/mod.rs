@@ -12,10 +12,10 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use clap::{Arg, ArgAction, Command};
+use console::error::CliError;
 use local_cluster::process::OPTION_VARIABLES;
 
 use crate::daemon::LogFormat;
-use crate::error::CliError;
 
 /// The flag that names the file.
 const CONFIG: &str = "config";

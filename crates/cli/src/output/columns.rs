@@ -6,12 +6,12 @@ use api::manifest::Object;
 use api::v1;
 use client::Resource;
 use client::dynamic::DynamicObject;
+use console::duration::{self, age};
+use console::print::{NONE, Table};
 
 use crate::any_object::AnyObject;
 use crate::kinds::Kind;
-use crate::output::duration::{self, age};
 use crate::output::namespace;
-use crate::output::print::{NONE, Table};
 
 /// How many endpoints of a service are listed, as in kubectl.
 const ENDPOINTS_SHOWN: usize = 3;

@@ -5,10 +5,10 @@ use std::str::FromStr;
 
 use api::manifest::{self, KINDS};
 use api::quantity::parse_bytes;
+use console::error::CliError;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::error::CliError;
 use crate::output::jsonpath::{Path, text_of};
 
 /// How many names a field can have. No object is nested as deeply.

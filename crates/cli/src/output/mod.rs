@@ -1,11 +1,9 @@
-//! Everything that the command line prints: where it goes, and which form it has.
+//! The forms in which the command line prints objects.
 
 pub mod columns;
-pub mod duration;
 pub(crate) mod filter;
 pub(crate) mod jsonpath;
 pub(crate) mod namespace;
-pub mod print;
 pub(crate) mod template;
 
 use clap::ValueEnum;

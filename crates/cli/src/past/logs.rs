@@ -2,19 +2,18 @@
 //! cluster may run meanwhile.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::{fs, io};
 
 use anyhow::Context as _;
+use console::print;
 use domain::State;
 use journal::KEPT_DIR;
 use local_cluster::{ClusterFile, Layout};
 use sim::recording::{Files, Judged, Recording, ServerFiles, judge};
 
 use super::runs;
-use crate::output::print;
 
 /// The files of a running server may be read between two of its writes. Reading them again tells that from damage.
 const READS_MAX: u32 = 3;

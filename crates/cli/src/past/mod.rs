@@ -15,8 +15,8 @@ pub(crate) mod view;
 use std::path::{Path, PathBuf};
 
 use client::ClusterAddress;
+use console::error::CliError;
 
-use crate::error::CliError;
 use trace::Trace;
 
 /// The directory whose past a command reads: that of `--run`, or else that of the cluster.

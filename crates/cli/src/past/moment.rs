@@ -2,9 +2,10 @@
 
 use std::str::FromStr;
 
+use console::duration;
+use console::error::CliError;
+
 use super::trace::Trace;
-use crate::error::CliError;
-use crate::output::duration;
 
 const DAY_MS: u64 = 86_400_000;
 

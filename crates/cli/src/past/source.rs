@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use console::error::CliError;
 use serde::{Deserialize, Serialize};
-
-use crate::error::CliError;
 
 /// A scenario before it is parsed.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

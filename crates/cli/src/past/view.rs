@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use clap::Args;
 use client::{Client, ClusterAddress};
+use console::duration;
+use console::error::CliError;
 use domain::{AppliedBatch, State};
 use hyper_util::rt::TokioIo;
 use tonic::codegen::http::Uri;
@@ -13,8 +15,6 @@ use tonic::transport::Endpoint;
 
 use super::moment::{Moment, Position};
 use super::trace::Trace;
-use crate::error::CliError;
-use crate::output::duration;
 
 /// The name of that server.
 const NAME: &str = "past";

@@ -10,10 +10,10 @@ use api::kinds::{ApiResource, EVENT, NODE, POD, SERVICE, STATEFUL_SET};
 use api::v1;
 use api::v1::tokens_client::TokensClient;
 use clap::{Args, CommandFactory as _};
-use cli::error::CliError;
 use cli::kinds::{built_in_rows, names_of};
-use cli::output::print;
 use client::{Client, ClusterAddress, Resource, objects, read};
+use console::error::CliError;
+use console::print;
 
 use crate::args::Cli;
 

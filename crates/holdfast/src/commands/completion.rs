@@ -3,7 +3,7 @@
 
 use clap::{Args, Command, CommandFactory as _};
 use clap_complete::Shell;
-use cli::output::print;
+use console::print;
 
 use crate::args::Cli;
 

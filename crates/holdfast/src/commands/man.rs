@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use cli::error::CliError;
+use console::error::CliError;
 
 use crate::help;
 

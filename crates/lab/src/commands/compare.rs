@@ -3,11 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use cli::error::CliError;
 use cli::manifests::read_text;
-use cli::output::print::{self, Table};
-use cli::output::{Output, duration};
+use cli::output::Output;
 use cli::past;
+use console::duration;
+use console::error::CliError;
+use console::print::{self, Table};
 
 use crate::report::others::{self, Rule};
 

@@ -6,11 +6,11 @@ use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use cli::error::{CliError, Failure};
-use cli::output::print;
 use cli::past::kept;
 use cli::past::logs::read_logs;
 use consistency::{Conclusion, History, Level, Model};
+use console::error::{CliError, Failure};
+use console::print;
 use domain::id::Revision;
 use serde_json::Value;
 

@@ -4,9 +4,9 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::Path;
 
-use cli::error::CliError;
-use cli::output::print::{self, Table};
 use cli::past::runs;
+use console::error::CliError;
+use console::print::{self, Table};
 use serde::Deserialize;
 
 use crate::report::{PAGE_FILE, RESULT_FILE};

@@ -4,11 +4,11 @@ use std::path::Path;
 
 use clap::Args;
 use cli::commands::fault::accounts::{check_exists, parse_account};
-use cli::error::CliError;
 use cli::output::Output;
-use cli::output::print::{self, NONE, Table};
 use cli::past::spans::short;
 use cli::past::{self, kept, trace};
+use console::error::CliError;
+use console::print::{self, NONE, Table};
 use fault_hooks::ApiRequest;
 
 use crate::report::requests::remark;

@@ -2,9 +2,9 @@
 
 mod subject;
 
-use cli::output::print::some_names;
 use cli::past::summary::Compared;
 use cli::past::trace::seconds;
+use console::print::some_names;
 
 use super::faults::{Acknowledged, Counts, FaultEffect};
 use super::story::capitalised;

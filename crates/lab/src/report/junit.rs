@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use cli::error::CliError;
+use console::error::CliError;
 
 use super::{Conclusion, Outcome, PAGE_FILE};
 use crate::scenario::evaluation::Finding;

@@ -21,12 +21,12 @@ mod writes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use cli::error::CliError;
-use cli::output::print;
 use cli::past::kept::{self, Run, SecretValue};
 use cli::past::spans::short;
 use cli::past::summary::{Compared, compare};
 use cli::past::trace::{ContainerLog, StepDone, Trace};
+use console::error::CliError;
+use console::print;
 use local_cluster::shell_word;
 use serde::Serialize;
 

@@ -1,9 +1,9 @@
 //! Works out from the recorded silences of nodes when other schedulers would have started a second copy of a pod. It compares
 //! times, and nothing else.
 
-use cli::output::duration;
 use cli::past::spans::{Copy, Silence};
 use cli::past::trace::{Trace, seconds};
+use console::duration;
 use serde::{Deserialize, Serialize};
 
 use super::relative;

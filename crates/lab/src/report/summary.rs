@@ -1,8 +1,8 @@
 //! The result of a whole run: in one word, in one sentence, and the notes that limit it.
 
-use cli::output::print::some_names;
 use cli::past::spans::short;
 use cli::past::trace::Trace;
+use console::print::some_names;
 use domain::ObjectKind;
 use serde::{Serialize, Serializer};
 

@@ -2,14 +2,13 @@
 //! connections to the servers are passed on to the proxies of the node.
 
 use std::ffi::OsString;
-use std::io;
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, ExitCode};
-use std::thread;
+use std::{io, thread};
 
-use cli::error::CliError;
-use cli::output::print;
+use console::error::CliError;
+use console::print;
 use pod_network::node::NodeNetwork;
 
 pub const VERB: &str = "load-beside";

@@ -14,10 +14,10 @@ use cli::commands::fault::injection::Injection;
 use cli::commands::launcher::Launcher;
 use cli::commands::server::Server;
 use cli::commands::up;
-use cli::error::CliError;
 use cli::globals::Globals;
 use cli::selectors;
 use cli::verb::{self, Verb};
+use console::error::CliError;
 
 use super::tools;
 use crate::experiment::{self, Experiment, FaultVerb, LabVerb};

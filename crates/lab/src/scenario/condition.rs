@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use cli::commands::rollout::Rollout;
 use cli::commands::wait::WaitFor;
-use cli::error::CliError;
-use cli::output::print;
 use cli::targets::{Selection, Targets, name_of_set};
 use cli::verb::Verb;
 use client::{Client, Resource};
+use console::error::CliError;
+use console::print;
 use domain::id::Key;
 use domain::{ObjectKind, State};
 use tokio::time::Instant;

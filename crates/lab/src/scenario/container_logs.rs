@@ -5,9 +5,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cli::output::print;
 use cli::past::spans::is_of_user;
 use cli::past::trace::ContainerLog;
+use console::print;
 use container_runtime::container_dir::log_path;
 use container_runtime::logs::{LogFollower, LogQuery};
 use tokio::sync::oneshot;

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use anyhow::Context as _;
-use cli::error::CliError;
-use cli::output::print;
+use console::error::CliError;
+use console::print;
 use rustix::fs::OFlags;
 use serde::{Deserialize, Serialize};
 

@@ -9,8 +9,8 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-use cli::error::CliError;
-use cli::output::print;
+use console::error::CliError;
+use console::print;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 pub const VERB: &str = "enter-network";

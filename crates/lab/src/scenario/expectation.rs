@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use cli::commands::fault::injection::Injection;
-use cli::output::duration;
 use cli::past::trace::seconds;
 use consistency::{Level, Model};
+use console::duration;
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use api::v1;
 use cli::commands::why::{ask, show_why};
-use cli::error::CliError;
 use cli::kinds::Kind;
-use cli::output::print;
 use cli::targets;
 use cli::verb::Verb;
 use client::{Client, Resource};
+use console::error::CliError;
+use console::print;
 
 use super::command::StepCommand;
 use super::names::{self, ObjectName};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use clap::CommandFactory as _;
-use cli::output::duration;
 use cli::past::source::Source;
+use console::duration;
 use serde::Deserialize;
 use serde_json::Value;
 use serde_saphyr::Spanned;

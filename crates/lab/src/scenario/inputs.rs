@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-use cli::error::CliError;
 use cli::manifests::Manifest;
 use cli::past::kept::{self, Inputs, NamedFiles};
 use cli::past::source::Source;
 use cli::verb::Verb;
+use console::error::CliError;
 
 use super::manifests::{Applied, EXAMPLE};
 use super::{Scenario, Step, kustomization};

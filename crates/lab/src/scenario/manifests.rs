@@ -1,9 +1,9 @@
 //! The objects that a scenario applies before its first step.
 
 use cli::commands::example;
-use cli::error::CliError;
 use cli::manifests::{Manifest, Manifests, Sources};
 use cli::past::source::Source;
+use console::error::CliError;
 use serde_json::{Value, json};
 
 use super::Scenario;

@@ -10,11 +10,11 @@ use cli::commands::member::Member;
 use cli::commands::rollout::Rollout;
 use cli::commands::set::Set;
 use cli::manifests::Manifest;
-use cli::output::print;
 use cli::selectors::Selector;
 use cli::targets::{PodTarget, Targets};
 use cli::verb::Verb;
 use client::Resource;
+use console::print;
 use local_cluster::{Endpoint, ProcessName};
 
 use crate::scenario::Scenario;

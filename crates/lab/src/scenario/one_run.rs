@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Context as _;
-use cli::error::CliError;
-use cli::output::{duration, print};
 use cli::past::kept::{self, Inputs};
 use cli::past::logs::{newest_state, read_logs};
 use cli::past::source::Source;
 use cli::past::trace::{Facts, Trace, requests_of};
 use client::{Client, ClusterAddress};
+use console::error::CliError;
+use console::{duration, print};
 use domain::State;
 use domain::id::Revision;
 use fault_hooks::Observation;

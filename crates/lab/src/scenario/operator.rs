@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use cli::commands::fault::accounts::parse_account;
-use cli::error::CliError;
-use cli::output::{duration, print};
 use cli::past::trace::requests_of;
+use console::error::CliError;
+use console::{duration, print};
 use fault_hooks::{ApiRequest, WritePattern};
 use local_cluster::record::recorded_faults;
 use local_cluster::{Endpoint, Fault, FaultKind, Layout};

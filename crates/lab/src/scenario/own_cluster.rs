@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use clap::Parser;
 use cli::commands::up::{self, Up};
-use cli::error::CliError;
-use cli::output::print;
 use client::{Client, ClusterAddress};
+use console::error::CliError;
+use console::print;
 use local_cluster::UpOptions;
 use serde_json::Value;
 use tokio::process::{Child, Command};

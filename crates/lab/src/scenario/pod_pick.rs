@@ -5,10 +5,10 @@ use std::fmt;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use cli::error::CliError;
-use cli::output::duration;
 use cli::past::spans::short;
 use client::Client;
+use console::duration;
+use console::error::CliError;
 use futures_util::future::join_all;
 use serde::Deserialize;
 use serde_json::Value;

@@ -5,8 +5,8 @@ use std::fmt;
 
 use api::manifest::Object;
 use clap::Parser;
-use cli::error::CliError;
 use client::{Client, Resource, objects};
+use console::error::CliError;
 
 /// The value of a picked pod before it is known.
 pub(super) const UNKNOWN_POD: &str = "picked-pod";

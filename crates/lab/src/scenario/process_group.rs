@@ -3,7 +3,7 @@
 use std::io;
 use std::process::Stdio;
 
-use cli::output::print;
+use console::print;
 use rustix::process::{Pid, Signal};
 use tokio::process::{Child, Command};
 

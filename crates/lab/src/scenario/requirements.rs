@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use cli::error::CliError;
 use cli::manifests::Manifest;
 use client::{Client, Resource, objects};
+use console::error::CliError;
 use domain::driver::DriverInfo;
 use domain::id::Key;
 use domain::security::PRIVILEGED_FEATURE;

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use cli::output::{duration, print};
 use cli::past::trace::Role;
 use client::Client;
+use console::{duration, print};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 

@@ -5,13 +5,12 @@ use std::path::PathBuf;
 
 use clap::Args;
 use cli::commands::fault::draw_seed;
-use cli::error::CliError;
 use cli::local::local_dir;
-use cli::output::print;
 use cli::past::source::Source;
 use cli::privileged::PrivilegedFlag;
-use cli::terminal;
 use client::ClusterAddress;
+use console::error::CliError;
+use console::{print, terminal};
 
 use super::kept_volumes::KeepVolumes;
 use super::manifests::Applied;

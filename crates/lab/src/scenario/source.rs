@@ -5,8 +5,8 @@ use std::path::Path;
 
 use api::manifest::settings;
 use clap::Args;
-use cli::error::CliError;
 use cli::past::source::Source;
+use console::error::CliError;
 
 use super::built_in;
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use cli::commands::fault::injection::Injection;
-use cli::output::print::some_names;
 use cli::past::spans::{is_of_user, short};
 use cli::past::trace::{Facts, LoadHistory, Process, Trace};
 use consistency::{Conclusion, Kind, NO_CONTENTION, Verdict};
+use console::print::some_names;
 use local_cluster::{Endpoint, Fault, FaultKind};
 
 use super::{Scenario, Step};

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use cli::error::CliError;
 use cli::past::objects::Renderer;
 use cli::past::spans::account_of;
 use cli::past::trace::{StepDone, Trace};
+use console::error::CliError;
 use domain::id::Revision;
 use domain::{Batch, ObjectKind};
 use local_cluster::FaultKind;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::Context as _;
-use cli::output::print;
+use console::print;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use super::process_group::ProcessGroup;

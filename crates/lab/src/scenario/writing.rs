@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cli::error::CliError;
+use console::error::CliError;
 use serde_json::{Map, Value};
 
 /// The order of the fields that scenarios have. Others follow by name.

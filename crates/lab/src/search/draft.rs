@@ -5,8 +5,8 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use api::manifest::settings::parse_as;
-use cli::error::CliError;
 use cli::past::source::Source;
+use console::error::CliError;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 

@@ -7,10 +7,10 @@ use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use cli::error::CliError;
-use cli::output::print;
 use cli::past::kept;
 use cli::past::source::Source;
+use console::error::CliError;
+use console::print;
 use serde_json::{Map, json};
 
 use super::runner::{Plan, Runner};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use clap::{Args, ValueEnum};
-use cli::error::CliError;
-use cli::output::{duration, print};
+use console::error::CliError;
+use console::{duration, print};
 
 use super::targets::Targets;
 

@@ -22,10 +22,10 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use clap::builder::ArgPredicate;
 use cli::commands::fault::draw_seed;
-use cli::error::{CliError, Failure};
-use cli::output::{duration, print};
 use cli::past::source::Source;
 use cli::privileged::PrivilegedFlag;
+use console::error::{CliError, Failure};
+use console::{duration, print};
 use serde_json::json;
 
 use self::draft::Draft;

@@ -8,10 +8,10 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use cli::error::CliError;
-use cli::output::{duration, print};
 use cli::past::kept;
 use cli::privileged::PrivilegedFlag;
+use console::error::CliError;
+use console::{duration, print};
 use futures_util::future::LocalBoxFuture;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Map, Value};
@@ -80,7 +80,7 @@ impl Runner {
             keeps_volumes: false,
             is_interrupted: false,
             allows_privileged: privileged.consent()?,
-            signal: Box::pin(cli::terminal::wait_for_signal()),
+            signal: Box::pin(console::terminal::wait_for_signal()),
             program: std::env::current_exe().context("finding this program")?,
             out: out.map(Path::to_owned),
             scratch: kept::create_dir(out, ".trials")

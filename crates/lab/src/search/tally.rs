@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cli::error::CliError;
-use cli::output::print::{self, Table};
+use console::error::CliError;
+use console::print::{self, Table};
 
 use super::kinds::Kind;
 use super::trial::Trial;

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use api::selector::Selector;
-use cli::error::CliError;
-use cli::output::print;
 use cli::past::trace::{Facts, Trace};
 use consistency::Function;
+use console::error::CliError;
+use console::print;
 use domain::driver::DRIVER_LOOP;
 use domain::object::Pod;
 use local_cluster::PodLinks;

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 
 use anyhow::Context as _;
-use cli::error::CliError;
-use cli::output::print;
 use cli::past::kept;
 use cli::past::spans::short;
 use cli::past::trace::{Change, Facts};
+use console::error::CliError;
+use console::print;
 use local_cluster::{Endpoint, Fault, FaultKind};
 
 use super::runner::Plan;

@@ -1,16 +1,16 @@
 //! Runs many seeds on many threads, each run on one. Prints progress, and nothing else.
 
-use cli::output::duration;
-use cli::output::print;
-
-use super::Source;
-use sim::Judged;
-use sim::checker::Violation;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::IsTerminal as _;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+
+use console::{duration, print};
+use sim::Judged;
+use sim::checker::Violation;
+
+use super::Source;
 
 /// One of this many runs is repeated, to check that it is deterministic.
 const TWICE_EVERY: u64 = 16;

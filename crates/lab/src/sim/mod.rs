@@ -12,23 +12,23 @@ mod saving;
 mod script;
 mod stage;
 
-use cli::error::CliError;
-use cli::output::duration;
-use cli::output::print;
-use cli::past::source;
-
-use crate::scenario::checks::Checks;
-use crate::scenario::run::Out;
-use crate::scenario::{self, Parameters, writing};
-use clap::Args;
-use local_cluster::shell_word;
-use played::{NOT_AS_EXPECTED, Played, STEP_FAILED};
-use script::Script;
-use sim::scenario::Scenario;
 use std::cell::Cell;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+use clap::Args;
+use cli::past::source;
+use console::error::CliError;
+use console::{duration, print};
+use local_cluster::shell_word;
+use sim::scenario::Scenario;
+
+use crate::scenario::checks::Checks;
+use crate::scenario::run::Out;
+use crate::scenario::{self, Parameters, writing};
+use played::{NOT_AS_EXPECTED, Played, STEP_FAILED};
+use script::Script;
 
 /// The default number of seeds.
 const SEEDS_DEFAULT: u64 = 200;

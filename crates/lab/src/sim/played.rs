@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cli::output::duration;
 use cli::past::kept::Run;
+use console::duration;
 use domain::Command;
 use sim::Judged;
 use sim::checker::{self, Violation};

@@ -248,7 +248,7 @@ impl Player {
     }
 
     fn inject(&mut self, injection: &Injection, place: Place, round: u32) -> Result<Vec<String>, Failed> {
-        let refused = |error: cli::error::CliError| Failed::Step(error.message);
+        let refused = |error: console::error::CliError| Failed::Step(error.message);
         let seed = Step::seed(place.index, round, self.stage.scenario.setup.seed);
         let mut sight = self.look(&injection.selectors(NAMESPACE).map_err(refused)?, seed)?;
         self.stage.faults.by = format!("{}, line {}", self.name, place.line);

@@ -1,7 +1,7 @@
 //! `holdfast sim --mutants`: runs each deliberate bug until a checker finds it, on all processors. A build without
 //! deliberate bugs prints the command for one with them.
 
-use cli::error::CliError;
+use console::error::CliError;
 
 /// The number of seeds within which a checker must find a bug.
 #[cfg(feature = "mutants")]
@@ -44,11 +44,10 @@ fn wanted(names: &[String]) -> Result<Vec<mutants::Mutant>, CliError> {
 /// A bug is active only in the thread that runs it.
 #[cfg(feature = "mutants")]
 fn run_all(wanted: &[mutants::Mutant], seeds_max: u64, jobs: usize) -> Vec<sim::proof::Proof> {
-    use std::sync::Mutex;
-    use std::sync::PoisonError;
     use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::{Mutex, PoisonError};
 
-    use cli::output::print;
+    use console::print;
 
     let next = AtomicUsize::new(0);
     let proofs = Mutex::new(Vec::new());
@@ -71,8 +70,8 @@ fn run_all(wanted: &[mutants::Mutant], seeds_max: u64, jobs: usize) -> Vec<sim::
 
 #[cfg(feature = "mutants")]
 fn print_table(proofs: &[sim::proof::Proof]) {
-    use cli::output::duration;
-    use cli::output::print::{self, Table};
+    use console::duration;
+    use console::print::{self, Table};
 
     let mut table = Table::new(["BUG", "CAUGHT BY", "SEEDS", "SIMULATED", "WHAT IS WRONG"]);
     for proof in proofs {

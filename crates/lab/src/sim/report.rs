@@ -1,7 +1,7 @@
 //! The results of many runs.
 
-use cli::output::duration;
-use cli::output::print::{self, Table};
+use console::duration;
+use console::print::{self, Table};
 
 use super::Source;
 use super::hunt::Hunt;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use cli::error::CliError;
 use cli::past::source::Source;
+use console::error::CliError;
 use domain::spec::{PodManagement, SetSpec};
 use domain::{Command, Request};
 use serde_json::{Map, Value, json};

@@ -13,14 +13,14 @@ use cli::commands::fault::Fault;
 use cli::commands::fault::injection::Injection;
 use cli::commands::member::Member;
 use cli::commands::rollout::Rollout;
-use cli::error::CliError;
 use cli::manifests::Manifest;
-use cli::output::print;
 use cli::past::source::Source;
 use cli::selectors::Selector;
 use cli::targets::{Selection, Targets};
 use cli::verb::Verb;
 use client::Resource;
+use console::error::CliError;
+use console::print;
 use local_cluster::{AGENTS_MAX, FaultKind, ProcessName, SERVERS_MAX};
 use sim::scenario::Operation;
 
@@ -414,7 +414,7 @@ pub(super) mod tests {
         ] {
             let error = Script::load(Source { text: text.to_owned(), ..Source::default() }).unwrap_err();
             assert!(error.message.ends_with(expected), "{error}");
-            assert_eq!(error.failure, cli::error::Failure::Usage);
+            assert_eq!(error.failure, console::error::Failure::Usage);
         }
     }
 }

@@ -3,15 +3,15 @@
 use api::v1;
 use client::dynamic::{self, ApiResource, DynamicObject, ListOptions};
 use client::{Client, Resource};
+use console::error::CliError;
+use console::print::section;
 use serde_json::Value;
 
 use super::{field, show_conditions, show_fields};
 use crate::any_object::{AnyObject, Pages};
-use crate::error::CliError;
 use crate::kinds::Kind;
 use crate::output::columns;
 use crate::output::jsonpath::text_of;
-use crate::output::print::section;
 
 /// Prints everything about an object but its metadata and its events.
 pub(super) async fn show(client: &Client, object: &DynamicObject) -> Result<(), CliError> {

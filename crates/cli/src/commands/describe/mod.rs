@@ -8,14 +8,14 @@ use api::manifest::Object;
 use api::v1;
 use clap::Args;
 use client::{Client, ClusterAddress, Resource, objects, past_events, whole_history};
+use console::duration;
+use console::error::CliError;
+use console::print::{self, NONE, section};
 
 use crate::any_object::{self, AnyObject, Pages};
-use crate::error::CliError;
 use crate::kinds::Kind;
 use crate::object_events::ObjectEvents;
 use crate::output::columns;
-use crate::output::duration;
-use crate::output::print::{self, NONE, section};
 use crate::past::view::{At, View};
 use crate::targets::Targets;
 

@@ -2,6 +2,8 @@
 
 use api::v1;
 use client::ClusterAddress;
+use console::duration;
+use console::print::{self, section};
 use local_cluster::{ClusterFile, Control, Layout, Request, Response};
 use pod_network::directory::Forward;
 
@@ -9,8 +11,6 @@ use super::{field, show_conditions};
 use crate::commands::why::exit_line;
 use crate::local::local_dir;
 use crate::output::columns;
-use crate::output::duration;
-use crate::output::print::{self, section};
 
 /// The addresses at which this machine reaches the ports of a pod. Only the launcher of a local cluster knows them.
 pub(super) async fn ways_from_machine(cluster: &ClusterAddress, pod: &v1::Pod) -> Vec<String> {

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use client::ClusterAddress;
+use console::error::CliError;
+use console::print;
 use futures_util::future::BoxFuture;
 use local_cluster::{ClusterFile, Layout, Stopped};
 
 use crate::commands::kubeconfig::unmerge;
 use crate::commands::up::data_dir;
-use crate::error::CliError;
-use crate::output::print;
 use crate::past::logs::newest_state;
 
 #[derive(Debug, Args)]

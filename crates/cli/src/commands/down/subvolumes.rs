@@ -3,14 +3,13 @@
 use std::path::Path;
 
 use agent::volume::{CephDriver, CephError, VolumeError, VolumeHandle};
+use console::error::CliError;
+use console::print;
 use container_runtime::errors::with_causes;
 use domain::driver::DRIVER_CEPHFS;
 use domain::object::VolumePhase;
 use domain::spec::Reclaim;
 use local_cluster::{ClusterFile, Layout};
-
-use crate::error::CliError;
-use crate::output::print;
 
 /// Ceph waits a minute for a client that was killed, before it deletes that client's files. That takes several tries.
 const TRIES_MAX: u32 = 6;

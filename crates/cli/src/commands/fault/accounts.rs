@@ -5,6 +5,8 @@ use std::path::Path;
 
 use client::Client;
 use client::dynamic::{ApiResource, ListOptions, Watch};
+use console::error::CliError;
+use console::print;
 use domain::id::Key;
 use domain::record::{Store, StoreExt as _};
 use domain::{State, StoredKind};
@@ -12,8 +14,6 @@ use fault_hooks::AccountFault;
 use local_cluster::FaultKind;
 
 use super::injection::Injection;
-use crate::error::CliError;
-use crate::output::print;
 use crate::past;
 use crate::past::moment::Moment;
 use crate::past::objects::Renderer;

@@ -4,13 +4,14 @@ use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
+use console::duration;
+use console::error::CliError;
 use fault_hooks::{DiskFault, WritePattern};
 use local_cluster::{Damage, Endpoint, FaultKind, Request, VolumeFault};
 
 use super::accounts::parse_account;
 use super::names::Names;
-use crate::error::CliError;
-use crate::output::{duration, parse_size};
+use crate::output::parse_size;
 use crate::selectors::Selector;
 
 /// A clock is wrong by a year at most.

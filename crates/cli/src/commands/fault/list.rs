@@ -3,12 +3,13 @@
 use std::path::Path;
 
 use clap::Args;
+use console::duration;
+use console::error::CliError;
+use console::print::{self, NONE, Table};
 use local_cluster::{Control, Fault};
 use serde::Serialize;
 
-use crate::error::CliError;
-use crate::output::print::{self, NONE, Table};
-use crate::output::{Output, duration};
+use crate::output::Output;
 
 #[derive(Debug, Args)]
 pub struct List {

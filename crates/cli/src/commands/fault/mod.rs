@@ -14,14 +14,14 @@ use api::v1;
 use api::v1::pods_client::PodsClient;
 use clap::Subcommand;
 use client::{Client, ClusterAddress, Error, read};
+use console::error::CliError;
+use console::print;
 use futures_util::future::BoxFuture;
 use local_cluster::{Control, Endpoint, FaultKind, ProcessName, Request, Response};
 use tokio::time::Instant;
 
 use self::injection::Injection;
-use crate::error::CliError;
 use crate::local::local_dir;
-use crate::output::print;
 
 /// How long the servers may take to say whether a pod exists.
 const POD_CHECK_TIMEOUT: Duration = Duration::from_secs(2);

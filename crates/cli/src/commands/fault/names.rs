@@ -1,9 +1,9 @@
 //! Turns the names and selectors of a `fault` command into the targets of its faults.
 
+use console::error::CliError;
 use local_cluster::{Direction, Endpoint, FaultKind, ProcessName};
 
 use super::injection::{Links, OneWay, Resolve};
-use crate::error::CliError;
 use crate::selectors::{Selector, SomePods};
 
 /// Resolves the words of one command.

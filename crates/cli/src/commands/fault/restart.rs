@@ -5,11 +5,10 @@ use std::time::Duration;
 use api::v1;
 use api::v1::nodes_client::NodesClient;
 use client::{Client, Error, change, new_request_id, read};
+use console::error::CliError;
+use console::print;
 use local_cluster::{Control, ProcessName, Request, Response};
 use tokio::time::Instant;
-
-use crate::error::CliError;
-use crate::output::print;
 
 /// How long a restarted process is watched. One that cannot use the data on its disk ends soon after its start.
 const SETTLE_MS: u64 = 300;

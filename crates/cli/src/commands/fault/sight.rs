@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use api::manifest::Object;
 use client::{Client, Resource, objects};
+use console::error::CliError;
 use domain::affinity::ZONE;
 use futures_util::future::BoxFuture;
 use local_cluster::{Endpoint, ProcessName, ProcessState, Status};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::error::CliError;
 use crate::selectors::{Selector, Sight, SomePods};
 
 /// How long an election is waited for.

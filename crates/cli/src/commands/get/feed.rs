@@ -3,10 +3,9 @@
 use api::v1;
 use client::dynamic::{self, ApiResource, ChangeType, DynamicObject, ListOptions};
 use client::{Client, Watch};
+use console::error::CliError;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-
-use crate::error::CliError;
 
 /// How many updates may wait to be printed. The streams are not read meanwhile.
 const UPDATES_MAX: usize = 16;

@@ -9,6 +9,8 @@ use api::v1;
 use api::watched::SELECTOR_BYTES_MAX;
 use client::dynamic::ApiResource;
 use client::{Client, Resource, objects};
+use console::error::CliError;
+use console::print;
 use domain::ObjectKind;
 use domain::spec::Labels;
 
@@ -16,9 +18,7 @@ use super::Printer;
 use super::derived::{self, Seen};
 use super::feed::{Feed, Update};
 use crate::any_object::{AnyObject, list_options};
-use crate::error::CliError;
 use crate::kinds::Kind;
-use crate::output::print;
 use crate::targets::Targets;
 
 /// The time for the question which events the servers know.

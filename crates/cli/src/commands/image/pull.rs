@@ -5,13 +5,13 @@ use std::io::IsTerminal as _;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use console::error::CliError;
+use console::print;
 use domain::images::BUILT_IN_PREFIX;
 use image_pull::{Logins, Progress, Puller, Reference};
 use images::Store;
 
-use crate::error::CliError;
 use crate::manifests::{Manifest, Sources};
-use crate::output::print;
 use crate::registry_flags::RegistryFlags;
 
 /// The pause between two lines about a download, in a terminal and elsewhere.

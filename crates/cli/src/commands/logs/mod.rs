@@ -6,12 +6,11 @@ mod stream;
 use api::v1;
 use clap::Args;
 use client::Client;
+use console::error::CliError;
+use console::{duration, print};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use crate::error::CliError;
-use crate::output::duration;
-use crate::output::print;
 use crate::targets::{self, PodTarget};
 use stream::{LogPiece, LogStream};
 

@@ -6,10 +6,9 @@ use std::time::Duration;
 use api::v1;
 use api::v1::pods_client::PodsClient;
 use client::{Client, read};
+use console::error::CliError;
 use tokio::time::Instant;
 use tonic::{Code, Status, Streaming};
-
-use crate::error::CliError;
 
 /// How long a broken connection is tried again.
 const RESUME_MAX: Duration = Duration::from_secs(10);

@@ -7,16 +7,15 @@ use std::time::Duration;
 use api::manifest::Object;
 use api::v1;
 use client::{Client, ClusterAddress, Resource, Watch, objects};
+use console::error::CliError;
+use console::print;
 use local_cluster::{Notice, Running};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 use tonic::Code;
 
-use crate::error::CliError;
-use crate::output::columns;
-use crate::output::namespace;
-use crate::output::print;
+use crate::output::{columns, namespace};
 
 /// How long changes are collected before they are printed: those with one cause come close together.
 const COLLECT: Duration = Duration::from_millis(200);

@@ -7,12 +7,12 @@ use std::path::Path;
 use api::manifest::Object;
 use api::v1;
 use client::{Client, Resource, objects};
+use console::error::CliError;
+use console::print;
 use local_cluster::shell_word;
 
-use crate::error::CliError;
 use crate::local::cluster_flag;
 use crate::output::namespace;
-use crate::output::print;
 use crate::targets::{self, PodTarget};
 
 /// The first local port for a port that a browser can open.

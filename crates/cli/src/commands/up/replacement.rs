@@ -4,11 +4,11 @@
 use std::path::Path;
 
 use client::ClusterAddress;
+use console::print;
 use local_cluster::Status;
 
 use crate::commands::member;
 use crate::local::cluster_flag;
-use crate::output::print;
 
 /// How long a new server may take to become a voter.
 const VOTER_MS_MAX: u64 = 60_000;

@@ -2,9 +2,9 @@
 
 use api::v1;
 use api::v1::pods_client::PodsClient;
-use cli::error::CliError;
 use client::objects::{self, DeleteOptions};
 use client::{Client, Resource, change, new_request_id};
+use console::error::CliError;
 use serde::Deserialize;
 
 /// The request of a button.

@@ -12,12 +12,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use cli::error::CliError;
 use cli::local::local_dir;
-use cli::output::print;
 use cli::past;
-use cli::terminal;
 use client::{Client, ClusterAddress, objects};
+use console::error::CliError;
+use console::{print, terminal};
 use tokio::net::TcpListener;
 
 use self::film::Film;

@@ -9,10 +9,10 @@ use api::manifest::Object;
 use api::v1;
 use api::v1::history_client::HistoryClient;
 use cli::commands::fault::sight;
-use cli::error::CliError;
-use cli::output::duration;
 use cli::past::spans::Overlap;
 use client::{Client, Resource, objects, past_events, read, whole_history};
+use console::duration;
+use console::error::CliError;
 use domain::ObjectKind;
 use local_cluster::{Control, ProcessName};
 

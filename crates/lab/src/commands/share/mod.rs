@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::Args;
-use cli::error::CliError;
-use cli::output::{duration, print};
 use cli::past::{kept, runs};
+use console::error::CliError;
+use console::{duration, print};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
-use cli::error::CliError;
 use cli::manifests::Manifests;
 use cli::past::kept::{NamedFiles, Run, SecretValue};
 use cli::past::source::Source;
+use console::error::CliError;
 use local_cluster::shell_word;
 
 use super::renewal::Renewal;

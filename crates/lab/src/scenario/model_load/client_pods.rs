@@ -4,12 +4,12 @@ use std::path::Path;
 
 use cli::commands::apply::{Report, apply_all};
 use cli::commands::pulls::until_all_pulled;
-use cli::error::CliError;
 use cli::local_images;
 use cli::manifests::Manifests;
 use client::dynamic::{self, ApiResource, DeleteOptions};
 use client::objects::ApplyOptions;
 use client::{Client, ClusterAddress};
+use console::error::CliError;
 use serde_json::json;
 
 use crate::scenario::pods::Pods;

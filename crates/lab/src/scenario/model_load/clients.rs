@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use cli::error::CliError;
-use cli::output::print;
 use cli::past::spans::short;
 use cli::past::trace::{Change, LoadHistory, Role};
 use client::Client;
 use consistency::Model;
+use console::error::CliError;
+use console::print;
 use db_clients::Settings;
 use serde_json::Value;
 use tokio::sync::watch;

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use cli::output::duration;
 use cli::past::trace::{Change, LoadHistory};
 use consistency::{Entry, Function, Kind, Model};
+use console::duration;
 use serde::Serialize;
 use serde_json::{Value, json};
 use sim::chance::{Chance, Stream};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use cli::output::duration;
+use console::duration;
 
 use super::adapter::Adapter;
 use super::clients::lock;

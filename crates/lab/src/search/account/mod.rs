@@ -14,9 +14,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 
 use cli::commands::fault::accounts::{check_exists, parse_account};
-use cli::error::CliError;
-use cli::output::print;
 use cli::past::trace::{Facts, Trace};
+use console::error::CliError;
+use console::print;
 use serde_json::{Value, json};
 
 use self::alarm::{Attempt, Proof, Symptoms};

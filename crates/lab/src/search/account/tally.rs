@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cli::output::print::Table;
+use console::print::Table;
 
 use crate::search::kinds::Kind;
 

@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 pub use api::time::format_duration_ms as format_ms;
 
-use crate::output::print;
+use crate::print;
 
 /// A time may be this far in the future and still count as now.
 const AHEAD_MS_MAX: u64 = 5_000;
@@ -18,23 +18,23 @@ pub fn now_ms() -> u64 {
 static SHOWN_MS: OnceLock<u64> = OnceLock::new();
 
 /// The time up to which ages count: the present, or the moment of the past that this process shows.
-pub(crate) fn shown_ms() -> u64 {
+pub fn shown_ms() -> u64 {
     SHOWN_MS.get().copied().unwrap_or_else(now_ms)
 }
 
 /// From now on, ages count up to this stamp of the cluster.
-pub(crate) fn show_past(at_ms: u64) {
+pub fn show_past(at_ms: u64) {
     SHOWN_MS.get_or_init(|| at_ms);
 }
 
 /// A time in milliseconds since 1970.
-pub(crate) fn unix_ms(time: SystemTime) -> u64 {
+pub fn unix_ms(time: SystemTime) -> u64 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// The time since a timestamp of an object.
-pub(crate) fn age(timestamp: &str) -> String {
+pub fn age(timestamp: &str) -> String {
     match api::time::parse_ms(timestamp) {
         Ok(at_ms) => age_at(at_ms, shown_ms()),
         Err(_) => "<unknown>".to_owned(),
@@ -42,7 +42,7 @@ pub(crate) fn age(timestamp: &str) -> String {
 }
 
 /// The age of a stamp of the cluster. One in the future is `<invalid>`, as in kubectl, and a warning says why.
-pub(crate) fn age_at(at_ms: u64, now_ms: u64) -> String {
+pub fn age_at(at_ms: u64, now_ms: u64) -> String {
     static WARNING: Once = Once::new();
     if at_ms <= now_ms + AHEAD_MS_MAX {
         return format_ms(now_ms.saturating_sub(at_ms));
@@ -63,7 +63,7 @@ pub fn parse_ms(text: &str) -> Result<u64, String> {
 }
 
 /// The same for a time that is usually short. A plain number still means seconds, and a warning says so.
-pub(crate) fn parse_short_ms(text: &str) -> Result<u64, String> {
+pub fn parse_short_ms(text: &str) -> Result<u64, String> {
     static WARNING: Once = Once::new();
     if text.parse::<u64>().is_ok_and(|seconds| 0 < seconds) {
         WARNING.call_once(|| print::note(format!("warning: {text} means seconds; for milliseconds, write {text}ms")));
@@ -72,7 +72,7 @@ pub(crate) fn parse_short_ms(text: &str) -> Result<u64, String> {
 }
 
 /// Reads a long time: 60s, 12h, 90d, or plain seconds.
-pub(crate) fn parse_long_ms(text: &str) -> Result<u64, String> {
+pub fn parse_long_ms(text: &str) -> Result<u64, String> {
     parse(text, &LONG_UNITS, "30m, 12h or 90d")
 }
 

@@ -94,7 +94,7 @@ impl CliError {
     }
 
     /// There is no such object.
-    pub(crate) fn not_found(message: impl Into<String>) -> Self {
+    pub fn not_found(message: impl Into<String>) -> Self {
         Self { cause: Cause::NotFound, ..Self::refused(message) }
     }
 
@@ -104,17 +104,17 @@ impl CliError {
     }
 
     /// Whether the servers have refused the content of a request.
-    pub(crate) fn is_refusal(&self) -> bool {
+    pub fn is_refusal(&self) -> bool {
         self.failure == Failure::Refused && self.cause == Cause::Other
     }
 
     /// Whether another client has changed the object meanwhile.
-    pub(crate) fn is_conflict(&self) -> bool {
+    pub fn is_conflict(&self) -> bool {
         self.cause == Cause::Conflict
     }
 
     /// Whether the request may succeed later.
-    pub(crate) fn is_exhausted(&self) -> bool {
+    pub fn is_exhausted(&self) -> bool {
         self.cause == Cause::Exhausted
     }
 

@@ -8,24 +8,24 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
 /// How many pieces of input are buffered before reading pauses.
-pub(crate) const REQUESTS_MAX: usize = 16;
+pub const REQUESTS_MAX: usize = 16;
 const READ_BYTES_MAX: usize = 32 * 1024;
 /// The exit code of a process that a signal ended is this plus the number of the signal, as in shells.
 const SIGNAL_BASE: i32 = 128;
 
 /// Whether standard input is a terminal.
-pub(crate) fn is_present() -> bool {
+pub fn is_present() -> bool {
     std::io::stdin().is_terminal()
 }
 
 /// The size of the terminal, if standard input is one.
-pub(crate) fn size() -> Option<v1::ExecTerminalSize> {
+pub fn size() -> Option<v1::ExecTerminalSize> {
     let size = rustix::termios::tcgetwinsize(std::io::stdin()).ok()?;
     Some(v1::ExecTerminalSize { columns: size.ws_col.into(), rows: size.ws_row.into() })
 }
 
 /// Sends standard input, from a thread of its own because a blocking read cannot be cancelled.
-pub(crate) fn forward_input<Q: Send + 'static>(requests: mpsc::Sender<Q>, request: fn(Vec<u8>) -> Q) {
+pub fn forward_input<Q: Send + 'static>(requests: mpsc::Sender<Q>, request: fn(Vec<u8>) -> Q) {
     std::thread::spawn(move || {
         let mut buffer = vec![0; READ_BYTES_MAX];
         let mut stdin = std::io::stdin().lock();
@@ -38,7 +38,7 @@ pub(crate) fn forward_input<Q: Send + 'static>(requests: mpsc::Sender<Q>, reques
 }
 
 /// Sends the new size of the terminal whenever it changes, as long as another sender of requests exists.
-pub(crate) fn forward_size<Q: Send + 'static>(requests: &mpsc::Sender<Q>, request: fn(v1::ExecTerminalSize) -> Q) {
+pub fn forward_size<Q: Send + 'static>(requests: &mpsc::Sender<Q>, request: fn(v1::ExecTerminalSize) -> Q) {
     let requests = requests.downgrade();
     tokio::spawn(async move {
         let Ok(mut changes) = signal(SignalKind::window_change()) else { return };
@@ -76,13 +76,13 @@ pub fn wait_for_signal() -> impl Future<Output = u8> {
 
 /// The terminal in raw mode, in which it passes on every key. Dropping this restores the former mode.
 #[derive(Debug)]
-pub(crate) struct RawMode {
+pub struct RawMode {
     before: Termios,
 }
 
 impl RawMode {
     /// `None` if standard input is not a terminal.
-    pub(crate) fn begin() -> Option<Self> {
+    pub fn begin() -> Option<Self> {
         let before = rustix::termios::tcgetattr(std::io::stdin()).ok()?;
         let mut raw = before.clone();
         raw.make_raw();

@@ -1,4 +1,4 @@
-//! Writes to the terminal: data to stdout, everything else to stderr. Nothing else in this crate writes there.
+//! Writes to the terminal: data to stdout, everything else to stderr. No other module writes there.
 //!
 //! Names, messages and annotations come from users, pods and images. They must not control the terminal, nor look like a
 //! line of this program. So every function that takes text writes each line with its control characters [visible]. Only
@@ -170,7 +170,7 @@ pub fn section(heading: &str, lines: impl Iterator<Item = String>) {
 
 /// Waits until standard output is a pipe that nothing reads any more. Writing shows that, too, but there may be nothing to
 /// write for a long time.
-pub(crate) async fn until_closed() {
+pub async fn until_closed() {
     let (closed, is_closed) = oneshot::channel();
     std::thread::spawn(move || {
         let stdout = io::stdout();
@@ -184,7 +184,7 @@ pub(crate) async fn until_closed() {
 }
 
 /// Whether standard output is closed.
-pub(crate) fn is_closed() -> bool {
+pub fn is_closed() -> bool {
     IS_CLOSED.load(Ordering::Relaxed)
 }
 
@@ -201,7 +201,7 @@ pub fn status_line(text: &str) {
 }
 
 /// Writes each text to stderr as a warning.
-pub(crate) fn warnings(texts: &[String]) {
+pub fn warnings(texts: &[String]) {
     texts.iter().for_each(|text| note(format!("warning: {text}")));
 }
 
@@ -249,7 +249,7 @@ impl Table {
     }
 
     /// How wide each column is, at least as wide as it was.
-    pub(crate) fn widths(&self, at_least: &[usize]) -> Vec<usize> {
+    pub fn widths(&self, at_least: &[usize]) -> Vec<usize> {
         let mut widths: Vec<usize> = at_least.to_vec();
         for row in std::iter::once(&self.header).chain(&self.rows) {
             widths.resize(widths.len().max(row.len()), 0);
@@ -261,7 +261,7 @@ impl Table {
     }
 
     /// The table as text.
-    pub(crate) fn render(&self, widths: &[usize], has_header: bool) -> String {
+    pub fn render(&self, widths: &[usize], has_header: bool) -> String {
         let mut text = String::new();
         for row in has_header.then_some(&self.header).into_iter().chain(&self.rows) {
             let start = text.len();

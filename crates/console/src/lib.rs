@@ -1,0 +1,6 @@
+//! The side of the program that faces the user's terminal: printing, errors with their exit codes, and signals. It has no verbs.
+
+pub mod duration;
+pub mod error;
+pub mod print;
+pub mod terminal;
