@@ -4,6 +4,7 @@
 //! It never decides whether an object may change: the domain does.
 
 pub mod convert;
+pub mod duration;
 pub mod error;
 mod kept;
 pub mod manifest;
@@ -14,6 +15,7 @@ pub mod rollout;
 pub mod routes;
 pub mod schedule;
 pub mod selector;
+pub mod status_column;
 pub mod watched;
 
 use messages::text;

@@ -3,6 +3,7 @@
 use std::sync::{Once, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+pub use api::duration::{parse_long_ms, parse_ms};
 pub use api::time::format_duration_ms as format_ms;
 
 use crate::print;
@@ -52,16 +53,6 @@ pub fn age_at(at_ms: u64, now_ms: u64) -> String {
     "<invalid>".to_owned()
 }
 
-/// The units of lengths of time, in milliseconds.
-const UNITS: [(&str, u64); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
-/// The same with those of long times.
-const LONG_UNITS: [(&str, u64); 4] = [("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
-
-/// Reads a length of time: 500ms, 0.5s, 60s, 2m, 1h, 1m30s, or plain seconds.
-pub fn parse_ms(text: &str) -> Result<u64, String> {
-    parse(text, &UNITS, "500ms, 60s, 2m or 1h")
-}
-
 /// The same for a time that is usually short. A plain number still means seconds, and a warning says so.
 pub fn parse_short_ms(text: &str) -> Result<u64, String> {
     static WARNING: Once = Once::new();
@@ -69,37 +60,6 @@ pub fn parse_short_ms(text: &str) -> Result<u64, String> {
         WARNING.call_once(|| print::note(format!("warning: {text} means seconds; for milliseconds, write {text}ms")));
     }
     parse_ms(text)
-}
-
-/// Reads a long time: 60s, 12h, 90d, or plain seconds.
-pub fn parse_long_ms(text: &str) -> Result<u64, String> {
-    parse(text, &LONG_UNITS, "30m, 12h or 90d")
-}
-
-fn parse(text: &str, units: &[(&str, u64)], examples: &str) -> Result<u64, String> {
-    let wrong = || format!("invalid duration {text:?}: expected a value such as {examples}");
-    if let Ok(seconds) = text.parse::<u64>() {
-        return seconds.checked_mul(1_000).ok_or_else(wrong);
-    }
-    let (mut rest, mut total) = (text, 0u64);
-    while !rest.is_empty() {
-        let is_of_number = |c: char| c.is_ascii_digit() || c == '.';
-        let (number, after) = rest.split_at(rest.find(|c| !is_of_number(c)).ok_or_else(wrong)?);
-        let (unit, after) = after.split_at(after.find(is_of_number).unwrap_or(after.len()));
-        rest = after;
-        let (_, unit_ms) = units.iter().find(|(name, _)| *name == unit).ok_or_else(wrong)?;
-        let ms = match number.contains('.') {
-            true => number
-                .parse::<f64>()
-                .ok()
-                // A fraction of a millisecond would be taken for no time at all.
-                .filter(|count| *count == 0.0 || (0.5 / *unit_ms as f64..1e9).contains(count))
-                .map(|count| (count * *unit_ms as f64).round() as u64),
-            false => number.parse::<u64>().ok().and_then(|count| count.checked_mul(*unit_ms)),
-        };
-        total = ms.and_then(|ms| total.checked_add(ms)).ok_or_else(wrong)?;
-    }
-    if text.is_empty() { Err(wrong()) } else { Ok(total) }
 }
 
 #[cfg(test)]
@@ -126,25 +86,6 @@ mod tests {
         ];
         for (ms, text) in table {
             assert_eq!(format_ms(ms), text);
-        }
-    }
-
-    #[test]
-    fn durations_are_read() {
-        let good = [
-            ("5", 5_000),
-            ("500ms", 500),
-            ("60s", 60_000),
-            ("1m30s", 90_000),
-            ("1h", 3_600_000),
-            ("0.5s", 500),
-            ("1.5m2s", 92_000),
-        ];
-        for (text, ms) in good {
-            assert_eq!(parse_ms(text), Ok(ms), "{text}");
-        }
-        for text in ["", "s", "5x", "-1s", "1.5", "1.5.2s", ".s", "m5", "0.0001s"] {
-            assert!(parse_ms(text).is_err(), "{text}");
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api::manifest::Object;
-use api::reason;
+use api::{reason, status_column};
 use clap::{Args, ValueEnum};
 use client::dynamic::{self, ApiResource, Propagation, WriteOptions};
 use client::objects::{self, DeleteOptions};
@@ -19,7 +19,6 @@ use crate::commands::why;
 use crate::deletion::{PendingDeletion, kept_by};
 use crate::kinds::Kind;
 use crate::manifests::Sources;
-use crate::output::columns;
 use crate::request_id::check_single_change;
 use crate::served::{Entry, Served};
 use crate::targets::{self, Selection};
@@ -265,7 +264,7 @@ async fn note_obstacles(client: &Client, kind: &Kind, namespace: &str, name: &st
     let Ok(Some(object)) = any_object::find(client, kind, namespace, name).await else { return };
     let target = format!("{}/{name}", kind.word());
     let why = why::command(namespace, &target);
-    if matches!(object.as_typed(), Some(Object::Pod(pod)) if columns::is_held(pod)) {
+    if matches!(object.as_typed(), Some(Object::Pod(pod)) if status_column::is_held(pod)) {
         print::note(format!("{target} is held and is not deleted until its hold ends: {why}"));
     }
     if let Some(finalizers) = kept_by(&object) {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use api::manifest::Object;
-use api::v1;
 use api::v1::pods_client::PodsClient;
+use api::{status_column, v1};
 use clap::Args;
 use client::{Client, Resource, change, new_request_id, objects};
 use console::error::CliError;
@@ -14,7 +14,6 @@ use tokio::time::Instant;
 use crate::commands::{cordon, why};
 use crate::deletion::PendingDeletion;
 use crate::kinds::Kind;
-use crate::output::columns;
 
 /// The pause before an eviction that a budget refused is tried again.
 const RETRY_PAUSE_MS: u64 = 500;
@@ -63,7 +62,7 @@ pub(crate) async fn run(client: &Client, args: &Drain) -> Result<(), CliError> {
         let message = format!("these pods have no set that would create them again: {}", orphans.join(", "));
         return Err(CliError::refused(message).hint(format!("holdfast drain {node} --force")));
     }
-    let (held, pods): (Vec<_>, Vec<_>) = pods.into_iter().partition(columns::is_held);
+    let (held, pods): (Vec<_>, Vec<_>) = pods.into_iter().partition(status_column::is_held);
     for pod in &held {
         let target = format!("pod/{}", name(pod));
         print::note(format!(

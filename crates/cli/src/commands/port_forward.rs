@@ -9,11 +9,11 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::v1;
 use api::v1::pods_client::PodsClient;
 use api::v1::port_forward_reply::Content as Reply;
 use api::v1::port_forward_request::Content;
 use api::v1::services_client::ServicesClient;
+use api::{status_column, v1};
 use clap::Args;
 use client::{Client, read};
 use console::error::CliError;
@@ -29,7 +29,7 @@ use tonic::Streaming;
 
 use self::abandoned::{Abandoned, KEPT_MAX};
 use crate::commands::why;
-use crate::output::{columns, namespace};
+use crate::output::namespace;
 use crate::targets::{self, PodTarget};
 
 /// How many connections may be open at once; further ones wait.
@@ -129,7 +129,7 @@ pub(crate) async fn run(client: Client, args: &PortForward, namespace: &str) -> 
         PodTarget::Pod(_) | PodTarget::Set(_) | PodTarget::Workload { .. } => None,
     };
     let name = pod.metadata.as_ref().map(|metadata| metadata.name.clone()).unwrap_or_default();
-    if columns::is_held(&pod) {
+    if status_column::is_held(&pod) {
         let target = format!("pod/{name}");
         let error = CliError::refused(format!("{target} is held: its node is unreachable"));
         return Err(error.inspect_with(why::command(namespace, &target)));

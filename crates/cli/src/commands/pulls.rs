@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api::manifest::Object;
-use api::v1;
+use api::{status_column, v1};
 use client::{Client, Resource, objects};
 use console::error::CliError;
 use console::print;
@@ -13,7 +13,6 @@ use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::why;
-use crate::output::columns;
 
 const READ_PAUSE: Duration = Duration::from_millis(200);
 /// How long the agent of a new pod may take to say whether it pulls.
@@ -84,7 +83,7 @@ impl Pulls {
 }
 
 fn is_held(status: &v1::PodStatus) -> bool {
-    columns::is_true(&status.conditions, "Held")
+    status_column::is_true(&status.conditions, "Held")
 }
 
 /// Whether a pod has a node, which has tried to start none of its containers.

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api::manifest::Object;
-use api::v1;
 use api::v1::stateful_sets_client::StatefulSetsClient;
+use api::{status_column, v1};
 use client::{Client, Resource, objects, read};
 use console::error::CliError;
 use console::print;
@@ -14,7 +14,6 @@ use tokio::time::Instant;
 
 use super::pulls::Pulls;
 use super::why;
-use crate::output::columns;
 
 const READ_PAUSE: Duration = Duration::from_millis(100);
 /// A reason is printed when it has lasted so long, because most are over in no time.
@@ -61,7 +60,7 @@ impl<'a> Waiting<'a> {
                 }
                 let (metadata, status) = (pod.metadata.unwrap_or_default(), pod.status.unwrap_or_default());
                 let spec = pod.spec.unwrap_or_default();
-                if !columns::is_true(&status.conditions, "Ready") {
+                if !status_column::is_true(&status.conditions, "Ready") {
                     self.observe(&metadata, &problem(&spec, &status));
                 } else if metadata.owner_references.iter().any(|owner| owner.uid == uid) && shown.insert(metadata.uid) {
                     let node = spec.node_name;

@@ -1,7 +1,7 @@
 //! `status`: shows the servers, the nodes, the held pods and the faults.
 
 use api::manifest::{self, Object};
-use api::v1;
+use api::{status_column, v1};
 use clap::Args;
 use client::{ANSWER_MS_MAX, Client, ClusterAddress, Resource, objects};
 use console::error::{CliError, Failure};
@@ -158,7 +158,7 @@ async fn show_nodes_and_holds(client: &Client) -> Result<(), CliError> {
     let mut lines = Vec::new();
     for object in &pods {
         let Object::Pod(pod) = object else { continue };
-        if columns::is_held(pod) {
+        if status_column::is_held(pod) {
             let hold = pod.status.clone().unwrap_or_default().hold.unwrap_or_default();
             let (name, ago) = (object.name(), duration::age(&hold.since));
             let why = why::command(object.namespace(), &format!("pod/{name}"));

@@ -4,16 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::convert::{node_to_wire, pod_to_wire};
-use domain::Maps;
+use api::status_column;
 use domain::config::ConfigKind;
 use domain::id::Key;
 use domain::workload::{Workload, WorkloadKind};
-use domain::{DEFAULT_ACCOUNT, ObjectKind, State, StoredKind};
+use domain::{DEFAULT_ACCOUNT, Maps, ObjectKind, State, StoredKind};
 use serde::Serialize;
 
 use super::objects::{Renderer, changed_fields};
 use super::spans::{object_name, short};
-use crate::output::columns;
 
 /// The fields of an object, each with its value.
 type Fields = Vec<(&'static str, String)>;
@@ -112,7 +111,7 @@ fn summarise(state: &State) -> BTreeMap<String, Summary> {
     } = state.maps();
     let or_empty = |value: Option<&dyn ToString>| value.map(ToString::to_string).unwrap_or_default();
     for (key, node) in nodes {
-        let status = columns::node_status(&node_to_wire(state, key, node));
+        let status = status_column::node_status(&node_to_wire(state, key, node));
         add("node", key.as_str(), &node.meta, vec![("", status), ("incarnation", node.incarnation.to_string())]);
     }
     for (key, set) in sets {
@@ -137,7 +136,7 @@ fn summarise(state: &State) -> BTreeMap<String, Summary> {
     for (key, pod) in pods {
         let restarts: u32 = pod.status.containers.iter().map(|container| container.restart_count).sum();
         let fields = vec![
-            ("", columns::pod_status(&pod_to_wire(state, key, pod))),
+            ("", status_column::pod_status(&pod_to_wire(state, key, pod))),
             ("node", or_empty(pod.last_binding().map(|binding| &binding.node as _))),
             ("incarnation", pod.incarnation.to_string()),
             ("restarts", restarts.to_string()),

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+pub(crate) use api::duration::to_text as time;
 use console::error::CliError;
 use serde_json::{Map, Value};
 
@@ -59,11 +60,6 @@ pub(crate) fn to_text(comment: &[String], scenario: &Map<String, Value>) -> Stri
 
 pub(crate) fn save(path: &Path, text: &str) -> Result<(), CliError> {
     std::fs::write(path, text).map_err(|error| CliError::refused(format!("writing {}: {error}", path.display())))
-}
-
-/// A length of time as a field or a flag has it.
-pub(crate) fn time(ms: u64) -> String {
-    if ms.is_multiple_of(1_000) { format!("{}s", ms / 1_000) } else { format!("{ms}ms") }
 }
 
 fn ordered(fields: &Map<String, Value>) -> Vec<(&String, &Value)> {

@@ -1,6 +1,6 @@
 //! `describe` for the kinds without a message: a summary of workloads, and the fields of all others as YAML.
 
-use api::v1;
+use api::{status_column, v1};
 use client::dynamic::{self, ApiResource, DynamicObject, ListOptions};
 use client::{Client, Resource};
 use console::error::CliError;
@@ -10,7 +10,6 @@ use serde_json::Value;
 use super::{field, show_conditions, show_fields};
 use crate::any_object::{AnyObject, Pages};
 use crate::kinds::Kind;
-use crate::output::columns;
 use crate::output::jsonpath::text_of;
 
 /// Prints everything about an object but its metadata and its events.
@@ -121,7 +120,7 @@ async fn show_pods(client: &Client, set: &DynamicObject) -> Result<(), CliError>
     let (_, pods) = Pages::new(client, &Kind::Typed(Resource::Pod), set.namespace(), "").all().await?;
     let line = |object: &AnyObject| match object.as_typed()? {
         api::manifest::Object::Pod(pod) if owns(set, object.metadata()?) => {
-            Some(format!("{} {}", object.name(), columns::pod_status(pod)))
+            Some(format!("{} {}", object.name(), status_column::pod_status(pod)))
         }
         _ => None,
     };

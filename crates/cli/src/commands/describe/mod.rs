@@ -5,7 +5,7 @@ mod pod;
 
 use api::convert::LAST_APPLIED;
 use api::manifest::Object;
-use api::v1;
+use api::{status_column, v1};
 use clap::Args;
 use client::{Client, ClusterAddress, Resource, objects, past_events, whole_history};
 use console::duration;
@@ -294,7 +294,7 @@ fn show_volume(volume: &v1::PersistentVolume) {
 async fn show_node(client: &Client, node: &v1::Node) -> Result<(), CliError> {
     let status = node.status.clone().unwrap_or_default();
     let info = status.node_info.clone().unwrap_or_default();
-    field("Status", columns::node_status(node));
+    field("Status", status_column::node_status(node));
     field("Incarnation", status.incarnation.to_string());
     field("Boot id", &info.boot_id);
     // Only nodes that are silent have the time of their last heartbeat.
@@ -319,7 +319,7 @@ async fn show_node(client: &Client, node: &v1::Node) -> Result<(), CliError> {
     let (_, pods) = objects::list(client, Resource::Pod, "", "").await?;
     let here = pods.iter().filter_map(|object| match object {
         Object::Pod(pod) if pod.spec.as_ref().is_some_and(|spec| spec.node_name == name) => {
-            Some(format!("{}/{} {}", object.namespace(), object.name(), columns::pod_status(pod)))
+            Some(format!("{}/{} {}", object.namespace(), object.name(), status_column::pod_status(pod)))
         }
         _ => None,
     });

@@ -1,6 +1,6 @@
 //! `describe` for pods and their containers.
 
-use api::v1;
+use api::{status_column, v1};
 use client::ClusterAddress;
 use console::duration;
 use console::print::{self, section};
@@ -42,7 +42,7 @@ pub(super) fn show(pod: &v1::Pod, ways: &[String]) {
     let spec = pod.spec.clone().unwrap_or_default();
     let status = pod.status.clone().unwrap_or_default();
     field("Node", &spec.node_name);
-    field("Status", columns::pod_status(pod));
+    field("Status", status_column::pod_status(pod));
     // A hold is described at length below.
     if !status.message.is_empty() && status.hold.is_none() {
         field("Message", &status.message);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api::manifest::Object;
-use api::v1;
+use api::{status_column, v1};
 use client::{Client, ClusterAddress, Resource, Watch, objects};
 use console::error::CliError;
 use console::print;
@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 use tonic::Code;
 
-use crate::output::{columns, namespace};
+use crate::output::namespace;
 
 /// How long changes are collected before they are printed: those with one cause come close together.
 const COLLECT: Duration = Duration::from_millis(200);
@@ -208,7 +208,7 @@ impl Holds {
         let mut held = BTreeMap::new();
         for object in pods {
             if let Object::Pod(pod) = object
-                && columns::is_held(pod)
+                && status_column::is_held(pod)
             {
                 let node = pod.spec.as_ref().map_or_else(String::new, |spec| spec.node_name.clone());
                 held.insert(namespace::qualified(object.namespace(), object.name()), node);

@@ -3,9 +3,8 @@
 use std::collections::VecDeque;
 
 use api::convert::{events_to_wire, node_to_wire, pod_to_wire, why_to_wire};
-use api::v1;
+use api::{status_column, v1};
 use cli::commands::why::exit_line;
-use cli::output::columns;
 use cli::past::spans::{Overlap, short};
 use cli::past::trace::{Trace, is_of_config};
 use domain::{ObjectKind, State};
@@ -105,8 +104,8 @@ pub(super) struct Event {
 
 impl Pod {
     fn of(pod: v1::Pod) -> Self {
-        let is_ready = pod.status.as_ref().is_some_and(|status| columns::is_true(&status.conditions, "Ready"));
-        let is_held = columns::is_held(&pod);
+        let is_ready = pod.status.as_ref().is_some_and(|status| status_column::is_true(&status.conditions, "Ready"));
+        let is_held = status_column::is_held(&pod);
         let state = if is_held {
             PodState::Held
         } else if is_ready {
@@ -116,7 +115,7 @@ impl Pod {
         } else {
             PodState::Idle
         };
-        let status = columns::pod_status(&pod);
+        let status = status_column::pod_status(&pod);
         let v1::ObjectMeta { namespace, name, uid, .. } = pod.metadata.unwrap_or_default();
         let node = pod.spec.unwrap_or_default().node_name;
         Self { namespace, name, uid, node, status, state, is_ready, is_held, reason: String::new(), exits: Vec::new() }
@@ -132,7 +131,7 @@ impl Shown {
         let name = |metadata: &Option<v1::ObjectMeta>| {
             metadata.as_ref().map(|metadata| metadata.name.clone()).unwrap_or_default()
         };
-        self.nodes = nodes.iter().map(|node| (name(&node.metadata), columns::node_status(node))).collect();
+        self.nodes = nodes.iter().map(|node| (name(&node.metadata), status_column::node_status(node))).collect();
         self.former_copies = former::force_deleted(nodes).take(PODS_MAX).collect();
         self.pods.clear();
         for pod in pods {
