@@ -6,8 +6,7 @@ use clap::Args;
 use client::{CLUSTER_VARIABLE, ClusterAddress};
 use console::error::CliError;
 use console::print;
-
-use crate::past::runs;
+use trace::runs;
 
 /// The heading of the options that every verb takes.
 pub const GLOBAL: &str = "Global options";

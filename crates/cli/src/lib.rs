@@ -5,7 +5,7 @@
 //! * `commands/` has a file for each verb, with its flags and the function that executes it.
 //! * `kubeconfig/` keeps the token in the kubeconfig of a local cluster, and edits the kubeconfigs of the user.
 //! * `output/` has the tables and the other forms of output.
-//! * `past/` reads the files that local clusters and runs of scenarios leave behind.
+//! * `past/` serves the past, which the crate `trace` reads, to the verbs.
 
 mod any_object;
 mod assertion;

@@ -1,6 +1,7 @@
 //! The error of a verb: a message, the next command to try, and the exit code. Prints nothing.
 
 use std::fmt;
+use std::path::Path;
 
 use local_cluster::{Refused, shell_word};
 use tonic::{Code, Status};
@@ -76,6 +77,11 @@ impl CliError {
     /// Refused or failed.
     pub fn refused(message: impl Into<String>) -> Self {
         Self::new(Failure::Refused, message)
+    }
+
+    /// A file is refused.
+    pub fn in_file(path: &Path, reason: impl fmt::Display) -> Self {
+        Self::refused(format!("{}: {reason}", path.display()))
     }
 
     /// Wrongly used.
@@ -252,6 +258,17 @@ impl From<anyhow::Error> for CliError {
         let mut parts = text.split("\n  ").map(str::to_owned);
         let message = parts.next().unwrap_or_default();
         Self { hint, hint_needs_cluster, details: parts.collect(), ..Self::refused(message) }
+    }
+}
+
+impl From<trace::Error> for CliError {
+    fn from(error: trace::Error) -> Self {
+        match error {
+            trace::Error::NotFound { message, hint } => Self::refused(message).hint(hint),
+            trace::Error::Unreadable(error) => error.into(),
+            trace::Error::Outside { .. } => Self::refused(error.to_string()),
+            trace::Error::ReversedRange => Self::usage(error.to_string()),
+        }
     }
 }
 

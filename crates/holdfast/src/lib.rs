@@ -29,7 +29,7 @@ mod kubectl_hints;
 #[cfg(test)]
 mod released;
 
-pub use cli::past::logs::check_history;
+pub use trace::logs::check_history;
 
 /// A build with deliberate bugs needs the feature `mutants`, and does nothing but simulate.
 const _: () = assert!(mutants::IS_ENABLED == cfg!(feature = "mutants"), "deliberate bugs are in a normal build");

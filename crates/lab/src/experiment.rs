@@ -7,9 +7,10 @@ use cli::commands::changes::{self, Changes};
 use cli::commands::fault::{self, Fault};
 use cli::globals::Globals;
 use cli::local::hint_if_unreachable;
-use cli::past::{self, runs};
+use cli::past;
 use console::error::CliError;
 use futures_util::future::LocalBoxFuture;
+use trace::runs;
 
 use crate::commands::compare::{self, Compare};
 use crate::commands::judge::{self, Judge};

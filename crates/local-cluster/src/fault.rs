@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::layout::ProcessName;
 
+/// The name of the CustomResourceDefinition of `Fault` objects.
+pub const FAULT_RESOURCE: &str = "faults.holdfast.dev";
+
 /// One end of the links that a fault affects.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(untagged)]

@@ -5,10 +5,11 @@ use std::path::Path;
 use clap::Args;
 use console::error::CliError;
 use console::print::{self, Table};
+use trace::moment::Range;
+use trace::summary;
 
 use crate::output::Output;
-use crate::past::moment::Range;
-use crate::past::{self, summary};
+use crate::past;
 
 #[derive(Debug, Args)]
 pub struct Changes {

@@ -7,13 +7,13 @@ use clap::Args;
 use client::{ClusterAddress, Watch, whole_history};
 use console::error::CliError;
 use console::print;
+use trace::moment::{Moment, Range};
 
 use crate::kinds::built_in_rows;
 use crate::object_events::ObjectEvents;
 use crate::output::Output;
 use crate::output::columns::events_table;
 use crate::past;
-use crate::past::moment::{Moment, Range};
 use crate::past::view::{At, View};
 use crate::targets::Targets;
 

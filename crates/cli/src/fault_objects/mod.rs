@@ -13,6 +13,7 @@ use client::{Client, ClusterAddress};
 use console::error::CliError;
 use console::print;
 use local_cluster::Control;
+use local_cluster::fault::FAULT_RESOURCE;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -21,8 +22,6 @@ use crate::commands::fault::injection::Injection;
 use crate::commands::fault::{Injector, draw_seed, end_request, send};
 
 const DEFINITION: &str = include_str!("definition.yaml");
-/// The name of the definition.
-pub(crate) const PLURAL: &str = "faults.holdfast.dev";
 /// It keeps an object until its fault has ended.
 const FINALIZER: &str = "holdfast.dev/heal";
 /// The launcher knows the faults of an object by this and its name.
@@ -77,7 +76,7 @@ impl Controller {
 
     /// Brings the faults in line with the objects, and waits until there may be more to do.
     async fn step(&mut self) -> Result<(), CliError> {
-        let resource = match ApiResource::find(&self.client, PLURAL).await {
+        let resource = match ApiResource::find(&self.client, FAULT_RESOURCE).await {
             Err(client::Error::NotServed(_)) => {
                 tokio::time::sleep(RETRY_PAUSE).await;
                 return define(&self.client).await;

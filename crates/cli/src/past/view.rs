@@ -12,9 +12,8 @@ use hyper_util::rt::TokioIo;
 use tonic::codegen::http::Uri;
 use tonic::codegen::{Context, Poll, Service};
 use tonic::transport::Endpoint;
-
-use super::moment::{Moment, Position};
-use super::trace::Trace;
+use trace::facts::Trace;
+use trace::moment::{Moment, Position};
 
 /// The name of that server.
 const NAME: &str = "past";

@@ -6,13 +6,13 @@ use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use cli::past::kept;
-use cli::past::logs::read_logs;
 use consistency::{Conclusion, History, Level, Model};
 use console::error::{CliError, Failure};
 use console::print;
 use domain::id::Revision;
 use serde_json::Value;
+use trace::kept;
+use trace::logs::{Logs, read_logs};
 
 use crate::report::Outcome;
 use crate::scenario::Scenario;
@@ -86,7 +86,8 @@ pub(crate) fn run_history(args: &Judge, path: &Path, model: Model) -> Result<(),
 
 pub(crate) fn run(dir: &Path) -> Result<(), CliError> {
     let Some(run) = kept::read(dir)? else {
-        let logs = read_logs(dir, None)?;
+        let Logs { servers: logs, warnings } = read_logs(dir, None)?;
+        print::warnings(&warnings);
         if logs.is_empty() {
             return Err(CliError::refused(format!(
                 "{} is neither a run nor the data directory of a cluster",
@@ -107,7 +108,8 @@ pub(crate) fn run(dir: &Path) -> Result<(), CliError> {
 
 /// The scenario of a kept run, and the result of the checkers on its log.
 pub(crate) fn check(run: &kept::Run) -> Result<(Scenario, Checked), CliError> {
-    let scenario = Scenario::parse(&run.source, "", &run.picked).map_err(|error| run.source.refusal(error))?;
+    let scenario =
+        Scenario::parse(&run.source, "", &run.picked).map_err(|error| CliError::in_file(&run.source.path, error))?;
     let checked =
         Checks::of_logs(&run.logs, &Expectation::excused(&scenario.expectations), run.trace().log.start.revision);
     Ok((scenario, checked))

@@ -4,10 +4,10 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::Path;
 
-use cli::past::runs;
 use console::error::CliError;
 use console::print::{self, Table};
 use serde::Deserialize;
+use trace::runs;
 
 use crate::report::{PAGE_FILE, RESULT_FILE};
 

@@ -5,11 +5,12 @@ use std::path::Path;
 use clap::Args;
 use cli::commands::fault::accounts::{check_exists, parse_account};
 use cli::output::Output;
-use cli::past::spans::short;
-use cli::past::{self, kept, trace};
+use cli::past;
 use console::error::CliError;
 use console::print::{self, NONE, Table};
 use fault_hooks::ApiRequest;
+use trace::spans::short;
+use trace::{facts, kept};
 
 use crate::report::requests::remark;
 

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cli::past::trace::{self, LoadHistory, Trace};
 use consistency::{History, Kind, Operation};
 use serde::Serialize;
+use trace::facts::{self, LoadHistory, Trace};
 
 use super::relative;
 use crate::scenario::evaluation::Finding;

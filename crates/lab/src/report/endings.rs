@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use cli::past::spans::{caller_in_words, is_of_user, object_name, short};
-use cli::past::trace::{Process, Trace};
 use domain::id::Key;
 use domain::object::{ContainerStatus, PodStatus};
 use domain::{Batch, Event, ObjectKind};
 use local_cluster::{Endpoint, Fault, FaultKind};
 use serde::Serialize;
+use trace::facts::{Process, Trace};
+use trace::spans::{caller_in_words, is_of_user, object_name, short};
 
 use super::relative;
 use super::secrets::Secrets;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use cli::past::spans::short;
-use cli::past::trace::Trace;
 use local_cluster::Fault;
 use serde::Serialize;
+use trace::facts::Trace;
+use trace::spans::short;
 
 use super::changes::Change;
 use super::relative;

@@ -2,9 +2,9 @@
 
 mod subject;
 
-use cli::past::summary::Compared;
-use cli::past::trace::seconds;
 use console::print::some_names;
+use trace::facts::seconds;
+use trace::summary::Compared;
 
 use super::faults::{Acknowledged, Counts, FaultEffect};
 use super::story::capitalised;

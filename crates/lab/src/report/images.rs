@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use cli::past::trace::Trace;
 use domain::images::PULL_ADVICE;
 use serde::Serialize;
+use trace::facts::Trace;
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use cli::past::spans::{Span, is_of_user, short};
-use cli::past::trace::{Facts, Process, Trace};
 use domain::Event;
 use local_cluster::{Endpoint, FaultKind};
 use serde::Serialize;
+use trace::facts::{Facts, Process, Trace};
+use trace::spans::{Span, is_of_user, short};
 
 use super::relative;
 use super::writes::{Activity, Verb};

@@ -21,14 +21,14 @@ mod writes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use cli::past::kept::{self, Run, SecretValue};
-use cli::past::spans::short;
-use cli::past::summary::{Compared, compare};
-use cli::past::trace::{ContainerLog, StepDone, Trace};
 use console::error::CliError;
 use console::print;
 use local_cluster::shell_word;
 use serde::Serialize;
+use trace::facts::{ContainerLog, StepDone, Trace};
+use trace::kept::{self, Run, SecretValue};
+use trace::spans::short;
+use trace::summary::{Compared, compare};
 
 use self::changes::Change;
 pub(crate) use self::endings::has_killed;
@@ -312,7 +312,7 @@ fn logs(trace: &Trace) -> Vec<Log> {
 }
 
 fn holds(trace: &Trace) -> Vec<Hold> {
-    let hold = |hold: cli::past::spans::Hold| Hold {
+    let hold = |hold: trace::spans::Hold| Hold {
         pod: hold.pod,
         node: hold.node,
         since_ms: relative(trace, hold.span.start),
@@ -346,7 +346,7 @@ fn steps(run: &Run, trace: &Trace, scenario: &Scenario, secrets: &Secrets) -> Ve
     let with_later_picks: BTreeMap<_, _> = later_picks.into_iter().filter_map(filled_in).collect();
     let step = |(planned, done): (&Vec<crate::scenario::Step>, &StepDone)| {
         let step = with_later_picks.get(&done.picked).unwrap_or(planned).get(done.index)?;
-        let time = cli::past::trace::seconds;
+        let time = trace::facts::seconds;
         let mut planned: Vec<String> = step.at_ms.map(|at_ms| format!("at +{}", time(at_ms))).into_iter().collect();
         planned.extend((step.after_ms != 0).then(|| format!("{} after the step before", time(step.after_ms))));
         planned.extend(step.when.iter().map(|asked| format!("when: {}", secrets.hide(&asked.text))));

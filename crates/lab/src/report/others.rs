@@ -1,10 +1,10 @@
 //! Works out from the recorded silences of nodes when other schedulers would have started a second copy of a pod. It compares
 //! times, and nothing else.
 
-use cli::past::spans::{Copy, Silence};
-use cli::past::trace::{Trace, seconds};
 use console::duration;
 use serde::{Deserialize, Serialize};
+use trace::facts::{Trace, seconds};
+use trace::spans::{Copy, Silence};
 
 use super::relative;
 

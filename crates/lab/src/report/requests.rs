@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use cli::past::trace::Trace;
 use fault_hooks::{AccountFault, ApiRequest};
 use local_cluster::{Fault, FaultKind};
 use serde::Serialize;
+use trace::facts::Trace;
 
 use super::relative;
 

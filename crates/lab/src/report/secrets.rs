@@ -229,7 +229,7 @@ steps:
 - {do: [patch, sts/a, -p, '{}']}
 "#;
         let scenario = crate::scenario::parse(text, "data").unwrap();
-        let values = config_values(&cli::past::trace::Trace::default(), &scenario);
+        let values = config_values(&trace::facts::Trace::default(), &scenario);
         let secrets = Secrets::of(values.iter().map(Vec::as_slice));
         let shown: Vec<String> = scenario.steps.iter().map(|step| secrets.command(step).replace(HIDDEN, "…")).collect();
         let expected = [

@@ -1,12 +1,12 @@
 //! The course of a run in sentences, for readers who do not know Holdfast.
 
-use cli::past::spans::{Rival, caller_in_words, short};
-use cli::past::trace::{Role, Trace, seconds};
 use domain::event::RemovalCause;
 use domain::id::Key;
 use domain::object::Pod;
 use domain::{Event, State};
 use serde::Serialize;
+use trace::facts::{Role, Trace, seconds};
+use trace::spans::{Rival, caller_in_words, short};
 
 use super::changes::{Change, Outcome};
 use super::endings::Ending;
@@ -58,7 +58,7 @@ pub(super) fn tell(
     let ending = |Ending { pod, container, at_ms, reason, .. }: &Ending| {
         Line::sentence(*at_ms, format!("Container {container} of {pod} ends: {reason}."))
     };
-    let lead = |lead: &cli::past::trace::Lead| Line {
+    let lead = |lead: &trace::facts::Lead| Line {
         is_of_servers: true,
         ..Line::sentence(relative(trace, lead.at_ms), format!("The servers elect s{} as their leader.", lead.server))
     };

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use cli::past::kept::Run;
-use cli::past::objects::Renderer;
-use cli::past::trace::Trace;
 use domain::workload::LABEL_TEMPLATE_HASH;
 use domain::{ObjectKind, State, StoredKind};
 use local_cluster::shell_word;
 use serde::Serialize;
 use serde_json::Value;
+use trace::facts::Trace;
+use trace::kept::Run;
+use trace::objects::Renderer;
 
 use super::secrets::{HIDDEN, Secrets};
 use crate::scenario::Scenario;

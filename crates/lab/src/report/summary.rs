@@ -1,10 +1,10 @@
 //! The result of a whole run: in one word, in one sentence, and the notes that limit it.
 
-use cli::past::spans::short;
-use cli::past::trace::Trace;
 use console::print::some_names;
 use domain::ObjectKind;
 use serde::{Serialize, Serializer};
+use trace::facts::Trace;
+use trace::spans::short;
 
 use crate::scenario::Scenario;
 use crate::scenario::evaluation::Finding;

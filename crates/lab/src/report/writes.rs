@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cli::past::objects::{FieldChange, Renderer, changed_fields};
-use cli::past::spans::{account_of, caller_in_words, object_name};
-use cli::past::trace::Trace;
 use domain::event::RemovalCause;
 use domain::id::Key;
 use domain::{Batch, Event, ObjectKind, State, StoredKind};
 use serde::Serialize;
 use serde_json::{Value, json};
+use trace::facts::Trace;
+use trace::objects::{FieldChange, Renderer, changed_fields};
+use trace::spans::{account_of, caller_in_words, object_name};
 
 use super::relative;
 use super::secrets::{HIDDEN, Secrets};

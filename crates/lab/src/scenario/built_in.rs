@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use clap::Args;
-use cli::past::source::Source;
 use console::error::CliError;
 use console::print::{self, Table};
+use trace::source::Source;
 
 use super::Scenario;
 

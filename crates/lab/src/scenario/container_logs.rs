@@ -5,13 +5,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cli::past::spans::is_of_user;
-use cli::past::trace::ContainerLog;
 use console::print;
 use container_runtime::container_dir::log_path;
 use container_runtime::logs::{LogFollower, LogQuery};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+use trace::facts::ContainerLog;
+use trace::spans::is_of_user;
 
 use super::containers::{Container, Containers};
 

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cli::past::objects::{Renderer, fields_of};
-use cli::past::spans::object_name;
-use cli::past::trace::Trace;
 use domain::id::Key;
 use domain::record::{Record, StoreExt as _, Value as Typed};
 use domain::{Event, ObjectKind, State};
 use resources::Resource;
 use serde_json::Value;
+use trace::facts::Trace;
+use trace::objects::{Renderer, fields_of};
+use trace::spans::object_name;
 
 /// A longer value is replaced by its length and its checksum.
 const VALUE_BYTES_MAX: usize = 200;
@@ -85,7 +85,7 @@ impl EndState {
         // The definition of a kind may be gone by now.
         let seen = self.objects.values().map(|object| object.kind).find(|kind| kind.word() == word);
         let kind = seen.or_else(|| self.renderer.kind_named(&self.state, word)?.kind)?;
-        let wanted = format!("{}/{}", kind.word(), cli::past::spans::short(name));
+        let wanted = format!("{}/{}", kind.word(), trace::spans::short(name));
         let fits = |name: &str| wanted.strip_suffix('*').map_or(name == wanted, |prefix| name.starts_with(prefix));
         Some(self.objects.iter().filter(|(name, _)| fits(name)).map(|(_, object)| object).collect())
     }

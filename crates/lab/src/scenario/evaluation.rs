@@ -6,11 +6,11 @@ mod operators;
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
-use cli::past::spans::Span;
-use cli::past::trace::{StepDone, Trace, is_of_config, seconds};
 use consistency::{Conclusion, History, Level, Verdict};
 use domain::{Event, State};
 use serde::Serialize;
+use trace::facts::{StepDone, Trace, is_of_config, seconds};
+use trace::spans::Span;
 
 use super::checks::Checked;
 use super::condition::{Condition, Waiting};
@@ -461,8 +461,8 @@ impl Evaluator<'_> {
 
 #[cfg(test)]
 mod tests {
-    use cli::past::trace::{Change, Facts, Lead, Process};
     use local_cluster::{Fault, FaultKind, ProcessName};
+    use trace::facts::{Change, Facts, Lead, Process};
 
     use super::*;
     use crate::scenario::checks::Checks;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use cli::commands::fault::injection::Injection;
-use cli::past::trace::seconds;
 use consistency::{Level, Model};
 use console::duration;
 use serde::Deserialize;
 use serde_json::Value;
+use trace::facts::seconds;
 
 use super::condition::Asked;
 use super::end_state::text_of;

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use clap::CommandFactory as _;
-use cli::past::source::Source;
 use console::duration;
 use serde::Deserialize;
 use serde_json::Value;
 use serde_saphyr::Spanned;
+use trace::source::Source;
 
 use super::command::StepCommand;
 use super::condition::Asked;

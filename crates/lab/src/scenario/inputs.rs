@@ -5,10 +5,10 @@ use std::fs;
 use std::path::{Component, Path, PathBuf};
 
 use cli::manifests::Manifest;
-use cli::past::kept::{self, Inputs, NamedFiles};
-use cli::past::source::Source;
 use cli::verb::Verb;
 use console::error::CliError;
+use trace::kept::{self, Inputs, NamedFiles};
+use trace::source::Source;
 
 use super::manifests::{Applied, EXAMPLE};
 use super::{Scenario, Step, kustomization};

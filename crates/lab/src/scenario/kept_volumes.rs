@@ -10,7 +10,6 @@ use agent::volume::{CsiLink, DirDriver};
 use anyhow::Context as _;
 use api::quantity::format_bytes;
 use clap::ValueEnum;
-use cli::past::logs::newest_state;
 use console::print;
 use domain::State;
 use domain::driver::{DRIVER_DIR, DriverInfo};
@@ -19,6 +18,7 @@ use domain::spec::VolumeSpec;
 use local_cluster::{Control, Endpoint, FaultKind, Layout, ProcessName, Request};
 use serde::Serialize;
 use tokio::task::block_in_place;
+use trace::logs::newest_state;
 
 use super::containers::{Container, Containers};
 use super::copy_volume::{self, Copied};

@@ -9,8 +9,6 @@ use std::time::Duration;
 use api::v1;
 use api::v1::tokens_client::TokensClient;
 use cli::commands::fault::sight;
-use cli::past::source::Source;
-use cli::past::trace::{Change, LoadHistory, Role};
 use cli::selectors::{Selector, Sort};
 use client::objects::{self, ApplyOptions, DeleteOptions};
 use client::{Client, ClusterAddress, Resource, change, new_request_id};
@@ -23,6 +21,8 @@ use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
+use trace::facts::{Change, LoadHistory, Role};
+use trace::source::Source;
 
 use super::beside;
 use super::containers::Containers;

@@ -2,9 +2,9 @@
 
 use cli::commands::example;
 use cli::manifests::{Manifest, Manifests, Sources};
-use cli::past::source::Source;
 use console::error::CliError;
 use serde_json::{Value, json};
+use trace::source::Source;
 
 use super::Scenario;
 use super::own_cluster::OwnOptions;

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use api::convert::record_to_wire;
 use api::kinds::Kinds;
 use api::selector::Selector;
-use cli::past::objects::Renderer;
 use cli::targets::{Selection, Targets, is_csi_attachment};
 use client::Resource;
 use domain::id::{Key, Uid};
 use domain::record::{Record, Store, StoreExt as _};
 use domain::{ObjectKind, State, StoredKind};
 use serde_json::Value;
+use trace::objects::Renderer;
 
 /// The kinds that the simulator has.
 const SIMULATED: [Resource; 5] =

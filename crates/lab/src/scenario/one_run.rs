@@ -7,10 +7,6 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Context as _;
-use cli::past::kept::{self, Inputs};
-use cli::past::logs::{newest_state, read_logs};
-use cli::past::source::Source;
-use cli::past::trace::{Facts, Trace, requests_of};
 use client::{Client, ClusterAddress};
 use console::error::CliError;
 use console::{duration, print};
@@ -22,6 +18,10 @@ use pod_network::directory::Directory;
 use sim::recording::Recording;
 use tokio::task::block_in_place;
 use tokio::time::Instant;
+use trace::facts::{Facts, Trace, requests_of};
+use trace::kept::{self, Inputs};
+use trace::logs::{newest_state, read_logs};
+use trace::source::Source;
 
 use super::checks::{Checked, Checks};
 use super::container_logs::{self, Collector};
@@ -142,7 +142,7 @@ impl Experiment<'_> {
 
     pub(super) fn parse(&self, picked: &BTreeMap<String, String>) -> Result<Scenario, CliError> {
         Scenario::parse(self.source, &self.dir.display().to_string(), picked)
-            .map_err(|error| self.source.refusal(error))
+            .map_err(|error| CliError::in_file(&self.source.path, error))
     }
 
     pub(super) fn layout(&self) -> Result<Layout, CliError> {
@@ -235,7 +235,7 @@ impl Experiment<'_> {
         }
         for load in &scenario.loads {
             let started = clients.start(load, &self.dir, containers, self.source, self.seed, scenario.ready_ms).await;
-            started.map_err(|error| self.source.refusal(format!("{}: {error}", load.place)))?;
+            started.map_err(|error| CliError::in_file(&self.source.path, format!("{}: {error}", load.place)))?;
         }
         // Otherwise the time of the last change could be that of the first step.
         tokio::time::sleep(Duration::from_millis(if scenario.loads.is_empty() { 2 } else { WARM_UP_MS })).await;
@@ -270,7 +270,9 @@ impl Experiment<'_> {
         };
         run.inputs.directories.extend(std::fs::canonicalize(&self.dir));
         run.facts.ended_ms = run.facts.ended_ms.max(run.facts.began_ms);
-        let read = read_logs(&self.dir, course.known.as_ref());
+        let read = read_logs(&self.dir, course.known.as_ref())
+            .inspect(|logs| print::warnings(&logs.warnings))
+            .map(|logs| logs.servers);
         let checked = match read
             .and_then(|logs| Ok((Trace::of_cluster(&self.dir, &logs)?, logs, requests_of(&self.dir)?)))
         {

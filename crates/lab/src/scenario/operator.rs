@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use cli::commands::fault::accounts::parse_account;
-use cli::past::trace::requests_of;
 use console::error::CliError;
 use console::{duration, print};
 use fault_hooks::{ApiRequest, WritePattern};
 use local_cluster::record::recorded_faults;
 use local_cluster::{Endpoint, Fault, FaultKind, Layout};
 use serde::Deserialize;
+use trace::facts::requests_of;
 
 use super::file::Reader;
 

@@ -5,7 +5,6 @@ use std::fmt;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use cli::past::spans::short;
 use client::Client;
 use console::duration;
 use console::error::CliError;
@@ -13,6 +12,7 @@ use futures_util::future::join_all;
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::Instant;
+use trace::spans::short;
 
 use super::containers::{Container, Containers};
 use super::pods::{Member, Pods};

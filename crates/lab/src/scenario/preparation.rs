@@ -9,7 +9,6 @@ use cli::commands::readiness::wait_ready;
 use cli::commands::up::SETS_READY_MS_MAX;
 use cli::local_images;
 use cli::manifests::Manifest;
-use cli::past::logs::newest_state;
 use client::ClusterAddress;
 use client::objects::ApplyOptions;
 use console::error::CliError;
@@ -17,6 +16,7 @@ use console::{duration, print};
 use local_cluster::{ClusterFile, Control};
 use tokio::task::block_in_place;
 use tokio::time::Instant;
+use trace::logs::newest_state;
 
 use super::one_run::Experiment;
 use super::requirements::{check_drivers, check_requirements};
@@ -44,7 +44,8 @@ impl Preparation<'_> {
         let links = ClusterFile::read(&experiment.layout()?)?.as_ref().map(ClusterFile::pod_links).unwrap_or_default();
         let processes: Vec<_> = status.processes.iter().map(|process| process.name).collect();
         let state = block_in_place(|| newest_state(&experiment.dir))?;
-        needs::check_faults(plan, &processes, links, &state).map_err(|reason| experiment.source.refusal(reason))?;
+        needs::check_faults(plan, &processes, links, &state)
+            .map_err(|reason| CliError::in_file(&experiment.source.path, reason))?;
         for fault in &status.faults {
             print::note(format!("fault {} was there before, and is left alone: {}", fault.id, fault.kind));
         }
@@ -112,6 +113,9 @@ impl Preparation<'_> {
             return Ok(());
         }
         let (names, within) = (print::some_names(unready), duration::format_ms(within_ms));
-        Err(self.experiment.source.refusal(format!("ready: these Deployments are not ready within {within}: {names}")))
+        Err(CliError::in_file(
+            &self.experiment.source.path,
+            format!("ready: these Deployments are not ready within {within}: {names}"),
+        ))
     }
 }

@@ -7,7 +7,6 @@ use api::manifest::Object;
 use clap::{Args, ValueEnum};
 use cli::commands::fault::draw_seed;
 use cli::local::local_dir;
-use cli::past::source::Source;
 use cli::selectors::Sort;
 use client::{Client, ClusterAddress, Resource, objects};
 use console::error::CliError;
@@ -15,6 +14,7 @@ use console::{duration, print};
 use local_cluster::{Control, ProcessName};
 use serde_json::{Value, json};
 use sim::chance::{Chance, Stream};
+use trace::source::Source;
 
 use super::run::{Options, Results, run_source};
 use super::writing;

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use cli::past::trace::Role;
 use client::Client;
 use console::{duration, print};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use trace::facts::Role;
 
 use super::containers::Containers;
 use super::pod_pick::{Listed, PodPick};

@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use clap::Args;
 use cli::commands::fault::draw_seed;
 use cli::local::local_dir;
-use cli::past::source::Source;
 use cli::privileged::PrivilegedFlag;
 use client::ClusterAddress;
 use console::error::CliError;
 use console::{print, terminal};
+use trace::source::Source;
 
 use super::kept_volumes::KeepVolumes;
 use super::manifests::Applied;
@@ -145,10 +145,11 @@ async fn run_rounds(
 ) -> Result<(), CliError> {
     let mut note_unreadable = |_: &CliError| suites.push(Suite::unreadable(&source.name()));
     let scenario = Scenario::parse(source, "", &BTreeMap::new());
-    let scenario = scenario.map_err(|error| source.refusal(error)).inspect_err(&mut note_unreadable)?;
+    let scenario =
+        scenario.map_err(|error| CliError::in_file(&source.path, error)).inspect_err(&mut note_unreadable)?;
     let is_own = scenario.own_cluster.is_some() && !options.is_named;
     let times = options.times.unwrap_or(scenario.times);
-    needs::check(&scenario).map_err(|error| source.refusal(error))?;
+    needs::check(&scenario).map_err(|error| CliError::in_file(&source.path, error))?;
     if let Some(own) = scenario.own_cluster.as_ref().filter(|own| !is_own && !own.others.is_empty()) {
         print::note(format!(
             "warning: cluster: {} has no effect on a cluster that runs already",
@@ -166,7 +167,7 @@ async fn run_rounds(
     let allows_privileged = is_own && options.privileged.consent()?;
     if is_own && !allows_privileged && scenario.own_cluster.as_ref().is_some_and(OwnOptions::needs_privileged) {
         let reason = "its pods can change this machine; if you trust it, run it as root with --allow-privileged";
-        return Err(source.refusal(format!("cluster: allow-privileged: {reason}")));
+        return Err(CliError::in_file(&source.path, format!("cluster: allow-privileged: {reason}")));
     }
     let applied = Applied::read(source, &scenario, is_own).inspect_err(note_unreadable)?;
     let inputs = inputs::gather(source, &scenario, &applied)?;
@@ -207,6 +208,9 @@ async fn run_rounds(
     }
     match failed.len() {
         0 => Ok(()),
-        count => Err(source.refusal(format!("{count} of {times} runs failed: {}", print::some_names(failed)))),
+        count => Err(CliError::in_file(
+            &source.path,
+            format!("{count} of {times} runs failed: {}", print::some_names(failed)),
+        )),
     }
 }

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use api::manifest::settings;
 use clap::Args;
-use cli::past::source::Source;
 use console::error::CliError;
+use trace::source::Source;
 
 use super::built_in;
 
@@ -36,7 +36,8 @@ pub(crate) fn open_source(path: &Path, parameters: &Parameters) -> Result<Source
         Some(text) => text.clone_into(&mut source.text),
         None => {
             let read = std::fs::File::open(path).and_then(|file| settings::read_text(file, FILE_BYTES_MAX >> 20));
-            source.text = read.map_err(|error| source.refusal(error).hint("holdfast experiment scenarios"))?;
+            source.text =
+                read.map_err(|error| CliError::in_file(&source.path, error).hint("holdfast experiment scenarios"))?;
         }
     }
     Ok(source)

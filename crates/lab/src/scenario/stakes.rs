@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use cli::commands::fault::injection::Injection;
-use cli::past::spans::{is_of_user, short};
-use cli::past::trace::{Facts, LoadHistory, Process, Trace};
 use consistency::{Conclusion, Kind, NO_CONTENTION, Verdict};
 use console::print::some_names;
 use local_cluster::{Endpoint, Fault, FaultKind};
+use trace::facts::{Facts, LoadHistory, Process, Trace};
+use trace::spans::{is_of_user, short};
 
 use super::{Scenario, Step};
 
@@ -143,8 +143,8 @@ fn not_covered(history: &LoadHistory, facts: &Facts) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use cli::past::trace::{Change, StepDone};
     use local_cluster::{Direction, PodLinks, ProcessName};
+    use trace::facts::{Change, StepDone};
 
     use super::*;
 

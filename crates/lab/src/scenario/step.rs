@@ -5,10 +5,10 @@ use std::path::Path;
 
 use cli::commands::fault::accounts::is_moment;
 use cli::commands::fault::injection::Injection;
-use cli::past::source::Source;
 use local_cluster::shell_word;
 use serde::Deserialize;
 use serde_saphyr::Spanned;
+use trace::source::Source;
 
 use super::command::StepCommand;
 use super::condition::Asked;

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use cli::past::objects::Renderer;
-use cli::past::spans::account_of;
-use cli::past::trace::{StepDone, Trace};
 use console::error::CliError;
 use domain::id::Revision;
 use domain::{Batch, ObjectKind};
 use local_cluster::FaultKind;
+use trace::facts::{StepDone, Trace};
+use trace::objects::Renderer;
+use trace::spans::account_of;
 
 use crate::report::requested_object;
 

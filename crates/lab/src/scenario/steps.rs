@@ -8,14 +8,14 @@ use std::time::Duration;
 use clap::CommandFactory as _;
 use cli::commands::fault::injection::Injection;
 use cli::commands::fault::{Injector, end_request, sight};
-use cli::past::source::Source;
-use cli::past::trace::StepDone;
 use client::Client;
 use console::error::CliError;
 use console::{duration, print};
 use local_cluster::{Control, Fault};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use trace::facts::StepDone;
+use trace::source::Source;
 
 use super::command::StepCommand;
 use super::containers::Containers;

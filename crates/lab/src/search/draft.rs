@@ -5,10 +5,10 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use api::manifest::settings::parse_as;
-use cli::past::source::Source;
 use console::error::CliError;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use trace::source::Source;
 
 use super::runner::Plan;
 use crate::scenario::{Scenario, inputs, manifests, needs, writing};
@@ -35,16 +35,18 @@ struct Declared {
 impl Draft {
     /// Refuses a scenario that could not run, or could not be saved there. `is_named`: whether the user has named a cluster.
     pub(super) fn new(given: &Source, save: Option<&Path>, is_named: bool) -> Result<Self, CliError> {
-        let mut with = parse_as::<Declared>(&given.text).map_err(|error| given.refusal(error))?.with;
-        let mut all = fields(&given.text).map_err(|error| given.refusal(error))?;
+        let mut with = parse_as::<Declared>(&given.text).map_err(|error| CliError::in_file(&given.path, error))?.with;
+        let mut all = fields(&given.text).map_err(|error| CliError::in_file(&given.path, error))?;
         let [steps, expectations] = ["steps", "expect"].map(|field| all.remove(field).unwrap_or_default());
         let mut source = given.clone();
         if steps.is_null() {
             source.text = with_field(&source.text, "steps", Some(json!([])))?;
         }
-        let scenario = Scenario::parse(&source, "", &BTreeMap::new()).map_err(|error| given.refusal(error))?;
+        let scenario =
+            Scenario::parse(&source, "", &BTreeMap::new()).map_err(|error| CliError::in_file(&given.path, error))?;
         if scenario.own_cluster.is_none() || is_named {
-            return Err(given.refusal(
+            return Err(CliError::in_file(
+                &given.path,
                 "each run needs a new cluster: expected `cluster`, and neither --cluster nor HOLDFAST_CLUSTER",
             ));
         }
@@ -87,7 +89,9 @@ impl Draft {
     pub(super) fn parse(&self, plan: &Plan) -> Result<Scenario, CliError> {
         let source = Source { path: self.original.clone(), ..self.source_for(plan)? };
         let scenario = Scenario::parse(&source, "", &BTreeMap::new());
-        scenario.and_then(|scenario| needs::check(&scenario).map(|()| scenario)).map_err(|error| source.refusal(error))
+        scenario
+            .and_then(|scenario| needs::check(&scenario).map(|()| scenario))
+            .map_err(|error| CliError::in_file(&source.path, error))
     }
 
     pub(super) fn source_for(&self, plan: &Plan) -> Result<Source, CliError> {
@@ -110,7 +114,7 @@ fn unused_path(first: &Path) -> PathBuf {
 
 /// A finding must not get lost for want of a place, so that is checked first.
 fn check_place(given: &Source, saved: &Source, scenario: &Scenario) -> Result<(), CliError> {
-    let refusal = |reason: &str| Err(saved.refusal(reason).hint("--save names another file"));
+    let refusal = |reason: &str| Err(CliError::in_file(&saved.path, reason).hint("--save names another file"));
     let written = if saved.path.exists() { &saved.path } else { saved.dir() };
     if let Err(error) = rustix::fs::access(written, rustix::fs::Access::WRITE_OK) {
         return refusal(&format!("it cannot be written: {error}"));

@@ -7,11 +7,11 @@ use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use cli::past::kept;
-use cli::past::source::Source;
 use console::error::CliError;
 use console::print;
 use serde_json::{Map, json};
+use trace::kept;
+use trace::source::Source;
 
 use super::runner::{Plan, Runner};
 use super::shrinker::{Origin, Shrinker};
@@ -197,7 +197,7 @@ pub(super) fn save(source: &Source) -> Result<(), CliError> {
         }
         file.write_all(source.text.as_bytes())
     };
-    write().map_err(|error| source.refusal(error))
+    write().map_err(|error| CliError::in_file(&source.path, error))
 }
 
 /// Keeps a run with a note in its report, and prints its findings. Returns its directory.

@@ -22,11 +22,11 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use clap::builder::ArgPredicate;
 use cli::commands::fault::draw_seed;
-use cli::past::source::Source;
 use cli::privileged::PrivilegedFlag;
 use console::error::{CliError, Failure};
 use console::{duration, print};
 use serde_json::json;
+use trace::source::Source;
 
 use self::draft::Draft;
 use self::kinds::Choice;

@@ -8,7 +8,6 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use cli::past::kept;
 use cli::privileged::PrivilegedFlag;
 use console::error::CliError;
 use console::{duration, print};
@@ -17,6 +16,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Map, Value};
 use tokio::process::{Child, Command};
 use tokio::time::Instant;
+use trace::kept;
 
 use super::Shrinking;
 use super::draft::Draft;

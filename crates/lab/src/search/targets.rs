@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use api::selector::Selector;
-use cli::past::trace::{Facts, Trace};
 use consistency::Function;
 use console::error::CliError;
 use console::print;
@@ -11,6 +10,7 @@ use domain::driver::DRIVER_LOOP;
 use domain::object::Pod;
 use local_cluster::PodLinks;
 use pod_network::netlink::sockets;
+use trace::facts::{Facts, Trace};
 
 use super::kinds::Kind;
 use crate::scenario::Scenario;

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 
 use anyhow::Context as _;
-use cli::past::kept;
-use cli::past::spans::short;
-use cli::past::trace::{Change, Facts};
 use console::error::CliError;
 use console::print;
 use local_cluster::{Endpoint, Fault, FaultKind};
+use trace::facts::{Change, Facts};
+use trace::kept;
+use trace::spans::short;
 
 use super::runner::Plan;
 use crate::commands::judge;

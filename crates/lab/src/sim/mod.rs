@@ -18,11 +18,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use cli::past::source;
 use console::error::CliError;
 use console::{duration, print};
 use local_cluster::shell_word;
 use sim::scenario::Scenario;
+use trace::source;
 
 use crate::scenario::checks::Checks;
 use crate::scenario::run::Out;

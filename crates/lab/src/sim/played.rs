@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cli::past::kept::Run;
 use console::duration;
 use domain::Command;
 use sim::Judged;
 use sim::checker::{self, Violation};
 use sim::history::{Fact, Question, Response, What};
 use sim::scenario::Scenario;
+use trace::kept::Run;
 
 use super::quietly;
 use super::recorder::Recorder;

@@ -9,8 +9,6 @@ use std::sync::Arc;
 
 use cli::commands::fault::injection::Injection;
 use cli::commands::wait::WaitFor;
-use cli::past::kept::Run;
-use cli::past::trace::{Facts, StepDone};
 use cli::selectors::{Selector, Sight};
 use cli::targets::Selection;
 use domain::State;
@@ -19,6 +17,8 @@ use domain::object::Pod;
 use local_cluster::{Endpoint, ProcessName};
 use sim::checker::Violation;
 use sim::scenario::{Action as SimAction, Operation, Setup};
+use trace::facts::{Facts, StepDone};
+use trace::kept::Run;
 
 use super::lookout::look_out;
 use super::played::{CLIENT, Change, Played, STEP_FAILED, failed};

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cli::past::kept::Run;
-use cli::past::trace::{Change, Lead, Process, Trace};
 use domain::Batch;
 use domain::id::{NodeName, Revision};
 use sim::history::{Fact, Question, Response, What};
 use sim::recording::Recording;
+use trace::facts::{Change, Lead, Process, Trace};
+use trace::kept::Run;
 
 use super::played::CLIENT;
 use crate::scenario::{Load, WARM_UP_MS};

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use cli::past::source::Source;
 use console::error::CliError;
 use domain::spec::{PodManagement, SetSpec};
 use domain::{Command, Request};
@@ -11,6 +10,7 @@ use serde_json::{Map, Value, json};
 use sim::checker::Violation;
 use sim::history::{Question, What};
 use sim::scenario::{Action, Direction, Process, Scenario};
+use trace::source::Source;
 
 use super::played::{NOT_AS_EXPECTED, Played, STEP_FAILED};
 use super::script::Script;
@@ -34,8 +34,8 @@ pub(super) fn shrink(script: &Script, seed: u64) -> Result<(String, usize), CliE
     let failure = |script: &Script| script.play(seed).judged(|_| {}).ended.violation.as_ref().map(essence);
     let wanted =
         failure(script).ok_or_else(|| CliError::refused("the scenario does not fail, so it cannot be shrunk"))?;
-    let mut file: Map<String, Value> =
-        api::manifest::settings::parse_as(&script.source.text).map_err(|error| script.source.refusal(error))?;
+    let mut file: Map<String, Value> = api::manifest::settings::parse_as(&script.source.text)
+        .map_err(|error| CliError::in_file(&script.source.path, error))?;
     file.remove("repeat");
     file.insert("seed".to_owned(), seed.into());
     for (name, value) in &script.source.with {

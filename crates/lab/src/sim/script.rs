@@ -14,7 +14,6 @@ use cli::commands::fault::injection::Injection;
 use cli::commands::member::Member;
 use cli::commands::rollout::Rollout;
 use cli::manifests::Manifest;
-use cli::past::source::Source;
 use cli::selectors::Selector;
 use cli::targets::{Selection, Targets};
 use cli::verb::Verb;
@@ -23,6 +22,7 @@ use console::error::CliError;
 use console::print;
 use local_cluster::{AGENTS_MAX, FaultKind, ProcessName, SERVERS_MAX};
 use sim::scenario::Operation;
+use trace::source::Source;
 
 use crate::experiment::{Experiment, FaultVerb, LabVerb};
 use crate::scenario::command::{StepCommand, StepVerb};
@@ -67,14 +67,15 @@ pub(super) enum Action {
 
 impl Script {
     pub(super) fn load(source: Source) -> Result<Self, CliError> {
-        let plan = Plan::new(&source, &BTreeMap::new()).map_err(|reason| source.refusal(reason))?;
+        let plan = Plan::new(&source, &BTreeMap::new()).map_err(|reason| CliError::in_file(&source.path, reason))?;
         let file = &plan.scenario;
         for (field, count, least, most) in
             [("servers", file.servers, 1, SERVERS_MAX as u64), ("nodes", file.nodes, 0, AGENTS_MAX)]
         {
             if !(least..=most).contains(&count) {
                 return Err(CliError::usage(
-                    source.refusal(format!("{field}: expected {least} to {most}, not {count}")).message,
+                    CliError::in_file(&source.path, format!("{field}: expected {least} to {most}, not {count}"))
+                        .message,
                 ));
             }
         }
@@ -82,7 +83,7 @@ impl Script {
             print::note(format!("warning: cluster: {option} has no effect in the simulator"));
         }
         let manifests = scenario::manifests::read(&source, file)?;
-        let objects = objects(file, &manifests).map_err(|reason| source.refusal(reason))?;
+        let objects = objects(file, &manifests).map_err(|reason| CliError::in_file(&source.path, reason))?;
         let servers = (1..=file.servers).map(ProcessName::Server);
         let mut inventory = Inventory {
             processes: servers.chain((1..=file.nodes).map(ProcessName::Node)).collect::<BTreeSet<_>>(),
@@ -90,7 +91,7 @@ impl Script {
             ..Inventory::default()
         };
         manifests.iter().for_each(|given| inventory.note_manifest(given));
-        inventory.check(file).map_err(|reason| source.refusal(reason))?;
+        inventory.check(file).map_err(|reason| CliError::in_file(&source.path, reason))?;
         Ok(Self { source, objects, plan: Arc::new(plan) })
     }
 

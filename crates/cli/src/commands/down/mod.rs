@@ -10,10 +10,10 @@ use console::error::CliError;
 use console::print;
 use futures_util::future::BoxFuture;
 use local_cluster::{ClusterFile, Layout, Stopped};
+use trace::logs::newest_state;
 
 use crate::commands::kubeconfig::unmerge;
 use crate::commands::up::data_dir;
-use crate::past::logs::newest_state;
 
 #[derive(Debug, Args)]
 pub struct Down {

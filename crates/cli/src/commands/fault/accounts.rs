@@ -12,11 +12,11 @@ use domain::record::{Store, StoreExt as _};
 use domain::{State, StoredKind};
 use fault_hooks::AccountFault;
 use local_cluster::FaultKind;
+use trace::moment::Moment;
+use trace::objects::Renderer;
 
 use super::injection::Injection;
 use crate::past;
-use crate::past::moment::Moment;
-use crate::past::objects::Renderer;
 
 const PREFIX: &str = "account/";
 

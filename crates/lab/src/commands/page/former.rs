@@ -8,10 +8,10 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use api::v1;
-use cli::past::spans::short;
 use fault_hooks::{FACTS, Observation};
 use local_cluster::Layout;
 use serde::Serialize;
+use trace::spans::short;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]

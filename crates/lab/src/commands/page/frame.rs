@@ -5,12 +5,12 @@ use std::collections::VecDeque;
 use api::convert::{events_to_wire, node_to_wire, pod_to_wire, why_to_wire};
 use api::{status_column, v1};
 use cli::commands::why::exit_line;
-use cli::past::spans::{Overlap, short};
-use cli::past::trace::{Trace, is_of_config};
 use domain::{ObjectKind, State};
 use local_cluster::{Fault, FaultKind, ProcessName};
 use pod_network::faults::Harm;
 use serde::Serialize;
+use trace::facts::{Trace, is_of_config};
+use trace::spans::{Overlap, short};
 
 use super::former::{self, FormerCopy, short_name};
 

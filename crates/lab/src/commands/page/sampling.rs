@@ -9,12 +9,12 @@ use api::manifest::Object;
 use api::v1;
 use api::v1::history_client::HistoryClient;
 use cli::commands::fault::sight;
-use cli::past::spans::Overlap;
 use client::{Client, Resource, objects, past_events, read, whole_history};
 use console::duration;
 use console::error::CliError;
 use domain::ObjectKind;
 use local_cluster::{Control, ProcessName};
+use trace::spans::Overlap;
 
 use super::film::Film;
 use super::former;

@@ -10,11 +10,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::Args;
-use cli::past::{kept, runs};
 use console::error::CliError;
 use console::{duration, print};
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use trace::{kept, runs};
 
 use self::redaction::Redaction;
 use self::scenario_files::ScenarioFiles;

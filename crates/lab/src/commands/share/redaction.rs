@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use cli::past::kept::SecretValue;
 use consistency::Entry;
 use serde_json::Value;
+use trace::kept::SecretValue;
 
 use crate::report::html::escape;
 use crate::report::secrets::Secrets;

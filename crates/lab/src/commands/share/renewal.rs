@@ -6,9 +6,9 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use cli::past::kept::SecretValue;
-use cli::past::source::Source;
 use serde_json::Value;
+use trace::kept::SecretValue;
+use trace::source::Source;
 
 use crate::report::secrets::{Found, KEYWORDS, Secrets, VALUE_BYTES_MIN, values_in_manifest};
 

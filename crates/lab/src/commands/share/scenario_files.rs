@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
 use cli::manifests::Manifests;
-use cli::past::kept::{NamedFiles, Run, SecretValue};
-use cli::past::source::Source;
 use console::error::CliError;
 use local_cluster::shell_word;
+use trace::kept::{NamedFiles, Run, SecretValue};
+use trace::source::Source;
 
 use super::renewal::Renewal;
 use crate::report::secrets::Secrets;

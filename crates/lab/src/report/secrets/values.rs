@@ -5,9 +5,6 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use cli::past::kept::{NamedFiles, Run, SecretValue};
-use cli::past::spans::short;
-use cli::past::trace::Trace;
 use cli::targets::Targets;
 use cli::verb::Verb;
 use client::Resource;
@@ -15,6 +12,9 @@ use domain::Event;
 use domain::config::{ConfigKind, ConfigSpec};
 use domain::id::Key;
 use serde_json::Value;
+use trace::facts::Trace;
+use trace::kept::{NamedFiles, Run, SecretValue};
+use trace::spans::short;
 
 use super::{KEYWORDS, VALUE_BYTES_MIN};
 use crate::scenario::inputs::without_dots;

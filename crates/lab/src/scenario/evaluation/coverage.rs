@@ -2,9 +2,9 @@
 //! named in its evidence.
 
 use cli::commands::wait::WaitFor;
-use cli::past::spans::Span;
-use cli::past::trace::{Change, seconds};
 use domain::State;
+use trace::facts::{Change, seconds};
+use trace::spans::Span;
 
 use super::{Evaluator, Finding};
 use crate::scenario::condition::Condition;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use cli::past::spans::is_of_user;
-use cli::past::trace::Process;
 use fault_hooks::{AccountFault, ApiRequest};
 use local_cluster::{Fault, FaultKind};
+use trace::facts::Process;
+use trace::spans::is_of_user;
 
 use super::Evaluator;
 use crate::report::has_killed;

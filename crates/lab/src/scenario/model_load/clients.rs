@@ -5,8 +5,6 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use cli::past::spans::short;
-use cli::past::trace::{Change, LoadHistory, Role};
 use client::Client;
 use consistency::Model;
 use console::error::CliError;
@@ -16,6 +14,8 @@ use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
+use trace::facts::{Change, LoadHistory, Role};
+use trace::spans::short;
 
 use super::adapter::Adapter;
 use super::final_reads::{FinalReads, QUIET_IF_SLOW, Round};

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use cli::past::trace::{Change, LoadHistory};
 use consistency::{Entry, Function, Kind, Model};
 use console::duration;
 use serde::Serialize;
 use serde_json::{Value, json};
 use sim::chance::{Chance, Stream};
+use trace::facts::{Change, LoadHistory};
 
 use super::ModelLoad;
 use super::transactions::{self, Transactions};

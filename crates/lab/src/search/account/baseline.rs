@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
-use cli::past::trace::Trace;
 use domain::{ObjectKind, StoredKind};
 use serde_json::Value;
+use trace::facts::Trace;
 
 use crate::report::secrets::{Secrets, values_in_log};
 use crate::scenario::end_state::{self, DELETION, EndState, Fields};

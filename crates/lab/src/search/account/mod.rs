@@ -14,10 +14,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 
 use cli::commands::fault::accounts::{check_exists, parse_account};
-use cli::past::trace::{Facts, Trace};
 use console::error::CliError;
 use console::print;
 use serde_json::{Value, json};
+use trace::facts::{Facts, Trace};
 
 use self::alarm::{Attempt, Proof, Symptoms};
 use self::baseline::Ending;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use cli::past::trace::{Facts, Trace};
 use fault_hooks::WritePattern;
 use serde_json::{Value, json};
+use trace::facts::{Facts, Trace};
 
 use crate::scenario::operator::{Operator, QUIET_MS_DEFAULT};
 use crate::scenario::step_writes;

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cli::past::objects::{Renderer, fields_of};
-use cli::past::trace::Trace;
 use domain::id::{Key, Revision};
 use domain::record::StoreExt as _;
 use domain::{ObjectKind, State};
 use fault_hooks::{ApiRequest, WritePattern};
 use local_cluster::fault::account_name;
 use serde_json::{Value, json};
+use trace::facts::Trace;
+use trace::objects::{Renderer, fields_of};
 
 use crate::scenario::end_state::{DELETION, EndState};
 use crate::scenario::operator::Operator;
@@ -327,7 +327,7 @@ fn quoted(word: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use cli::past::trace::Facts;
+    use trace::facts::Facts;
 
     use super::*;
     use crate::scenario::operator::tests::requests;
@@ -405,7 +405,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let archive = std::fs::File::open(crate::golden::path("buggy-operator.tar.gz")).unwrap();
         tar::Archive::new(flate2::read::GzDecoder::new(archive)).unpack(dir.path()).unwrap();
-        let run = cli::past::kept::read(dir.path()).unwrap().unwrap();
+        let run = trace::kept::read(dir.path()).unwrap().unwrap();
         let steps = api::manifest::parse_value("", &run.source.text).unwrap()["steps"].as_array().cloned().unwrap();
         let operator = Operator { account: "default/store-operator".into(), ..Operator::default() };
         let runs = [run.trace()];

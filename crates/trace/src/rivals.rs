@@ -7,14 +7,14 @@ use domain::id::{Key, Name, Uid, VolumeName};
 use domain::object::{Pod, WrittenVolume};
 use domain::{Event, State};
 
-use super::trace::Trace;
+use crate::facts::Trace;
 
 /// The volume of each pair of rivals. The uid of the pod that had its node first stands first.
-pub(super) type Rivals = BTreeMap<(u64, u64), VolumeName>;
+pub(crate) type Rivals = BTreeMap<(u64, u64), VolumeName>;
 
 impl Trace {
     /// The rivals in the log, whether or not they have run at the same time.
-    pub(super) fn rivals(&self) -> Rivals {
+    pub(crate) fn rivals(&self) -> Rivals {
         let mut state = State::clone(&self.log.start);
         let mut search = Search::default();
         for ((_, uid), left) in &state.left_behind {

@@ -1,14 +1,14 @@
 //! Finds kept runs by the names that `--run` takes.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
+use std::{fs, io};
 
 use anyhow::Context as _;
-use local_cluster::{Refused, shell_word};
+use local_cluster::shell_word;
 
-use super::kept::{self, RUNS_DIR};
+use crate::Error;
+use crate::kept::{self, RUNS_DIR};
 
 /// The name for the newest run.
 const LAST: &str = "last";
@@ -23,8 +23,8 @@ pub struct Listed {
 }
 
 /// The runs in the default directory, the oldest first. One that is still being written is left out.
-pub fn list() -> anyhow::Result<Vec<Listed>> {
-    list_in(Path::new(RUNS_DIR)).with_context(|| format!("listing {RUNS_DIR}"))
+pub fn list() -> Result<Vec<Listed>, Error> {
+    Ok(list_in(Path::new(RUNS_DIR)).with_context(|| format!("listing {RUNS_DIR}"))?)
 }
 
 fn list_in(parent: &Path) -> io::Result<Vec<Listed>> {
@@ -49,7 +49,7 @@ fn list_in(parent: &Path) -> io::Result<Vec<Listed>> {
 }
 
 /// The directory that a value of `--run` means. A run or a data directory at that very path comes first.
-pub fn find(given: &Path) -> anyhow::Result<PathBuf> {
+pub fn find(given: &Path) -> Result<PathBuf, Error> {
     let has_past = kept::run_file(given).exists() || given.join(api::cluster_file::NAME).exists();
     let Some(name) = given.to_str().filter(|name| !has_past && !name.contains('/')) else {
         return Ok(given.to_owned());
@@ -57,11 +57,10 @@ pub fn find(given: &Path) -> anyhow::Result<PathBuf> {
     match named(&list()?, name) {
         Some(run) => Ok(run.dir.clone()),
         None if given.exists() => Ok(given.to_owned()),
-        None => Err(Refused {
+        None => Err(Error::NotFound {
             message: format!("there is no run {name:?} in {RUNS_DIR}, and no such directory"),
-            hint: Some("holdfast experiment list".to_owned()),
-        }
-        .into()),
+            hint: "holdfast experiment list".to_owned(),
+        }),
     }
 }
 
@@ -76,13 +75,13 @@ fn named<'a>(runs: &'a [Listed], name: &str) -> Option<&'a Listed> {
 }
 
 /// Says that `dir` does not exist. An experiment removes its own cluster, so the user often means the newest run.
-pub(super) fn missing(dir: &Path) -> Refused {
+pub(crate) fn missing(dir: &Path) -> Error {
     let hint = match list().as_deref() {
         Ok([.., run]) => format!("to read the newest kept run, add: --run {}", shell_word(Path::new(&run.name))),
         Ok([]) => "--run DIR reads a kept run or a copy of a data directory".to_owned(),
         Err(error) => format!("--run DIR reads a kept run ({error:#})"),
     };
-    Refused { message: format!("there is no cluster and no kept run in {}", dir.display()), hint: Some(hint) }
+    Error::NotFound { message: format!("there is no cluster and no kept run in {}", dir.display()), hint }
 }
 
 #[cfg(test)]

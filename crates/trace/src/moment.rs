@@ -2,16 +2,16 @@
 
 use std::str::FromStr;
 
-use console::duration;
-use console::error::CliError;
+use api::duration;
 
-use super::trace::Trace;
+use crate::Error;
+use crate::facts::Trace;
 
 const DAY_MS: u64 = 86_400_000;
 
 /// The value of `--at`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Moment {
+pub enum Moment {
     Revision(u64),
     /// Milliseconds since 1970.
     Time(u64),
@@ -44,9 +44,9 @@ impl FromStr for Moment {
 
 /// Two moments; one that is left out is the beginning or the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Range {
-    pub(crate) from: Option<Moment>,
-    pub(crate) to: Option<Moment>,
+pub struct Range {
+    pub from: Option<Moment>,
+    pub to: Option<Moment>,
 }
 
 impl FromStr for Range {
@@ -61,14 +61,14 @@ impl FromStr for Range {
 
 /// A place in a trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Position {
+pub struct Position {
     /// How many batches were committed.
-    pub(crate) count: usize,
-    pub(crate) at_ms: u64,
+    pub count: usize,
+    pub at_ms: u64,
 }
 
 impl Trace {
-    pub(crate) fn end(&self) -> Position {
+    pub fn end(&self) -> Position {
         Position { count: self.log.batches.len(), at_ms: self.facts.ended_ms }
     }
 
@@ -80,15 +80,10 @@ impl Trace {
     }
 
     /// The events of a batch take effect together, so a revision within one stands for its end.
-    pub(crate) fn find(&self, moment: Moment) -> Result<Position, CliError> {
+    pub fn find(&self, moment: Moment) -> Result<Position, Error> {
         let (first, last, end) = (self.log.start.revision.0, self.log.end.revision.0, self.end());
-        let outside = || {
-            let times = [self.beginning().at_ms, end.at_ms].map(|at_ms| self.time(at_ms));
-            CliError::refused(format!(
-                "the past is known from revision {first} ({}) to revision {last} ({})",
-                times[0], times[1]
-            ))
-        };
+        let outside =
+            || Error::Outside { first: (first, self.time(self.beginning().at_ms)), last: (last, self.time(end.at_ms)) };
         let at_ms = match moment {
             Moment::Revision(revision) if revision < first || last < revision => return Err(outside()),
             Moment::Revision(revision) => {
@@ -107,11 +102,11 @@ impl Trace {
         Ok(Position { count: self.count_at(at_ms), at_ms })
     }
 
-    pub(crate) fn find_range(&self, range: Range) -> Result<(Position, Position), CliError> {
+    pub fn find_range(&self, range: Range) -> Result<(Position, Position), Error> {
         let from = range.from.map_or(Ok(self.beginning()), |moment| self.find(moment))?;
         let to = range.to.map_or(Ok(self.end()), |moment| self.find(moment))?;
         if to.count < from.count || to.at_ms < from.at_ms {
-            return Err(CliError::usage("the range ends before it begins"));
+            return Err(Error::ReversedRange);
         }
         Ok((from, to))
     }
@@ -126,7 +121,7 @@ mod tests {
     use sim::recording::Recording;
 
     use super::*;
-    use crate::past::trace::Facts;
+    use crate::facts::Facts;
 
     #[test]
     fn a_moment_is_found_or_refused_with_the_known_range() {

@@ -14,11 +14,12 @@ use domain::{EventLevel, State};
 use serde::{Deserialize, Serialize};
 use sim::recording::Recording;
 
-use super::source::Source;
-use super::trace::{Facts, Trace, longest};
+use crate::Error;
+use crate::facts::{Facts, Trace, longest};
+use crate::source::Source;
 
 /// The directory below which runs are kept, unless another one is named.
-pub(super) const RUNS_DIR: &str = "holdfast-runs";
+pub(crate) const RUNS_DIR: &str = "holdfast-runs";
 const DATA_DIR: &str = "data";
 const RUN_FILE: &str = "run.json";
 const NOTE_FILE: &str = "note.txt";
@@ -149,7 +150,11 @@ pub fn write_note(dir: &Path, note: &str) -> io::Result<()> {
 }
 
 /// Reads the run in a directory, if it is one.
-pub fn read(dir: &Path) -> anyhow::Result<Option<Run>> {
+pub fn read(dir: &Path) -> Result<Option<Run>, Error> {
+    Ok(read_files(dir)?)
+}
+
+fn read_files(dir: &Path) -> anyhow::Result<Option<Run>> {
     let (data, path) = (dir.join(DATA_DIR), run_file(dir));
     let failed = |path: &Path| format!("reading {}", path.display());
     let bytes = match fs::read(&path) {

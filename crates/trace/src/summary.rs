@@ -11,8 +11,8 @@ use domain::workload::{Workload, WorkloadKind};
 use domain::{DEFAULT_ACCOUNT, Maps, ObjectKind, State, StoredKind};
 use serde::Serialize;
 
-use super::objects::{Renderer, changed_fields};
-use super::spans::{object_name, short};
+use crate::objects::{Renderer, changed_fields};
+use crate::spans::{object_name, short};
 
 /// The fields of an object, each with its value.
 type Fields = Vec<(&'static str, String)>;
@@ -82,7 +82,7 @@ pub fn compare(before: &State, after: &State) -> Vec<Compared> {
 fn is_routine(kind: StoredKind, key: &Key) -> bool {
     match kind {
         StoredKind::ServiceAccount => key.name.as_str() == DEFAULT_ACCOUNT,
-        StoredKind::CustomResourceDefinition => key.name.as_str() == crate::fault_objects::PLURAL,
+        StoredKind::CustomResourceDefinition => key.name.as_str() == local_cluster::fault::FAULT_RESOURCE,
         kind => matches!(kind, StoredKind::Event | StoredKind::Lease),
     }
 }

@@ -6,7 +6,7 @@ use domain::event::RemovalCause;
 use domain::id::{Key, Uid};
 use domain::{Event, ObjectKind};
 
-use super::trace::Trace;
+use crate::facts::Trace;
 
 /// From one time up to another.
 pub type Span = std::ops::Range<u64>;
@@ -37,7 +37,7 @@ pub struct Copy {
     pub span: Span,
 }
 
-/// Two copies of a pod had processes: two pods of one name, or [rivals](super::rivals) for a volume.
+/// Two copies of a pod had processes: two pods of one name, or [rivals](crate::rivals) for a volume.
 #[derive(Clone, Debug)]
 pub struct Overlap {
     /// The name of the newer copy.
@@ -271,7 +271,7 @@ impl Trace {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::past::trace::{Facts, Process};
+    use crate::facts::{Facts, Process};
 
     #[test]
     fn only_different_copies_of_one_pod_overlap() {

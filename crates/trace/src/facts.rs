@@ -9,9 +9,12 @@ use anyhow::Context as _;
 use domain::id::Revision;
 use domain::{Batch, Event, State};
 use fault_hooks::{ApiRequest, FACTS, Observation};
-use local_cluster::{ClusterFile, Fault, FaultKind, Identity, Layout, PodLinks};
+use local_cluster::{ClusterFile, Fault, FaultKind, Identity, PodLinks};
 use serde::{Deserialize, Serialize};
 use sim::recording::Recording;
+
+use crate::Error;
+use crate::logs::open_layout;
 
 /// A period. All its times are true times in milliseconds: since 1970, or since the beginning of a simulation.
 #[derive(Clone, Debug, Default)]
@@ -127,7 +130,7 @@ impl ContainerLog {
         format!(
             "data/pods/{:03}-{}-{}.txt",
             index + 1,
-            super::spans::short(&self.pod).replace('/', "-"),
+            crate::spans::short(&self.pod).replace('/', "-"),
             self.container
         )
     }
@@ -192,9 +195,13 @@ pub struct StepDone {
 
 impl Trace {
     /// All that the files of a local cluster have. `logs` are those of its servers.
-    pub fn of_cluster(dir: &Path, logs: &[(u64, Recording)]) -> anyhow::Result<Self> {
-        anyhow::ensure!(!logs.is_empty(), "{} is neither a run nor the data directory of a cluster", dir.display());
-        let (layout, log) = (Layout::open(dir)?, longest(logs));
+    pub fn of_cluster(dir: &Path, logs: &[(u64, Recording)]) -> Result<Self, Error> {
+        if logs.is_empty() {
+            return Err(
+                anyhow::anyhow!("{} is neither a run nor the data directory of a cluster", dir.display()).into()
+            );
+        }
+        let (layout, log) = (open_layout(dir)?, longest(logs));
         let failed = || format!("reading {}", layout.records().display());
         let observations: Vec<Observation> = fault_hooks::read_all(&layout.records(), FACTS).with_context(failed)?;
         let mut facts = Facts {
@@ -261,7 +268,7 @@ impl Trace {
     }
 
     /// How many batches were committed by a time.
-    pub(crate) fn count_at(&self, at_ms: u64) -> usize {
+    pub fn count_at(&self, at_ms: u64) -> usize {
         self.facts.commits.partition_point(|commit_ms| *commit_ms <= at_ms)
     }
 
@@ -296,9 +303,9 @@ impl Trace {
 }
 
 /// The recorded requests of all service accounts of a local cluster.
-pub fn requests_of(dir: &Path) -> anyhow::Result<Vec<ApiRequest>> {
-    let records = Layout::open(dir)?.records();
-    ApiRequest::read_all(&records).with_context(|| format!("reading {}", records.display()))
+pub fn requests_of(dir: &Path) -> Result<Vec<ApiRequest>, Error> {
+    let records = open_layout(dir)?.records();
+    Ok(ApiRequest::read_all(&records).with_context(|| format!("reading {}", records.display()))?)
 }
 
 pub const fn is_of_config(event: &Event) -> bool {
@@ -311,7 +318,7 @@ pub fn seconds(ms: u64) -> String {
 }
 
 /// The newest log, with the earlier batches that other servers have.
-pub(crate) fn longest(logs: &[(u64, Recording)]) -> Recording {
+pub fn longest(logs: &[(u64, Recording)]) -> Recording {
     let mut logs: Vec<&Recording> = logs.iter().map(|(_, log)| log).collect();
     logs.sort_by_key(|log| log.end.revision);
     let mut longest = logs.pop().cloned().unwrap_or_default();

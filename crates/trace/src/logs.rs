@@ -7,13 +7,12 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use anyhow::Context as _;
-use console::print;
 use domain::State;
 use journal::KEPT_DIR;
 use local_cluster::{ClusterFile, Layout};
 use sim::recording::{Files, Judged, Recording, ServerFiles, judge};
 
-use super::runs;
+use crate::{Error, runs};
 
 /// The files of a running server may be read between two of its writes. Reading them again tells that from damage.
 const READS_MAX: u32 = 3;
@@ -24,27 +23,41 @@ const READS_MAX: u32 = 3;
 /// # Errors
 /// A log cannot be read, or a checker found a violation.
 pub fn check_history(data_dir: &Path) -> anyhow::Result<Judged> {
-    judge(&read_logs(data_dir, None)?).map_err(|violation| anyhow::anyhow!("{violation}"))
+    judge(&read_logs(data_dir, None)?.servers).map_err(|violation| anyhow::anyhow!("{violation}"))
 }
 
 /// The newest state that the log of a server has.
-pub fn newest_state(data_dir: &Path) -> anyhow::Result<Arc<State>> {
-    let ends = read_logs(data_dir, None)?.into_iter().map(|(_, recording)| recording.end);
+pub fn newest_state(data_dir: &Path) -> Result<Arc<State>, Error> {
+    let ends = read_logs(data_dir, None)?.servers.into_iter().map(|(_, recording)| recording.end);
     Ok(ends.max_by_key(|state| state.revision).unwrap_or_default())
 }
 
-/// The log of each server. If it does not have the whole log any more, that begins with a state that was read earlier.
-pub fn read_logs(data_dir: &Path, known: Option<&Arc<State>>) -> anyhow::Result<Vec<(u64, Recording)>> {
-    let layout = match Layout::open(data_dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(runs::missing(data_dir).into()),
-        layout => layout.with_context(|| format!("reading {}", data_dir.display()))?,
-    };
+pub(crate) fn open_layout(data_dir: &Path) -> Result<Layout, Error> {
+    match Layout::open(data_dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Err(runs::missing(data_dir)),
+        layout => Ok(layout.with_context(|| format!("reading {}", data_dir.display()))?),
+    }
+}
+
+/// The logs in a data directory.
+#[derive(Debug)]
+pub struct Logs {
+    /// The number and the log of each server.
+    pub servers: Vec<(u64, Recording)>,
+    /// A sentence for each removed server whose log cannot be read.
+    pub warnings: Vec<String>,
+}
+
+/// If a server does not have its whole log any more, that begins with `known`, a state that was read earlier.
+pub fn read_logs(data_dir: &Path, known: Option<&Arc<State>>) -> Result<Logs, Error> {
+    let layout = open_layout(data_dir)?;
+    let mut warnings = Vec::new();
     // The file of a copied directory is refused.
     let members: Option<BTreeSet<u64>> =
         ClusterFile::read(&layout).ok().flatten().map(|file| file.servers.into_keys().collect());
     let mut servers = Vec::new();
     for entry in fs::read_dir(data_dir).with_context(|| format!("reading {}", data_dir.display()))? {
-        let path = entry?.path();
+        let path = entry.with_context(|| format!("reading {}", data_dir.display()))?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         if let Some(number) = name.strip_prefix('s').and_then(|number| number.parse().ok())
             && path.join("journal").is_dir()
@@ -53,14 +66,14 @@ pub fn read_logs(data_dir: &Path, known: Option<&Arc<State>>) -> anyhow::Result<
                 Ok(recording) => servers.push((number, recording)),
                 // It may have been removed because its files are damaged.
                 Err(error) if members.as_ref().is_some_and(|members| !members.contains(&number)) => {
-                    print::note(format!("warning: the log of the removed server {name} is not checked: {error:#}"));
+                    warnings.push(format!("the log of the removed server {name} is not checked: {error:#}"));
                 }
-                Err(error) => return Err(error.context(format!("reading the log of {name}"))),
+                Err(error) => return Err(error.context(format!("reading the log of {name}")).into()),
             }
         }
     }
     sim::recording::complete(&mut servers);
-    Ok(servers)
+    Ok(Logs { servers, warnings })
 }
 
 fn read_recording(server: &Path, known: Option<&Arc<State>>) -> anyhow::Result<Recording> {

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use console::error::CliError;
 use serde::{Deserialize, Serialize};
 
 /// A scenario before it is parsed.
@@ -25,10 +24,6 @@ impl Source {
     /// The directory in which its manifests and programs are.
     pub fn dir(&self) -> &Path {
         self.path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
-    }
-
-    pub fn refusal(&self, reason: impl std::fmt::Display) -> CliError {
-        CliError::refused(format!("{}: {reason}", self.path.display()))
     }
 
     /// The flags that repeat its parameters.
