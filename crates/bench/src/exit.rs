@@ -8,7 +8,8 @@ use clap::Args;
 use client::objects::{self, DeleteOptions};
 use client::{Client, Resource};
 use console::error::CliError;
-use local_cluster::{Direction, ProcessName, Request};
+use faults::{Direction, ProcessName};
+use local_cluster::Request;
 
 use super::Common;
 use super::load::Latencies;

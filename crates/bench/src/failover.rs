@@ -11,7 +11,8 @@ use clap::Args;
 use client::Client;
 use client::objects::{self, ApplyOptions};
 use console::error::CliError;
-use local_cluster::{Direction, ProcessName, Request};
+use faults::{Direction, ProcessName};
+use local_cluster::Request;
 use tokio::task::JoinSet;
 
 use super::Common;

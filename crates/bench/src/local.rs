@@ -11,7 +11,8 @@ use cli::manifests::{STORAGE_CLASSES, read_classes};
 use client::objects::{self, ApplyOptions};
 use client::{Client, ClusterAddress, Watch};
 use console::error::CliError;
-use local_cluster::{Control, ProcessName, ProcessState, Request, Response, UpOptions};
+use faults::ProcessName;
+use local_cluster::{Control, ProcessState, Request, Response, UpOptions};
 
 use super::Common;
 use super::machine::Usage;

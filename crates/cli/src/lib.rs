@@ -31,7 +31,6 @@ pub mod past;
 pub mod privileged;
 mod registry_flags;
 mod request_id;
-pub mod selectors;
 mod served;
 mod stored_object;
 mod stuck_claims;

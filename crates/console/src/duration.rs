@@ -53,15 +53,6 @@ pub fn age_at(at_ms: u64, now_ms: u64) -> String {
     "<invalid>".to_owned()
 }
 
-/// The same for a time that is usually short. A plain number still means seconds, and a warning says so.
-pub fn parse_short_ms(text: &str) -> Result<u64, String> {
-    static WARNING: Once = Once::new();
-    if text.parse::<u64>().is_ok_and(|seconds| 0 < seconds) {
-        WARNING.call_once(|| print::note(format!("warning: {text} means seconds; for milliseconds, write {text}ms")));
-    }
-    parse_ms(text)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -261,6 +261,18 @@ impl From<anyhow::Error> for CliError {
     }
 }
 
+impl From<faults::Error> for CliError {
+    fn from(error: faults::Error) -> Self {
+        let message = error.to_string();
+        match error {
+            faults::Error::Usage(_) => Self::usage(message),
+            faults::Error::InvalidName { .. } => Self::usage(message).inspect_with("holdfast status"),
+            faults::Error::NoMatch { .. } => Self::refused(message).inspect_with("holdfast status"),
+            faults::Error::NothingToCut(_) => Self::refused(message),
+        }
+    }
+}
+
 impl From<trace::Error> for CliError {
     fn from(error: trace::Error) -> Self {
         match error {

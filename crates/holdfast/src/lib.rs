@@ -114,7 +114,7 @@ fn parse(mut arguments: Vec<OsString>, options: Options) -> Result<Cli, ExitCode
     let format = options.log_format();
     arguments.extend(options.added_arguments().map_err(|error| format.fail(&error))?);
     if let Ok(words) = arguments.iter().cloned().map(OsString::into_string).collect() {
-        arguments = cli::selectors::join_words(words).into_iter().map(Into::into).collect();
+        arguments = faults::join_words(words).into_iter().map(Into::into).collect();
     }
     help::parse(arguments).map_err(|error| {
         let text = error.to_string();

@@ -12,12 +12,13 @@ use std::path::{Path, PathBuf};
 use access::same_machine::{self, OVERFLOW_USER};
 use access::{Authority, Grant, Role, Token, private_file};
 use anyhow::Context as _;
+use faults::ProcessName;
 use rustix::process::geteuid;
 use tokio::net::TcpStream;
 
 use crate::Refused;
 use crate::data_loss::Survey;
-use crate::layout::{ClusterFile, Layout, ProcessName};
+use crate::layout::{ClusterFile, Layout};
 
 /// The variable in which `sudo` names the user who typed it.
 const SUDO_VARIABLE: &str = "SUDO_UID";

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use container_runtime::processes::Identity;
+use faults::{Direction, Effect, Endpoint, Fault, FaultKind, Injection, ProcessName, Resolve};
 use pod_network::directory::Forward;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde::{Deserialize, Serialize};
@@ -20,9 +21,8 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
-use crate::fault::{Direction, Endpoint, Fault, FaultKind};
 use crate::kubeconfig::Credentials;
-use crate::layout::{ClusterFile, Layout, ProcessName};
+use crate::layout::{ClusterFile, Layout};
 use crate::{Refused, access, shell_word};
 
 /// A longer request closes the connection.
@@ -185,6 +185,26 @@ pub enum Request {
 }
 
 impl Request {
+    /// The requests that a command stands for.
+    pub fn of_injection(
+        injection: &Injection,
+        namespace: &str,
+        resolve: &mut Resolve<'_>,
+    ) -> Result<Vec<Self>, faults::Error> {
+        let for_ms = injection.for_ms();
+        let request = |effect| match effect {
+            Effect::Begin(fault) => Self::begin(fault, for_ms),
+            Effect::PowerLoss(targets) => Self::PowerLoss { targets, for_ms },
+            Effect::Heal(target) => Self::Heal { target },
+            Effect::HealAccount(account) => Self::HealAccount { account },
+            Effect::End(id) => Self::End { id },
+            Effect::Resume(Endpoint::Process(target)) => Self::Resume { target },
+            Effect::Resume(target) => Self::ResumePod { target },
+            Effect::Clear => Self::Clear,
+        };
+        Ok(injection.effects(namespace, resolve)?.into_iter().map(request).collect())
+    }
+
     /// The request that begins a fault. Launchers of earlier versions know it, if they know the fault.
     pub fn begin(fault: FaultKind, for_ms: Option<u64>) -> Self {
         match (fault, for_ms) {

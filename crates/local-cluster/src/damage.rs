@@ -8,10 +8,9 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
+use faults::Damage;
 use rustix::fs::{Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
-
-use crate::Damage;
 
 /// A file loses at most one block.
 const LOST_BYTES_MAX: u64 = 4_096;

@@ -7,9 +7,10 @@ use std::path::Path;
 
 use domain::State;
 use domain::id::ServerId;
+use faults::ProcessName;
 use server::{DataFound, StoppedServer};
 
-use crate::layout::{ClusterFile, Layout, ProcessName};
+use crate::layout::{ClusterFile, Layout};
 use crate::{Refused, shell_word, stop};
 
 /// The directory that a new file system has.

@@ -3,7 +3,7 @@
 
 mod account_faults;
 mod damage_faults;
-mod faults;
+mod injection;
 mod link_faults;
 mod pod_changes;
 mod pod_clocks;
@@ -36,11 +36,10 @@ use self::damage_faults::{DamageOutcome, DamageRequest};
 use self::pod_changes::PodChanges;
 use self::pod_faults::Scarcity;
 use crate::access::Access;
+use crate::active_faults::Faults;
 use crate::control::{Asked, Client, ControlSocket, ProcessState, ProcessStatus, Request, Response, Status};
-use crate::fault::{Fault, FaultKind};
-use crate::faults::Faults;
 use crate::held_port::{self, HeldPort};
-use crate::layout::{ANY_PORT, ClusterFile, Layout, ProcessName};
+use crate::layout::{ANY_PORT, ClusterFile, Layout};
 use crate::link::Link;
 use crate::network::{self, Network};
 use crate::pod_networks::PodNetworks;
@@ -49,6 +48,7 @@ use crate::record::FaultRecord;
 use crate::stable_port::StablePort;
 use crate::up::{Notice, SERVERS_MAX};
 use crate::{Refused, kubeconfig, process, stop};
+use faults::{Fault, FaultKind, ProcessName};
 
 /// How many ended processes may wait to be handled.
 const EXITS_MAX: usize = 64;

@@ -1,22 +1,20 @@
 //! The files of a data directory, and the contents of `cluster.json`, which describes the cluster to the next launcher.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::str::FromStr;
 
 use anyhow::Context as _;
 use api::cluster_file::{self, DirectoryId, FORMAT};
 use container_runtime::processes::{self, Identity};
+use faults::{PodLinks, ProcessName};
 use journal::{DirLock, DirLockError};
 use pod_network::addresses::Addresses;
 use serde::{Deserialize, Serialize};
 
-use crate::fault::PodLinks;
 use crate::network::PodNetwork;
 use crate::{Refused, access, kubeconfig, process, shell_word};
 
@@ -34,66 +32,6 @@ pub(crate) const NETWORK_DIR: &str = ".network-daemon";
 
 /// The socket of the launcher, in the data directory or in one of its own.
 const SOCKET: &str = "launcher.sock";
-
-/// The name of a process of the cluster: `s1` is server 1, `n1` the agent of node 1.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub enum ProcessName {
-    /// A server, by its id.
-    Server(u64),
-    /// The agent of a node, by the number in its name.
-    Node(u64),
-}
-
-impl ProcessName {
-    /// The number of a node in the addresses of its pods.
-    pub fn node_number(self) -> Option<u8> {
-        match self {
-            Self::Node(number) => number.try_into().ok(),
-            Self::Server(_) => None,
-        }
-    }
-}
-
-impl fmt::Display for ProcessName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Server(id) => write!(f, "s{id}"),
-            Self::Node(number) => write!(f, "n{number}"),
-        }
-    }
-}
-
-impl FromStr for ProcessName {
-    type Err = Refused;
-
-    fn from_str(text: &str) -> Result<Self, Refused> {
-        let number =
-            |rest: &str| rest.parse().ok().filter(|&number: &u64| number != 0 && !rest.starts_with(['0', '+']));
-        let name = match text.split_at_checked(1) {
-            Some(("s", rest)) => number(rest).map(Self::Server),
-            Some(("n", rest)) => number(rest).map(Self::Node),
-            _ => None,
-        };
-        name.ok_or_else(|| {
-            Refused::new(format!("invalid name \"{text}\": expected a server (s1, s2, …) or a node (n1, n2, …)"))
-        })
-    }
-}
-
-impl TryFrom<String> for ProcessName {
-    type Error = Refused;
-
-    fn try_from(text: String) -> Result<Self, Refused> {
-        text.parse()
-    }
-}
-
-impl From<ProcessName> for String {
-    fn from(name: ProcessName) -> Self {
-        name.to_string()
-    }
-}
 
 /// The paths in one data directory.
 #[derive(Clone, Debug)]

@@ -13,12 +13,11 @@
 //! * [`process`] has the command lines of servers and agents.
 
 mod access;
+mod active_faults;
 pub mod control;
 mod damage;
 mod data_loss;
 mod elf;
-pub mod fault;
-mod faults;
 mod held_port;
 pub mod kubeconfig;
 mod launcher;
@@ -35,7 +34,6 @@ mod procfs;
 pub mod record;
 mod recovery;
 mod running;
-mod shapes;
 mod stable_port;
 mod stop;
 mod subvolume_owner;
@@ -47,12 +45,11 @@ use std::path::Path;
 
 pub use container_runtime::processes::Identity;
 
+pub use active_faults::{Begun, Faults};
 pub use control::{Control, ProcessState, ProcessStatus, Request, Response, Status};
 pub use data_loss::last_state;
-pub use fault::{Damage, Direction, Endpoint, Fault, FaultKind, PodLinks, VolumeFault};
-pub use faults::{Begun, Faults};
 pub use held_port::HeldPort;
-pub use layout::{ClusterFile, Layout, NodeRecord, ProcessName};
+pub use layout::{ClusterFile, Layout, NodeRecord};
 pub use network::restore_bridge;
 pub use network_choice::NetworkChoice;
 pub use node_options::NodeOptions;

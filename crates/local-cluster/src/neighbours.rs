@@ -1,11 +1,11 @@
 //! A data directory in the checkout of a project: it hides from git, and can be removed after `rm -rf` or `git clean` has left a part.
 
-use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use crate::ProcessName;
+use faults::ProcessName;
+
 use crate::layout::Layout;
 
 /// The directories of a node and of a volume into which pods write.

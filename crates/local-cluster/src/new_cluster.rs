@@ -11,9 +11,10 @@ use api::cluster_file::DirectoryId;
 use container_runtime::files;
 use domain::access::Access;
 use domain::id::{Name, NodeName, ServerId};
+use faults::ProcessName;
 
 use crate::data_loss::{Survey, Survivor, has_content};
-use crate::layout::{ANY_PORT, ClusterFile, Layout, ProcessName};
+use crate::layout::{ANY_PORT, ClusterFile, Layout};
 use crate::{Refused, kubeconfig, process, shell_word, stop};
 
 /// Begins the new cluster. The caller must hold the launcher's lock.

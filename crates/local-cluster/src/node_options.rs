@@ -4,9 +4,10 @@ use std::ffi::OsString;
 
 use agent::PullOptions;
 use domain::affinity::ZONE;
+use faults::ProcessName;
 
 use crate::Refused;
-use crate::layout::{ClusterFile, ProcessName};
+use crate::layout::ClusterFile;
 
 /// The flags of agents with which no pulled image could run.
 const WITHOUT_IMAGES: [&str; 2] = ["--stand-in", "--runtime=process"];

@@ -17,9 +17,10 @@ use container_runtime::marks::{
 };
 use container_runtime::processes::{self, Identity};
 use fault_hooks::Observation;
+use faults::ProcessName;
 use tokio::process::{Child, Command};
 
-use crate::layout::{ClusterFile, LOGS_DIR, Layout, NETWORK_DIR, ProcessName};
+use crate::layout::{ClusterFile, LOGS_DIR, Layout, NETWORK_DIR};
 use crate::node_options;
 use crate::procfs::{self, Table};
 use crate::up::UpOptions;

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::io;
 
 use fault_hooks::{FACTS, Observation, Record};
+use faults::Fault;
 use serde::{Deserialize, Serialize};
 
-use crate::{Fault, Layout};
+use crate::Layout;
 
 const FAULTS: &str = "faults";
 const WRITER: &str = "launcher";

@@ -6,10 +6,11 @@ use std::path::Path;
 use anyhow::Context as _;
 use domain::State;
 use domain::id::{NodeName, ServerId};
+use faults::ProcessName;
 use journal::DirLock;
 
 use crate::data_loss::{Survey, Survivor};
-use crate::layout::{ClusterFile, Layout, ProcessName};
+use crate::layout::{ClusterFile, Layout};
 use crate::up::check_directory;
 use crate::{Refused, new_cluster, shell_word, stop};
 

@@ -13,6 +13,7 @@ use anyhow::Context as _;
 use container_runtime::files;
 use container_runtime::mounts::mounted_below;
 use container_runtime::processes::{self, Identity};
+use faults::ProcessName;
 use futures_util::future::BoxFuture;
 use pod_network::directory::{Directory, Holder};
 use rustix::event::{PollFd, PollFlags, poll};
@@ -20,8 +21,7 @@ use rustix::process::Signal;
 
 use crate::control::{Control, Request, Response};
 use crate::layout::{ClusterFile, Layout};
-use crate::procfs;
-use crate::{ProcessName, Refused, access, neighbours, network, new_cluster, process};
+use crate::{Refused, access, neighbours, network, new_cluster, process, procfs};
 
 /// How long servers and agents may take to end in order before they are killed.
 const STOP_MS_MAX: u64 = 3_000;

@@ -11,6 +11,7 @@ use container_runtime::marks::{NODE_DIR_VARIABLE, environ, variable};
 use domain::id::{ServerId, Uid};
 use domain::{Event, State};
 use fault_hooks::Observation;
+use faults::{Damage, Direction, Endpoint, FaultKind, ProcessName};
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 use rustix::process::Signal;
 use time_limit::ChildInTime as _;

@@ -3,16 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
-use std::fmt;
-use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
+use std::{fmt, fs};
 
 use agent::volume::CephDriver;
 use anyhow::Context as _;
 use container_runtime::processes;
+use faults::{Fault, ProcessName};
 use futures_util::future::BoxFuture;
 use journal::DirLock;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -22,14 +22,12 @@ use tokio::time::Instant;
 
 use crate::access::{self, Access};
 use crate::control::{Asked, Client, Control, ControlSocket, Request, Response, Status};
-use crate::fault::Fault;
 use crate::held_port::HeldPort;
 use crate::launcher::{Launcher, Parts};
-use crate::layout::{ANY_PORT, ClusterFile, Layout, ProcessName};
-use crate::network;
+use crate::layout::{ANY_PORT, ClusterFile, Layout};
 use crate::network_choice::{self, NetworkChoice};
 use crate::node_options::NodeOptions;
-use crate::{Refused, data_loss, neighbours, new_cluster, process, recovery, shell_word, stop};
+use crate::{Refused, data_loss, neighbours, network, new_cluster, process, recovery, shell_word, stop};
 
 /// How many servers a new cluster has.
 pub const SERVERS_DEFAULT: u64 = 3;

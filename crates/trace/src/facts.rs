@@ -9,7 +9,8 @@ use anyhow::Context as _;
 use domain::id::Revision;
 use domain::{Batch, Event, State};
 use fault_hooks::{ApiRequest, FACTS, Observation};
-use local_cluster::{ClusterFile, Fault, FaultKind, Identity, PodLinks};
+use faults::{Fault, FaultKind, PodLinks};
+use local_cluster::{ClusterFile, Identity};
 use serde::{Deserialize, Serialize};
 use sim::recording::Recording;
 
@@ -471,7 +472,7 @@ mod tests {
             since_ms,
             until_ms,
         };
-        let kind = FaultKind::PowerLoss { target: local_cluster::ProcessName::Node(1) };
+        let kind = FaultKind::PowerLoss { target: faults::ProcessName::Node(1) };
         let processes = [("n1", 0, Some(5)), ("n1", 10, Some(70)), ("n2", 10, None), ("n1", 90, None)];
         let mut facts = Facts {
             faults: vec![Fault { id: 1, kind, since_ms: 50, until_ms: Some(80), by: String::new() }],

@@ -138,7 +138,7 @@ mod tests {
         };
         let trace = Trace { log: Recording::of(Arc::default(), [0, 2, 4].map(batch).into()), facts };
         let count = |text: &str| {
-            trace.find(text.parse().unwrap()).map(|position| position.count).map_err(|error| error.message)
+            trace.find(text.parse().unwrap()).map(|position| position.count).map_err(|error| error.to_string())
         };
         for (text, expected) in [
             ("0", 0),
@@ -154,13 +154,13 @@ mod tests {
             assert_eq!(count(text), Ok(expected), "{text}");
         }
         for text in ["7", "+9s", "-10s", "12:00:00", "+9999999999999h"] {
-            let refusal = text.parse().map_or_else(|error| error, |moment| trace.find(moment).unwrap_err().message);
+            let refusal = text.parse().map_or_else(|error| error, |moment| trace.find(moment).unwrap_err().to_string());
             assert!(
                 refusal.contains("to revision 6 (+8.5s)") || refusal.contains("invalid moment"),
                 "{text}: {refusal}"
             );
         }
         assert!(trace.find_range("4..2".parse().unwrap()).is_err());
-        assert_eq!(trace.find_range("..".parse().unwrap()).map(|(from, to)| (from.count, to.count)), Ok((0, 3)));
+        assert_eq!(trace.find_range("..".parse().unwrap()).map(|(from, to)| (from.count, to.count)).unwrap(), (0, 3));
     }
 }

@@ -82,7 +82,7 @@ pub fn compare(before: &State, after: &State) -> Vec<Compared> {
 fn is_routine(kind: StoredKind, key: &Key) -> bool {
     match kind {
         StoredKind::ServiceAccount => key.name.as_str() == DEFAULT_ACCOUNT,
-        StoredKind::CustomResourceDefinition => key.name.as_str() == local_cluster::fault::FAULT_RESOURCE,
+        StoredKind::CustomResourceDefinition => key.name.as_str() == faults::FAULT_RESOURCE,
         kind => matches!(kind, StoredKind::Event | StoredKind::Lease),
     }
 }

@@ -8,7 +8,8 @@ use clap::Args;
 use console::duration;
 use console::error::CliError;
 use console::print::{self, Table};
-use local_cluster::{ProcessName, RunningCluster, running_clusters};
+use faults::ProcessName;
+use local_cluster::{RunningCluster, running_clusters};
 use serde::Serialize;
 
 use crate::output::Output;

@@ -11,7 +11,8 @@ use client::{ANSWER_MS_MAX, Client, ClusterAddress, request_id_or_new};
 use console::error::CliError;
 use console::print::{self, Table};
 use console::{duration, terminal};
-use local_cluster::{Control, ProcessName, Request, Response};
+use faults::ProcessName;
+use local_cluster::{Control, Request, Response};
 use tokio::time::Instant;
 
 use crate::output::Output;

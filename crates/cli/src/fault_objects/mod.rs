@@ -12,13 +12,12 @@ use client::dynamic::{self, ApiResource, DynamicObject, ListOptions, Patch, Watc
 use client::{Client, ClusterAddress};
 use console::error::CliError;
 use console::print;
+use faults::{FAULT_RESOURCE, Injection};
 use local_cluster::Control;
-use local_cluster::fault::FAULT_RESOURCE;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use self::spec::FaultSpec;
-use crate::commands::fault::injection::Injection;
 use crate::commands::fault::{Injector, draw_seed, end_request, send};
 
 const DEFINITION: &str = include_str!("definition.yaml");
@@ -161,7 +160,7 @@ impl Controller {
     }
 
     /// The active faults of the objects with some names.
-    async fn faults(&self, is_meant: impl Fn(&str) -> bool) -> Result<Vec<local_cluster::Fault>, CliError> {
+    async fn faults(&self, is_meant: impl Fn(&str) -> bool) -> Result<Vec<faults::Fault>, CliError> {
         let mut faults = Control::connect(&self.dir).await?.status().await?.faults;
         faults.retain(|fault| fault.by.strip_prefix(BY).is_some_and(&is_meant));
         Ok(faults)

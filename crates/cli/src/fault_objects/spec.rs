@@ -1,13 +1,9 @@
 //! The spec of a `Fault` object. It has the parts of a `holdfast fault` command, and the parser of that command reads them. So a
 //! new fault needs nothing here, unless it has a new option.
 
-use clap::Parser;
 use console::error::CliError;
-use local_cluster::{Endpoint, ProcessName};
+use faults::{Endpoint, FaultLine, Injection, ProcessName, Selector, Sort};
 use serde::Deserialize;
-
-use crate::commands::fault::injection::Injection;
-use crate::selectors::{Selector, Sort};
 
 /// `definition.yaml` describes the fields.
 #[derive(Debug, Default, Deserialize)]
@@ -30,18 +26,15 @@ pub(super) struct FaultSpec {
     duration: String,
 }
 
-#[derive(Parser)]
-#[command(no_binary_name = true)]
-struct Line {
-    #[command(subcommand)]
-    injection: Injection,
-}
-
 impl FaultSpec {
     /// The command that the spec stands for.
     pub(super) fn injection(&self) -> Result<Injection, CliError> {
-        let Line { injection } = Line::try_parse_from(self.words()).map_err(|error| usage(&error))?;
-        if self.duration.is_empty() && injection.may_last() && !injection.is_of_account() && self.may_hit_a_server()? {
+        let injection = FaultLine::of_words(self.words())?.injection;
+        if self.duration.is_empty()
+            && injection.may_last()
+            && !injection.is_of_account()
+            && self.may_hit_a_server(&injection)?
+        {
             return Err(CliError::usage(
                 "a fault of a server needs a duration: without a majority, nobody can delete it",
             ));
@@ -49,9 +42,9 @@ impl FaultSpec {
         Ok(injection)
     }
 
-    /// The words after `holdfast fault`.
+    /// The words after `holdfast`.
     fn words(&self) -> Vec<String> {
-        let mut words = vec![self.action.clone()];
+        let mut words = vec!["fault".to_owned(), self.action.clone()];
         let options = [
             ("for", &self.duration),
             ("one-way", &self.one_way),
@@ -76,9 +69,9 @@ impl FaultSpec {
         words
     }
 
-    fn may_hit_a_server(&self) -> Result<bool, CliError> {
-        for part in self.target.split(',') {
-            match Selector::parse(part, &self.namespace)? {
+    fn may_hit_a_server(&self, injection: &Injection) -> Result<bool, CliError> {
+        for target in injection.targets() {
+            match target.selector(&self.namespace)? {
                 Selector::Named(Endpoint::Process(ProcessName::Server(_))) => return Ok(true),
                 Selector::Named(_)
                 | Selector::NodeOf(_)
@@ -91,13 +84,6 @@ impl FaultSpec {
         }
         Ok(false)
     }
-}
-
-/// The first paragraph of an error of the parser as one line, without its "error:".
-fn usage(error: &clap::Error) -> CliError {
-    let all = error.to_string();
-    let words: Vec<&str> = all.split("\n\n").next().unwrap_or_default().split_whitespace().skip(1).collect();
-    CliError::usage(words.join(" "))
 }
 
 #[cfg(test)]

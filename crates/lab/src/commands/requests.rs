@@ -3,12 +3,13 @@
 use std::path::Path;
 
 use clap::Args;
-use cli::commands::fault::accounts::{check_exists, parse_account};
+use cli::commands::fault::accounts::check_exists;
 use cli::output::Output;
 use cli::past;
 use console::error::CliError;
 use console::print::{self, NONE, Table};
 use fault_hooks::ApiRequest;
+use faults::parse_account;
 use trace::spans::short;
 use trace::{facts, kept};
 
@@ -29,7 +30,7 @@ pub struct Requests {
 pub(crate) fn run(dir: &Path, args: &Requests, namespace: &str) -> Result<(), CliError> {
     let mut trace = past::read(dir)?;
     let mut requests =
-        if kept::run_file(dir).exists() { std::mem::take(&mut trace.facts.requests) } else { trace::requests_of(dir)? };
+        if kept::run_file(dir).exists() { std::mem::take(&mut trace.facts.requests) } else { facts::requests_of(dir)? };
     if let Some(text) = &args.account {
         let account = parse_account(text, namespace).map_err(CliError::usage)?;
         requests.retain(|request| request.account == account);
@@ -48,7 +49,7 @@ pub(crate) fn run(dir: &Path, args: &Requests, namespace: &str) -> Result<(), Cl
     Ok(())
 }
 
-fn print_table(requests: &[ApiRequest], trace: &trace::Trace, args: &Requests) {
+fn print_table(requests: &[ApiRequest], trace: &facts::Trace, args: &Requests) {
     let is_wide = matches!(args.output, Some(Output::Wide));
     let or_none = |text: &str| if text.is_empty() { NONE } else { text }.to_owned();
     let mut columns = vec!["TIME", "VERB", "OBJECT", "CODE", "REVISION"];

@@ -36,7 +36,7 @@ pub(super) enum Outcome {
 /// In the order of their beginnings.
 pub(super) fn of(trace: &Trace, findings: &[Finding]) -> Vec<Change> {
     let facts = &trace.facts;
-    let change = |change: &trace::Change| Change {
+    let change = |change: &facts::Change| Change {
         load: change.load.clone(),
         client: change.client,
         name: format!("client {}", change.client),

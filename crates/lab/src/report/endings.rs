@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use domain::id::Key;
 use domain::object::{ContainerStatus, PodStatus};
 use domain::{Batch, Event, ObjectKind};
-use local_cluster::{Endpoint, Fault, FaultKind};
+use faults::{Endpoint, Fault, FaultKind};
 use serde::Serialize;
 use trace::facts::{Process, Trace};
 use trace::spans::{caller_in_words, is_of_user, object_name, short};

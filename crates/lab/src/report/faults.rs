@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use local_cluster::Fault;
+use faults::Fault;
 use serde::Serialize;
 use trace::facts::Trace;
 use trace::spans::short;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use domain::Event;
-use local_cluster::{Endpoint, FaultKind};
+use faults::{Endpoint, FaultKind};
 use serde::Serialize;
 use trace::facts::{Facts, Process, Trace};
 use trace::spans::{Span, is_of_user, short};
@@ -77,7 +77,7 @@ pub(super) fn of(trace: &Trace, activity: &Activity, first_ms: i64) -> Vec<Lane>
         );
     }
     for (index, lead) in facts.leads.iter().enumerate() {
-        let name = local_cluster::ProcessName::Server(lead.server);
+        let name = faults::ProcessName::Server(lead.server);
         let stops =
             facts.faults.iter().filter(|fault| fault.kind.needs_restart() && fault.kind.stopped() == Some(name));
         let ends = stops.map(|fault| fault.since_ms).filter(|at_ms| lead.at_ms <= *at_ms);
@@ -219,7 +219,7 @@ fn node_phases(trace: &Trace) -> BTreeMap<String, Vec<(u64, &'static str)>> {
 
 #[cfg(test)]
 mod tests {
-    use local_cluster::Fault;
+    use faults::Fault;
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use fault_hooks::{AccountFault, ApiRequest};
-use local_cluster::{Fault, FaultKind};
+use faults::{Fault, FaultKind};
 use serde::Serialize;
 use trace::facts::Trace;
 

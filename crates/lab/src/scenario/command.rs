@@ -9,15 +9,14 @@ use clap_complete::Shell;
 use cli::commands::agent::Agent;
 use cli::commands::backup::Backup;
 use cli::commands::example::{self, Example};
-use cli::commands::fault::Fault;
-use cli::commands::fault::injection::Injection;
+use cli::commands::fault::{Fault, warn_of_missing_unit};
 use cli::commands::launcher::Launcher;
 use cli::commands::server::Server;
 use cli::commands::up;
 use cli::globals::Globals;
-use cli::selectors;
 use cli::verb::{self, Verb};
 use console::error::CliError;
+use faults::{Injection, join_words};
 
 use super::tools;
 use crate::experiment::{self, Experiment, FaultVerb, LabVerb};
@@ -71,14 +70,16 @@ impl StepCommand {
         let words = match words.first().filter(|first| tools::NAMES.contains(&first.as_str())) {
             // Their flags are not ours.
             Some(tool) => vec![tool.clone()],
-            None => selectors::join_words(words.to_vec()),
+            None => join_words(words.to_vec()),
         };
         let all = ["holdfast", "--cluster", cluster].into_iter().chain(words.iter().map(String::as_str));
         let command = parser.try_get_matches_from_mut(all).and_then(|mut found| Self::from_arg_matches_mut(&mut found));
-        Ok(match command.map_err(|error| reason(&error))? {
+        let command = match command.map_err(|error| reason(&error))? {
             Self { globals, verb: StepVerb::Lab(verb) } => Self { globals, verb: StepVerb::Lab(verb.canonical()) },
             other => other,
-        })
+        };
+        command.injection().into_iter().for_each(warn_of_missing_unit);
+        Ok(command)
     }
 
     /// Whether it is a command line of another program.

@@ -461,7 +461,7 @@ impl Evaluator<'_> {
 
 #[cfg(test)]
 mod tests {
-    use local_cluster::{Fault, FaultKind, ProcessName};
+    use faults::{Fault, FaultKind, ProcessName};
     use trace::facts::{Change, Facts, Lead, Process};
 
     use super::*;

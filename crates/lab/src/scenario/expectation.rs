@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use cli::commands::fault::injection::Injection;
 use consistency::{Level, Model};
 use console::duration;
+use faults::Injection;
 use serde::Deserialize;
 use serde_json::Value;
 use trace::facts::seconds;

@@ -266,7 +266,7 @@ fn read_seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
 pub(super) mod tests {
     use std::time::{Duration, Instant};
 
-    use cli::commands::fault::injection::Injection;
+    use faults::Injection;
     use proptest::prelude::*;
     use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
@@ -292,7 +292,7 @@ rest: 3s
             scenario.steps.iter().map(|step| (step.at_ms.unwrap(), step.may_fail, step.place.line)).collect();
         assert_eq!(times, [(0, false, 3), (1_500, true, 5)]);
         let second = scenario.steps[1].command.injection();
-        assert!(matches!(second, Some(Injection::Partition(links)) if links.from == ["s1", "s2"]));
+        assert!(matches!(second, Some(Injection::Partition(links)) if links.from == ["s1".into(), "s2".into()]));
         assert_eq!((scenario.servers, scenario.nodes, scenario.rest_ms), (3, 3, 3_000));
     }
 

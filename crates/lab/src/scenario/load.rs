@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use api::v1;
 use api::v1::tokens_client::TokensClient;
-use cli::commands::fault::sight;
-use cli::selectors::{Selector, Sort};
+use cli::commands::fault::cluster_view;
 use client::objects::{self, ApplyOptions, DeleteOptions};
 use client::{Client, ClusterAddress, Resource, change, new_request_id};
 use console::duration;
 use console::error::CliError;
+use faults::{ProcessName, Selector, Sort};
 use futures_util::future::join_all;
-use local_cluster::{ClusterFile, Control, Layout, ProcessName, shell_word};
+use local_cluster::{ClusterFile, Control, Layout, shell_word};
 use serde::Deserialize;
 use tokio::process::Command;
 use tokio::sync::watch;
@@ -218,7 +218,7 @@ impl Clients {
         let status = Control::connect(dir).await?.status().await?;
         let mut place = None;
         if let Some(at) = &load.at {
-            let found = sight::look(&client, &status, std::slice::from_ref(at), seed).await?.resolve(at)?;
+            let found = cluster_view::look(&client, &status, std::slice::from_ref(at), seed).await?.resolve(at)?;
             let process = status.processes.iter().find(|process| found.contains(&process.name.into()));
             place = Some(process.ok_or_else(|| CliError::refused(format!("at: there is no {at}")))?);
         }

@@ -10,12 +10,11 @@ use cli::commands::member::Member;
 use cli::commands::rollout::Rollout;
 use cli::commands::set::Set;
 use cli::manifests::Manifest;
-use cli::selectors::Selector;
 use cli::targets::{PodTarget, Targets};
 use cli::verb::Verb;
 use client::Resource;
 use console::print;
-use local_cluster::{Endpoint, ProcessName};
+use faults::{Endpoint, ProcessName, Selector};
 
 use crate::scenario::Scenario;
 use crate::scenario::command::StepCommand;

@@ -2,12 +2,11 @@
 
 use std::path::Path;
 
-use cli::commands::fault::injection::Injection;
 use cli::commands::wait::WaitFor;
-use cli::selectors::{Selector, Sort};
 use domain::State;
 use domain::feature::Feature;
-use local_cluster::{Endpoint, FaultKind, PodLinks, ProcessName, Request};
+use faults::{Endpoint, FaultKind, Injection, PodLinks, ProcessName, Selector, Sort};
+use local_cluster::Request;
 
 use super::condition::{Awaited, Condition};
 use super::{Scenario, Step};
@@ -111,8 +110,10 @@ fn faults_of(step: &Step, processes: &[ProcessName]) -> Vec<FaultKind> {
             Selector::Leader | Selector::Followers | Selector::Stopped => of_sort(Some(Sort::Server)).take(1).collect(),
         })
     };
-    let requests =
-        step.command.injection().and_then(|one| one.requests(step.command.globals.namespace(), &mut resolve).ok());
+    let requests = step
+        .command
+        .injection()
+        .and_then(|one| Request::of_injection(one, step.command.globals.namespace(), &mut resolve).ok());
     requests.iter().flatten().filter_map(Request::fault).map(|(kind, _)| kind).collect()
 }
 

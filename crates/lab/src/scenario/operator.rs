@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use cli::commands::fault::accounts::parse_account;
 use console::error::CliError;
 use console::{duration, print};
 use fault_hooks::{ApiRequest, WritePattern};
+use faults::{Endpoint, Fault, FaultKind, parse_account};
+use local_cluster::Layout;
 use local_cluster::record::recorded_faults;
-use local_cluster::{Endpoint, Fault, FaultKind, Layout};
 use serde::Deserialize;
 use trace::facts::requests_of;
 

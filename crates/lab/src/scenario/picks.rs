@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cli::selectors::{Selector, Sight, Sort};
+use faults::{ClusterView, Selector, Sort};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -85,9 +85,9 @@ impl Picks {
     }
 
     /// Resolves those that are selectors. Several names have commas between them.
-    pub(crate) fn resolve(&self, sight: &mut Sight) -> Result<BTreeMap<String, String>, String> {
+    pub(crate) fn resolve(&self, view: &mut ClusterView) -> Result<BTreeMap<String, String>, String> {
         let resolve = |(name, selector): &(String, Selector)| {
-            let found = sight.resolve(selector).map_err(|error| format!("pick: {name}: {error}"))?;
+            let found = view.resolve(selector).map_err(|error| format!("pick: {name}: {error}"))?;
             Ok((name.clone(), found.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")))
         };
         self.selectors.iter().map(resolve).collect()

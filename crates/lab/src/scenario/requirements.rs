@@ -9,7 +9,8 @@ use domain::driver::DriverInfo;
 use domain::id::Key;
 use domain::security::PRIVILEGED_FEATURE;
 use domain::{ObjectKind, Reason, State};
-use local_cluster::{ProcessName, Status};
+use faults::ProcessName;
+use local_cluster::Status;
 
 use super::Scenario;
 use super::names::{self, Inventory, set_of};

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use cli::commands::fault::injection::Injection;
 use consistency::{Conclusion, Kind, NO_CONTENTION, Verdict};
 use console::print::some_names;
-use local_cluster::{Endpoint, Fault, FaultKind};
+use faults::{Endpoint, Fault, FaultKind, Injection};
 use trace::facts::{Facts, LoadHistory, Process, Trace};
 use trace::spans::{is_of_user, short};
 
@@ -143,7 +142,7 @@ fn not_covered(history: &LoadHistory, facts: &Facts) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use local_cluster::{Direction, PodLinks, ProcessName};
+    use faults::{Direction, PodLinks, ProcessName};
     use trace::facts::{Change, StepDone};
 
     use super::*;

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::Path;
 
 use cli::commands::fault::accounts::is_moment;
-use cli::commands::fault::injection::Injection;
+use faults::Injection;
 use local_cluster::shell_word;
 use serde::Deserialize;
 use serde_saphyr::Spanned;
@@ -181,7 +181,10 @@ impl FileStep {
         if !command.can_be_step() {
             return Err(format!("do: {:?} cannot be a step: it does not work on a running cluster", words.join(" ")));
         }
-        if command.injection().is_some_and(|fault| fault.timing().every.is_some() && fault.timing().times.is_none()) {
+        if command
+            .injection()
+            .is_some_and(|fault| fault.repetition().every.is_some() && fault.repetition().times.is_none())
+        {
             return Err("do: in a scenario, --every needs --times".to_owned());
         }
         let (prints, retry_ms) =

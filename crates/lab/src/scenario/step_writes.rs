@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use console::error::CliError;
 use domain::id::Revision;
 use domain::{Batch, ObjectKind};
-use local_cluster::FaultKind;
+use faults::FaultKind;
 use trace::facts::{StepDone, Trace};
 use trace::objects::Renderer;
 use trace::spans::account_of;

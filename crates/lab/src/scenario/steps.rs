@@ -6,12 +6,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use clap::CommandFactory as _;
-use cli::commands::fault::injection::Injection;
-use cli::commands::fault::{Injector, end_request, sight};
+use cli::commands::fault::{Injector, cluster_view, end_request};
 use client::Client;
 use console::error::CliError;
 use console::{duration, print};
-use local_cluster::{Control, Fault};
+use faults::{Fault, Injection};
+use local_cluster::Control;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use trace::facts::StepDone;
@@ -143,8 +143,8 @@ impl Steps {
         // A selector may name a picked pod.
         let picks = self.parse(&picked)?.picks.only(names);
         let status = Control::connect(&self.dir).await?.status().await?;
-        let mut sight = sight::look(&self.client, &status, &picks.selectors(), seed).await?;
-        picked.extend(picks.resolve(&mut sight).map_err(CliError::refused)?);
+        let mut view = cluster_view::look(&self.client, &status, &picks.selectors(), seed).await?;
+        picked.extend(picks.resolve(&mut view).map_err(CliError::refused)?);
         for (name, value) in picked.iter().filter(|(name, _)| names.contains(name)) {
             print::note(format!("{name} is {value}"));
         }
@@ -208,7 +208,7 @@ impl Steps {
         let outcome = if let Some(injection) = &injection {
             let namespace = step.command.globals.namespace().to_owned();
             let (steps, repeated, first, timing) =
-                (self.clone(), injection.clone(), Instant::now(), injection.timing());
+                (self.clone(), injection.clone(), Instant::now(), injection.repetition());
             let outcome = self.inject(injection, &namespace, place, 0).await;
             repetitions.spawn(async move {
                 for round in 1..timing.times.unwrap_or(1) {

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cli::selectors::join_words;
 use console::duration::parse_ms;
+use faults::join_words;
 use serde_json::Value;
 
 use crate::scenario::writing::time;

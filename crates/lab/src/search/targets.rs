@@ -8,7 +8,7 @@ use console::error::CliError;
 use console::print;
 use domain::driver::DRIVER_LOOP;
 use domain::object::Pod;
-use local_cluster::PodLinks;
+use faults::PodLinks;
 use pod_network::netlink::sockets;
 use trace::facts::{Facts, Trace};
 

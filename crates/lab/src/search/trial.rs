@@ -8,7 +8,7 @@ use std::process::ExitStatus;
 use anyhow::Context as _;
 use console::error::CliError;
 use console::print;
-use local_cluster::{Endpoint, Fault, FaultKind};
+use faults::{Endpoint, Fault, FaultKind};
 use trace::facts::{Change, Facts};
 use trace::kept;
 use trace::spans::short;
@@ -206,7 +206,7 @@ mod tests {
             (&[300], true, Some("no write was acknowledged before the faults had ended")),
             (&[50, 300], false, Some("no fault touched a pod")),
         ] {
-            let kind = FaultKind::Kill { target: local_cluster::ProcessName::Node(1) };
+            let kind = FaultKind::Kill { target: faults::ProcessName::Node(1) };
             let write = |&at_ms| Change {
                 load: "w".into(),
                 client: 0,

@@ -7,14 +7,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cli::commands::fault::injection::Injection;
+use cli::commands::fault::cluster_view::sample;
 use cli::commands::wait::WaitFor;
-use cli::selectors::{Selector, Sight};
 use cli::targets::Selection;
 use domain::State;
 use domain::id::Key;
 use domain::object::Pod;
-use local_cluster::{Endpoint, ProcessName};
+use faults::{ClusterView, Endpoint, Injection, ProcessName, Selector};
+use local_cluster::Request;
 use sim::checker::Violation;
 use sim::scenario::{Action as SimAction, Operation, Setup};
 use trace::facts::{Facts, StepDone};
@@ -98,8 +98,8 @@ impl Player {
     fn play(&mut self, script: &Script) -> Result<(), Failed> {
         let selectors = self.plan.scenario.picks.selectors();
         if !selectors.is_empty() {
-            let mut sight = self.look(&selectors, self.stage.scenario.setup.seed)?;
-            self.picked = self.plan.scenario.picks.resolve(&mut sight).map_err(Failed::Step)?;
+            let mut view = self.look(&selectors, self.stage.scenario.setup.seed)?;
+            self.picked = self.plan.scenario.picks.resolve(&mut view).map_err(Failed::Step)?;
             self.plan = Arc::new(Plan::new(&script.source, &self.picked).map_err(Failed::Step)?);
         }
         let plan = Arc::clone(&self.plan);
@@ -130,7 +130,7 @@ impl Player {
         for fault in left {
             // The restart of a process ends all faults that stop it.
             if self.stage.faults.find(fault.id).is_ok() {
-                self.stage.request(&local_cluster::Request::End { id: fault.id }).map_err(Failed::Step)?;
+                self.stage.request(&Request::End { id: fault.id }).map_err(Failed::Step)?;
             }
         }
         // The confirmation of a restart comes some seconds after its command, which waits for it on a real cluster.
@@ -225,7 +225,7 @@ impl Player {
             (Action::Look, None) => {}
             (Action::Look, Some(awaited)) => self.wait_as(awaited, None)?,
             (Action::Fault(injection), _) => {
-                let timing = injection.timing();
+                let timing = injection.repetition();
                 let rounds = 1..timing.times.unwrap_or(1);
                 self.repetitions.extend(
                     rounds.map(|round| {
@@ -248,46 +248,51 @@ impl Player {
     }
 
     fn inject(&mut self, injection: &Injection, place: Place, round: u32) -> Result<Vec<String>, Failed> {
-        let refused = |error: console::error::CliError| Failed::Step(error.message);
+        let refused = |error: faults::Error| Failed::Step(error.to_string());
         let seed = Step::seed(place.index, round, self.stage.scenario.setup.seed);
-        let mut sight = self.look(&injection.selectors(NAMESPACE).map_err(refused)?, seed)?;
+        let mut view = self.look(&injection.selectors(NAMESPACE).map_err(refused)?, seed)?;
         self.stage.faults.by = format!("{}, line {}", self.name, place.line);
-        let mut requests = injection.requests(NAMESPACE, &mut |selector| sight.resolve(selector)).map_err(refused)?;
+        let mut requests =
+            Request::of_injection(injection, NAMESPACE, &mut |selector| view.resolve(selector)).map_err(refused)?;
         if injection.restarts_all() {
             requests.splice(..0, cli::commands::fault::restarts(&self.stage.faults.list()));
         }
         for request in requests {
             self.stage.request(&request).map_err(Failed::Step)?;
         }
-        Ok(sight.resolved)
+        Ok(view.resolved)
     }
 
     /// The run is simulated only for selectors that need more than the faults.
-    fn look(&mut self, selectors: &[Selector], seed: u64) -> Result<Sight, Failed> {
+    fn look(&mut self, selectors: &[Selector], seed: u64) -> Result<ClusterView, Failed> {
         let setup = &self.stage.scenario.setup;
         let (servers, nodes) = ((1..=setup.servers).map(ProcessName::Server), (1..=setup.nodes).map(ProcessName::Node));
         let stopped = self.stage.faults.list().into_iter().filter(|fault| fault.kind.needs_restart());
         let stopped = stopped.filter_map(|fault| fault.kind.stopped()).collect();
-        let mut sight = Sight { processes: servers.chain(nodes.clone()).collect(), stopped, seed, ..Sight::default() };
+        let mut view = ClusterView {
+            processes: servers.chain(nodes.clone()).collect(),
+            stopped,
+            ..ClusterView::empty(seed, sample)
+        };
         if selectors.iter().all(|selector| matches!(selector, Selector::Named(_))) {
-            return Ok(sight);
+            return Ok(view);
         }
         let (state, leader) = self.present(selectors.iter().any(Selector::needs_leader))?;
-        sight.processes = state.servers.keys().map(|server| ProcessName::Server(server.0)).chain(nodes).collect();
-        sight.leader = leader.map(ProcessName::Server);
+        view.processes = state.servers.keys().map(|server| ProcessName::Server(server.0)).chain(nodes).collect();
+        view.leader = leader.map(ProcessName::Server);
         for (name, node) in &state.nodes {
             let zone = node.meta.labels.get(&domain::affinity::ZONE.into()).map(ToString::to_string);
-            sight.zones.extend(name.as_str().parse().ok().zip(zone));
+            view.zones.extend(name.as_str().parse().ok().zip(zone));
         }
         for selector in selectors {
             if let Selector::NodeOf(pod @ Endpoint::Pod { namespace, name }) = selector {
                 let binding = state.pods.get(&Key::new(namespace, name)).and_then(|pod| pod.binding.as_ref());
-                sight.homes.extend(
+                view.homes.extend(
                     binding.and_then(|binding| binding.node.as_str().parse().ok()).map(|node| (pod.clone(), node)),
                 );
             }
         }
-        Ok(sight)
+        Ok(view)
     }
 
     fn operate_all(&mut self, operations: &[Operation], place: Place) {

@@ -10,17 +10,16 @@ use api::manifest::Object;
 use api::name::check_set_name;
 use cli::commands::delete::{Cascade, Delete};
 use cli::commands::fault::Fault;
-use cli::commands::fault::injection::Injection;
 use cli::commands::member::Member;
 use cli::commands::rollout::Rollout;
 use cli::manifests::Manifest;
-use cli::selectors::Selector;
 use cli::targets::{Selection, Targets};
 use cli::verb::Verb;
 use client::Resource;
 use console::error::CliError;
 use console::print;
-use local_cluster::{AGENTS_MAX, FaultKind, ProcessName, SERVERS_MAX};
+use faults::{FaultKind, Injection, ProcessName, Selector};
+use local_cluster::{AGENTS_MAX, Request, SERVERS_MAX};
 use sim::scenario::Operation;
 use trace::source::Source;
 
@@ -287,12 +286,12 @@ fn check_fault(fault: &Injection) -> Result<(), String> {
         Selector::Named(_) | Selector::Every(None) => selector.names(),
         _ => vec![ProcessName::Node(1).into()],
     };
-    let requests =
-        fault.requests(NAMESPACE, &mut |selector| Ok(example(selector))).map_err(|error| error.to_string())?;
-    if requests.iter().any(|request| matches!(request, local_cluster::Request::ResumePod { .. })) {
+    let requests = Request::of_injection(fault, NAMESPACE, &mut |selector| Ok(example(selector)))
+        .map_err(|error| error.to_string())?;
+    if requests.iter().any(|request| matches!(request, Request::ResumePod { .. })) {
         return Err(NO_PROGRAMS.to_owned());
     }
-    for (kind, for_ms) in requests.iter().filter_map(local_cluster::Request::fault) {
+    for (kind, for_ms) in requests.iter().filter_map(Request::fault) {
         let time_ms = match kind {
             FaultKind::Delay { delay_ms: ms, .. }
             | FaultKind::Disk { fault: fault_hooks::DiskFault::Slow { sync_ms: ms }, .. } => ms,

@@ -2,7 +2,8 @@
 
 use cli::commands::fault::end_request;
 use fault_hooks::DiskFault;
-use local_cluster::{Endpoint, Fault, FaultKind, Faults, ProcessName, Request};
+use faults::{Endpoint, Fault, FaultKind, ProcessName};
+use local_cluster::{Faults, Request};
 use pod_network::faults::Harm;
 use sim::scenario::{Action, Direction, Operation, Process, Scenario, Setup, Step};
 

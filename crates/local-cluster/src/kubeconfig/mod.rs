@@ -9,9 +9,10 @@ use std::path::Path;
 
 use ::access::private_file;
 use anyhow::Context as _;
+use faults::ProcessName;
 
 pub use self::document::{Credentials, Kubeconfig};
-use crate::layout::{ClusterFile, Layout, ProcessName};
+use crate::layout::{ClusterFile, Layout};
 use crate::{Refused, access, shell_word};
 
 /// The name of the main context, of its cluster entry, and of the user of all contexts.

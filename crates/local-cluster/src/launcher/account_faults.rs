@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use fault_hooks::{AccountFault, AccountRule, AccountRules, ApiRequest};
+use faults::{Endpoint, Fault, FaultKind};
 use tokio::time::{Interval, MissedTickBehavior};
 
 use super::Launcher;
-use crate::{Endpoint, Fault, FaultKind, Layout, Notice, Refused};
+use crate::{Layout, Notice, Refused};
 
 /// How often the launcher looks whether the write of a crash has come.
 const LOOK_EVERY: Duration = Duration::from_millis(20);

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use agent::layout::volume_link;
 use anyhow::Context as _;
+use faults::{Damage, Endpoint, FaultKind};
 use tokio::sync::{mpsc, oneshot};
 
 use super::pods::StartedPod;
@@ -14,7 +15,7 @@ use super::volume_faults::{csi_link, volume_names};
 use super::{Launcher, check_is_awaited, refusal};
 use crate::control::{Asked, Client, Response};
 use crate::damage::{self, Damaged};
-use crate::{Damage, Endpoint, FaultKind, Notice, Refused};
+use crate::{Notice, Refused};
 
 /// How long each step in a volume may take.
 const VOLUME_TIMEOUT: Duration = Duration::from_secs(6);

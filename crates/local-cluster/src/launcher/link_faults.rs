@@ -1,11 +1,12 @@
 //! Brings about the faults of links, in the proxies and in the networks of nodes and pods.
 
 use anyhow::Context as _;
+use faults::{Endpoint, FaultKind, ProcessName};
 use pod_network::faults::Harm;
 
 use super::Launcher;
+use crate::Refused;
 use crate::network::End;
-use crate::{Endpoint, FaultKind, ProcessName, Refused};
 
 impl Launcher {
     /// Refuses a fault that names something that does not exist, or has no links.

@@ -8,13 +8,14 @@ use agent::fake_clock;
 use agent::volume::UsedVolume;
 use anyhow::Context as _;
 use container_runtime::files;
+use faults::{FaultKind, VolumeFault};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::pod_faults::SEARCH_PAUSE;
 use super::{Launcher, volume_faults};
+use crate::Notice;
 use crate::layout::Layout;
-use crate::{FaultKind, Notice, VolumeFault};
 
 /// The changes that are in effect.
 #[derive(Debug, Default)]

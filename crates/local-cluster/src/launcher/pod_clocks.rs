@@ -8,9 +8,10 @@ use std::time::Duration;
 use agent::fake_clock::{self, ANNOTATION, LIBRARY};
 use anyhow::Context as _;
 use container_runtime::processes::{Identity, descendants};
+use faults::Endpoint;
 
 use super::Launcher;
-use crate::{Endpoint, Refused, elf};
+use crate::{Refused, elf};
 
 /// How often a process is examined. One that has just begun its program has not loaded the library yet.
 const TRIES_MAX: u32 = 25;

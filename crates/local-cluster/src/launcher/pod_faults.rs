@@ -12,13 +12,14 @@ use container_runtime::cgroups::FormerLimit;
 use container_runtime::container_dir::RunFile;
 use container_runtime::marks;
 use container_runtime::processes::Identity;
+use faults::{Endpoint, Fault, FaultKind};
 use rustix::process::Signal;
 use tokio::time::Instant;
 
 use super::Launcher;
 use super::pods::Container;
 use super::undo::Undo;
-use crate::{Endpoint, Fault, FaultKind, Notice, Refused};
+use crate::{Notice, Refused};
 
 const PERIOD: Duration = Duration::from_millis(100);
 /// How often the containers of pods are looked for, because a fault also applies to later ones.

@@ -7,9 +7,10 @@ use container_runtime::container_dir::ShimFile;
 use container_runtime::processes::Identity;
 use domain::id::Uid;
 use fault_hooks::{FACTS, Observation};
+use faults::Endpoint;
 
 use super::Launcher;
-use crate::{Endpoint, Refused};
+use crate::Refused;
 
 /// A running container.
 #[derive(Clone, Debug)]

@@ -2,10 +2,11 @@
 
 use agent::volume::{CsiLink, UsedVolume};
 use anyhow::Context as _;
+use faults::{FaultKind, ProcessName};
 
 use super::Launcher;
 use crate::layout::{ClusterFile, Layout};
-use crate::{FaultKind, ProcessName, Refused, process};
+use crate::{Refused, process};
 
 impl Launcher {
     /// All nodes lose power at the same moment, or none does. Without a time, they are started again at once.

@@ -2,11 +2,12 @@
 
 use anyhow::Context as _;
 use fault_hooks::DiskFault;
+use faults::{Fault, FaultKind, ProcessName};
 use rustix::process::Signal;
 
 use super::Launcher;
 use crate::layout::random_hex;
-use crate::{Fault, FaultKind, ProcessName, Refused, process};
+use crate::{Refused, process};
 
 impl Launcher {
     /// Does not wait: the agent ends by itself after its pods.

@@ -7,11 +7,12 @@ use agent::volume::{CsiLink, UsedVolume};
 use anyhow::Context as _;
 use container_runtime::container_dir::ShimFile;
 use container_runtime::processes;
+use faults::Endpoint;
 use rustix::process::Signal;
 
 use super::Launcher;
 use super::pods::StartedPod;
-use crate::{Endpoint, Refused};
+use crate::Refused;
 
 impl Launcher {
     /// Refuses a pod whose volumes cannot be made full or failing.

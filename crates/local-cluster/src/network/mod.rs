@@ -18,13 +18,13 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
+use faults::ProcessName;
 use pod_network::namespace::Namespace;
 use pod_network::netlink::{Netlink, Prefix};
 
 use crate::Refused;
-use crate::layout::{ClusterFile, ProcessName};
-pub(crate) use range::PodNetwork;
-pub(crate) use range::{choose, is_routed};
+use crate::layout::ClusterFile;
+pub(crate) use range::{PodNetwork, choose, is_routed};
 
 /// The network device of a node, in its namespace.
 const NODE_LINK: &str = "eth0";

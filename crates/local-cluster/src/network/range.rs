@@ -3,10 +3,9 @@
 use std::net::Ipv4Addr;
 
 use domain::address::AddressRange;
+use faults::ProcessName;
 use pod_network::netlink::Prefix;
 use serde::{Deserialize, Serialize};
-
-use crate::layout::ProcessName;
 
 /// The private ranges of 16 bits, by their first address and their number. Those that are most likely free come first.
 const CANDIDATES: [(u32, u32); 3] = [(0x0a00_0000, 256), (0x6440_0000, 64), (0xac10_0000, 16)];

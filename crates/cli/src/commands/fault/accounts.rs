@@ -1,4 +1,4 @@
-//! The faults of service accounts: their names, and the parts of their commands that only a cluster can resolve.
+//! The parts of the faults of service accounts that only a cluster can resolve.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -10,27 +10,11 @@ use console::print;
 use domain::id::Key;
 use domain::record::{Store, StoreExt as _};
 use domain::{State, StoredKind};
-use fault_hooks::AccountFault;
-use local_cluster::FaultKind;
+use faults::{FaultKind, Injection};
 use trace::moment::Moment;
 use trace::objects::Renderer;
 
-use super::injection::Injection;
 use crate::past;
-
-const PREFIX: &str = "account/";
-
-/// `NAMESPACE/NAME` for `NAME` or `NAMESPACE/NAME`, with or without `account/` before them.
-pub fn parse_account(text: &str, namespace: &str) -> Result<String, String> {
-    let named = text.strip_prefix(PREFIX).unwrap_or(text);
-    let (namespace, name) = named.split_once('/').unwrap_or((namespace, named));
-    let is_name =
-        |part: &str| !part.is_empty() && part.chars().all(|one| matches!(one, 'a'..='z' | '0'..='9' | '-' | '.'));
-    if !is_name(namespace) || !is_name(name) {
-        return Err(format!("invalid account {text:?}: expected NAME or NAMESPACE/NAME"));
-    }
-    Ok(format!("{namespace}/{name}"))
-}
 
 /// Refuses `NAMESPACE/NAME` of an account that a state lacks.
 pub fn check_exists(state: &State, account: &str) -> Result<(), CliError> {
@@ -42,41 +26,6 @@ pub fn check_exists(state: &State, account: &str) -> Result<(), CliError> {
 /// Whether `--at` takes this text outside of a scenario.
 pub fn is_moment(text: &str) -> bool {
     text.parse::<Moment>().is_ok()
-}
-
-impl Injection {
-    /// The fault of an account that the command begins. Its kind and its revision are final only after [`resolve`].
-    pub(super) fn of_account(&self, namespace: &str) -> Result<Option<FaultKind>, CliError> {
-        let (target, fault) = match self.clone() {
-            Self::Crash { target, after: Some(after), nth, container, .. } => {
-                (target, AccountFault::Crash { after, nth: nth.unwrap_or(1), container })
-            }
-            Self::Crash { target, .. } if target.starts_with(PREFIX) => {
-                return Err(CliError::usage("the crash of an account needs --after, such as --after 'create secrets'"));
-            }
-            Self::Stale { view, at } => {
-                (view.account, AccountFault::Stale { resource: view.kind, revision: at.parse().unwrap_or_default() })
-            }
-            Self::Lag(view) => (view.account, AccountFault::Lag { resource: view.kind }),
-            _ => return Ok(None),
-        };
-        if !target.starts_with(PREFIX) {
-            return Err(CliError::usage(format!(
-                "invalid name {target:?}: expected an account, such as account/operator"
-            )));
-        }
-        Ok(Some(FaultKind::OfAccount { account: parse_account(&target, namespace).map_err(CliError::usage)?, fault }))
-    }
-
-    /// Whether the command ends the faults of one account.
-    pub fn heals_account(&self) -> bool {
-        matches!(self, Self::Heal { target: Some(target) } if target.starts_with(PREFIX))
-    }
-
-    /// Whether the command begins a fault of an account.
-    pub const fn is_of_account(&self) -> bool {
-        matches!(self, Self::Crash { after: Some(_), .. } | Self::Stale { .. } | Self::Lag(_))
-    }
 }
 
 /// Replaces the kind by the name that requests have, and the moment by its revision. Refuses a fault that could hit nothing.

@@ -6,7 +6,8 @@ use clap::Args;
 use console::duration;
 use console::error::CliError;
 use console::print::{self, NONE, Table};
-use local_cluster::{Control, Fault};
+use faults::Fault;
+use local_cluster::Control;
 use serde::Serialize;
 
 use crate::output::Output;

@@ -1,13 +1,12 @@
 //! `fault`: injects faults into the local cluster, ends them, and lists them.
 
 pub mod accounts;
-pub mod injection;
+pub mod cluster_view;
 mod list;
-mod names;
 mod restart;
-pub mod sight;
 
 use std::path::Path;
+use std::sync::Once;
 use std::time::Duration;
 
 use api::v1;
@@ -16,11 +15,11 @@ use clap::Subcommand;
 use client::{Client, ClusterAddress, Error, read};
 use console::error::CliError;
 use console::print;
+use faults::{Endpoint, FaultKind, Injection, ProcessName};
 use futures_util::future::BoxFuture;
-use local_cluster::{Control, Endpoint, FaultKind, ProcessName, Request, Response};
+use local_cluster::{Control, Request, Response};
 use tokio::time::Instant;
 
-use self::injection::Injection;
 use crate::local::local_dir;
 
 /// How long the servers may take to say whether a pod exists.
@@ -44,9 +43,10 @@ pub fn run<'a>(
     Box::pin(async move {
         match fault {
             Fault::Inject(injection) => {
+                warn_of_missing_unit(injection);
                 let injector = Injector { dir: local_dir(address)?, namespace, by: "" };
                 note_other_kubeconfig(injector.dir);
-                let (timing, began) = (injection.timing(), Instant::now());
+                let (timing, began) = (injection.repetition(), Instant::now());
                 let times = timing.times.unwrap_or(if timing.every.is_some() { u32::MAX } else { 1 });
                 for round in 0..times {
                     tokio::time::sleep(injection.pause_before(round, began.elapsed())).await;
@@ -57,6 +57,14 @@ pub fn run<'a>(
             Fault::List(args) => list::run(local_dir(address)?, args).await,
         }
     })
+}
+
+/// Warns once in each process, because a scenario is parsed several times.
+pub fn warn_of_missing_unit(injection: &Injection) {
+    static WARNING: Once = Once::new();
+    if let Some(time) = injection.time_without_unit() {
+        WARNING.call_once(|| print::note(format!("warning: {time} means seconds; for milliseconds, write {time}ms")));
+    }
 }
 
 /// An `export` outlasts a `cd`. The user would then see a program that survives a fault in another cluster.
@@ -112,14 +120,16 @@ impl Injector<'_> {
         let client = Client::new(&ClusterAddress::Directory(self.dir.to_owned()));
         let mut control = Control::connect(self.dir).await?.by(self.by);
         Box::pin(accounts::resolve(injection, self.namespace, self.dir, &client)).await?;
-        let mut sight = sight::look(&client, &control.status().await?, &selectors, seed).await?;
+        let mut view = cluster_view::look(&client, &control.status().await?, &selectors, seed).await?;
         let mut targets = Vec::new();
-        let mut requests = injection.requests(self.namespace, &mut |selector| {
-            let found = sight.resolve(selector)?;
+        let mut requests = Request::of_injection(injection, self.namespace, &mut |selector| {
+            let found = view.resolve(selector)?;
             targets.extend(found.iter().filter(|name| !targets.contains(*name)).cloned().collect::<Vec<_>>());
             Ok(found)
         })?;
-        injection.check_cuts(&requests)?;
+        if let Some(error) = injection.error_without_effects().filter(|_| requests.is_empty()) {
+            return Err(error.into());
+        }
         if injection.restarts_all() {
             // Starts come first, so that the answer to the last request is that all faults are ended.
             requests.splice(..0, restarts(&control.status().await?.faults));
@@ -128,7 +138,7 @@ impl Injector<'_> {
             Some(kind) => kind.target_names(),
             None => targets.iter().map(Endpoint::to_string).collect(),
         };
-        let mut injected = Injected { resolved: sight.resolved, messages: Vec::new(), targets };
+        let mut injected = Injected { resolved: view.resolved, messages: Vec::new(), targets };
         for request in requests {
             let done = send(&client, &mut control, request).await;
             let done = done
@@ -178,12 +188,12 @@ async fn check_pods(client: &Client, request: &Request) -> Result<(), Error> {
 }
 
 /// The requests that end the kills, shutdowns and power losses among these faults.
-pub fn restarts(faults: &[local_cluster::Fault]) -> Vec<Request> {
+pub fn restarts(faults: &[faults::Fault]) -> Vec<Request> {
     faults.iter().filter(|fault| fault.kind.needs_restart()).map(end_request).collect()
 }
 
 /// The request that ends a fault. A process that does not run is started; a node that was off boots.
-pub fn end_request(fault: &local_cluster::Fault) -> Request {
+pub fn end_request(fault: &faults::Fault) -> Request {
     match fault.kind {
         FaultKind::Kill { target } => Request::Restart { target, new_boot: false },
         FaultKind::Shutdown { target } | FaultKind::PowerLoss { target } => Request::Restart { target, new_boot: true },

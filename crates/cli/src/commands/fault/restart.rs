@@ -7,7 +7,8 @@ use api::v1::nodes_client::NodesClient;
 use client::{Client, Error, change, new_request_id, read};
 use console::error::CliError;
 use console::print;
-use local_cluster::{Control, ProcessName, Request, Response};
+use faults::ProcessName;
+use local_cluster::{Control, Request, Response};
 use tokio::time::Instant;
 
 /// How long a restarted process is watched. One that cannot use the data on its disk ends soon after its start.

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::str::FromStr;
 
 use api::name::check_subdomain;
-use local_cluster::ProcessName;
+use faults::ProcessName;
 
 /// Users select these log lines by their target, so it does not follow the name of the crate.
 const LOG_TARGET: &str = "holdfast::commands::server::names";

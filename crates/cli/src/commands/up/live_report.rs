@@ -98,7 +98,7 @@ impl Change {
 
 impl From<&Notice> for Change {
     fn from(notice: &Notice) -> Self {
-        let targets = |fault: &local_cluster::Fault| print::some_names(fault.kind.target_names());
+        let targets = |fault: &faults::Fault| print::some_names(fault.kind.target_names());
         let (kind, name) = match notice {
             Notice::Exited { name, .. } => (Kind::Exited, name.to_string()),
             Notice::FaultBegan { fault } => (Kind::FaultBegan, targets(fault)),

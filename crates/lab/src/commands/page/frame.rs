@@ -6,7 +6,7 @@ use api::convert::{events_to_wire, node_to_wire, pod_to_wire, why_to_wire};
 use api::{status_column, v1};
 use cli::commands::why::exit_line;
 use domain::{ObjectKind, State};
-use local_cluster::{Fault, FaultKind, ProcessName};
+use faults::{Fault, FaultKind, ProcessName};
 use pod_network::faults::Harm;
 use serde::Serialize;
 use trace::facts::{Trace, is_of_config};

@@ -8,12 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clap::Parser;
-use cli::commands::fault::injection::Injection;
 use cli::commands::fault::{Injector, draw_seed};
-use cli::selectors::join_words;
 use client::{Client, ClusterAddress};
 use console::error::CliError;
+use faults::FaultLine;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderValue};
@@ -45,14 +43,6 @@ pub(super) struct Site {
     /// That of the local cluster that gets the faults.
     pub(super) dir: Option<PathBuf>,
     pub(super) is_live: bool,
-}
-
-/// The command line of a button.
-#[derive(Parser)]
-#[command(name = "fault")]
-struct Line {
-    #[command(subcommand)]
-    injection: Injection,
 }
 
 pub(super) async fn serve(listener: TcpListener, site: Arc<Site>) {
@@ -141,12 +131,12 @@ impl Site {
     async fn inject(&self, body: Incoming) -> Result<String, CliError> {
         let dir = self.dir.as_deref().ok_or_else(|| CliError::refused("faults need a local cluster that runs"))?;
         let words = String::from_utf8_lossy(&read_body(body).await?).split_whitespace().map(str::to_owned).collect();
-        let line = Line::try_parse_from(join_words(words)).map_err(|error| CliError::usage(error.to_string()))?;
-        if line.injection.timing().every.is_some() {
+        let line = FaultLine::of_words(words)?;
+        let namespace = line.namespace.as_deref().unwrap_or("default");
+        if line.injection.repetition().every.is_some() {
             return Err(CliError::usage("--every works only in a terminal and in a scenario"));
         }
-        let injected =
-            Injector { dir, namespace: "default", by: "the page" }.inject(&line.injection, draw_seed()?).await?;
+        let injected = Injector { dir, namespace, by: "the page" }.inject(&line.injection, draw_seed()?).await?;
         Ok([injected.resolved, injected.messages].concat().join("; "))
     }
 

@@ -8,12 +8,13 @@ use std::time::Duration;
 use api::manifest::Object;
 use api::v1;
 use api::v1::history_client::HistoryClient;
-use cli::commands::fault::sight;
+use cli::commands::fault::cluster_view;
 use client::{Client, Resource, objects, past_events, read, whole_history};
 use console::duration;
 use console::error::CliError;
 use domain::ObjectKind;
-use local_cluster::{Control, ProcessName};
+use faults::ProcessName;
+use local_cluster::Control;
 use trace::spans::Overlap;
 
 use super::film::Film;
@@ -92,7 +93,7 @@ async fn read_servers(
     let servers =
         status.processes.iter().map(|process| process.name).filter(|name| matches!(name, ProcessName::Server(_)));
     shown.servers = servers.map(|name| name.to_string()).collect();
-    shown.leader = sight::leader(&status).await.map(|(name, term)| (name.to_string(), term));
+    shown.leader = cluster_view::leader(&status).await.map(|(name, term)| (name.to_string(), term));
     shown.set_faults(status.faults.iter());
     let is_removed = |name: ProcessName| matches!(name, ProcessName::Node(_)) && !shown.has_node(&name.to_string());
     // Without a list of nodes, all of them would seem to be removed.

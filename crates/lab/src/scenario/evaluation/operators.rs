@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use fault_hooks::{AccountFault, ApiRequest};
-use local_cluster::{Fault, FaultKind};
+use faults::{Fault, FaultKind};
 use trace::facts::Process;
 use trace::spans::is_of_user;
 

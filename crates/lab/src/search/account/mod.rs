@@ -13,9 +13,10 @@ mod tally;
 use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 
-use cli::commands::fault::accounts::{check_exists, parse_account};
+use cli::commands::fault::accounts::check_exists;
 use console::error::CliError;
 use console::print;
+use faults::parse_account;
 use serde_json::{Value, json};
 use trace::facts::{Facts, Trace};
 

@@ -6,7 +6,7 @@ use domain::id::{Key, Revision};
 use domain::record::StoreExt as _;
 use domain::{ObjectKind, State};
 use fault_hooks::{ApiRequest, WritePattern};
-use local_cluster::fault::account_name;
+use faults::account_name;
 use serde_json::{Value, json};
 use trace::facts::Trace;
 use trace::objects::{Renderer, fields_of};

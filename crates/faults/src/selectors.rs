@@ -6,13 +6,10 @@ mod pods;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use console::error::CliError;
-use local_cluster::{Endpoint, ProcessName};
-use sim::chance::{Chance, Stream};
+pub use self::pods::{Share, SomePods};
+use crate::{Endpoint, Error, ProcessName};
 
-pub use self::pods::SomePods;
-
-const EXPECTED: &str = "expected a server (s1), a node (n1), a pod (pod/NAME), leader, followers, servers, nodes, all, \
+const EXPECTED: &str = "a server (s1), a node (n1), a pod (pod/NAME), leader, followers, servers, nodes, all, \
                         stopped, any server, any 2 nodes, node of pod/NAME, zone/NAME, pods, any pod, or \
                         minority or majority of pods with LABEL=VALUE and LABEL=VALUE";
 
@@ -25,9 +22,9 @@ pub enum Selector {
     Followers,
     /// All of one sort, or of both.
     Every(Option<Sort>),
-    /// Those that a fault has killed or shut down, or that have ended.
+    /// The processes that a fault has killed or shut down, or that have ended.
     Stopped,
-    /// Some of those that run, drawn by chance.
+    /// Some of the processes that run, drawn by chance.
     Any {
         count: usize,
         sort: Sort,
@@ -62,15 +59,15 @@ impl Sort {
 }
 
 impl Selector {
-    pub fn parse(text: &str, namespace: &str) -> Result<Self, CliError> {
+    /// `namespace` is for the pods that name none.
+    pub fn parse(text: &str, namespace: &str) -> Result<Self, Error> {
         let pod = |word: &str| {
             let (namespace, name) = match word.split('/').collect::<Vec<_>>()[..] {
                 ["pod" | "pods" | "po", name] => (namespace, name),
-                ["pod" | "pods" | "po", namespace, name] => (namespace, name),
+                ["pod" | "pods" | "po", namespace, name] if !namespace.is_empty() => (namespace, name),
                 _ => return None,
             };
-            let is_whole = !namespace.is_empty() && !name.is_empty();
-            is_whole.then(|| Endpoint::Pod { namespace: namespace.to_owned(), name: name.to_owned() })
+            (!name.is_empty()).then(|| Endpoint::Pod { namespace: namespace.to_owned(), name: name.to_owned() })
         };
         let process = |word: &str| match word.split_once('/') {
             None => word.parse().ok(),
@@ -97,9 +94,9 @@ impl Selector {
             [word] => pod(word).or_else(|| process(word).map(Endpoint::Process)).map(Self::Named),
             _ => None,
         };
-        selector.or_else(|| SomePods::parse(text, namespace).map(Self::Pods)).ok_or_else(|| {
-            CliError::usage(format!("invalid name {text:?}: {EXPECTED}")).inspect_with("holdfast status")
-        })
+        selector
+            .or_else(|| SomePods::parse(text, namespace).map(Self::Pods))
+            .ok_or_else(|| Error::InvalidName { text: text.to_owned(), expected: EXPECTED })
     }
 
     /// Whether it can be resolved only if the leader is known.
@@ -156,9 +153,12 @@ pub fn join_words(words: Vec<String>) -> Vec<String> {
     joined
 }
 
-/// What selectors need to know of a cluster at one moment.
-#[derive(Clone, Debug, Default)]
-pub struct Sight {
+/// Chooses `count` different indices below `total`. The same seed gives the same choice.
+type Sample = fn(seed: u64, total: usize, count: usize) -> Vec<usize>;
+
+/// The facts that selectors need of a cluster at one moment.
+#[derive(Clone, Debug)]
+pub struct ClusterView {
     pub processes: BTreeSet<ProcessName>,
     pub stopped: BTreeSet<ProcessName>,
     pub leader: Option<ProcessName>,
@@ -170,15 +170,32 @@ pub struct Sight {
     pub pods: BTreeMap<SomePods, Vec<Endpoint>>,
     /// Decides `any`.
     pub seed: u64,
+    pub sample: Sample,
     /// Each selector that was resolved, with its result: `leader (s1)`.
     pub resolved: Vec<String>,
     /// The results so far. Pods are drawn among the others, so that the sides of a split do not overlap.
     pub found: BTreeSet<Endpoint>,
 }
 
-impl Sight {
-    pub fn resolve(&mut self, selector: &Selector) -> Result<Vec<Endpoint>, CliError> {
-        let none = |reason: &str| CliError::refused(format!("{selector}: {reason}")).inspect_with("holdfast status");
+impl ClusterView {
+    /// The view of a cluster without processes and pods.
+    pub const fn empty(seed: u64, sample: Sample) -> Self {
+        Self {
+            processes: BTreeSet::new(),
+            stopped: BTreeSet::new(),
+            leader: None,
+            homes: BTreeMap::new(),
+            zones: BTreeMap::new(),
+            pods: BTreeMap::new(),
+            seed,
+            sample,
+            resolved: Vec::new(),
+            found: BTreeSet::new(),
+        }
+    }
+
+    pub fn resolve(&mut self, selector: &Selector) -> Result<Vec<Endpoint>, Error> {
+        let none = |reason: &str| Error::NoMatch { selector: selector.to_string(), reason: reason.to_owned() };
         let of_sort = |sort: Option<Sort>| {
             self.processes.iter().copied().filter(move |name| sort.is_none_or(|sort| Sort::of(*name) == sort))
         };
@@ -200,7 +217,7 @@ impl Sight {
                 if left.len() < count {
                     return Err(none(&format!("the earlier selectors leave only {} of such pods", left.len())));
                 }
-                return Ok(self.note(selector, self.draw(left, count)));
+                return Ok(self.note(selector, self.draw(&left, count)));
             }
             Selector::Leader => vec![leader()?],
             Selector::Followers => {
@@ -220,7 +237,7 @@ impl Sight {
                 if left.len() < *count {
                     return Err(none(&format!("only {} run", left.len())));
                 }
-                self.draw(left, *count)
+                self.draw(&left, *count)
             }
         };
         if found.is_empty() {
@@ -229,9 +246,9 @@ impl Sight {
         Ok(self.note(selector, found.into_iter().map(Endpoint::Process).collect()))
     }
 
-    fn draw<T>(&self, mut left: Vec<T>, count: usize) -> Vec<T> {
-        let mut chance = Chance::new(self.seed.wrapping_add(self.resolved.len() as u64), Stream::Processes);
-        (0..count).map(|_| left.remove(chance.below(left.len() as u64) as usize)).collect()
+    fn draw<T: Clone>(&self, left: &[T], count: usize) -> Vec<T> {
+        let indices = (self.sample)(self.seed.wrapping_add(self.resolved.len() as u64), left.len(), count);
+        indices.into_iter().map(|index| left[index].clone()).collect()
     }
 
     /// Sorts and records the result of a selector.
@@ -248,24 +265,27 @@ impl Sight {
 mod tests {
     use super::*;
 
-    fn sight(seed: u64) -> Sight {
+    fn in_turn(seed: u64, total: usize, count: usize) -> Vec<usize> {
+        (0..total).cycle().skip(seed as usize).take(count).collect()
+    }
+
+    fn view(seed: u64) -> ClusterView {
         let name = |name: &str| name.parse::<ProcessName>().unwrap();
         let pod = Endpoint::Pod { namespace: "default".into(), name: "web-1".into() };
-        Sight {
+        ClusterView {
             processes: ["s1", "s2", "s3", "n1", "n2", "n3"].map(name).into(),
             stopped: [name("s3"), name("n1")].into(),
             leader: Some(name("s2")),
             homes: [(pod, name("n3"))].into(),
             zones: [("n1", "a"), ("n2", "b"), ("n3", "a")].map(|(node, zone)| (name(node), zone.to_owned())).into(),
-            seed,
-            ..Sight::default()
+            ..ClusterView::empty(seed, in_turn)
         }
     }
 
     fn resolve(text: &str, seed: u64) -> Result<String, String> {
-        let selector = Selector::parse(text, "default").map_err(|error| error.message)?;
+        let selector = Selector::parse(text, "default").map_err(|error| error.to_string())?;
         assert_eq!(selector.to_string(), text);
-        let names = sight(seed).resolve(&selector).map_err(|error| error.message)?;
+        let names = view(seed).resolve(&selector).map_err(|error| error.to_string())?;
         Ok(names.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))
     }
 
@@ -275,11 +295,13 @@ mod tests {
         let shares =
             ["minority of pods", "majority of pods", "any pod"].map(|text| SomePods::parse(text, "a").unwrap());
         for seed in 0..20 {
-            let mut sight =
-                Sight { pods: shares.clone().map(|some| (some, pods.clone())).into(), seed, ..Sight::default() };
-            let [minority, majority, further] = shares.clone().map(|some| sight.resolve(&Selector::Pods(some)));
+            let mut view = ClusterView {
+                pods: shares.clone().map(|some| (some, pods.clone())).into(),
+                ..ClusterView::empty(seed, in_turn)
+            };
+            let [minority, majority, further] = shares.clone().map(|some| view.resolve(&Selector::Pods(some)));
             assert_eq!(BTreeSet::from_iter([minority.unwrap(), majority.unwrap()].concat()).len(), 5);
-            assert!(further.unwrap_err().message.contains("leave only 0"));
+            assert!(further.unwrap_err().to_string().contains("leave only 0"));
         }
     }
 
@@ -327,8 +349,9 @@ mod tests {
             let some = SomePods::parse(text, "default").unwrap();
             assert_eq!(some.to_string(), text);
             let pods = (0..total).map(|n| Endpoint::Pod { namespace: "default".into(), name: n.to_string() });
-            let mut sight = Sight { pods: [(some.clone(), pods.collect())].into(), ..Sight::default() };
-            let found = sight.resolve(&Selector::Pods(some)).ok();
+            let mut view =
+                ClusterView { pods: [(some.clone(), pods.collect())].into(), ..ClusterView::empty(0, in_turn) };
+            let found = view.resolve(&Selector::Pods(some)).ok();
             assert_eq!(found.map(|pods| BTreeSet::from_iter(pods).len()), expected, "{text} of {total}");
         }
         assert_eq!(SomePods::parse("pods with ", "default"), None);

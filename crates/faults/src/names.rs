@@ -1,23 +1,20 @@
 //! Turns the names and selectors of a `fault` command into the targets of its faults.
 
-use console::error::CliError;
-use local_cluster::{Direction, Endpoint, FaultKind, ProcessName};
+use crate::arguments::{Links, OneWay};
+use crate::{Direction, Endpoint, Error, FaultKind, ProcessName, Resolve, Selector, SomePods, Target};
 
-use super::injection::{Links, OneWay, Resolve};
-use crate::selectors::{Selector, SomePods};
-
-/// Resolves the words of one command.
-pub(super) struct Names<'a, 'r> {
-    pub(super) namespace: &'a str,
-    pub(super) resolve: &'a mut Resolve<'r>,
+/// Resolves the targets of one command.
+pub(crate) struct Names<'a, 'r> {
+    pub(crate) namespace: &'a str,
+    pub(crate) resolve: &'a mut Resolve<'r>,
 }
 
 impl Names<'_, '_> {
-    /// The selectors in a text, which has commas between them.
-    pub(super) fn any(&mut self, text: &str) -> Result<Vec<Endpoint>, CliError> {
+    /// The processes and pods that the targets stand for, each once.
+    pub(crate) fn any(&mut self, targets: &[Target]) -> Result<Vec<Endpoint>, Error> {
         let mut found = Vec::new();
-        for part in text.split(',') {
-            for name in (self.resolve)(&Selector::parse(part, self.namespace)?)? {
+        for target in targets {
+            for name in (self.resolve)(&target.selector(self.namespace)?)? {
                 if !found.contains(&name) {
                     found.push(name);
                 }
@@ -26,32 +23,35 @@ impl Names<'_, '_> {
         Ok(found)
     }
 
-    pub(super) fn processes(&mut self, text: &str) -> Result<Vec<ProcessName>, CliError> {
+    pub(crate) fn processes(&mut self, targets: &[Target]) -> Result<Vec<ProcessName>, Error> {
         let wrong = |name: &Endpoint| {
             let error = format!(
                 "invalid name \"{name}\": expected a server or a node; `fault crash` kills the containers of a pod"
             );
-            CliError::usage(error)
+            Error::Usage(error)
         };
-        self.any(text)?.iter().map(|name| name.process().ok_or_else(|| wrong(name))).collect()
+        self.any(targets)?.iter().map(|name| name.process().ok_or_else(|| wrong(name))).collect()
     }
 
-    fn pods(&mut self, text: &str) -> Result<Vec<Endpoint>, CliError> {
-        for part in text.split(',') {
-            if self.namespace_of_pods(part).is_none() {
-                return Err(CliError::usage(format!("invalid name {part:?}: expected a pod, such as pod/web-0")));
+    fn pods(&mut self, targets: &[Target]) -> Result<Vec<Endpoint>, Error> {
+        for target in targets {
+            if self.namespace_of_pods(target).is_none() {
+                return Err(Error::Usage(format!(
+                    "invalid name {:?}: expected a pod, such as pod/web-0",
+                    target.to_string()
+                )));
             }
         }
-        self.any(text)
+        self.any(targets)
     }
 
-    pub(super) fn links(
+    pub(crate) fn links(
         &mut self,
         links: &Links,
         kind: impl Fn(Endpoint, Vec<Endpoint>, Direction) -> FaultKind,
-    ) -> Result<Vec<FaultKind>, CliError> {
+    ) -> Result<Vec<FaultKind>, Error> {
         let targets = if links.port.is_some() { self.pods(&links.target)? } else { self.any(&links.target)? };
-        let from = if links.from.is_empty() { Vec::new() } else { self.any(&links.from.join(","))? };
+        let from = self.any(&links.from)?;
         let direction = match links.one_way {
             None => Direction::Both,
             Some(OneWay::In) => Direction::In,
@@ -73,8 +73,8 @@ impl Names<'_, '_> {
     }
 
     /// The namespace of a selector that stands for pods.
-    fn namespace_of_pods(&self, selector: &str) -> Option<String> {
-        match Selector::parse(selector, self.namespace).ok()? {
+    fn namespace_of_pods(&self, target: &Target) -> Option<String> {
+        match target.selector(self.namespace).ok()? {
             Selector::Named(Endpoint::Pod { namespace, .. }) | Selector::Pods(SomePods { namespace, .. }) => {
                 Some(namespace)
             }
@@ -83,62 +83,66 @@ impl Names<'_, '_> {
     }
 
     /// Both sides have only pods, or none. There is no fault if no pod is left for the other side.
-    pub(super) fn split(&mut self, side: &str, from: &[String]) -> Result<Vec<FaultKind>, CliError> {
-        let namespace = side.split(',').find_map(|part| self.namespace_of_pods(part));
-        let mut of_side = |text: &str| match namespace {
-            Some(_) => self.pods(text),
-            None => Ok(self.processes(text)?.into_iter().map(Endpoint::from).collect()),
+    pub(crate) fn split(&mut self, side: &[Target], from: &[Target]) -> Result<Vec<FaultKind>, Error> {
+        let namespace = side.iter().find_map(|target| self.namespace_of_pods(target));
+        let mut of_side = |targets: &[Target]| match namespace {
+            Some(_) => self.pods(targets),
+            None => Ok(self.processes(targets)?.into_iter().map(Endpoint::from).collect()),
         };
         let mut side = of_side(side)?;
         side.sort_unstable();
         let all = match &namespace {
-            _ if !from.is_empty() => of_side(&from.join(","))?,
+            _ if !from.is_empty() => of_side(from)?,
             Some(namespace) => (self.resolve)(&Selector::Pods(SomePods::all(namespace)))?,
-            None => of_side("all")?,
+            None => of_side(&[Target::Selector(Selector::Every(None))])?,
         };
         let others: Vec<Endpoint> = all.iter().filter(|name| !side.contains(name)).cloned().collect();
         match namespace {
             Some(_) if others.is_empty() => Ok(Vec::new()),
             None if others.is_empty() && !all.is_empty() => {
-                Err(CliError::refused("no server and no node is left for the other side"))
+                Err(Error::NothingToCut("no server and no node is left for the other side"))
             }
             _ => Ok(vec![FaultKind::Split { side, others }]),
         }
     }
 
     /// There is no fault if the group is so small that it would cut nothing.
-    pub(super) fn group(
+    pub(crate) fn group(
         &mut self,
-        text: &str,
+        targets: &[Target],
         kind: fn(Vec<Endpoint>) -> FaultKind,
-    ) -> Result<Vec<FaultKind>, CliError> {
-        let fault = kind(self.any(text)?);
+    ) -> Result<Vec<FaultKind>, Error> {
+        let fault = kind(self.any(targets)?);
         Ok(if fault.on_links().is_empty() { Vec::new() } else { vec![fault] })
     }
 
-    pub(super) fn each_pod(
+    pub(crate) fn each_pod(
         &mut self,
-        text: &str,
+        targets: &[Target],
         kind: impl Fn(Endpoint) -> FaultKind,
-    ) -> Result<Vec<FaultKind>, CliError> {
-        Ok(self.pods(text)?.into_iter().map(kind).collect())
+    ) -> Result<Vec<FaultKind>, Error> {
+        Ok(self.pods(targets)?.into_iter().map(kind).collect())
     }
 
-    /// One value for each process and each pod in a text.
-    pub(super) fn either<T>(
+    /// One value for each process and each pod among the targets.
+    pub(crate) fn either<T>(
         &mut self,
-        text: &str,
+        targets: &[Target],
         of_process: impl Fn(ProcessName) -> T,
         of_pod: impl Fn(Endpoint) -> T,
-    ) -> Result<Vec<T>, CliError> {
-        Ok(self.any(text)?.into_iter().map(|name| name.process().map_or_else(|| of_pod(name), &of_process)).collect())
+    ) -> Result<Vec<T>, Error> {
+        Ok(self
+            .any(targets)?
+            .into_iter()
+            .map(|name| name.process().map_or_else(|| of_pod(name), &of_process))
+            .collect())
     }
 
-    pub(super) fn each(
+    pub(crate) fn each(
         &mut self,
-        text: &str,
+        targets: &[Target],
         kind: impl Fn(ProcessName) -> FaultKind,
-    ) -> Result<Vec<FaultKind>, CliError> {
-        Ok(self.processes(text)?.into_iter().map(kind).collect())
+    ) -> Result<Vec<FaultKind>, Error> {
+        Ok(self.processes(targets)?.into_iter().map(kind).collect())
     }
 }

@@ -6,12 +6,12 @@ use api::manifest::Object;
 use client::{Client, Resource, objects};
 use console::error::CliError;
 use domain::affinity::ZONE;
+use faults::{ClusterView, Endpoint, ProcessName, Selector, SomePods};
 use futures_util::future::BoxFuture;
-use local_cluster::{Endpoint, ProcessName, ProcessState, Status};
+use local_cluster::{ProcessState, Status};
+use sim::chance::{Chance, Stream};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-
-use crate::selectors::{Selector, Sight, SomePods};
 
 /// How long an election is waited for.
 const LEADER_WITHIN: Duration = Duration::from_secs(10);
@@ -19,45 +19,51 @@ const LEADER_PAUSE: Duration = Duration::from_millis(50);
 /// How long one server may take to say whether it leads.
 const ANSWER_MS_MAX: u64 = 500;
 
+/// The random choice of selectors, which is the same for real and simulated clusters.
+pub fn sample(seed: u64, total: usize, count: usize) -> Vec<usize> {
+    let mut chance = Chance::new(seed, Stream::Processes);
+    let mut left: Vec<usize> = (0..total).collect();
+    (0..count).map(|_| left.remove(chance.below(left.len() as u64) as usize)).collect()
+}
+
 /// The servers are asked only if a selector needs it: a fault may be injected without a leader.
 pub fn look<'a>(
     client: &'a Client,
     status: &'a Status,
     selectors: &'a [Selector],
     seed: u64,
-) -> BoxFuture<'a, Result<Sight, CliError>> {
+) -> BoxFuture<'a, Result<ClusterView, CliError>> {
     Box::pin(async move {
         let stopped = status.processes.iter().filter(|process| process.process.is_none());
-        let mut sight = Sight {
+        let mut view = ClusterView {
             processes: status.processes.iter().map(|process| process.name).collect(),
             stopped: stopped.map(|process| process.name).collect(),
-            seed,
-            ..Sight::default()
+            ..ClusterView::empty(seed, sample)
         };
         let until = Instant::now() + LEADER_WITHIN;
         while selectors.iter().any(Selector::needs_leader) && Instant::now() < until {
-            sight.leader = leader(status).await.map(|(name, _)| name);
-            if sight.leader.is_some() {
+            view.leader = leader(status).await.map(|(name, _)| name);
+            if view.leader.is_some() {
                 break;
             }
             tokio::time::sleep(LEADER_PAUSE).await;
         }
         for selector in selectors {
             if let Selector::Pods(some) = selector {
-                sight.pods.insert(some.clone(), pods_on_nodes(client, some).await?);
+                view.pods.insert(some.clone(), pods_on_nodes(client, some).await?);
             }
             if let Selector::NodeOf(pod @ Endpoint::Pod { namespace, name }) = selector
                 && let (_, Object::Pod(found)) = objects::get(client, Resource::Pod, namespace, name).await?
                 && let Ok(node) = found.spec.unwrap_or_default().node_name.parse()
             {
-                sight.homes.insert(pod.clone(), node);
+                view.homes.insert(pod.clone(), node);
             }
         }
         if selectors.iter().any(|selector| matches!(selector, Selector::Zone(_))) {
             let zone = |node: &Object| Some((node.name().parse().ok()?, node.metadata()?.labels.get(ZONE)?.clone()));
-            sight.zones = objects::list(client, Resource::Node, "", "").await?.1.iter().filter_map(zone).collect();
+            view.zones = objects::list(client, Resource::Node, "", "").await?.1.iter().filter_map(zone).collect();
         }
-        Ok(sight)
+        Ok(view)
     })
 }
 

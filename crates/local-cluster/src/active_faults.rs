@@ -4,11 +4,10 @@
 use std::collections::BTreeMap;
 
 use fault_hooks::InjectedFaults;
-use pod_network::faults::{self, Party};
+use faults::{Endpoint, Fault, FaultKind, ProcessName};
+use pod_network::faults::{Fault as LinkFault, Party};
 
 use crate::Refused;
-use crate::fault::{Endpoint, Fault, FaultKind};
-use crate::layout::ProcessName;
 use crate::link::{Effect, LinkEffects};
 use crate::network::End;
 
@@ -114,10 +113,10 @@ impl Faults {
         self.active.values().filter_map(|fault| fault.until_ms).min()
     }
 
-    fn on_links(&self) -> Vec<faults::Fault<Endpoint>> {
+    fn on_links(&self) -> Vec<LinkFault<Endpoint>> {
         let mut all = Vec::new();
         for fault in self.active.values() {
-            all.extend(fault.kind.on_links().into_iter().map(|links| faults::Fault { id: Some(fault.id), ..links }));
+            all.extend(fault.kind.on_links().into_iter().map(|links| LinkFault { id: Some(fault.id), ..links }));
         }
         all
     }
@@ -130,7 +129,7 @@ impl Faults {
     }
 
     /// The faults that concern pods, in a cluster whose pods have networks of their own.
-    pub(crate) fn of_pods(&self) -> Vec<faults::Fault> {
+    pub(crate) fn of_pods(&self) -> Vec<LinkFault> {
         let party = |end: &Endpoint| match end {
             Endpoint::Process(name) => name.node_number().map(Party::Node),
             Endpoint::Pod { namespace, name } => Some(Party::Pod(format!("{namespace}/{name}"))),
@@ -148,8 +147,9 @@ impl Faults {
 
 #[cfg(test)]
 mod tests {
+    use faults::Direction;
+
     use super::*;
-    use crate::Direction;
 
     const S1: ProcessName = ProcessName::Server(1);
     const S2: ProcessName = ProcessName::Server(2);

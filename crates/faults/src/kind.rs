@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use api::quantity::format_bytes;
 use fault_hooks::{AccountFault, DiskFault};
-use pod_network::faults::{self, Harm};
+use pod_network::faults::{Fault as LinkFault, Harm};
 use serde::{Deserialize, Serialize};
 
-use crate::layout::ProcessName;
+use crate::ProcessName;
 
 /// The name of the CustomResourceDefinition of `Fault` objects.
 pub const FAULT_RESOURCE: &str = "faults.holdfast.dev";
@@ -30,7 +30,7 @@ pub enum Endpoint {
 
 impl Endpoint {
     /// The pod that `NAMESPACE/NAME` names.
-    pub(crate) fn of_pod(key: &str) -> Self {
+    pub fn of_pod(key: &str) -> Self {
         let (namespace, name) = key.split_once('/').unwrap_or_default();
         Self::Pod { namespace: namespace.to_owned(), name: name.to_owned() }
     }
@@ -348,7 +348,7 @@ impl FaultKind {
     }
 
     /// For each target, its links and the effect on them. Empty for faults that are not on links.
-    pub fn on_links(&self) -> Vec<faults::Fault<Endpoint>> {
+    pub fn on_links(&self) -> Vec<LinkFault<Endpoint>> {
         let (others, direction, harm) = match self.clone() {
             Self::Partition { from, direction, .. } => (from, direction, Harm::Cut),
             Self::Split { others, .. } => (others, Direction::Both, Harm::Cut),
@@ -360,13 +360,13 @@ impl FaultKind {
             Self::Bridge { members } => return crate::shapes::bridge(&members),
             Self::Ring { members } => return crate::shapes::ring(&members),
             Self::OfPort { port, fault } => {
-                return fault.on_links().into_iter().map(|links| faults::Fault { port: Some(port), ..links }).collect();
+                return fault.on_links().into_iter().map(|links| LinkFault { port: Some(port), ..links }).collect();
             }
             _ => return Vec::new(),
         };
         let (is_in, is_out) = (direction != Direction::Out, direction != Direction::In);
         let of_target =
-            |target| faults::Fault { target, others: others.clone(), is_in, is_out, harm, port: None, id: None };
+            |target| LinkFault { target, others: others.clone(), is_in, is_out, harm, port: None, id: None };
         self.targets().into_iter().map(of_target).collect()
     }
 
@@ -374,14 +374,12 @@ impl FaultKind {
     /// report to the leader.
     pub fn cuts_from_servers(&self, node: ProcessName) -> bool {
         let is_server = |end: &Endpoint| matches!(end.process(), Some(ProcessName::Server(_)));
-        self.on_links().iter().filter(|links| links.harm == Harm::Cut).any(
-            |faults::Fault { target, others, .. }| {
-                if is_server(target) {
-                    return others.is_empty() || others.contains(&node.into());
-                }
-                *target == node && (others.is_empty() || others.iter().any(is_server))
-            },
-        )
+        self.on_links().iter().filter(|links| links.harm == Harm::Cut).any(|LinkFault { target, others, .. }| {
+            if is_server(target) {
+                return others.is_empty() || others.contains(&node.into());
+            }
+            *target == node && (others.is_empty() || others.iter().any(is_server))
+        })
     }
 
     /// The pods and nodes whose pods have the fault. Most faults of a node are those of its agent, and leave its pods alone.
@@ -421,7 +419,7 @@ impl FaultKind {
     ///
     /// Partitions add up, so that several commands can cut several links: only one of the very same links is replaced, for
     /// example because it ends at another time. A link has only one delay for each of its ends, so the newest counts.
-    pub(crate) fn replaces(&self, older: &Self) -> bool {
+    pub fn replaces(&self, older: &Self) -> bool {
         match (self, older) {
             (
                 Self::Partition { target, from, direction },
@@ -478,7 +476,7 @@ impl FaultKind {
     }
 
     /// Whether `heal` ends the fault. It ends none that stops a process or a pod.
-    pub(crate) const fn is_healed(&self) -> bool {
+    pub const fn is_healed(&self) -> bool {
         self.stopped().is_none() && !matches!(self, Self::PodPause { .. })
     }
 

@@ -5,14 +5,14 @@ use std::fmt;
 /// Some of the pods of a namespace.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SomePods {
-    share: Share,
-    pub(crate) namespace: String,
+    pub share: Share,
+    pub namespace: String,
     /// A label selector; empty for all pods.
-    pub(crate) labels: String,
+    pub labels: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Share {
+pub enum Share {
     All,
     Any(usize),
     /// The largest one.
@@ -42,7 +42,7 @@ impl SomePods {
         Some(Self { share, namespace: namespace.to_owned(), labels })
     }
 
-    /// How many it takes of so many pods.
+    /// How many of `total` pods it takes.
     pub const fn count(&self, total: usize) -> usize {
         match self.share {
             Share::All => total,

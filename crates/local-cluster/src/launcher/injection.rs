@@ -1,11 +1,12 @@
 //! Begins and ends faults of all kinds, and records them.
 
 use fault_hooks::AccountFault;
+use faults::{Endpoint, Fault, FaultKind};
 
 use super::{Launcher, check_is_awaited};
+use crate::active_faults::Begun;
 use crate::control::Client;
-use crate::faults::Begun;
-use crate::{Endpoint, Fault, FaultKind, Notice, Refused};
+use crate::{Notice, Refused};
 
 impl Launcher {
     pub(super) async fn on_begin(

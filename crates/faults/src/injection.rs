@@ -1,0 +1,390 @@
+//! The verbs of `fault` that begin and end faults, with their arguments.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Subcommand;
+use fault_hooks::WritePattern;
+
+use crate::arguments::{
+    AccountView, DamageKind, DiskState, Group, Links, Process, ProcessOrPod, Repetition, ShortTime, Timing,
+    VolumeState, parse_offset, parse_path_in_volume, parse_percent, parse_permille, parse_positive_size,
+};
+use crate::{Target, Targets};
+
+#[derive(Clone, Debug, PartialEq, Eq, Subcommand)]
+pub enum Injection {
+    /// Cut the links of a server, a node or a pod: fault partition n1.
+    Partition(Links),
+    /// Cut these servers and nodes, or these pods, off from all others, but not from each other: fault split s3,n1,n2.
+    Split {
+        /// The servers and nodes of one side, or its pods.
+        #[arg(value_name = "NAMES")]
+        side: Targets,
+        /// The other side [default: all other servers and nodes, or all other pods of the namespace].
+        #[arg(long, value_delimiter = ',', value_name = "NAMES")]
+        from: Vec<Target>,
+        #[command(flatten)]
+        timing: Timing,
+    },
+    /// Cut a group in halves that both reach its middle member: fault bridge pods with app=db.
+    Bridge(Group),
+    /// Let each member of a group reach another majority of it: fault ring pods with app=db.
+    Ring(Group),
+    /// Delay the links of a server, a node or a pod: fault delay n1 200ms. It replaces an earlier delay of the same links.
+    Delay {
+        #[command(flatten)]
+        links: Links,
+        /// Time by which everything arrives later.
+        #[arg(value_name = "TIME")]
+        by: ShortTime,
+        /// Make each delay shorter or longer by up to this time. Packets of pods then overtake each other.
+        #[arg(long, value_name = "TIME")]
+        jitter: Option<ShortTime>,
+    },
+    /// Lose packets of a server, a node or a pod: fault loss pod/web-0 10%. It replaces an earlier loss of the same links.
+    Loss {
+        #[command(flatten)]
+        links: Links,
+        /// Share of the packets that are lost, from 0.1% to 99.9%.
+        #[arg(value_name = "PERCENT", value_parser = parse_permille)]
+        permille: u32,
+    },
+    /// Make the links of a server, a node or a pod narrow: fault bandwidth s2 64Ki.
+    Bandwidth {
+        #[command(flatten)]
+        links: Links,
+        /// Bytes that pass in a second, in each direction.
+        #[arg(value_name = "SIZE", value_parser = parse_positive_size)]
+        bytes_per_s: u64,
+    },
+    /// Break all connections of a server, an agent or a pod; new ones work at once.
+    Reset {
+        /// A server (s1), the agent of a node (n1), or a pod (pod/web-0).
+        target: Targets,
+        #[command(flatten)]
+        repetition: Repetition,
+    },
+    /// Make the disk of a server or an agent full, slow or failing: fault disk s2 slow 50ms.
+    ///
+    /// The disk is that of the log of a server, or of the ledger of an agent; volumes are not affected. A process that ends
+    /// because of it is started again when the fault ends.
+    Disk {
+        #[command(flatten)]
+        process: Process,
+        /// The fault.
+        #[arg(value_enum)]
+        state: DiskState,
+        /// Time by which each sync of a slow disk takes longer.
+        #[arg(value_name = "TIME", required_if_eq("state", "slow"))]
+        sync_time: Option<ShortTime>,
+    },
+    /// Make the volumes of a pod full or failing: fault volume pod/db-0 full.
+    ///
+    /// They must be of the class `loop`. When a failure ends, the containers are killed and start with the volume mounted again.
+    Volume {
+        /// A pod, such as pod/db-0.
+        target: Targets,
+        /// The fault.
+        #[arg(value_enum)]
+        state: VolumeState,
+        /// Only the volume that has this name in the pod [default: those of all its claims].
+        #[arg(long, value_name = "NAME")]
+        volume: Option<String>,
+        #[command(flatten)]
+        timing: Timing,
+    },
+    /// Flip a bit of a file in the volume of a pod, or cut off its end: fault damage pod/db-0 wal/1.log bit.
+    Damage {
+        /// A pod, such as pod/db-0.
+        target: Targets,
+        /// The file, from the root of the volume. For a directory, such as `.`, the seed chooses a file below it.
+        #[arg(value_parser = parse_path_in_volume)]
+        path: PathBuf,
+        /// The damage.
+        #[arg(value_enum)]
+        damage: DamageKind,
+        /// The name of the volume in the pod, if it has several claims.
+        #[arg(long, value_name = "NAME")]
+        volume: Option<String>,
+        /// The seed that chooses the place [default: one from the seed of the scenario, or a random one].
+        #[arg(long, value_name = "NUMBER")]
+        seed: Option<u64>,
+        #[command(flatten)]
+        repetition: Repetition,
+    },
+    /// Set the wall clock of a server, an agent or a pod wrong: fault clock s2 +1h.
+    ///
+    /// A pod needs the annotation holdfast.dev/fake-clock: "true", with which its programs load libfaketime. Static programs
+    /// and those in Go are refused.
+    Clock {
+        #[command(flatten)]
+        process: ProcessOrPod,
+        /// Time by which it is ahead (+1h) or behind (-30s).
+        #[arg(value_name = "OFFSET", allow_hyphen_values = true, value_parser = parse_offset)]
+        ahead_ms: i64,
+    },
+    /// Let a server, an agent or a pod run only a part of the time: fault cpu s1 10%.
+    Cpu {
+        /// A server (s1), the agent of a node (n1), or a pod (pod/web-0).
+        target: Targets,
+        /// Share of each 100 ms in which it runs, from 1% to 99%.
+        #[arg(value_name = "PERCENT", value_parser = parse_percent)]
+        percent: u32,
+        #[command(flatten)]
+        timing: Timing,
+    },
+    /// Lower the memory limit of a pod's containers: fault memory pod/web-0 8Mi.
+    Memory {
+        /// A pod, such as pod/web-0.
+        target: Targets,
+        /// The limit of each container; one that needs more is killed.
+        #[arg(value_name = "SIZE", value_parser = parse_positive_size)]
+        bytes: u64,
+        #[command(flatten)]
+        timing: Timing,
+    },
+    /// Kill the containers of a pod; its agent starts them again.
+    ///
+    /// With an account and --after, the fault waits for that write. The write is committed, and its pod is killed before it
+    /// gets a response: fault crash account/operator --after 'create secrets/tls'.
+    Crash {
+        /// A pod (pod/web-0), or a service account (account/operator, account/NAMESPACE/operator).
+        target: Targets,
+        /// The write of an account: a verb and KIND, KIND/NAME or KIND/NAME/SUBRESOURCE.
+        #[arg(long, value_name = "WRITE")]
+        after: Option<WritePattern>,
+        /// With --after: wait for this many such writes [default: 1].
+        #[arg(long, value_name = "COUNT", requires = "after", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+        nth: Option<u32>,
+        /// Kill only this container.
+        #[arg(short, long, value_name = "NAME")]
+        container: Option<String>,
+        #[command(flatten)]
+        repetition: Repetition,
+    },
+    /// Restart an operator with an old view of a kind: fault stale account/operator stores --at -1m.
+    ///
+    /// The pods of the account are killed. Its lists with resourceVersion=0 then get the objects of that moment, and its watches
+    /// send the later changes only when the fault ends.
+    Stale {
+        #[command(flatten)]
+        view: AccountView,
+        /// The moment: a revision (327), -30s, +10s, or a time in UTC. In a scenario also the name of an earlier step.
+        #[arg(long, value_name = "MOMENT", allow_hyphen_values = true)]
+        at: String,
+    },
+    /// Let an operator miss the changes of a kind: fault lag account/operator stores --for 20s.
+    ///
+    /// Its watches send nothing. When the fault ends they expire, so it lists again, and never sees the states in between.
+    Lag(AccountView),
+    /// End all faults except for kills, shutdowns, power losses and pauses, or any single fault.
+    Heal {
+        /// A server (s1), a node (n1), a pod (pod/web-0), an account (account/operator), or the ID of a fault in `fault list` [default: all].
+        target: Option<Targets>,
+    },
+    /// Kill a server or the agent of a node; the pods keep running.
+    Kill(Process),
+    /// Shut a node down: its pods stop and start on other nodes.
+    ///
+    /// The pods have the grace period of the agent to stop. Then the agent ends. `fault restart NODE --new-boot` starts the
+    /// node again.
+    Shutdown(Process),
+    /// Cut the power of nodes: their processes die, and their volumes lose unsynced data.
+    ///
+    /// All of them lose power at the same moment. They start again with a new boot id: at once, or after the time of --for.
+    /// This needs a cluster that runs as root, and volumes of the class `loop`.
+    PowerLoss {
+        /// Nodes, such as n1, nodes or node of pod/db-0.
+        #[arg(value_name = "NODE", value_delimiter = ',', required = true)]
+        targets: Vec<Target>,
+        #[command(flatten)]
+        timing: Timing,
+    },
+    /// Restart a server or the agent of a node.
+    Restart {
+        /// A server (s1) or a node (n1).
+        target: Targets,
+        /// Simulate a reboot of the node: also kill its pods. They can start on other nodes even if the node is partitioned.
+        #[arg(long)]
+        new_boot: bool,
+        #[command(flatten)]
+        repetition: Repetition,
+    },
+    /// Pause a server, the agent of a node, or all processes of a pod.
+    Pause(ProcessOrPod),
+    /// Resume a paused server, agent or pod.
+    Resume {
+        /// A server (s1), a node (n1) or a pod (pod/web-0).
+        target: Targets,
+    },
+    /// End all faults except for kills and shutdowns.
+    Clear {
+        /// End those, too: start the servers and nodes again.
+        #[arg(long)]
+        all: bool,
+    },
+}
+
+/// The options for time that a command has.
+enum Schedule<'a> {
+    /// The fault lasts until its time is over, or until a later command ends it.
+    Lasting(&'a mut Timing, Remedy),
+    Momentary(Repetition),
+    Once,
+}
+
+/// The verb that ends a fault which has no `--for`.
+#[derive(Clone, Copy)]
+enum Remedy {
+    Heal,
+    Resume,
+    Restart,
+    /// It is over at once.
+    None,
+}
+
+impl Injection {
+    /// The names of the verbs that begin a fault.
+    pub fn verbs_that_inject() -> Vec<String> {
+        let all = Self::augment_subcommands(clap::Command::new("fault"));
+        let names = all.get_subcommands().map(|verb| verb.get_name().to_owned());
+        names.filter(|name| !["heal", "resume", "clear"].contains(&name.as_str())).collect()
+    }
+
+    /// The arguments that most verbs have: their targets, and their times.
+    fn parts(&mut self) -> (Option<&mut Vec<Target>>, Schedule<'_>) {
+        let (targets, schedule) = match self {
+            Self::Partition(Links { target, timing, .. })
+            | Self::Delay { links: Links { target, timing, .. }, .. }
+            | Self::Loss { links: Links { target, timing, .. }, .. }
+            | Self::Bandwidth { links: Links { target, timing, .. }, .. }
+            | Self::Split { side: target, timing, .. }
+            | Self::Stale { view: AccountView { account: target, timing, .. }, .. }
+            | Self::Lag(AccountView { account: target, timing, .. })
+            | Self::Bridge(Group { members: target, timing })
+            | Self::Ring(Group { members: target, timing })
+            | Self::Cpu { target, timing, .. }
+            | Self::Memory { target, timing, .. }
+            | Self::Disk { process: Process { target, timing }, .. }
+            | Self::Volume { target, timing, .. }
+            | Self::Clock { process: ProcessOrPod { target, timing }, .. } => {
+                (target, Schedule::Lasting(timing, Remedy::Heal))
+            }
+            Self::Kill(Process { target, timing }) | Self::Shutdown(Process { target, timing }) => {
+                (target, Schedule::Lasting(timing, Remedy::Restart))
+            }
+            Self::Pause(ProcessOrPod { target, timing }) => (target, Schedule::Lasting(timing, Remedy::Resume)),
+            Self::PowerLoss { targets, timing } => return (Some(targets), Schedule::Lasting(timing, Remedy::None)),
+            Self::Damage { target, repetition, .. }
+            | Self::Reset { target, repetition }
+            | Self::Crash { target, repetition, .. }
+            | Self::Restart { target, repetition, .. } => (target, Schedule::Momentary(*repetition)),
+            Self::Heal { target: Some(target) } | Self::Resume { target } => (target, Schedule::Once),
+            Self::Heal { target: None } | Self::Clear { .. } => return (None, Schedule::Once),
+        };
+        (Some(&mut targets.0), schedule)
+    }
+
+    /// The targets in its first argument.
+    pub fn targets(&self) -> Vec<Target> {
+        self.clone().parts().0.map(std::mem::take).unwrap_or_default()
+    }
+
+    pub fn targets_mut(&mut self) -> Option<&mut Vec<Target>> {
+        self.parts().0
+    }
+
+    /// The time of `--for`, if the verb takes that flag.
+    pub fn for_ms_mut(&mut self) -> Option<&mut Option<u64>> {
+        match self.parts().1 {
+            Schedule::Lasting(timing, _) => Some(&mut timing.for_ms),
+            Schedule::Momentary(_) | Schedule::Once => None,
+        }
+    }
+
+    /// The time after which the fault ends by itself.
+    pub fn for_ms(&self) -> Option<u64> {
+        *self.clone().for_ms_mut()?
+    }
+
+    /// Whether it takes `--for`. The other commands are over at once.
+    pub fn may_last(&self) -> bool {
+        self.clone().for_ms_mut().is_some()
+    }
+
+    /// Whether this command ends the fault of an earlier one, which has the same targets and no `--for`.
+    pub fn ends(&self, earlier: &Self) -> bool {
+        let is_remedy = match earlier.clone().parts().1 {
+            Schedule::Lasting(_, Remedy::Heal) => matches!(self, Self::Heal { .. }),
+            Schedule::Lasting(_, Remedy::Resume) => matches!(self, Self::Resume { .. }),
+            Schedule::Lasting(_, Remedy::Restart) => matches!(self, Self::Restart { .. }),
+            Schedule::Lasting(_, Remedy::None) | Schedule::Momentary(_) | Schedule::Once => false,
+        };
+        is_remedy && earlier.for_ms().is_none() && self.targets() == earlier.targets()
+    }
+
+    /// How often the command is executed.
+    pub fn repetition(&self) -> Repetition {
+        match self.clone().parts().1 {
+            Schedule::Lasting(timing, _) => timing.repetition,
+            Schedule::Momentary(repetition) => repetition,
+            Schedule::Once => Repetition::default(),
+        }
+    }
+
+    /// A time that has no unit, and so means seconds, in a place where milliseconds are usual.
+    pub fn time_without_unit(&self) -> Option<ShortTime> {
+        let times = match *self {
+            Self::Delay { by, jitter, .. } => [Some(by), jitter],
+            Self::Disk { sync_time, .. } => [sync_time, None],
+            _ => return None,
+        };
+        times.into_iter().flatten().find(|time| !time.has_unit)
+    }
+
+    /// How long to wait for a repetition, when the one before has just been injected. `elapsed` counts from the first one. Repetitions
+    /// that are late catch up, but overlap only if they were planned to.
+    #[must_use]
+    pub fn pause_before(&self, round: u32, elapsed: Duration) -> Duration {
+        let every_ms = self.repetition().every.unwrap_or(0);
+        let former_ms = self.for_ms().filter(|for_ms| round > 0 && *for_ms < every_ms).unwrap_or(0);
+        let planned = Duration::from_millis(every_ms).saturating_mul(round);
+        planned.saturating_sub(elapsed).max(Duration::from_millis(former_ms))
+    }
+
+    /// Whether the command ends all kills and shutdowns before its requests.
+    pub const fn restarts_all(&self) -> bool {
+        matches!(self, Self::Clear { all: true })
+    }
+
+    /// The command with this seed, if it takes one and has none.
+    #[must_use]
+    pub fn with_seed(&self, drawn: u64) -> Self {
+        let mut injection = self.clone();
+        if let Self::Damage { seed, .. } = &mut injection {
+            seed.get_or_insert(drawn);
+        }
+        injection
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::FromArgMatches as _;
+
+    #[test]
+    fn a_late_repetition_waits_for_the_end_of_the_one_before() {
+        for (lasts, round, elapsed, pause) in
+            [("2s", 0, 0, 0), ("2s", 1, 1, 9), ("2s", 1, 9, 2), ("2s", 2, 60, 2), ("15s", 1, 1, 9)]
+        {
+            let command = Injection::augment_subcommands(clap::Command::new("fault"));
+            let matches =
+                command.try_get_matches_from(["fault", "pause", "n1", "--every=10s", "--for", lasts]).unwrap();
+            let found =
+                Injection::from_arg_matches(&matches).unwrap().pause_before(round, Duration::from_secs(elapsed));
+            assert_eq!(found, Duration::from_secs(pause), "{lasts}, round {round}, after {elapsed} s");
+        }
+    }
+}
