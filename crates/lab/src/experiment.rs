@@ -14,11 +14,11 @@ use trace::runs;
 
 use crate::commands::compare::{self, Compare};
 use crate::commands::judge::{self, Judge};
-use crate::commands::list;
 use crate::commands::page::{self, Page};
 use crate::commands::requests::{self, Requests};
 use crate::commands::share::{self, Share};
-use crate::scenario::{built_in, random, run};
+use crate::commands::{list, random, run};
+use crate::scenario::built_in;
 use crate::search::{self, Search};
 use crate::sim::{self, Simulate};
 

@@ -1,16 +1,22 @@
 //! The laboratory: experiments with faults, on local clusters and in the simulator.
 //!
-//! * `experiment.rs` lists the verbs, and `commands/` has `list`, `page`, `judge`, `share` and `compare`.
-//! * `scenario/` reads scenarios, and runs them on a local cluster. Their steps are mostly verbs of the crate `cli`.
+//! Each of these folders imports only later ones. The one exception is `scenario/command.rs`.
+//!
 //! * `search/` draws the steps of scenarios, and shrinks those that fail.
-//! * `sim/` is the front end of the simulator, which runs the same files.
+//! * `run/` runs a scenario on a local cluster. Its steps are mostly verbs of the crate `cli`.
 //! * `report/` writes the report of a run.
+//! * `verdict/` judges the trace of a run.
+//! * `scenario/` reads and writes scenarios.
+//!
+//! Above them, `experiment.rs` lists the verbs, `commands/` has their flags, and `sim/` runs scenarios in the simulator.
 
 mod commands;
 pub mod experiment;
 #[cfg(test)]
 mod golden;
 mod report;
+pub mod run;
 pub mod scenario;
 mod search;
 pub mod sim;
+mod verdict;

@@ -15,9 +15,7 @@ use trace::kept;
 use trace::logs::{Logs, read_logs};
 
 use crate::report::Outcome;
-use crate::scenario::Scenario;
-use crate::scenario::checks::{Checked, Checks};
-use crate::scenario::expectation::Expectation;
+use crate::verdict::checks::{Checks, check_run};
 
 #[derive(Debug, Args)]
 pub struct Judge {
@@ -99,18 +97,9 @@ pub(crate) fn run(dir: &Path) -> Result<(), CliError> {
         print::sentence(&checks.sentence);
         return Ok(());
     };
-    let (scenario, checked) = check(&run)?;
+    let (scenario, checked) = check_run(&run)?;
     let outcome = Outcome::of(&run, &scenario, &checked, "");
     outcome.print_findings();
     outcome.print_checkers(&checked);
     outcome.error().map_or(Ok(()), Err)
-}
-
-/// The scenario of a kept run, and the result of the checkers on its log.
-pub(crate) fn check(run: &kept::Run) -> Result<(Scenario, Checked), CliError> {
-    let scenario =
-        Scenario::parse(&run.source, "", &run.picked).map_err(|error| CliError::in_file(&run.source.path, error))?;
-    let checked =
-        Checks::of_logs(&run.logs, &Expectation::excused(&scenario.expectations), run.trace().log.start.revision);
-    Ok((scenario, checked))
 }

@@ -4,5 +4,7 @@ pub(crate) mod compare;
 pub(crate) mod judge;
 pub(crate) mod list;
 pub(crate) mod page;
+pub(crate) mod random;
 pub(crate) mod requests;
+pub(crate) mod run;
 pub(crate) mod share;

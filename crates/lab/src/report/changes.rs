@@ -7,7 +7,7 @@ use serde::Serialize;
 use trace::facts::{self, LoadHistory, Trace};
 
 use super::relative;
-use crate::scenario::evaluation::Finding;
+use crate::verdict::evaluation::Finding;
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]

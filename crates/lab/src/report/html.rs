@@ -9,7 +9,7 @@ use trace::summary::Compared;
 use super::faults::{Acknowledged, Counts, FaultEffect};
 use super::story::capitalised;
 use super::{Conclusion, Outcome, cycle, others, proof, requests, time_line};
-use crate::scenario::evaluation::Finding;
+use crate::verdict::evaluation::Finding;
 
 /// A table, a list or a group of lanes shows at most so many rows; `result.json` has all.
 const ROWS_MAX: usize = 300;

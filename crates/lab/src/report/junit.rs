@@ -6,7 +6,7 @@ use std::path::Path;
 use console::error::CliError;
 
 use super::{Conclusion, Outcome, PAGE_FILE};
-use crate::scenario::evaluation::Finding;
+use crate::verdict::evaluation::Finding;
 
 const STEPS: &str = "the steps are carried out";
 

@@ -21,6 +21,7 @@ mod writes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use clap::Args;
 use console::error::CliError;
 use console::print;
 use local_cluster::shell_word;
@@ -31,19 +32,24 @@ use trace::spans::short;
 use trace::summary::{Compared, compare};
 
 use self::changes::Change;
-pub(crate) use self::endings::has_killed;
 use self::lanes::Lane;
 use self::others::Comparison;
 use self::secrets::Secrets;
 pub(crate) use self::summary::Conclusion;
 use self::summary::{Summary, Verdict};
-pub(crate) use self::writes::requested_object;
 use crate::scenario::Scenario;
-use crate::scenario::checks::Checked;
-use crate::scenario::evaluation::{Finding, evaluate};
+use crate::verdict::checks::Checked;
+use crate::verdict::evaluation::{Finding, evaluate};
 
 pub(crate) const PAGE_FILE: &str = "report.html";
 pub(crate) const RESULT_FILE: &str = "result.json";
+
+#[derive(Debug, Default, Args)]
+pub(crate) struct Out {
+    /// Directory below which each run is kept with its report [default: holdfast-runs].
+    #[arg(long, value_name = "DIR")]
+    pub(crate) out: Option<PathBuf>,
+}
 
 /// Everything that a report shows. Times are milliseconds since the first step was due.
 #[derive(Debug, Serialize)]

@@ -17,7 +17,7 @@ use self::spelling::Plain;
 use self::values::assigned;
 pub(crate) use self::values::{config_values, secret_values, values_in_log, values_in_manifest};
 use crate::scenario::Step;
-use crate::scenario::evaluation::Finding;
+use crate::verdict::evaluation::Finding;
 
 pub(crate) const HIDDEN: &str = "‹hidden›";
 /// A shorter value is hidden only where it is assigned, because such letters are part of any text.

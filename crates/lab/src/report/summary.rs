@@ -7,8 +7,8 @@ use trace::facts::Trace;
 use trace::spans::short;
 
 use crate::scenario::Scenario;
-use crate::scenario::evaluation::Finding;
-use crate::scenario::stakes::failed_faults;
+use crate::verdict::evaluation::Finding;
+use crate::verdict::stakes::failed_faults;
 
 /// How many pods that are not ready are explained.
 const EXPLAINED_MAX: usize = 5;

@@ -7,7 +7,7 @@ use super::changes::{self, Change};
 use super::html::{escape, limited, time};
 use super::lanes::{Bar, Kind, Lane, OWN_GROUPS};
 use super::{Outcome, Step, cycle};
-use crate::scenario::evaluation::Judged;
+use crate::verdict::evaluation::Judged;
 
 /// The changes of one client are drawn on a grid with so many columns: those that fall on the same point are drawn once.
 const COLUMNS: f64 = 1_000.0;

@@ -13,6 +13,7 @@ use trace::spans::{account_of, caller_in_words, object_name};
 
 use super::relative;
 use super::secrets::{HIDDEN, Secrets};
+use crate::verdict::step_writes::requested_object;
 
 /// So many writes that change only numbers or times in the same fields are renewals, and are told as one.
 const RENEWALS_MIN: usize = 5;
@@ -142,13 +143,6 @@ const fn is_exit(event: &Event) -> bool {
             | Event::PodRemoved { cause: RemovalCause::ForceDeleted, .. }
             | Event::PodEnded { cause: RemovalCause::ForceDeleted, .. }
     )
-}
-
-/// The object that the request of a batch has named. Its further events are consequences, of which some precede a removal.
-pub(crate) fn requested_object(batch: &Batch) -> Option<(ObjectKind, Key)> {
-    let asked = &batch.events[..batch.events.len().saturating_sub(batch.planned as usize)];
-    let removal = asked.iter().find(|event| matches!(event, Event::SetRemoved { .. } | Event::NodeRemoved { .. }));
-    removal.or_else(|| asked.iter().find(|event| !event.is_note())).map(Event::object)
 }
 
 /// The objects of a batch that the report follows, each with its caller: the one that an account has written, and all leases

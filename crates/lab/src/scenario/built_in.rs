@@ -70,7 +70,7 @@ pub struct Scenarios {
     name: Option<String>,
 }
 
-pub(super) fn find(name: &Path) -> Option<&'static str> {
+pub(crate) fn find(name: &Path) -> Option<&'static str> {
     ALL.iter().chain(WITH_PROGRAMS).find(|(known, _)| name == Path::new(known)).map(|(_, text)| *text)
 }
 

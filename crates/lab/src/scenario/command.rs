@@ -1,4 +1,4 @@
-//! The command line of a step or of a condition.
+//! The command line of a step or of a condition. It has to name every verb, so this file alone imports the folders above `scenario`.
 
 use std::path::{Path, PathBuf};
 
@@ -18,8 +18,8 @@ use cli::verb::{self, Verb};
 use console::error::CliError;
 use faults::{Injection, join_words};
 
-use super::tools;
 use crate::experiment::{self, Experiment, FaultVerb, LabVerb};
+use crate::run::tools;
 use crate::sim::Sim;
 
 /// The command line of a step or of a condition.
@@ -66,7 +66,7 @@ pub(crate) enum StepVerb {
 
 impl StepCommand {
     /// Parses the words of a step, for this value of `--cluster`. `parser` is [`Self::command`], which takes long to build.
-    pub(super) fn of(words: &[String], cluster: &str, parser: &mut clap::Command) -> Result<Self, String> {
+    pub(crate) fn of(words: &[String], cluster: &str, parser: &mut clap::Command) -> Result<Self, String> {
         let words = match words.first().filter(|first| tools::NAMES.contains(&first.as_str())) {
             // Their flags are not ours.
             Some(tool) => vec![tool.clone()],
@@ -103,6 +103,16 @@ impl StepCommand {
         }
     }
 
+    /// Whether it only lists the faults or the changes.
+    pub(crate) const fn is_listing(&self) -> bool {
+        matches!(
+            self.verb,
+            StepVerb::Lab(
+                LabVerb::Fault(FaultVerb::Single(Fault::List(_))) | LabVerb::Experiment(Experiment::Changes(_))
+            )
+        )
+    }
+
     /// Whether the command can be executed while a scenario runs on a cluster.
     pub(super) const fn can_be_step(&self) -> bool {
         match &self.verb {
@@ -136,7 +146,7 @@ impl StepCommand {
 
     /// Executes the command, which was parsed from `words`. The exit code is 0, or that of the process that it ran.
     /// `dirs` are the directory of the cluster and that of the scenario.
-    pub(super) async fn run(self, words: &[String], dirs: (&Path, &Path)) -> Result<u8, CliError> {
+    pub(crate) async fn run(self, words: &[String], dirs: (&Path, &Path)) -> Result<u8, CliError> {
         let globals = &self.globals;
         globals.use_token_file();
         match self.verb {
@@ -168,7 +178,7 @@ async fn run_program(words: &[String]) -> anyhow::Result<u8> {
 }
 
 /// The message of an error about a command line, without the usage of the command.
-pub(super) fn reason(error: &clap::Error) -> String {
+pub(crate) fn reason(error: &clap::Error) -> String {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand | ErrorKind::MissingSubcommand => {
             "expected a command".to_owned()

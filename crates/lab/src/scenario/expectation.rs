@@ -10,9 +10,8 @@ use serde_json::Value;
 use trace::facts::seconds;
 
 use super::condition::Asked;
-use super::end_state::text_of;
 use super::file::Reader;
-use super::object_claim::ObjectClaim;
+use super::object_claim::{ObjectClaim, text_of};
 use super::{Load, Step};
 
 const TWO_AT_ONCE: &str = "two-at-once";

@@ -16,7 +16,7 @@ use super::condition::Asked;
 use super::expectation::{Expectation, FileExpectation};
 use super::load::{FileLoad, LOADS_MAX, Load};
 use super::operator::{FileOperator, Operator};
-use super::own_cluster::OwnOptions;
+use super::own_options::OwnOptions;
 use super::picks::{FilePick, Picks};
 use super::source::{FILE_BYTES_MAX, Values};
 use super::step::{FileStep, SETUP, Step, read_steps};

@@ -1,35 +1,14 @@
 //! The load of a scenario: clients that make changes or run a program while the steps are carried out.
 
-use std::fs::File;
 use std::path::Path;
-use std::process::Stdio;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
-use api::v1;
-use api::v1::tokens_client::TokensClient;
-use cli::commands::fault::cluster_view;
-use client::objects::{self, ApplyOptions, DeleteOptions};
-use client::{Client, ClusterAddress, Resource, change, new_request_id};
-use console::duration;
-use console::error::CliError;
-use faults::{ProcessName, Selector, Sort};
-use futures_util::future::join_all;
-use local_cluster::{ClusterFile, Control, Layout, shell_word};
+use faults::{Selector, Sort};
+use local_cluster::shell_word;
 use serde::Deserialize;
-use tokio::process::Command;
-use tokio::sync::watch;
-use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior};
-use trace::facts::{Change, LoadHistory, Role};
-use trace::source::Source;
 
-use super::beside;
-use super::containers::Containers;
 use super::expectation::RESERVED;
 use super::file::Reader;
-use super::model_load::{ModelClients, ModelLoad, remove_client_pods};
-use super::process_group::ProcessGroup;
+use super::model_load::ModelLoad;
 
 pub(super) const LOADS_MAX: usize = 16;
 const CLIENTS_MAX: u32 = 64;
@@ -41,14 +20,10 @@ const EVERY_MS_MIN: u64 = 10;
 const MODEL_EVERY_MS_MIN: u64 = 1;
 const EVERY_MS_MAX: u64 = 3_600_000;
 const EVERY_MS_DEFAULT: u64 = 100;
-/// When so many changes are recorded, the clients stop.
-const CHANGES_MAX: usize = 1_000_000;
 /// A program that runs longer is killed, and has failed.
 const TIMEOUT_MS_DEFAULT: u64 = 10_000;
 /// The load begins so long before the first step.
 pub(crate) const WARM_UP_MS: u64 = 1_000;
-/// The lifetime of the token for programs beside a node, in case the run is killed.
-const TOKEN_SECONDS: u64 = 86_400;
 
 /// Clients of one kind.
 #[derive(Clone, Debug)]
@@ -61,9 +36,9 @@ pub(crate) struct Load {
     /// The server or node on whose side of a cut the clients are.
     pub(crate) at: Option<Selector>,
     /// It runs for each change, unless the load has a model.
-    pub(super) program: Option<Vec<String>>,
+    pub(crate) program: Option<Vec<String>>,
     pub(crate) model: Option<ModelLoad>,
-    pub(super) timeout_ms: u64,
+    pub(crate) timeout_ms: u64,
 }
 
 impl Load {
@@ -164,269 +139,5 @@ impl FileLoad {
         }
         let timeout_ms = reader.time("timeout", self.timeout.as_ref())?.unwrap_or(TIMEOUT_MS_DEFAULT);
         Ok(Load { place: place.to_owned(), name: self.name, clients, every_ms, at, program, model, timeout_ms })
-    }
-}
-
-/// The clients of all loads on a local cluster.
-#[derive(Debug, Default)]
-pub(super) struct Clients {
-    tasks: JoinSet<Result<(), CliError>>,
-    must_stop: watch::Sender<bool>,
-    changes: Arc<Mutex<Vec<Change>>>,
-    config_maps: Vec<String>,
-    with_models: Vec<ModelClients>,
-    /// The loads that have pods of their own.
-    with_pods: Vec<String>,
-    /// The name and the text of the token for programs beside a node.
-    token: Option<(String, String)>,
-}
-
-/// What one client does each time.
-#[derive(Clone, Debug)]
-enum Work {
-    Count(Client),
-    Run(Arc<Program>),
-}
-
-#[derive(Debug)]
-struct Program {
-    words: Vec<std::ffi::OsString>,
-    dir: std::path::PathBuf,
-    cluster: std::ffi::OsString,
-    token: Option<String>,
-    log: File,
-}
-
-impl Clients {
-    /// Starts the clients of one load.
-    pub(super) async fn start(
-        &mut self,
-        load: &Load,
-        dir: &Path,
-        containers: &Arc<Containers>,
-        source: &Source,
-        seed: u64,
-        ready_ms: Option<u64>,
-    ) -> Result<(), CliError> {
-        let client = Client::new(&ClusterAddress::Directory(dir.to_owned()));
-        if let Some(model) = &load.model {
-            self.with_pods.extend(model.image.as_ref().map(|_| load.name.clone()));
-            self.with_models
-                .push(ModelClients::start((load, model), (client, dir), Arc::clone(containers), seed, ready_ms).await?);
-            return Ok(());
-        }
-        let status = Control::connect(dir).await?.status().await?;
-        let mut place = None;
-        if let Some(at) = &load.at {
-            let found = cluster_view::look(&client, &status, std::slice::from_ref(at), seed).await?.resolve(at)?;
-            let process = status.processes.iter().find(|process| found.contains(&process.name.into()));
-            place = Some(process.ok_or_else(|| CliError::refused(format!("at: there is no {at}")))?);
-        }
-        let server = place.and_then(|process| process.address).map(|address| address.to_string());
-        let work = match (&load.program, server) {
-            (None, None) => Work::Count(client),
-            (None, Some(server)) => Work::Count(Client::of_servers(vec![server])?),
-            (Some(words), server) => {
-                let layout = Layout::open(dir).map_err(anyhow::Error::from)?;
-                let log = File::options()
-                    .create(true)
-                    .append(true)
-                    .open(layout.logs().join(format!("load-{}.log", load.name)));
-                let mut program = Program {
-                    words: words.iter().map(Into::into).collect(),
-                    dir: source.dir().to_owned(),
-                    cluster: server.map_or_else(|| layout.root().into(), Into::into),
-                    token: None,
-                    log: log.map_err(|error| CliError::refused(format!("opening the log of the load: {error}")))?,
-                };
-                if let Some(node @ ProcessName::Node(_)) = place.map(|process| process.name) {
-                    program.token = Some(self.token(&client).await?);
-                    program.move_beside(&layout, node)?;
-                }
-                Work::Run(Arc::new(program))
-            }
-        };
-        for number in 0..load.clients {
-            self.config_maps.extend(load.program.is_none().then(|| config_map(load, number)));
-            self.tasks.spawn(repeat(
-                load.clone(),
-                number,
-                work.clone(),
-                self.must_stop.subscribe(),
-                Arc::clone(&self.changes),
-            ));
-        }
-        Ok(())
-    }
-
-    /// Callers that come through the proxies of a node have no rights without a token.
-    async fn token(&mut self, client: &Client) -> Result<String, CliError> {
-        if let Some((_, token)) = &self.token {
-            return Ok(token.clone());
-        }
-        let name = format!("load-{}", duration::now_ms());
-        let request = v1::CreateTokenRequest {
-            name: name.clone(),
-            role: "admin".to_owned(),
-            expires_in_seconds: TOKEN_SECONDS,
-            request_id: new_request_id()?,
-        };
-        let token = change!(client, TokensClient.create(request))?.token;
-        self.token = Some((name, token.clone()));
-        Ok(token)
-    }
-
-    /// Waits until the program of each load with a model takes writes again, for a limited time.
-    pub(super) async fn wait_for_recovery(&self, healed_ms: u64) {
-        join_all(self.with_models.iter().map(|clients| clients.wait_for_recovery(healed_ms))).await;
-    }
-
-    /// Ends all loads with a model, and reads their data for the last time.
-    pub(super) async fn read_last(&mut self) -> Result<(), CliError> {
-        self.must_stop.send_replace(true);
-        self.with_models.iter().for_each(ModelClients::stop);
-        join_all(self.with_models.iter_mut().map(ModelClients::finish)).await.into_iter().collect()
-    }
-
-    /// The periods in which servers have told ready-made clients that they are primaries.
-    pub(super) fn primaries(&self) -> Vec<Role> {
-        self.with_models.iter().flat_map(ModelClients::primaries).collect()
-    }
-
-    /// Ends the clients without a model in the middle of their changes.
-    pub(super) async fn abort(&mut self) {
-        self.tasks.shutdown().await;
-    }
-
-    /// Lets each client finish its present change. Returns all changes and histories, and the error of a program that could not
-    /// be started.
-    pub(super) async fn stop(&mut self) -> (Vec<Change>, Vec<LoadHistory>, Option<CliError>) {
-        self.must_stop.send_replace(true);
-        let (histories, operations): (_, Vec<_>) = self.with_models.drain(..).map(ModelClients::into_history).unzip();
-        let failure = std::mem::take(&mut self.tasks).join_all().await.into_iter().find_map(Result::err);
-        let mut changes = std::mem::take(&mut *self.changes.lock().unwrap_or_else(PoisonError::into_inner));
-        changes.extend(operations.into_iter().flatten());
-        changes.sort_by_key(|change| change.at_ms);
-        (changes, histories, failure)
-    }
-
-    /// Removes what the load has left in the cluster.
-    pub(super) async fn clean_up(self, client: &Client) -> Result<(), CliError> {
-        if let Some((name, _)) = self.token {
-            change!(client, TokensClient.revoke(v1::RevokeTokenRequest { name, request_id: new_request_id()? }))?;
-        }
-        for load in &self.with_pods {
-            remove_client_pods(client, load).await?;
-        }
-        for name in self.config_maps {
-            match objects::delete(client, Resource::ConfigMap, "default", &name, &DeleteOptions::default()).await {
-                Err(error) if !error.is_not_found() => return Err(error.into()),
-                _ => {}
-            }
-        }
-        Ok(())
-    }
-}
-
-fn config_map(load: &Load, client: u32) -> String {
-    format!("load-{}-{client}", load.name)
-}
-
-async fn repeat(
-    load: Load,
-    client: u32,
-    work: Work,
-    mut must_stop: watch::Receiver<bool>,
-    changes: Arc<Mutex<Vec<Change>>>,
-) -> Result<(), CliError> {
-    let every = Duration::from_millis(load.every_ms);
-    let mut turns = tokio::time::interval_at(Instant::now() + every * client / load.clients, every);
-    turns.set_missed_tick_behavior(MissedTickBehavior::Skip);
-    let mut group = None;
-    for number in 1_u64.. {
-        tokio::select! {
-            biased;
-            _ = must_stop.wait_for(|must_stop| *must_stop) => break,
-            _ = turns.tick() => {}
-        }
-        let (at_ms, began, mut request) = (duration::now_ms(), Instant::now(), String::new());
-        let is_done = match &work {
-            Work::Count(servers) => {
-                request = new_request_id()?;
-                // The time makes it a change even if an earlier run has left the same number.
-                let data = [("count".to_owned(), number.to_string()), ("at".to_owned(), at_ms.to_string())].into();
-                let metadata = Some(v1::ObjectMeta { name: config_map(&load, client), ..v1::ObjectMeta::default() });
-                let options = ApplyOptions { request_id: Some(request.clone()), ..ApplyOptions::default() };
-                Box::pin(objects::apply(
-                    servers,
-                    v1::ConfigMap { metadata, data, ..v1::ConfigMap::default() }.into(),
-                    &options,
-                ))
-                .await
-                .is_ok()
-            }
-            Work::Run(program) => program.run(&mut group, client, number, load.timeout_ms).await.map_err(|error| {
-                CliError::refused(format!("{}: run: starting {}: {error}", load.place, program.words[0].display()))
-            })?,
-        };
-        let took_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let mut changes = changes.lock().unwrap_or_else(PoisonError::into_inner);
-        if CHANGES_MAX <= changes.len() {
-            return Err(CliError::refused(format!(
-                "{}: the clients have stopped after {CHANGES_MAX} changes",
-                load.place
-            )));
-        }
-        changes.push(Change { load: load.name.clone(), client, at_ms, took_ms, is_done, request });
-    }
-    Ok(())
-}
-
-impl Program {
-    /// Lets the program reach the servers as a node does, and the pods, too, if they have networks of their own.
-    fn move_beside(&mut self, layout: &Layout, node: ProcessName) -> anyhow::Result<()> {
-        let routes =
-            api::routes::from_text(&std::fs::read_to_string(layout.routes(node))?).map_err(anyhow::Error::msg)?;
-        self.cluster = routes.into_values().collect::<Vec<_>>().join(",").into();
-        if let Some((addresses, number)) =
-            ClusterFile::read(layout)?.and_then(|file| file.pod_networks).zip(node.node_number())
-        {
-            let pods = addresses.pods(number).first.to_string();
-            let before = [
-                std::env::current_exe()?.into(),
-                beside::VERB.into(),
-                layout.network().into(),
-                pods.into(),
-                self.cluster.clone(),
-            ];
-            self.words.splice(..0, before);
-        }
-        Ok(())
-    }
-
-    /// Returns whether it has succeeded in time. `kept` has the group of the client's earlier programs, unless a timeout has ended it.
-    async fn run(
-        &self,
-        kept: &mut Option<ProcessGroup>,
-        client: u32,
-        number: u64,
-        timeout_ms: u64,
-    ) -> std::io::Result<bool> {
-        let mut command = Command::new(&self.words[0]);
-        command.args(&self.words[1..]).current_dir(&self.dir);
-        command
-            .env(client::CLUSTER_VARIABLE, &self.cluster)
-            .envs(self.token.iter().map(|token| ("HOLDFAST_TOKEN", token)));
-        command.env("HOLDFAST_CLIENT", client.to_string()).env("HOLDFAST_NUMBER", number.to_string());
-        let group = kept.take().map_or_else(ProcessGroup::new, Ok)?;
-        let mut child =
-            group.spawn(command.stdin(Stdio::null()).stdout(self.log.try_clone()?).stderr(self.log.try_clone()?))?;
-        if let Ok(status) = tokio::time::timeout(Duration::from_millis(timeout_ms), child.wait()).await {
-            *kept = Some(group);
-            return Ok(status?.success());
-        }
-        drop(group);
-        // It may have left the group.
-        child.kill().await.map(|()| false)
     }
 }

@@ -7,27 +7,27 @@ use serde_json::{Value, json};
 use trace::source::Source;
 
 use super::Scenario;
-use super::own_cluster::OwnOptions;
+use super::own_options::OwnOptions;
 
-pub(super) const EXAMPLE: &str = "example:";
+pub(crate) const EXAMPLE: &str = "example:";
 
 /// The manifests of a run on a real cluster.
 #[derive(Debug)]
-pub(super) struct Applied {
+pub(crate) struct Applied {
     /// Those of custom objects come last.
-    pub(super) all: Vec<Manifest>,
+    pub(crate) all: Vec<Manifest>,
 }
 
 impl Applied {
     /// `is_own`: whether the cluster is made for the run.
-    pub(super) fn read(source: &Source, scenario: &Scenario, is_own: bool) -> Result<Self, CliError> {
+    pub(crate) fn read(source: &Source, scenario: &Scenario, is_own: bool) -> Result<Self, CliError> {
         let mut all = if is_own { of_sets(source, scenario)? } else { Vec::new() };
         all.extend(read(source, scenario)?);
         all.sort_by_key(Manifest::is_custom);
         Ok(Self { all })
     }
 
-    pub(super) fn built_in_and_custom(&self) -> (&[Manifest], &[Manifest]) {
+    pub(crate) fn built_in_and_custom(&self) -> (&[Manifest], &[Manifest]) {
         self.all.split_at(self.all.partition_point(|given| !given.is_custom()))
     }
 }

@@ -16,10 +16,10 @@ use client::Resource;
 use console::print;
 use faults::{Endpoint, ProcessName, Selector};
 
-use crate::scenario::Scenario;
-use crate::scenario::command::StepCommand;
-use crate::scenario::expectation::Claim;
-use crate::scenario::pods::UNKNOWN_POD;
+use super::Scenario;
+use super::command::StepCommand;
+use super::expectation::Claim;
+use super::pods::UNKNOWN_POD;
 
 /// The namespace and the name of an object.
 pub(crate) type ObjectName = (String, String);

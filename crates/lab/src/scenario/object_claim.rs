@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use serde_json::Value;
 
-use super::end_state::{EndState, Object, fields};
+/// A longer value is replaced by its length and its checksum.
+const VALUE_BYTES_MAX: usize = 200;
 
 /// It is serialized as a scenario has it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -25,7 +27,7 @@ pub(crate) struct ObjectClaim {
 }
 
 impl ObjectClaim {
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(crate) fn check(&self) -> Result<(), String> {
         let parts: Vec<&str> = self.object.split('/').collect();
         if !(2..=3).contains(&parts.len()) || parts.contains(&"") || self.object.trim_end_matches('*').contains('*') {
             return Err(format!("object: expected KIND/NAME or KIND/NAMESPACE/NAME, not {:?}", self.object));
@@ -45,7 +47,7 @@ impl ObjectClaim {
     }
 
     /// What it expects, in words.
-    pub(super) fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let bounds = [("least", self.min_creations), ("most", self.max_creations)].into_iter();
         let creations = bounds.filter_map(|(word, bound)| Some(format!("is created at {word} {}", times(bound?))));
         let values: Vec<String> = self.fields.iter().map(|(path, value)| field_text(path, value.as_ref())).collect();
@@ -53,29 +55,9 @@ impl ObjectClaim {
         let parts: Vec<String> = self.count.map(count_text).into_iter().chain(creations).chain(values).collect();
         format!("{} {}", self.object, parts.join(" and "))
     }
-
-    /// The way in which its objects are otherwise, if they are.
-    pub(super) fn refutation(&self, objects: &[&Object], end: &EndState) -> Option<String> {
-        let present: Vec<_> = objects.iter().filter(|object| object.exists).collect();
-        let creations: usize = objects.iter().map(|object| object.creations).sum();
-        let mut parts = Vec::new();
-        if self.count.is_some_and(|count| count != present.len()) || present.is_empty() && !self.fields.is_empty() {
-            parts.push(count_text(present.len()));
-        }
-        if self.max_creations.is_some_and(|most| most < creations) || self.min_creations > Some(creations) {
-            parts.push(format!("was created {} and deleted {}", times(creations), times(creations - present.len())));
-        }
-        parts.extend(present.iter().find_map(|object| {
-            let found = fields(end.json(object));
-            let others = self.fields.iter().filter(|(path, value)| found.get(*path) != value.as_ref());
-            let others: Vec<String> = others.map(|(path, _)| field_text(path, found.get(path))).collect();
-            (!others.is_empty()).then(|| format!("ends with {}", others.join(", ")))
-        }));
-        (!parts.is_empty()).then(|| format!("{} {}", self.object, parts.join(" and ")))
-    }
 }
 
-fn count_text(count: usize) -> String {
+pub(crate) fn count_text(count: usize) -> String {
     match count {
         0 => "does not exist in the end".to_owned(),
         1 => "exists in the end".to_owned(),
@@ -83,10 +65,20 @@ fn count_text(count: usize) -> String {
     }
 }
 
-fn field_text(path: &str, value: Option<&String>) -> String {
+pub(crate) fn field_text(path: &str, value: Option<&String>) -> String {
     value.map_or_else(|| format!("no {path}"), |value| format!("{path} = {value}"))
 }
 
-fn times(count: usize) -> String {
+pub(crate) fn times(count: usize) -> String {
     if count == 1 { "once".to_owned() } else { format!("{count} times") }
+}
+
+pub(crate) fn text_of(value: &Value) -> String {
+    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    if text.len() <= VALUE_BYTES_MAX {
+        return text;
+    }
+    let mut checksum = flate2::Crc::new();
+    checksum.update(text.as_bytes());
+    format!("({} bytes, CRC-32 {:08x})", text.len(), checksum.sum())
 }

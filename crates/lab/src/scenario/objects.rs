@@ -29,7 +29,7 @@ pub(crate) struct Objects {
 
 /// A kind as a command line names it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// `wait` sees its objects as messages.
     Typed(Resource),
     /// Any other word. Each state decides what it means, because a definition may come later.
@@ -38,11 +38,11 @@ pub(super) enum Kind {
 
 /// One object.
 #[derive(Debug)]
-pub(super) struct Target {
-    pub(super) kind: Kind,
-    pub(super) key: Key,
+pub(crate) struct Target {
+    pub(crate) kind: Kind,
+    pub(crate) key: Key,
     /// `None` if it was named, and did not exist.
-    pub(super) uid: Option<Uid>,
+    pub(crate) uid: Option<Uid>,
 }
 
 impl fmt::Display for Kind {
@@ -55,7 +55,7 @@ impl fmt::Display for Kind {
 }
 
 impl Target {
-    pub(super) fn of_set(key: &Key) -> Self {
+    pub(crate) fn of_set(key: &Key) -> Self {
         Self { kind: Kind::Typed(Resource::StatefulSet), key: key.clone(), uid: None }
     }
 }
@@ -101,12 +101,12 @@ impl Objects {
     }
 
     /// The first word that names no kind of a state.
-    pub(super) fn unknown_kind(&self, state: &State) -> Option<String> {
+    pub(crate) fn unknown_kind(&self, state: &State) -> Option<String> {
         self.kinds().into_iter().find(|kind| self.place(state, kind).is_none()).map(ToString::to_string)
     }
 
     /// The built-in kinds among them.
-    pub(super) fn built_in_kinds(&self) -> Vec<ObjectKind> {
+    pub(crate) fn built_in_kinds(&self) -> Vec<ObjectKind> {
         let empty = State::default();
         self.kinds().into_iter().filter_map(|kind| self.place(&empty, kind)?.0.kind()).collect()
     }
@@ -131,7 +131,7 @@ impl Objects {
     }
 
     /// The present objects, and those that are named and do not exist.
-    pub(super) fn find(&self, state: &State) -> Vec<Target> {
+    pub(crate) fn find(&self, state: &State) -> Vec<Target> {
         let mut found = Vec::new();
         match &self.targets {
             Targets::Objects(objects) => {
@@ -156,16 +156,16 @@ impl Objects {
     }
 
     /// The uid of the object that has the name of a target in this state.
-    pub(super) fn uid(&self, state: &State, target: &Target) -> Option<Uid> {
+    pub(crate) fn uid(&self, state: &State, target: &Target) -> Option<Uid> {
         self.record(state, &target.kind, &target.key).map(|record| record.meta().uid)
     }
 
-    pub(super) fn kind_of(&self, state: &State, target: &Target) -> Option<ObjectKind> {
+    pub(crate) fn kind_of(&self, state: &State, target: &Target) -> Option<ObjectKind> {
         self.place(state, &target.kind)?.0.kind()
     }
 
     /// An object as `wait` sees it.
-    pub(super) fn json(&self, state: &State, target: &Target) -> Option<Value> {
+    pub(crate) fn json(&self, state: &State, target: &Target) -> Option<Value> {
         let record = self.record(state, &target.kind, &target.key)?;
         match &target.kind {
             Kind::Typed(_) => serde_json::to_value(record_to_wire(state, &record)).ok(),

@@ -1,30 +1,14 @@
-//! The field `operator` of a scenario. The run waits for that account to come to rest, which its recorded requests show.
+//! The field `operator` of a scenario.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
-use console::error::CliError;
-use console::{duration, print};
 use fault_hooks::{ApiRequest, WritePattern};
-use faults::{Endpoint, Fault, FaultKind, parse_account};
-use local_cluster::Layout;
-use local_cluster::record::recorded_faults;
+use faults::parse_account;
 use serde::Deserialize;
-use trace::facts::requests_of;
 
 use super::file::Reader;
 
 pub(crate) const QUIET_MS_DEFAULT: u64 = 5_000;
-const WITHIN_MS_DEFAULT: u64 = 60_000;
-/// How long an operator may take to resume after a crash. The longest lease in common use lasts 137 s.
-const RESUME_MS_MAX: u64 = 180_000;
-/// An operator that has renewed a lease within this time before its crash needs one to resume.
-const LEASE_RENEWED_MS: u64 = 60_000;
-/// For so long a run waits until an operator watches all its custom kinds again. It may have no further use for some.
-const WATCHES_MS_MAX: u64 = 90_000;
-const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -60,14 +44,6 @@ impl FileOperator {
     }
 }
 
-#[derive(Debug, PartialEq, Eq)]
-enum Progress {
-    AtRest,
-    Busy,
-    /// Its time is over, and this is what it does.
-    Restless(String),
-}
-
 impl Operator {
     /// Whether a request is a change that it does not make at rest.
     pub(crate) fn is_work(&self, request: &ApiRequest) -> bool {
@@ -75,195 +51,5 @@ impl Operator {
             && request.is_change
             && !request.is_routine()
             && !self.ignored.iter().any(|pattern| pattern.matches(request))
-    }
-
-    /// `since_ms` is the last time at which it was given work.
-    fn progress(&self, seen: &Seen, since_ms: u64, now_ms: u64) -> Progress {
-        let mut since_ms = since_ms.max(seen.disturbed_ms());
-        if let Some(crashed_ms) = seen.crashed_ms() {
-            match seen.resumed_ms(crashed_ms, &self.ignored) {
-                Ok(resumed_ms) => since_ms = since_ms.max(resumed_ms),
-                Err(_) if now_ms < crashed_ms + RESUME_MS_MAX => return Progress::Busy,
-                Err(lack) => return Progress::Restless(format!("has {lack} since its crash")),
-            }
-        }
-        let last = seen.requests.iter().rfind(|request| self.is_work(request) && request.at_ms > since_ms);
-        let within_ms = self.within_ms.unwrap_or(WITHIN_MS_DEFAULT);
-        let idle_ms = now_ms.saturating_sub(last.map_or(since_ms, |request| request.at_ms));
-        match last {
-            _ if idle_ms >= self.quiet_ms.unwrap_or(QUIET_MS_DEFAULT) => Progress::AtRest,
-            Some(last) if last.at_ms - since_ms > within_ms => Progress::Restless(format!(
-                "is still changing objects after {}, last by '{}'",
-                duration::format_ms(within_ms),
-                WritePattern::of(last)
-            )),
-            _ => Progress::Busy,
-        }
-    }
-}
-
-/// The requests of one account, and the faults that concern it.
-struct Seen {
-    requests: Vec<ApiRequest>,
-    faults: Vec<Fault>,
-}
-
-impl Seen {
-    fn read(dir: &Path, account: &str) -> anyhow::Result<Self> {
-        let mut requests = requests_of(dir)?;
-        requests.retain(|request| request.account == account);
-        let pods: BTreeSet<&String> = requests.iter().filter_map(|request| request.pod.as_ref()).collect();
-        let mut faults = recorded_faults(&Layout::open(dir)?)?;
-        faults.retain(|fault| match &fault.kind {
-            FaultKind::Crash { target: Endpoint::Pod { namespace, name }, .. } => {
-                pods.contains(&format!("{namespace}/{name}"))
-            }
-            FaultKind::OfAccount { account: own, fault } => own == account && fault.held_resource().is_some(),
-            _ => false,
-        });
-        Ok(Self { requests, faults })
-    }
-
-    fn crashed_ms(&self) -> Option<u64> {
-        self.faults.iter().filter(|fault| fault.kind.is_momentary()).map(|fault| fault.since_ms).max()
-    }
-
-    /// The last crash, or end of a fault of its view. A crash is recorded a moment after its write, so the write counts, too.
-    fn disturbed_ms(&self) -> u64 {
-        let writes = self.requests.iter().filter(|one| one.is_change && one.fault.is_some()).map(|one| one.at_ms);
-        self.faults.iter().filter_map(|fault| fault.until_ms).chain(writes).max().unwrap_or(0)
-    }
-
-    /// When it had its objects and its lease again, or what it lacks. A standby may have taken over.
-    fn resumed_ms(&self, crashed_ms: u64, heartbeats: &BTreeSet<WritePattern>) -> Result<u64, &'static str> {
-        let (before, after) = self.requests.split_at(self.requests.partition_point(|one| one.at_ms <= crashed_ms));
-        let mut resumed_ms = after.first().ok_or("sent no request")?.at_ms;
-        if before.iter().any(ApiRequest::is_list_or_watch) {
-            resumed_ms = after.iter().find(|one| one.is_list_or_watch()).ok_or("listed nothing")?.at_ms;
-        }
-        // An operator that waits for its turn in some other way begins to watch only then.
-        let is_custom = |resource: &&String| resource.matches('.').count() > 1 && !resource.ends_with(".k8s.io");
-        let watched = before.iter().filter(|one| one.verb == "watch").map(|one| &one.resource);
-        for resource in watched.filter(is_custom).collect::<BTreeSet<_>>() {
-            let again = after.iter().find(|one| one.is_list_or_watch() && one.resource == *resource);
-            resumed_ms = resumed_ms.max(again.map_or(crashed_ms + WATCHES_MS_MAX, |one| one.at_ms));
-        }
-        let is_renewal = |one: &&ApiRequest| {
-            // Older libraries have their lock in one of these.
-            let is_old_lock = ["configmaps", "endpoints"].contains(&one.resource.as_str())
-                && heartbeats.iter().any(|pattern| pattern.matches(one));
-            (one.is_of_lease() || is_old_lock) && one.is_change && ["update", "patch"].contains(&one.verb.as_str())
-        };
-        if before.iter().rfind(is_renewal).is_some_and(|one| crashed_ms - one.at_ms <= LEASE_RENEWED_MS) {
-            resumed_ms = resumed_ms.max(after.iter().find(is_renewal).ok_or("renewed no lease")?.at_ms);
-        }
-        Ok(resumed_ms)
-    }
-}
-
-/// Waits for the operator of one run.
-#[derive(Debug)]
-pub(super) struct Waiter {
-    operator: Operator,
-    dir: PathBuf,
-    /// The end of the last wait.
-    settled_ms: AtomicU64,
-    waited_ms: AtomicU64,
-}
-
-impl Waiter {
-    pub(super) fn new(operator: Operator, dir: &Path) -> Self {
-        Self { operator, dir: dir.to_owned(), settled_ms: duration::now_ms().into(), waited_ms: 0.into() }
-    }
-
-    /// The time of all waits so far.
-    pub(super) fn waited_ms(&self) -> u64 {
-        self.waited_ms.load(Ordering::Relaxed)
-    }
-
-    fn look(&self) -> anyhow::Result<Seen> {
-        tokio::task::block_in_place(|| Seen::read(&self.dir, &self.operator.account))
-    }
-
-    /// Waits for its rest if a fault has disturbed it since the last wait. Returns whether one has.
-    pub(super) async fn recovery(&self) -> Result<bool, CliError> {
-        let is_disturbed = self.look()?.disturbed_ms() >= self.settled_ms.load(Ordering::Relaxed);
-        if is_disturbed {
-            self.rest(0).await?;
-        }
-        Ok(is_disturbed)
-    }
-
-    /// Waits until it has come to rest after this time. If it does not, returns what it does instead.
-    pub(super) async fn rest(&self, since_ms: u64) -> Result<Option<String>, CliError> {
-        let began_ms = duration::now_ms();
-        let mut is_said = false;
-        let (unrest, now_ms) = loop {
-            let now_ms = duration::now_ms();
-            match self.operator.progress(&self.look()?, since_ms, now_ms) {
-                Progress::AtRest => break (None, now_ms),
-                Progress::Restless(unrest) => break (Some(unrest), now_ms),
-                Progress::Busy if is_said => {}
-                Progress::Busy => print::note("waiting for the operator to come to rest"),
-            }
-            is_said = true;
-            tokio::time::sleep(LOOK_EVERY).await;
-        };
-        self.settled_ms.store(now_ms, Ordering::Relaxed);
-        self.waited_ms.fetch_add(now_ms.saturating_sub(began_ms), Ordering::Relaxed);
-        Ok(unrest)
-    }
-}
-
-#[cfg(test)]
-pub(crate) mod tests {
-    use super::*;
-
-    /// Each is `SECOND VERB RESOURCE[/NAME]`.
-    pub(crate) fn requests(text: &str) -> Vec<ApiRequest> {
-        let request = |line: &str| {
-            let [second, verb, object] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
-            let (resource, name) = object.split_once('/').unwrap_or((object, ""));
-            ApiRequest {
-                at_ms: second.parse::<u64>().unwrap() * 1_000,
-                pod: Some("default/operator".into()),
-                verb: verb.into(),
-                resource: resource.replace("leases", "leases.coordination.k8s.io"),
-                name: name.into(),
-                is_change: !["get", "list", "watch"].contains(&verb),
-                ..ApiRequest::default()
-            }
-        };
-        text.split(", ").map(request).collect()
-    }
-
-    #[test]
-    fn an_operator_is_at_rest_when_it_has_resumed_and_changes_nothing() {
-        let operator = Operator {
-            ignored: ["patch beats", "update configmaps/lock"].map(|text| text.parse().unwrap()).into(),
-            ..Operator::default()
-        };
-        let target = Endpoint::Pod { namespace: "default".into(), name: "operator".into() };
-        let kind = FaultKind::Crash { target, container: None };
-        let crash = Fault { id: 1, kind, since_ms: 10_000, until_ms: Some(10_000), by: String::new() };
-        for (text, has_crashed, now_s, expected) in [
-            ("2 create pods", false, 6, "Busy"),
-            ("2 create pods, 6 get pods, 6 update leases, 6 create events, 6 patch beats/a", false, 7, "AtRest"),
-            ("61 create pods/a", false, 62, "last by 'create pods/a'"),
-            ("1 list pods, 11 get pods", true, 100, "Busy"),
-            ("1 list pods, 11 get pods", true, 200, "listed nothing"),
-            ("1 list pods, 9 update configmaps/lock, 11 list pods", true, 24, "Busy"),
-            ("1 watch a.b.dev, 1 watch c.d.com, 11 watch a.b.dev", true, 70, "Busy"),
-            ("1 watch a.b.dev, 1 watch c.d.com, 11 watch a.b.dev", true, 105, "AtRest"),
-            ("1 list pods, 11 list pods", true, 16, "AtRest"),
-            ("1 list pods, 9 update leases, 11 list pods", true, 24, "Busy"),
-            ("1 list pods, 9 update leases, 11 list pods, 25 update leases", true, 29, "Busy"),
-            ("1 list pods, 9 update leases, 11 list pods, 25 update leases", true, 30, "AtRest"),
-        ] {
-            let seen =
-                Seen { requests: requests(text), faults: has_crashed.then(|| crash.clone()).into_iter().collect() };
-            let progress = format!("{:?}", operator.progress(&seen, 0, now_s * 1_000));
-            assert!(progress.contains(expected), "{text} at {now_s}: {progress}");
-        }
     }
 }

@@ -56,11 +56,11 @@ impl Picks {
     }
 
     /// Whether a text has one of them as a parameter.
-    pub(super) fn are_in(&self, text: &str) -> bool {
+    pub(crate) fn are_in(&self, text: &str) -> bool {
         self.names().any(|name| text.contains(&format!("{{{name}}}")))
     }
 
-    pub(super) fn names(&self) -> impl Iterator<Item = &String> {
+    pub(crate) fn names(&self) -> impl Iterator<Item = &String> {
         self.pods.iter().map(|(name, _)| name).chain(self.selectors.iter().map(|(name, _)| name))
     }
 
@@ -74,7 +74,7 @@ impl Picks {
         Ok(())
     }
 
-    pub(super) fn only(mut self, names: &[String]) -> Self {
+    pub(crate) fn only(mut self, names: &[String]) -> Self {
         self.pods.retain(|(name, _)| names.contains(name));
         self.selectors.retain(|(name, _)| names.contains(name));
         self

@@ -13,20 +13,20 @@ pub(super) const UNKNOWN_POD: &str = "picked-pod";
 
 /// One container of each pod with some labels.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Pods {
-    pub(super) namespace: String,
+pub(crate) struct Pods {
+    pub(crate) namespace: String,
     /// Empty for all.
-    pub(super) selector: String,
+    pub(crate) selector: String,
     /// `None`: the first.
-    pub(super) container: Option<String>,
+    pub(crate) container: Option<String>,
 }
 
 /// One of these pods.
 #[derive(Clone, Debug)]
-pub(super) struct Member {
-    pub(super) container: String,
+pub(crate) struct Member {
+    pub(crate) container: String,
     /// Empty until it has one.
-    pub(super) address: String,
+    pub(crate) address: String,
 }
 
 /// The value of a field `in`.
@@ -52,7 +52,7 @@ impl Pods {
     }
 
     /// Each by its `NAMESPACE/NAME`.
-    pub(super) async fn list(&self, client: &Client) -> Result<BTreeMap<String, Member>, CliError> {
+    pub(crate) async fn list(&self, client: &Client) -> Result<BTreeMap<String, Member>, CliError> {
         let (_, found) = objects::list(client, Resource::Pod, &self.namespace, &self.selector).await?;
         let member = |object: &Object| {
             let Object::Pod(pod) = object else { return None };

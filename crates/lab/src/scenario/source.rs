@@ -1,7 +1,7 @@
 //! Reads the text of a scenario, and fills in its parameters.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Component, Path, PathBuf};
 
 use api::manifest::settings;
 use clap::Args;
@@ -89,6 +89,19 @@ impl Values {
         }
         filled
     }
+}
+
+/// The same path without `.`, and with `..` only at its beginning.
+pub(crate) fn without_dots(path: &Path) -> PathBuf {
+    let mut plain = PathBuf::new();
+    for part in path.components() {
+        match part {
+            Component::CurDir => {}
+            Component::ParentDir if plain.file_name().is_some() => drop(plain.pop()),
+            other => plain.push(other),
+        }
+    }
+    plain
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! A step of a scenario, and its fields in a file. `steps.rs` carries steps out.
+//! A step of a scenario, and its fields in a file.
 
 use std::fmt;
 use std::path::Path;
@@ -15,7 +15,7 @@ use super::condition::Asked;
 use super::file::Reader;
 
 /// The field with the steps that come before the load.
-pub(super) const SETUP: &str = "setup";
+pub(crate) const SETUP: &str = "setup";
 /// How long a step waits for its `when`, unless it says otherwise.
 const WITHIN_MS_DEFAULT: u64 = 30_000;
 

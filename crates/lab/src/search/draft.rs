@@ -11,7 +11,8 @@ use serde_json::{Map, Value, json};
 use trace::source::Source;
 
 use super::runner::Plan;
-use crate::scenario::{Scenario, inputs, manifests, needs, writing};
+use crate::run::{inputs, needs};
+use crate::scenario::{Scenario, manifests, writing};
 
 #[derive(Debug)]
 pub(super) struct Draft {

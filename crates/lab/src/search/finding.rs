@@ -16,9 +16,9 @@ use trace::source::Source;
 use super::runner::{Plan, Runner};
 use super::shrinker::{Origin, Shrinker};
 use super::trial::Trial;
-use crate::commands::judge;
 use crate::report::{self, Conclusion, Outcome};
 use crate::scenario::writing;
+use crate::verdict::checks::check_run;
 
 const SHRINK_MS_DEFAULT: u64 = 600_000;
 const REPEATS: usize = 5;
@@ -205,7 +205,7 @@ pub(super) fn publish(runner: &Runner, trial: &Trial, note: &str) -> Result<Path
     let dir = runner.keep(trial)?;
     kept::write_note(&dir, note).context("writing the report")?;
     let run = kept::read(&dir)?.context("the kept run is gone")?;
-    let (scenario, checked) = judge::check(&run)?;
+    let (scenario, checked) = check_run(&run)?;
     let outcome = Outcome::of(&run, &scenario, &checked, "");
     report::write(&outcome, &dir).context("writing the report")?;
     outcome.print_findings();

@@ -35,8 +35,7 @@ use self::schedule::Schedules;
 use self::shrinker::{Origin, TRIES};
 use self::tally::Tally;
 use self::targets::Targets;
-use crate::report::Conclusion;
-use crate::scenario::run::Out;
+use crate::report::{Conclusion, Out};
 use crate::scenario::writing::time;
 use crate::scenario::{Parameters, open_source};
 

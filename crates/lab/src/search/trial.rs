@@ -14,11 +14,12 @@ use trace::kept;
 use trace::spans::short;
 
 use super::runner::Plan;
-use crate::commands::judge;
 use crate::report::{Conclusion, Outcome};
-use crate::scenario::evaluation::Finding;
-use crate::scenario::stakes::{NO_RECOVERY, has_recovered, touched_pods};
-use crate::scenario::{LEFT_BEHIND, Scenario, Step};
+use crate::run::own_cluster::LEFT_BEHIND;
+use crate::scenario::{Scenario, Step};
+use crate::verdict::checks::check_run;
+use crate::verdict::evaluation::Finding;
+use crate::verdict::stakes::{NO_RECOVERY, has_recovered, touched_pods};
 
 /// Has the standard error of the run.
 pub(super) const OUTPUT_FILE: &str = "output";
@@ -67,7 +68,7 @@ impl Trial {
             let details = output.lines().map(str::to_owned).collect();
             return Err(CliError { details, ..CliError::refused(format!("run {number} has left no result")) });
         };
-        let (scenario, checked) = judge::check(&run)?;
+        let (scenario, checked) = check_run(&run)?;
         let hits: Vec<Hit> = scenario.steps.iter().filter_map(|step| Hit::of(step, &run)).collect();
         let has_refused_faults = !hits.is_empty() && forget_refused_faults(&mut run.facts, &scenario);
         let outcome = Outcome::of(&run, &scenario, &checked, "");

@@ -24,9 +24,9 @@ use local_cluster::shell_word;
 use sim::scenario::Scenario;
 use trace::source;
 
-use crate::scenario::checks::Checks;
-use crate::scenario::run::Out;
+use crate::report::Out;
 use crate::scenario::{self, Parameters, writing};
+use crate::verdict::checks::Checks;
 use played::{NOT_AS_EXPECTED, Played, STEP_FAILED};
 use script::Script;
 

@@ -15,9 +15,9 @@ use super::quietly;
 use super::recorder::Recorder;
 use super::script::Plan;
 use crate::scenario::Place;
-use crate::scenario::checks::Checks;
-use crate::scenario::evaluation::evaluate;
 use crate::scenario::expectation::Expectation;
+use crate::verdict::checks::Checks;
+use crate::verdict::evaluation::evaluate;
 
 /// All command lines come from one client. Those of the load follow it.
 pub(super) const CLIENT: u64 = 1;

@@ -25,10 +25,10 @@ use super::played::{CLIENT, Change, Played, STEP_FAILED, failed};
 use super::recorder::clients_of;
 use super::script::{Action, NAMESPACE, Plan, Script, TIME_MS_MAX};
 use super::stage::Stage;
-use crate::scenario::condition::{Awaited, Condition, Objects, Waiting};
+use crate::scenario::condition::{Awaited, Condition, Objects, TIMEOUT_MS_DEFAULT};
 use crate::scenario::expectation::Mode;
-use crate::scenario::run::TIMEOUT_MS_DEFAULT;
 use crate::scenario::{Place, Step, WARM_UP_MS};
+use crate::verdict::waiting::Waiting;
 
 /// The storage class must exist before the first set, because the volumes need it.
 const CLASS_AT_MS: u64 = 1_500;
@@ -552,7 +552,7 @@ expect: [{end: elections = 3}]
     #[test]
     fn random_faults_of_every_kind_can_be_replayed() {
         for seed in 0..3 {
-            let played = play(&crate::scenario::random::tests::example(seed, 3, false));
+            let played = play(&crate::commands::random::tests::example(seed, 3, false));
             assert_eq!(played.judged(|_| {}).ended.violation, None, "seed {seed}");
         }
     }

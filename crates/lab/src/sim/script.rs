@@ -9,7 +9,6 @@ use api::convert::{REPLICAS_MAX, budget_from_wire, set_from_wire};
 use api::manifest::Object;
 use api::name::check_set_name;
 use cli::commands::delete::{Cascade, Delete};
-use cli::commands::fault::Fault;
 use cli::commands::member::Member;
 use cli::commands::rollout::Rollout;
 use cli::manifests::Manifest;
@@ -23,8 +22,7 @@ use local_cluster::{AGENTS_MAX, Request, SERVERS_MAX};
 use sim::scenario::Operation;
 use trace::source::Source;
 
-use crate::experiment::{Experiment, FaultVerb, LabVerb};
-use crate::scenario::command::{StepCommand, StepVerb};
+use crate::scenario::command::StepCommand;
 use crate::scenario::condition::{Awaited, Condition, Objects};
 use crate::scenario::expectation::Claim;
 use crate::scenario::{self, Inventory, Scenario};
@@ -200,17 +198,11 @@ fn action(command: &StepCommand) -> Result<(Action, Option<Awaited>), String> {
              rollout, cordon, uncordon, drain, delete, member add and remove, and commands that only read"
             .to_owned())
     };
-    let verb = match &command.verb {
-        StepVerb::Cluster(verb) => verb,
-        StepVerb::Lab(LabVerb::Fault(FaultVerb::Single(Fault::Inject(fault)))) => {
-            return check_fault(fault).map(|()| (Action::Fault(fault.clone()), None));
-        }
-        StepVerb::Lab(
-            LabVerb::Fault(FaultVerb::Single(Fault::List(_))) | LabVerb::Experiment(Experiment::Changes(_)),
-        ) => {
-            return Ok((Action::Look, None));
-        }
-        _ => return unsupported(),
+    if let Some(fault) = command.injection() {
+        return check_fault(fault).map(|()| (Action::Fault(fault.clone()), None));
+    }
+    let Some(verb) = command.cluster_verb() else {
+        return if command.is_listing() { Ok((Action::Look, None)) } else { unsupported() };
     };
     match verb {
         Verb::Scale(scale) => {

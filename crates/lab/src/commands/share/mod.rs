@@ -18,9 +18,9 @@ use trace::{kept, runs};
 
 use self::redaction::Redaction;
 use self::scenario_files::ScenarioFiles;
-use super::judge;
 use crate::report::{self, Outcome, PAGE_FILE, RESULT_FILE, secrets};
 use crate::scenario::Scenario;
+use crate::verdict::checks::check_run;
 
 #[derive(Debug, Args)]
 pub struct Share {
@@ -40,7 +40,7 @@ pub(crate) fn run(args: &Share, past: Option<&Path>) -> Result<(), CliError> {
     let dir = runs::find(args.run.as_deref().or(past).unwrap_or(Path::new("last")))?;
     let missing = || CliError::refused(format!("{} is no kept run", dir.display())).hint("holdfast experiment list");
     let run = kept::read(&dir)?.ok_or_else(missing)?;
-    let (scenario, checked) = judge::check(&run)?;
+    let (scenario, checked) = check_run(&run)?;
     let mut outcome = Outcome::of(&run, &scenario, &checked, "");
     let mut values = std::mem::take(&mut outcome.secret_values);
     if let Some(key) = args.public.iter().find(|key| values.iter().all(|value| value.key != **key)) {

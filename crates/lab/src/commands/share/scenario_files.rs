@@ -11,8 +11,7 @@ use trace::source::Source;
 
 use super::renewal::Renewal;
 use crate::report::secrets::Secrets;
-use crate::scenario::Scenario;
-use crate::scenario::inputs::without_dots;
+use crate::scenario::{Scenario, without_dots};
 
 /// The name of a directory that is only there so that `..` does not lead out of the archive.
 const STEP_DOWN: &str = "scenario";

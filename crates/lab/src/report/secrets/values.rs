@@ -17,8 +17,7 @@ use trace::kept::{NamedFiles, Run, SecretValue};
 use trace::spans::short;
 
 use super::{KEYWORDS, VALUE_BYTES_MIN};
-use crate::scenario::inputs::without_dots;
-use crate::scenario::{Scenario, Step};
+use crate::scenario::{Scenario, Step, without_dots};
 
 const LITERAL: &str = "--from-literal";
 /// The Secrets of this type have the name of their namespace among their values.

@@ -8,9 +8,9 @@ use serde_json::Value;
 use trace::facts::Trace;
 
 use crate::report::secrets::{Secrets, values_in_log};
-use crate::scenario::end_state::{self, DELETION, EndState, Fields};
 use crate::scenario::object_claim::ObjectClaim;
-use crate::scenario::step_writes::is_of_load;
+use crate::verdict::end_state::{self, DELETION, EndState, Fields};
+use crate::verdict::step_writes::is_of_load;
 
 /// So many fields of one object become expectations.
 const FIELDS_MAX: usize = 8;

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use trace::facts::{Facts, Trace};
 
 use crate::scenario::operator::{Operator, QUIET_MS_DEFAULT};
-use crate::scenario::step_writes;
 use crate::scenario::writing::time;
+use crate::verdict::step_writes;
 
 /// The least time for which an operator may go on changing objects.
 const WITHIN_MS_MIN: u64 = 60_000;
@@ -64,7 +64,7 @@ pub(super) fn to_field(operator: &Operator, patience: u64) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::operator::tests::requests;
+    use crate::run::operator::tests::requests;
 
     #[test]
     fn a_write_that_goes_on_to_the_end_is_ignored_and_the_others_give_the_pause() {

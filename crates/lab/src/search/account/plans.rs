@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 use trace::facts::Trace;
 use trace::objects::{Renderer, fields_of};
 
-use crate::scenario::end_state::{DELETION, EndState};
 use crate::scenario::operator::Operator;
-use crate::scenario::step_writes;
 use crate::search::kinds::Kind;
+use crate::verdict::end_state::{DELETION, EndState};
+use crate::verdict::step_writes;
 
 /// The fields of a step that say when it begins.
 const TIMING: [&str; 4] = ["at", "after", "when", "within"];
@@ -304,7 +304,7 @@ pub(super) fn name_step(steps: &mut [Value], index: usize, wanted: &str) -> Stri
     if steps[index]["name"].is_null() {
         steps[index]["name"] = names.find(|name| steps.iter().all(|step| step["name"] != *name)).into();
     }
-    crate::scenario::end_state::text_of(&steps[index]["name"])
+    crate::scenario::object_claim::text_of(&steps[index]["name"])
 }
 
 /// Inserts a step that begins when the one at `index` would have. That one follows at once.
@@ -330,7 +330,7 @@ mod tests {
     use trace::facts::Facts;
 
     use super::*;
-    use crate::scenario::operator::tests::requests;
+    use crate::run::operator::tests::requests;
 
     fn run(requests: Vec<ApiRequest>) -> Trace {
         Trace { facts: Facts { requests, began_ms: 1_000, ..Facts::default() }, ..Trace::default() }

@@ -1,0 +1,65 @@
+//! `experiment run`: runs a scenario on a local cluster, or shrinks it.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use cli::privileged::PrivilegedFlag;
+use client::ClusterAddress;
+use console::error::CliError;
+use trace::source::Source;
+
+use crate::report::junit::Suite;
+use crate::run::rounds::{Options, Results, run_source, write_junit};
+use crate::scenario::{Parameters, open_source};
+use crate::search::{self, Shrinking};
+
+/// The flags of `experiment run`.
+#[derive(Debug, Args)]
+pub struct Run {
+    /// File with the scenario in YAML, or the name of a built-in one.
+    #[arg(value_name = "SCENARIO")]
+    file: PathBuf,
+    #[command(flatten)]
+    parameters: Parameters,
+    /// Run it this many times [default: as the file says, or 1].
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
+    times: Option<u32>,
+    /// Seed for selectors with `any` [default: that of the file, or a random one].
+    #[arg(long)]
+    seed: Option<u64>,
+    #[command(flatten)]
+    results: Results,
+    #[command(flatten)]
+    privileged: PrivilegedFlag,
+    /// If it fails, look for a shorter scenario that fails in the same way, and run that five times.
+    #[arg(long, conflicts_with_all = ["times", "junit", "keep_volumes"])]
+    shrink: bool,
+    #[command(flatten)]
+    shrinking: Shrinking,
+    /// Run it as if it were this file. A search runs its drafts so.
+    #[arg(long, value_name = "FILE", hide = true)]
+    named: Option<PathBuf>,
+}
+
+pub(crate) async fn run(address: &ClusterAddress, args: &Run, is_named: bool) -> Result<(), CliError> {
+    let privileged = args.privileged;
+    let options = Options { times: args.times, seed: args.seed, results: &args.results, is_named, privileged };
+    if !args.shrink && args.shrinking != Shrinking::default() {
+        return Err(CliError::usage("--save, --shrink-for and --jobs need --shrink"));
+    }
+    let source = open_source(&args.file, &args.parameters);
+    if args.shrink {
+        let out = args.results.out.out.as_deref();
+        return Box::pin(search::shrink(source, &args.shrinking, args.seed, out, is_named, privileged)).await;
+    }
+    match source {
+        Ok(source) => {
+            run_source(address, &Source { path: args.named.clone().unwrap_or(source.path), ..source }, options).await
+        }
+        Err(error) => {
+            let name = Source { path: args.file.clone(), ..Source::default() }.name();
+            write_junit(&args.results, &[Suite::unreadable(&name)])?;
+            Err(error)
+        }
+    }
+}

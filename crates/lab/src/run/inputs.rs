@@ -1,0 +1,218 @@
+//! Gathers what another person needs to read a run and to repeat it: its manifests, and the files that its scenario names.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use cli::manifests::Manifest;
+use cli::verb::Verb;
+use console::error::CliError;
+use trace::kept::{self, Inputs, NamedFiles};
+use trace::source::Source;
+
+use super::kustomization;
+use crate::scenario::manifests::{Applied, EXAMPLE};
+use crate::scenario::{Scenario, Step, without_dots};
+
+/// Further files are left out.
+const BYTES_MAX: u64 = 32 << 20;
+const FILES_MAX: usize = 2_000;
+/// The flags of `holdfast`, kubectl and Helm that name a file or a directory. Those for credentials are not among them.
+const FILE_FLAGS: [(&str, Keep); 9] = [
+    ("-f", Keep::Manifests),
+    ("--filename", Keep::Manifests),
+    ("-k", Keep::Kustomization),
+    ("--kustomize", Keep::Kustomization),
+    ("--values", Keep::Manifests),
+    ("--patch-file", Keep::Manifests),
+    ("--from-file", Keep::All),
+    ("--from-env-file", Keep::All),
+    ("--set-file", Keep::Manifests),
+];
+
+/// The files of a directory that are kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Keep {
+    /// Its manifests, which may lie beside anything else.
+    Manifests,
+    /// Its kustomization, and the files that it names.
+    Kustomization,
+    All,
+}
+
+pub(super) fn gather(source: &Source, scenario: &Scenario, applied: &Applied) -> Result<Inputs, CliError> {
+    let mut budget = Budget { bytes: BYTES_MAX, files: FILES_MAX };
+    let files =
+        named_paths(source, scenario).into_iter().map(|(named, path, keep)| budget.read(named, &path, keep)).collect();
+    let directories = [source.dir(), Path::new(".")].into_iter().filter_map(|dir| fs::canonicalize(dir).ok());
+    Ok(Inputs {
+        manifests: applied.all.iter().map(Manifest::to_json).collect::<Result<_, _>>()?,
+        files,
+        earlier_secrets: Vec::new(),
+        directories: directories.chain(std::env::home_dir()).collect(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        machine: crate::report::machine(),
+    })
+}
+
+/// The files and directories that a scenario names, without links.
+pub(crate) fn real_paths(source: &Source, scenario: &Scenario) -> BTreeSet<PathBuf> {
+    named_paths(source, scenario).into_iter().filter_map(|(_, path, _)| path.canonicalize().ok()).collect()
+}
+
+/// Each path as the scenario has it, and as this process finds it. Only those that exist.
+fn named_paths(source: &Source, scenario: &Scenario) -> BTreeSet<(String, PathBuf, Keep)> {
+    let beside = |named: &str, keep| (named.to_owned(), source.dir().join(named), keep);
+    let applied = scenario.apply.iter().filter_map(|entry| entry.as_str()).filter(|file| !file.starts_with(EXAMPLE));
+    let catalogue = scenario.own_cluster.iter().filter_map(|own| own.catalogue.as_deref());
+    let mut paths: BTreeSet<_> = applied.chain(catalogue).map(|named| beside(named, Keep::Manifests)).collect();
+    for words in scenario.loads.iter().filter(|load| load.model.is_none()).filter_map(|load| load.program.as_ref()) {
+        let relative = words.iter().filter(|word| Path::new(word).is_relative());
+        paths.extend(relative.map(|word| beside(word, Keep::Manifests)).filter(|(_, path, _)| path.is_file()));
+    }
+    for step in scenario.setup.iter().chain(&scenario.steps) {
+        // Only kubectl and Helm run in the directory of the scenario.
+        let dir = if step.command.is_tool() { source.dir() } else { Path::new(".") };
+        let given = flagged_paths(step).chain(copied_path(step).map(|named| (named, Keep::All)));
+        paths.extend(given.map(|(named, keep)| (named.to_owned(), dir.join(named), keep)));
+        let charts =
+            step.words.iter().filter(|word| step.words[0] == "helm" && dir.join(word).join("Chart.yaml").is_file());
+        paths.extend(charts.map(|word| beside(word, Keep::All)));
+    }
+    paths.retain(|(named, path, _)| !named.is_empty() && path.exists());
+    paths
+}
+
+fn flagged_paths(step: &Step) -> impl Iterator<Item = (&str, Keep)> {
+    let has_files = !matches!(step.command.cluster_verb(), Some(Verb::Logs(_)));
+    // The words after `--` are a command in a container.
+    let own = step.words.split(|word| word == "--").next().filter(|_| has_files).unwrap_or_default();
+    let apart = own.windows(2).map(|pair| (pair[0].as_str(), pair[1].as_str()));
+    let pairs = apart.chain(own.iter().filter_map(|word| word.split_once('=')));
+    let values =
+        pairs.filter_map(|(flag, value)| Some((value, FILE_FLAGS.iter().find(|(known, _)| *known == flag)?.1)));
+    // A value may be a list, and each of its files may have a key.
+    values.flat_map(|(value, keep)| value.split(',').filter_map(move |file| Some((file.rsplit('=').next()?, keep))))
+}
+
+/// The local file that `cp` copies into a pod.
+fn copied_path(step: &Step) -> Option<&str> {
+    let own = step.words.split(|word| word == "--").next().filter(|words| words.iter().any(|word| word == "cp"))?;
+    let is_copy_in = |pair: &&[String]| pair[0] != "cp" && !pair[0].contains(':') && pair[1].contains(':');
+    own.windows(2).find(is_copy_in).map(|pair| pair[0].as_str())
+}
+
+/// The room that is left.
+struct Budget {
+    bytes: u64,
+    files: usize,
+}
+
+impl Budget {
+    fn read(&mut self, named: String, top: &Path, keep: Keep) -> NamedFiles {
+        let mut read = NamedFiles { named, ..NamedFiles::default() };
+        // Each path as it leads from `top`, through links and `..`.
+        let mut paths = vec![PathBuf::new()];
+        let mut seen = BTreeSet::new();
+        while let Some(way) = paths.pop() {
+            let below = without_dots(&way);
+            if !seen.insert(below.clone()) {
+                continue;
+            }
+            let is_top = way.as_os_str().is_empty();
+            let path = if is_top { top.to_owned() } else { top.join(&way) };
+            let is_manifest =
+                path.extension().is_some_and(|found| ["yaml", "yml", "json"].iter().any(|one| found == *one));
+            let done = if way.is_absolute() {
+                Err(anyhow::anyhow!("a kustomization names it by an absolute path"))
+            } else if path.is_dir() && keep == Keep::Kustomization {
+                paths.extend(kustomization::files_of(&path).into_iter().map(|name| way.join(name)));
+                Ok(())
+            } else if path.is_dir() && (is_top || keep == Keep::All && !path.is_symlink()) {
+                list(&path).map(|names| paths.extend(names.into_iter().map(|name| way.join(name))))
+            } else if is_top || keep != Keep::Manifests || is_manifest {
+                self.read_text(&path).map(|text| drop(read.texts.insert(below.to_string_lossy().into_owned(), text)))
+            } else {
+                Ok(())
+            };
+            if let Err(error) = done {
+                read.left_out
+                    .push(format!("{}: {error}", Path::new(&read.named).join(&below).components().as_path().display()));
+            }
+            if self.files == 0 && !paths.is_empty() {
+                read.left_out.push(format!("{}: a run keeps at most {FILES_MAX} files", read.named));
+                break;
+            }
+        }
+        read
+    }
+
+    fn read_text(&mut self, path: &Path) -> anyhow::Result<String> {
+        self.files = self.files.saturating_sub(1);
+        let metadata = fs::metadata(path)?;
+        anyhow::ensure!(metadata.is_file(), "it is no regular file");
+        anyhow::ensure!(metadata.len() <= self.bytes, "a run keeps at most {} MiB of files", BYTES_MAX >> 20);
+        let text = api::manifest::decode(fs::read(path)?).ok().filter(|text| !text.contains('\0'));
+        let text = text.ok_or_else(|| anyhow::anyhow!("it is no text, so it cannot be searched for secrets"))?;
+        self.bytes -= metadata.len();
+        Ok(text)
+    }
+}
+
+/// The names in a directory, without hidden ones such as `.git`, and without kept runs and clusters, which have Secrets and volumes.
+fn list(dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    let mut names =
+        fs::read_dir(dir)?.map(|entry| Ok(PathBuf::from(entry?.file_name()))).collect::<std::io::Result<Vec<_>>>()?;
+    let is_ours = |path: &Path| kept::run_file(path).exists() || path.join(api::cluster_file::NAME).exists();
+    names.retain(|name| !name.to_string_lossy().starts_with('.') && !is_ours(&dir.join(name)));
+    Ok(names)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copied_files_are_named() {
+        let text = "steps: [{do: 'kubectl -n db cp schema.sql db-0:/tmp/a'}, {do: 'kubectl cp db-0:/tmp/a b'}, {do: 'exec db-0 -- cp a b:c'}]";
+        let scenario = crate::scenario::parse(text, "data").unwrap();
+        assert_eq!(scenario.steps.iter().filter_map(copied_path).collect::<Vec<_>>(), ["schema.sql"]);
+    }
+
+    #[test]
+    fn a_kustomization_is_kept_with_its_files_and_no_directory_with_earlier_runs() {
+        let dir = tempfile::tempdir().unwrap();
+        let overlay = dir.path().join("all/overlay");
+        for (path, text) in [
+            (
+                overlay.join("kustomization.yaml"),
+                "{resources: [../../base/], namespace: .., secretGenerator: [{envs: [.env]}]}",
+            ),
+            (overlay.join(".env"), "a=b"),
+            (overlay.join("unused.env"), "a=c"),
+            (kept::run_file(&overlay.join("runs/a-1")), "{}"),
+            (overlay.join("runs/a-1/volumes/rows"), ""),
+            (overlay.join("../other.yaml"), ""),
+            (
+                dir.path().join("base/kustomization.yml"),
+                "{components: [../base], configMapGenerator: [{files: [key=.conf]}]}",
+            ),
+            (dir.path().join("base/.conf"), ""),
+        ] {
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        }
+        for (keep, expected) in [
+            (
+                Keep::Kustomization,
+                vec!["../../base/.conf", "../../base/kustomization.yml", ".env", "kustomization.yaml"],
+            ),
+            (Keep::All, vec!["kustomization.yaml", "unused.env"]),
+            (Keep::Manifests, vec!["kustomization.yaml"]),
+        ] {
+            let read = Budget { bytes: BYTES_MAX, files: FILES_MAX }.read("overlay".to_owned(), &overlay, keep);
+            assert_eq!(read.texts.keys().collect::<Vec<_>>(), expected);
+            assert_eq!(read.left_out, [""; 0]);
+        }
+    }
+}

@@ -1,0 +1,28 @@
+//! Runs a scenario on a local cluster. `rounds.rs` repeats it, `one_run.rs` has the phases of a run, and `steps.rs` executes its steps.
+
+pub mod beside;
+mod container_logs;
+mod containers;
+pub mod copy_volume;
+pub mod enter;
+mod explanation;
+pub(crate) mod inputs;
+mod kept_volumes;
+mod kustomization;
+mod load;
+mod model_load;
+pub(crate) mod needs;
+mod one_run;
+pub(crate) mod operator;
+pub(crate) mod own_cluster;
+mod picking;
+mod preparation;
+mod process_group;
+mod requirements;
+mod roles;
+pub(crate) mod rounds;
+mod steps;
+pub(crate) mod tools;
+mod waiting;
+
+pub use model_load::database;

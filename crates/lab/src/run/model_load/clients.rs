@@ -1,0 +1,360 @@
+//! Keeps clients in each container of a load's pods, as long as it runs. So both copies of a pod that runs twice have clients.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use client::Client;
+use consistency::Model;
+use console::error::CliError;
+use console::print;
+use db_clients::Settings;
+use serde_json::Value;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, MissedTickBehavior};
+use trace::facts::{Change, LoadHistory, Role};
+use trace::spans::short;
+
+use super::adapter::Adapter;
+use super::final_reads::{FinalReads, QUIET_IF_SLOW, Round};
+use super::recorder::{Answer, Caller, Recorder, Request};
+use super::servers::{self, Servers};
+use super::{client_pods, transactions};
+use crate::run::containers::{Container, Containers};
+use crate::scenario::Load;
+use crate::scenario::model_load::{ModelLoad, Way};
+use crate::scenario::pods::Member;
+
+/// How often new containers are looked for.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// How long the servers may take to list the pods while there may be faults.
+const LIST_WITHIN: Duration = Duration::from_secs(1);
+/// How long the pods of a load may take to run at its beginning, unless the scenario has `ready`.
+const PODS_MS_DEFAULT: u64 = 60_000;
+/// How long a server may take to make a table, and to sync it.
+const PREPARE_WITHIN: Duration = Duration::from_secs(30);
+/// The pause before each round of final reads, in which replicas catch up.
+const LAST_READS_PAUSE: Duration = Duration::from_secs(1);
+/// The least time from an operation that was not acknowledged to the next one. A server that is down refuses very quickly.
+const FAILURE_PAUSE: Duration = Duration::from_millis(10);
+/// A load with more clients at a time is refused.
+const CLIENTS_MAX: usize = 256;
+
+/// The clients of one load.
+#[derive(Debug)]
+pub(in crate::run) struct ModelClients {
+    shared: Arc<Shared>,
+    must_stop: watch::Sender<bool>,
+    supervisor: JoinSet<Result<(), CliError>>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    load: Load,
+    model: ModelLoad,
+    client: Client,
+    containers: Arc<Containers>,
+    recorder: Mutex<Recorder>,
+    members: Mutex<Members>,
+    /// Only for a ready-made client.
+    settings: Option<Settings>,
+    servers: Mutex<Servers>,
+}
+
+#[derive(Debug, Default)]
+struct Members {
+    /// The pods that have had the labels. They stay, because the servers may be away.
+    pods: BTreeMap<String, Member>,
+    /// The first copy of each.
+    first_uids: BTreeMap<String, u64>,
+}
+
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl ModelClients {
+    /// Returns when all pods of the load run, and a ready-made client has its table.
+    pub(in crate::run) async fn start(
+        (load, model): (&Load, &ModelLoad),
+        (client, dir): (Client, &Path),
+        containers: Arc<Containers>,
+        seed: u64,
+        ready_ms: Option<u64>,
+    ) -> Result<Self, CliError> {
+        if let Some(image) = &model.image {
+            client_pods::create(&client, dir, &load.name, image).await?;
+        }
+        let settings = match &model.way {
+            Way::Client(database) => Some(database.settings(load, &client, &model.pods.namespace).await?),
+            Way::Commands { .. } | Way::Program(_) => None,
+        };
+        let (recorder, members) = (Mutex::new(Recorder::new(&load.name, model, seed)), Mutex::default());
+        let shared = Arc::new(Shared {
+            load: load.clone(),
+            model: model.clone(),
+            client,
+            containers,
+            recorder,
+            members,
+            settings,
+            servers: Mutex::default(),
+        });
+        let within_ms = ready_ms.unwrap_or(PODS_MS_DEFAULT);
+        shared.wait_for_pods(within_ms).await?;
+        if shared.settings.is_some() {
+            shared.prepare(within_ms).await?;
+        }
+        let (must_stop, mut supervisor) = (watch::Sender::new(false), JoinSet::new());
+        supervisor.spawn(Arc::clone(&shared).supervise(must_stop.subscribe()));
+        Ok(Self { shared, must_stop, supervisor })
+    }
+
+    /// Waits until a write is acknowledged that began after the faults had ended. Without one, the verdict says so.
+    pub(in crate::run) async fn wait_for_recovery(&self, healed_ms: u64) {
+        let within = self.shared.model.settle_ms.map_or(QUIET_IF_SLOW, Duration::from_millis);
+        let is_written = || lock(&self.shared.recorder).has_write_since(healed_ms);
+        let began = Instant::now();
+        while !is_written() && began.elapsed() < within && Duration::from_millis(self.shared.load.every_ms) < within {
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+
+    /// Lets no client begin another operation.
+    pub(in crate::run) fn stop(&self) {
+        self.must_stop.send_replace(true);
+    }
+
+    /// After [`Self::stop`]: waits for the present operations, and reads all the data once more.
+    pub(in crate::run) async fn finish(&mut self) -> Result<(), CliError> {
+        let stopped = std::mem::take(&mut self.supervisor).join_all().await.into_iter().collect::<Result<(), _>>();
+        let finished = self.shared.read_last().await.and(stopped);
+        finished.map_err(|error| CliError::refused(format!("{}: {}", self.shared.load.place, error.message)))
+    }
+
+    pub(in crate::run) fn primaries(&self) -> Vec<Role> {
+        lock(&self.shared.servers).primaries.roles.clone()
+    }
+
+    pub(in crate::run) fn into_history(self) -> (LoadHistory, Vec<Change>) {
+        let pods = match self.shared.model.image {
+            Some(_) => BTreeSet::new(),
+            None => lock(&self.shared.members).first_uids.keys().cloned().collect(),
+        };
+        let versions = lock(&self.shared.servers).versions.clone();
+        lock(&self.shared.recorder).take(pods, versions)
+    }
+}
+
+impl Shared {
+    async fn wait_for_pods(&self, within_ms: u64) -> Result<(), CliError> {
+        let began = Instant::now();
+        loop {
+            let mut pods = self.model.pods.list(&self.client).await?;
+            lock(&self.members).pods.clone_from(&pods);
+            let running = self.running()?;
+            pods.retain(|pod, _| running.iter().all(|(_, container)| container.pod != *pod));
+            let error = match pods.keys().next() {
+                None if !running.is_empty() => return Ok(()),
+                None => CliError::refused(format!("there is no {}", self.model.pods)),
+                Some(pod) => CliError::refused(format!("{} does not run", short(pod))),
+            };
+            if began.elapsed() >= Duration::from_millis(within_ms) {
+                return Err(error);
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+
+    /// Lets a ready-made client make its table, from the first pod that reaches a primary.
+    async fn prepare(&self, within_ms: u64) -> Result<(), CliError> {
+        let began = Instant::now();
+        let mut reasons = BTreeMap::new();
+        loop {
+            for (name, container) in self.running()? {
+                let mut adapter = Adapter::new(&self.model, self.settings.as_ref(), &container, PREPARE_WITHIN);
+                let Err(reason) = adapter.call("prepare").await else { return Ok(()) };
+                if reasons.insert(name.clone(), format!("{name}: {reason}")).is_none() {
+                    print::note(format!("the load {} cannot write from {name} yet: {reason}", self.load.name));
+                }
+            }
+            if began.elapsed() >= Duration::from_millis(within_ms) {
+                let reasons = print::some_names(reasons.values());
+                return Err(CliError::refused(format!("client: no server has taken the data of the load: {reasons}")));
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+
+    /// Records the version and the role of the server that the ready-made clients of a container reach.
+    async fn watch_server(self: Arc<Self>, name: String, container: Container) {
+        let Some(Settings { target, .. }) = &self.settings else { return };
+        let server = |address: &str| match lock(&self.members).pods.iter().find(|(_, pod)| pod.address == address) {
+            _ if target.is_localhost() => name.clone(),
+            Some((pod, _)) => pod.clone(),
+            None => format!("{} at {address}", target.host()),
+        };
+        servers::watch(&self.servers, &self.load.name, server, &container, self.adapter(&container)).await;
+    }
+
+    /// The containers of the load that run, each with the name of its clients.
+    fn running(&self) -> Result<Vec<(String, Container)>, CliError> {
+        let (mut all, Members { pods, first_uids }) = (self.containers.all()?, &mut *lock(&self.members));
+        let is_member =
+            |container: &Container| pods.get(&container.pod).is_some_and(|pod| pod.container == container.name);
+        all.retain(|container| is_member(container) && container.is_alive());
+        let named = |container: Container| {
+            let is_first = *first_uids.entry(container.pod.clone()).or_insert(container.uid) == container.uid;
+            let name = match (&self.model.image, is_first) {
+                (Some(_), _) => format!("client on {}", container.node),
+                (None, true) => short(&container.pod).to_owned(),
+                (None, false) => format!("new {} on {}", short(&container.pod), container.node),
+            };
+            (name, container)
+        };
+        Ok(all.into_iter().map(named).collect())
+    }
+
+    async fn supervise(self: Arc<Self>, must_stop: watch::Receiver<bool>) -> Result<(), CliError> {
+        let (mut clients, mut served) = (JoinSet::new(), BTreeSet::<(PathBuf, u64)>::new());
+        let mut watchers = JoinSet::new();
+        let mut are_new = false;
+        while !*must_stop.borrow() {
+            while let Some(ended) = clients.try_join_next() {
+                ended.map_err(anyhow::Error::from)??;
+            }
+            for (name, container) in self.running()? {
+                if !served.insert((container.dir.clone(), container.since_ms)) {
+                    continue;
+                }
+                watchers.spawn(Arc::clone(&self).watch_server(name.clone(), container.clone()));
+                let count = self.load.clients;
+                for number in 0..count {
+                    let name = if count == 1 { name.clone() } else { format!("{name} #{}", number + 1) };
+                    clients.spawn(Arc::clone(&self).work(name, container.clone(), are_new, must_stop.clone()));
+                }
+                if CLIENTS_MAX < clients.len() {
+                    return Err(CliError::refused(format!("a load has at most {CLIENTS_MAX} clients in all its pods")));
+                }
+            }
+            are_new = true;
+            tokio::time::sleep(LOOK_EVERY).await;
+            // A fault may have taken the servers away. New pods get their clients when they are back.
+            if let Ok(Ok(pods)) = tokio::time::timeout(LIST_WITHIN, self.model.pods.list(&self.client)).await {
+                lock(&self.members).pods.extend(pods);
+            }
+        }
+        clients.join_all().await.into_iter().collect()
+    }
+
+    /// A container `is_new` if it has begun after the load. It may have lost a register, which a write would hide, so its clients
+    /// read each key first.
+    async fn work(
+        self: Arc<Self>,
+        name: String,
+        container: Container,
+        is_new: bool,
+        mut must_stop: watch::Receiver<bool>,
+    ) -> Result<(), CliError> {
+        let (mut caller, mut adapter) = (lock(&self.recorder).add_caller(name), self.adapter(&container));
+        let mut turns = tokio::time::interval(Duration::from_millis(self.load.every_ms));
+        turns.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let must_read = is_new && self.model.model == Model::Register;
+        let mut first_reads = if must_read { lock(&self.recorder).all_reads(false) } else { Vec::new() };
+        loop {
+            tokio::select! {
+                biased;
+                _ = must_stop.wait_for(|must_stop| *must_stop) => return Ok(()),
+                _ = turns.tick() => {}
+            }
+            if !container.is_alive() {
+                return Ok(());
+            }
+            let reached_limit = lock(&self.recorder).reached_limit();
+            if let Some(limit) = reached_limit {
+                return Err(CliError::refused(format!(
+                    "the clients have stopped after {limit} operations: give the load a longer `every`"
+                )));
+            }
+            while let Some(read) = first_reads.last()
+                && self.perform(&mut caller, &mut adapter, read.clone()).await.is_some()
+            {
+                first_reads.pop();
+            }
+            if first_reads.is_empty() {
+                let request = lock(&self.recorder).choose(&mut caller);
+                self.perform(&mut caller, &mut adapter, request).await;
+            }
+        }
+    }
+
+    const fn adapter<'a>(&'a self, container: &'a Container) -> Adapter<'a> {
+        Adapter::new(&self.model, self.settings.as_ref(), container, Duration::from_millis(self.load.timeout_ms))
+    }
+
+    /// Returns the answer if it was acknowledged.
+    async fn perform(&self, caller: &mut Caller, adapter: &mut Adapter<'_>, request: Request) -> Option<Value> {
+        adapter.warm_up().await;
+        let began = lock(&self.recorder).begin(caller, &request);
+        let answer = adapter.perform(&request).await;
+        let value = if let Answer::Done(value) = &answer { Some(value.clone()) } else { None };
+        lock(&self.recorder).end(caller, request, began, answer);
+        if value.is_none() && Duration::from_millis(self.load.every_ms) < FAILURE_PAUSE {
+            tokio::time::sleep(FAILURE_PAUSE).await;
+        }
+        value
+    }
+
+    /// Reads in each container, in rounds, until the data is complete or has come to rest.
+    async fn read_last(&self) -> Result<(), CliError> {
+        let reads = lock(&self.recorder).all_reads(true);
+        let acknowledged = lock(&self.recorder).added_values();
+        let mut rounds = FinalReads::new(acknowledged, self.model.settle_ms.map(Duration::from_millis));
+        let began = Instant::now();
+        let mut has_tried = false;
+        loop {
+            tokio::time::sleep(LAST_READS_PAUSE).await;
+            let mut round = Round::new();
+            for (name, container) in self.running()? {
+                has_tried = true;
+                if let Some(values) = self.read_all(name.clone(), &container, &reads).await {
+                    round.insert(name, values);
+                }
+            }
+            if rounds.is_last(round, began.elapsed()) {
+                break;
+            }
+        }
+        if !has_tried {
+            let mut recorder = lock(&self.recorder);
+            let mut caller = recorder.add_caller("Holdfast".to_owned());
+            let began = recorder.begin(&caller, &reads[0]);
+            recorder.end(&mut caller, reads[0].clone(), began, Answer::Failed("no container of the load runs".into()));
+        }
+        Ok(())
+    }
+
+    /// `None` unless all reads are answered. Otherwise the values of a set or of all lists; a register has none.
+    async fn read_all(&self, name: String, container: &Container, reads: &[Request]) -> Option<BTreeSet<String>> {
+        let name = if self.load.clients == 1 { name } else { format!("{name} #1") };
+        let mut caller = lock(&self.recorder).add_caller(name);
+        // A replica that hangs while a client connects may have the missing writes. It must not seem to have refused.
+        let connect_timeout_ms = self.load.timeout_ms.saturating_add(1_000);
+        let settings = self.settings.clone().map(|settings| Settings { connect_timeout_ms, ..settings });
+        let mut adapter =
+            Adapter::new(&self.model, settings.as_ref(), container, Duration::from_millis(self.load.timeout_ms));
+        let mut values = BTreeSet::new();
+        for read in reads {
+            let answer = self.perform(&mut caller, &mut adapter, read.clone()).await?;
+            match self.model.model {
+                Model::Append => values.extend(transactions::seen(&answer).map(Value::to_string)),
+                Model::Set | Model::Register => {
+                    values.extend(answer.as_array().into_iter().flatten().map(Value::to_string))
+                }
+            }
+        }
+        Some(values)
+    }
+}

@@ -1,0 +1,17 @@
+//! Runs the loads with a model.
+//!
+//! `clients.rs` keeps clients in the right containers, `recorder.rs` chooses and records their operations, and `adapter.rs` executes
+//! one. `final_reads.rs` decides when the data has come to rest. `client_pods.rs` makes pods for a load that names an image.
+//! `database.rs` sets up ready-made clients, `servers.rs` asks them for the primary, and `transactions.rs` draws transactions.
+
+mod adapter;
+mod client_pods;
+mod clients;
+pub mod database;
+mod final_reads;
+mod recorder;
+mod servers;
+mod transactions;
+
+pub(super) use self::client_pods::remove as remove_client_pods;
+pub(super) use self::clients::ModelClients;

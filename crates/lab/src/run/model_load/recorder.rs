@@ -1,0 +1,266 @@
+//! Chooses the operations of a load, and writes them down with the times of one monotonic clock.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use consistency::{Entry, Function, Kind, Model};
+use console::duration;
+use serde::Serialize;
+use serde_json::{Value, json};
+use sim::chance::{Chance, Stream};
+use trace::facts::{Change, LoadHistory};
+
+use super::transactions::{self, Transactions};
+use crate::scenario::model_load::ModelLoad;
+
+/// When a load has so many operations, its clients stop.
+const OPERATIONS_MAX: usize = 1_000_000;
+/// The same for transactions, which take more memory.
+const TRANSACTIONS_MAX: usize = 250_000;
+/// How often each client reads the whole set.
+const SET_READ_EVERY: Duration = Duration::from_secs(1);
+/// When the reads of a set have brought so many values, only the last reads follow.
+const READ_VALUES_MAX: usize = 2_000_000;
+
+/// An operation as a lasting program gets it.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Request {
+    #[serde(rename = "f")]
+    pub(super) function: Function,
+    #[serde(skip_serializing_if = "Value::is_null")]
+    pub(super) key: Value,
+    #[serde(skip_serializing_if = "Value::is_null")]
+    pub(super) value: Value,
+    #[serde(skip)]
+    pub(super) is_final: bool,
+}
+
+impl Request {
+    fn is_read(&self) -> bool {
+        match self.function {
+            Function::Txn => transactions::appended(&self.value).next().is_none(),
+            function => function == Function::Read,
+        }
+    }
+}
+
+/// The outcome of an operation.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Answer {
+    /// With the value of a read, or the steps of a transaction.
+    Done(Value),
+    Failed(String),
+    Unknown(String),
+    /// No answer came in time.
+    Silent(String),
+}
+
+/// One client, as the history knows it.
+#[derive(Debug)]
+pub(super) struct Caller {
+    name: String,
+    number: u32,
+    /// It changes after an unknown outcome, because that operation may never end.
+    process: u64,
+    read_at: Instant,
+    /// A client that is slower than its reads are due still writes between them.
+    has_written: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Recorder {
+    load: String,
+    model: Model,
+    functions: Vec<Function>,
+    keys: u32,
+    began: Instant,
+    began_ms: u64,
+    chance: Chance,
+    transactions: Transactions,
+    entries: Vec<Entry>,
+    /// The writes.
+    changes: Vec<Change>,
+    /// How many clients, processes and written values there have been.
+    callers: u32,
+    processes: u64,
+    values: u64,
+    read_values: usize,
+    /// The value that was last acknowledged for each key of a register.
+    latest: BTreeMap<String, u64>,
+}
+
+impl Recorder {
+    pub(super) fn new(load: &str, model: &ModelLoad, seed: u64) -> Self {
+        Self {
+            load: load.to_owned(),
+            model: model.model,
+            functions: model.functions.clone(),
+            keys: model.keys,
+            began: Instant::now(),
+            began_ms: duration::now_ms(),
+            chance: Chance::new(seed, Stream::Clients),
+            transactions: Transactions::new(model.keys),
+            entries: Vec::new(),
+            changes: Vec::new(),
+            callers: 0,
+            processes: 0,
+            values: 0,
+            read_values: 0,
+            latest: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn add_caller(&mut self, name: String) -> Caller {
+        self.callers += 1;
+        Caller {
+            name,
+            number: self.callers - 1,
+            process: self.next_process(),
+            read_at: Instant::now(),
+            has_written: false,
+        }
+    }
+
+    const fn next_process(&mut self) -> u64 {
+        self.processes += 1;
+        self.processes - 1
+    }
+
+    /// The limit for the number of operations, if it is reached.
+    pub(super) fn reached_limit(&self) -> Option<usize> {
+        let limit = if self.model == Model::Append { TRANSACTIONS_MAX } else { OPERATIONS_MAX };
+        (self.entries.len() / 2 >= limit).then_some(limit)
+    }
+
+    /// Each value is written once, so that a read shows which write it has seen.
+    pub(super) fn choose(&mut self, caller: &mut Caller) -> Request {
+        let is_read_due = caller.has_written && SET_READ_EVERY <= caller.read_at.elapsed();
+        let (function, key) = match self.model {
+            Model::Set if is_read_due && self.read_values < READ_VALUES_MAX => (Function::Read, Value::Null),
+            Model::Set => (Function::Add, Value::Null),
+            Model::Append => (Function::Txn, Value::Null),
+            Model::Register => {
+                let function = *self.chance.pick(&self.functions).expect("invariant: a register has operations");
+                (function, self.chance.between(1..=self.keys.into()).into())
+            }
+        };
+        caller.has_written = function != Function::Read;
+        self.values += u64::from(function != Function::Read);
+        let (function, value) = match (function, self.latest.get(&key.to_string())) {
+            (Function::Read, _) => (function, Value::Null),
+            (Function::Txn, _) => (function, self.transactions.draw(&mut self.chance)),
+            (Function::Cas, Some(old)) => (function, json!([old, self.values])),
+            (Function::Cas, None) => (Function::Write, json!(self.values)),
+            (Function::Add | Function::Write, _) => (function, json!(self.values)),
+        };
+        Request { function, key, value, is_final: false }
+    }
+
+    /// The reads that see all the data.
+    pub(super) fn all_reads(&self, is_final: bool) -> Vec<Request> {
+        let read = |key| Request { function: Function::Read, key, value: Value::Null, is_final };
+        match self.model {
+            Model::Set => vec![read(Value::Null)],
+            Model::Register => (1..=self.keys).map(|key| read(key.into())).collect(),
+            Model::Append => {
+                let transaction = |value| Request { function: Function::Txn, key: Value::Null, value, is_final };
+                self.transactions.all_reads().into_iter().map(transaction).collect()
+            }
+        }
+    }
+
+    /// The acknowledged values of a set or of all lists, the newest last.
+    pub(super) fn added_values(&self) -> Vec<String> {
+        let mut values = Vec::new();
+        for entry in self.entries.iter().filter(|entry| entry.kind == Kind::Ok) {
+            match entry.function {
+                Function::Add => values.push(entry.value.to_string()),
+                Function::Txn => values.extend(transactions::appended(&entry.value).map(Value::to_string)),
+                Function::Read | Function::Write | Function::Cas => {}
+            }
+        }
+        values
+    }
+
+    /// Whether a write was acknowledged that began at this time or later.
+    pub(super) fn has_write_since(&self, since_ms: u64) -> bool {
+        self.changes.iter().rev().any(|change| change.is_done && change.at_ms >= since_ms)
+    }
+
+    /// Returns the time of the beginning, for [`Self::end`].
+    pub(super) fn begin(&mut self, caller: &Caller, request: &Request) -> Duration {
+        self.push(caller, Kind::Invoke, request.clone(), Value::Null)
+    }
+
+    pub(super) fn end(&mut self, caller: &mut Caller, mut request: Request, began: Duration, answer: Answer) {
+        let is_read = request.is_read();
+        let (kind, error) = match answer {
+            Answer::Done(steps) if request.function == Function::Txn => {
+                request.value = steps;
+                (Kind::Ok, Value::Null)
+            }
+            Answer::Done(value) => {
+                self.read_values += value.as_array().map_or(0, Vec::len);
+                request.value = if is_read { value } else { request.value };
+                let left = request.value.as_u64().or_else(|| request.value[1].as_u64());
+                self.latest.extend(left.map(|value| (request.key.to_string(), value)));
+                (Kind::Ok, Value::Null)
+            }
+            Answer::Unknown(reason) | Answer::Silent(reason) if !is_read => (Kind::Info, reason.into()),
+            // A replica that hangs in the end may have what the others lack.
+            Answer::Silent(reason) if request.is_final => (Kind::Info, reason.into()),
+            Answer::Failed(reason) | Answer::Unknown(reason) | Answer::Silent(reason) => (Kind::Fail, reason.into()),
+        };
+        let ended = self.push(caller, kind, request, error);
+        if kind == Kind::Info {
+            caller.process = self.next_process();
+        }
+        if is_read {
+            caller.read_at = Instant::now();
+            return;
+        }
+        self.changes.push(Change {
+            load: self.load.clone(),
+            client: caller.number,
+            at_ms: self.began_ms + began.as_millis() as u64,
+            took_ms: ended.saturating_sub(began).as_millis() as u64,
+            is_done: kind == Kind::Ok,
+            request: String::new(),
+        });
+    }
+
+    fn push(
+        &mut self,
+        caller: &Caller,
+        kind: Kind,
+        Request { function, key, value, is_final }: Request,
+        error: Value,
+    ) -> Duration {
+        let (now, process, client) = (self.began.elapsed(), caller.process.into(), caller.name.clone().into());
+        self.entries.push(Entry {
+            process,
+            kind,
+            function,
+            key,
+            value,
+            time: Some(now.as_nanos() as u64),
+            is_final,
+            client,
+            error,
+        });
+        now
+    }
+
+    pub(super) fn take(&mut self, pods: BTreeSet<String>, versions: BTreeSet<String>) -> (LoadHistory, Vec<Change>) {
+        let entries = std::mem::take(&mut self.entries).into();
+        let history = LoadHistory {
+            load: self.load.clone(),
+            model: self.model,
+            began_ms: self.began_ms,
+            pods,
+            versions,
+            entries,
+        };
+        (history, std::mem::take(&mut self.changes))
+    }
+}

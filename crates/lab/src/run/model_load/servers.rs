@@ -1,0 +1,55 @@
+//! Asks the servers of a load with a ready-made client for their versions, and whether they are primaries.
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use console::duration;
+
+use super::adapter::Adapter;
+use super::clients::lock;
+use crate::run::containers::Container;
+use crate::run::roles;
+
+const PAUSE: Duration = Duration::from_secs(1);
+/// Further versions are not recorded.
+const VERSIONS_MAX: usize = 16;
+const VERSION_CHARS_MAX: usize = 200;
+
+/// The answers so far.
+#[derive(Debug, Default)]
+pub(super) struct Servers {
+    pub(super) versions: BTreeSet<String>,
+    pub(super) primaries: roles::Record,
+}
+
+/// Asks as long as the container runs. `name_of` gives the name of the server at an address.
+pub(super) async fn watch(
+    servers: &Mutex<Servers>,
+    load: &str,
+    name_of: impl Fn(&str) -> String,
+    container: &Container,
+    mut adapter: Adapter<'_>,
+) {
+    let mut former: Option<String> = None;
+    let mut record = |primary: Option<String>| {
+        for server in former.iter().chain(&primary) {
+            let is_primary = primary.as_ref() == Some(server);
+            lock(servers).primaries.add(format!("primary for {load}"), server, is_primary, duration::now_ms());
+        }
+        former = primary;
+    };
+    while container.is_alive() {
+        // A server that does not answer is no primary for its clients, and their operations record the error.
+        let status = adapter.call("status").await.unwrap_or_default();
+        record(status["address"].as_str().filter(|_| status["primary"] == true).map(&name_of));
+        if let Some(version) = status["version"].as_str() {
+            let versions = &mut lock(servers).versions;
+            if versions.len() < VERSIONS_MAX {
+                versions.insert(consistency::shorten(version, VERSION_CHARS_MAX));
+            }
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    record(None);
+}

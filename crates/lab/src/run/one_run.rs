@@ -1,0 +1,373 @@
+//! One run of a scenario on a local cluster: it is carried out, recorded, judged and kept, however far it gets.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use anyhow::Context as _;
+use client::{Client, ClusterAddress};
+use console::error::CliError;
+use console::{duration, print};
+use domain::State;
+use domain::id::Revision;
+use fault_hooks::Observation;
+use faults::FaultKind;
+use local_cluster::Layout;
+use pod_network::directory::Directory;
+use sim::recording::Recording;
+use tokio::task::block_in_place;
+use tokio::time::Instant;
+use trace::facts::{Facts, Trace, requests_of};
+use trace::kept::{self, Inputs};
+use trace::logs::{newest_state, read_logs};
+use trace::source::Source;
+
+use super::container_logs::{self, Collector};
+use super::containers::Containers;
+use super::kept_volumes::{self, KeepVolumes};
+use super::load::Clients;
+use super::operator::Waiter;
+use super::own_cluster::OwnCluster;
+use super::preparation::Preparation;
+use super::roles::RoleWatcher;
+use super::rounds::Results;
+use super::steps::{Before, Steps};
+use crate::report::junit::Suite;
+use crate::report::{self, Outcome, secrets};
+use crate::scenario::condition::TIMEOUT_MS_DEFAULT;
+use crate::scenario::expectation::{Expectation, Mode};
+use crate::scenario::manifests::Applied;
+use crate::scenario::{Scenario, WARM_UP_MS};
+use crate::verdict::checks::{Checked, Checks};
+
+/// Ends when a signal asks this process to end. It must not be polled after that.
+pub(super) type Interrupt<'a> = Pin<&'a mut dyn Future<Output = u8>>;
+
+pub(super) struct Experiment<'a> {
+    pub(super) source: &'a Source,
+    pub(super) dir: PathBuf,
+    pub(super) own: Option<&'a OwnCluster>,
+    pub(super) applied: &'a Applied,
+    pub(super) inputs: &'a Inputs,
+    pub(super) seed: u64,
+    pub(super) results: &'a Results,
+}
+
+/// A run that is kept.
+pub(super) struct Ended {
+    /// Why it has not passed.
+    pub(super) error: Option<CliError>,
+    /// Whether it could not be carried out, so that further runs are pointless.
+    pub(super) is_aborted: bool,
+    pub(super) suite: Suite,
+}
+
+/// What is known of a run without the files of its cluster.
+#[derive(Default)]
+struct Course {
+    picked: BTreeMap<String, String>,
+    /// The beginning of the setup.
+    setup_ms: u64,
+    /// The beginning of the time that is kept.
+    since_ms: u64,
+    /// The state at that time, once the setup is over.
+    known: Option<Arc<State>>,
+    /// The last revision before the first step; `None` if the run has not got so far.
+    began_after: Option<Revision>,
+    facts: Facts,
+    /// A step or a load has failed.
+    failure: Option<CliError>,
+    /// The run could not be carried out.
+    abort: Option<CliError>,
+}
+
+async fn unless_interrupted<T>(
+    interrupt: &mut Interrupt<'_>,
+    work: impl Future<Output = Result<T, CliError>>,
+) -> Result<T, CliError> {
+    tokio::select! {
+        biased;
+        _ = interrupt => Err(CliError::refused("interrupted; the faults of the scenario are ended")),
+        outcome = Box::pin(work) => outcome,
+    }
+}
+
+impl Experiment<'_> {
+    /// An error means that the scenario is refused, and nothing was changed.
+    pub(super) async fn run(&self, plan: &Scenario, interrupt: &mut Interrupt<'_>) -> Result<Ended, CliError> {
+        // From here on, signals are caught. A cluster is not left half started, so they are noticed afterwards.
+        unless_interrupted(interrupt, async { Ok(()) }).await?;
+        let mut course = Course { since_ms: duration::now_ms(), ..Course::default() };
+        course.setup_ms = course.since_ms;
+        course.facts.began_ms = course.since_ms;
+        if let Some(own) = self.own
+            && let Err(error) = own.start(plan).await
+        {
+            course.abort = Some(error);
+            return self.conclude(course, None).await;
+        }
+        let client = Client::new(&ClusterAddress::Directory(self.dir.clone()));
+        let containers = Arc::new(Containers::of(&self.dir)?);
+        let mut steps = Steps {
+            client,
+            dir: self.dir.clone(),
+            source: self.source.clone(),
+            containers: Arc::clone(&containers),
+            picked: BTreeMap::new(),
+            has_picked_again: false,
+            seed: self.seed,
+            began: Instant::now(),
+            operator: None,
+            done: Arc::default(),
+        };
+        let preparation = Preparation { experiment: self, plan, steps: &steps };
+        let before = match unless_interrupted(interrupt, async { Ok(preparation.check().await) }).await {
+            Ok(checked) => checked?,
+            Err(interrupted) => return self.conclude(Course { abort: Some(interrupted), ..course }, None).await,
+        };
+        let collector = Collector::start(Arc::clone(&containers), duration::now_ms());
+        let prepared = unless_interrupted(interrupt, preparation.run(&mut course.picked)).await;
+        course.facts.setup = steps.take_done();
+        course.abort = match prepared {
+            Ok(()) => self.play(&mut steps, &containers, &before, &mut course, interrupt).await.err(),
+            Err(error) => Some(error),
+        };
+        course.facts.ended_ms = duration::now_ms();
+        course.facts.container_logs = collector.finish().await?;
+        if course.abort.is_some() {
+            container_logs::print_ends(&course.facts.container_logs);
+        }
+        self.conclude(course, Some(&containers)).await
+    }
+
+    pub(super) fn parse(&self, picked: &BTreeMap<String, String>) -> Result<Scenario, CliError> {
+        Scenario::parse(self.source, &self.dir.display().to_string(), picked)
+            .map_err(|error| CliError::in_file(&self.source.path, error))
+    }
+
+    pub(super) fn layout(&self) -> Result<Layout, CliError> {
+        Ok(Layout::open(&self.dir).map_err(anyhow::Error::from)?)
+    }
+
+    pub(super) fn in_file(&self, error: CliError) -> CliError {
+        CliError { message: format!("{}: {}", self.source.path.display(), error.message), ..error }
+    }
+
+    /// Runs the load and the steps, ends the faults, and reads the data for the last time.
+    async fn play(
+        &self,
+        steps: &mut Steps,
+        containers: &Arc<Containers>,
+        before: &Before,
+        course: &mut Course,
+        interrupt: &mut Interrupt<'_>,
+    ) -> Result<(), CliError> {
+        let client = steps.client.clone();
+        steps.picked.clone_from(&course.picked);
+        let scenario = self.parse(&course.picked)?;
+        steps.operator = scenario.operator.clone().map(|operator| Arc::new(Waiter::new(operator, &self.dir)));
+        course.known = Some(block_in_place(|| newest_state(&self.dir))?);
+        let prepared_ms = duration::now_ms();
+        let mut clients = Clients::default();
+        let roles = RoleWatcher::start(&scenario.picks.pods, &client, containers);
+        let outcome = unless_interrupted(interrupt, async {
+            let steady = self.begin(&client, containers, &scenario, &mut clients).await?;
+            course.began_after = Some(block_in_place(|| newest_state(&self.dir))?.revision);
+            course.since_ms = prepared_ms;
+            course.facts.began_ms = duration::now_ms();
+            steps.began = Instant::now();
+            local_cluster::record::note(&self.layout()?, &Observation::RunBegan { at_ms: course.facts.began_ms });
+            let done = if steady.is_ok() { steps.run(self.parse(&course.picked)?.steps).await } else { steady };
+            if done.is_ok() {
+                before.wait_for_ends(&self.dir).await?;
+                // The write for which a crash waits may still come.
+                steps.let_operator_rest().await?;
+            }
+            Ok(done)
+        })
+        .await;
+        let outcome = match before.end_others(&self.dir).await.and(outcome) {
+            Ok(Ok(())) => {
+                let resting = async {
+                    self.rest(&client, &scenario, &clients).await?;
+                    course.facts.operator_unrest = steps.let_operator_rest().await?;
+                    Ok(())
+                };
+                unless_interrupted(interrupt, resting).await.map(Ok)
+            }
+            outcome => outcome,
+        };
+        course.facts.loads_ended_ms = Some(duration::now_ms());
+        let outcome = match outcome {
+            Ok(done) => unless_interrupted(interrupt, async { Ok(done.and(clients.read_last().await)) }).await,
+            Err(error) => Err(error),
+        };
+        if outcome.is_err() {
+            clients.abort().await;
+        }
+        course.facts.roles = clients.primaries();
+        let (changes, histories, load_failure) = clients.stop().await;
+        course.facts.changes = changes;
+        course.facts.histories = histories;
+        course.facts.roles.extend(roles.finish().await);
+        course.facts.steps = steps.take_done();
+        if self.own.is_none()
+            && let Err(error) = clients.clean_up(&client).await
+        {
+            print::note(format!("warning: removing the load: {error}"));
+        }
+        course.failure = outcome?.err().or(load_failure);
+        Ok(())
+    }
+
+    /// Waits for the steady state, and starts the load. The inner error means that the cluster is not steady.
+    async fn begin(
+        &self,
+        client: &Client,
+        containers: &Arc<Containers>,
+        scenario: &Scenario,
+        clients: &mut Clients,
+    ) -> Result<Result<(), CliError>, CliError> {
+        if let Err(error) = wait_for(client, scenario, &[Mode::SteadyBefore], scenario.ready_ms).await {
+            return Ok(Err(CliError::refused(format!(
+                "the cluster is not steady, so no step was carried out: {error}"
+            ))));
+        }
+        for load in &scenario.loads {
+            let started = clients.start(load, &self.dir, containers, self.source, self.seed, scenario.ready_ms).await;
+            started.map_err(|error| CliError::in_file(&self.source.path, format!("{}: {error}", load.place)))?;
+        }
+        // Otherwise the time of the last change could be that of the first step.
+        tokio::time::sleep(Duration::from_millis(if scenario.loads.is_empty() { 2 } else { WARM_UP_MS })).await;
+        Ok(Ok(()))
+    }
+
+    async fn rest(&self, client: &Client, scenario: &Scenario, clients: &Clients) -> Result<(), CliError> {
+        let healed_ms = duration::now_ms();
+        print::note(format!(
+            "the faults of the scenario are ended; waiting {} before the check",
+            duration::format_ms(scenario.rest_ms)
+        ));
+        tokio::time::sleep(Duration::from_millis(scenario.rest_ms)).await;
+        // A condition that stays false is reported with the other expectations.
+        let _ = wait_for(client, scenario, &[Mode::SteadyAfter, Mode::End], None).await;
+        if !local_cluster::record::recorded_faults(&self.layout()?).map_err(anyhow::Error::from)?.is_empty() {
+            clients.wait_for_recovery(healed_ms).await;
+        }
+        Ok(())
+    }
+
+    /// Adds the files of the cluster to what is known of a run. Without them, the run is aborted.
+    fn record(&self, course: &mut Course, excused: &[String]) -> (kept::Run, Checked) {
+        let mut run = kept::Run {
+            source: self.source.clone(),
+            picked: course.picked.clone(),
+            seed: self.seed,
+            facts: std::mem::take(&mut course.facts),
+            never_began: course.began_after.is_none(),
+            inputs: self.inputs.clone(),
+            ..kept::Run::default()
+        };
+        run.inputs.directories.extend(std::fs::canonicalize(&self.dir));
+        run.facts.ended_ms = run.facts.ended_ms.max(run.facts.began_ms);
+        let read = read_logs(&self.dir, course.known.as_ref())
+            .inspect(|logs| print::warnings(&logs.warnings))
+            .map(|logs| logs.servers);
+        let checked = match read
+            .and_then(|logs| Ok((Trace::of_cluster(&self.dir, &logs)?, logs, requests_of(&self.dir)?)))
+        {
+            Ok((mut trace, logs, requests)) => {
+                run.facts.requests = requests.into_iter().filter(|request| request.at_ms >= course.setup_ms).collect();
+                run.inputs.earlier_secrets = secrets::values_in_log(&trace).into_iter().collect();
+                if let Some(revision) = course.began_after {
+                    run.facts.lacks_first_batches = trace.log.start.revision > revision;
+                    trace = trace.with_commit_before(revision, run.facts.began_ms);
+                }
+                let Trace { log, facts } = trace.since(course.since_ms);
+                let Facts { commits, faults, leads, processes, pod_links, .. } = facts;
+                run.facts = Facts { commits, faults, leads, processes, pod_links, ..run.facts };
+                run.facts.end_at(run.facts.ended_ms);
+                if let Err(error) = self.read_hits(&mut run.facts) {
+                    course.abort.get_or_insert(error.into());
+                }
+                run.logs = logs_after(&logs, log.start.revision);
+                Checks::of_logs(
+                    &logs,
+                    excused,
+                    course.known.as_ref().map_or(log.start.revision, |known| known.revision),
+                )
+            }
+            Err(error) => {
+                course.abort.get_or_insert(error.into());
+                Ok(Checks::default())
+            }
+        };
+        let failure = course.abort.as_ref().or(course.failure.as_ref());
+        run.failure = failure.map(|error| [std::slice::from_ref(&error.message), &error.details].concat().join("; "));
+        (run, checked)
+    }
+
+    /// Records which faults of ports have hit no packet.
+    fn read_hits(&self, facts: &mut Facts) -> anyhow::Result<()> {
+        const READING: &str = "reading the network of the cluster";
+        if !facts.faults.iter().any(|fault| matches!(fault.kind, FaultKind::OfPort { .. })) {
+            return Ok(());
+        }
+        let network = Directory::open(&self.layout()?.network()).context(READING)?;
+        let mut hits = Vec::new();
+        let mut unused = BTreeSet::new();
+        for fault in &facts.faults {
+            let FaultKind::OfPort { port, .. } = fault.kind else { continue };
+            if network.has_hit(port, fault.id, UNIX_EPOCH + Duration::from_millis(fault.since_ms)).context(READING)? {
+                hits.push((port, fault.id));
+            } else {
+                unused.insert(port);
+            }
+        }
+        facts.faults_with_hits = hits.into_iter().filter(|(port, _)| unused.contains(port)).map(|(_, id)| id).collect();
+        facts.unused_ports = unused.into_iter().collect();
+        Ok(())
+    }
+
+    /// Judges a run, and keeps it. It has no containers if it has not got past the checks of its cluster.
+    async fn conclude(&self, mut course: Course, containers: Option<&Containers>) -> Result<Ended, CliError> {
+        let scenario = self.parse(&course.picked)?;
+        let (run, checked) = block_in_place(|| self.record(&mut course, &Expectation::excused(&scenario.expectations)));
+        let cluster = if self.own.is_some() { String::new() } else { cli::local::cluster_flag(&self.dir, "--cluster") };
+        let outcome = Outcome::of(&run, &scenario, &checked, &cluster);
+        outcome.print_findings();
+        let logs = self.layout().ok().map(|layout| layout.logs());
+        let kept = report::keep(&run, &outcome, self.results.out.out.as_deref(), logs.as_deref());
+        let is_aborted = course.abort.is_some();
+        let error = course.abort.or_else(|| Some(self.in_file(course.failure.or_else(|| outcome.error())?)));
+        let keeps_volumes = match self.results.keep_volumes.unwrap_or(KeepVolumes::Failed) {
+            KeepVolumes::Failed => error.is_some(),
+            KeepVolumes::Always => true,
+            KeepVolumes::Never => false,
+        };
+        if let (Some(kept), Some(containers), true) = (&kept, containers, keeps_volumes && self.own.is_some())
+            && let Err(error) = kept_volumes::keep(&self.dir, containers, kept).await
+        {
+            print::note(format!("warning: the volumes could not be kept: {error:#}"));
+        }
+        outcome.print_checkers(&checked);
+        Ok(Ended { error, is_aborted, suite: Suite::of(&outcome, kept.as_deref()) })
+    }
+}
+
+/// The part of each server's log that follows a revision, if the server has reached it.
+fn logs_after(logs: &[(u64, Recording)], revision: Revision) -> Vec<(u64, Recording)> {
+    let parts = logs.iter().map(|(server, log)| (*server, log.after(revision)));
+    parts.filter(|(_, log)| revision <= log.start.revision).collect()
+}
+
+/// Waits for the conditions of these modes, each as long as its timeout says, but at least `least_ms`.
+async fn wait_for(client: &Client, scenario: &Scenario, modes: &[Mode], least_ms: Option<u64>) -> Result<(), CliError> {
+    for asked in scenario.expectations.iter().filter_map(|one| one.awaited_in(modes)) {
+        let within_ms = asked.awaited.timeout_ms.max(least_ms).unwrap_or(TIMEOUT_MS_DEFAULT);
+        asked.wait(client, Instant::now() + Duration::from_millis(within_ms)).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,136 @@
+//! Finds the running pods that fit a pick.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use client::Client;
+use console::duration;
+use console::error::CliError;
+use futures_util::future::join_all;
+use tokio::time::Instant;
+use trace::spans::short;
+
+use super::containers::{Container, Containers};
+use crate::scenario::pod_pick::{Command, PodPick};
+use crate::scenario::pods::Member;
+
+/// How long a pick waits for a pod that fits, unless the scenario has `ready`.
+const PICK_MS_DEFAULT: u64 = 60_000;
+const PICK_PAUSE: Duration = Duration::from_millis(250);
+/// How long the command of a pick may take for one pod.
+const COMMAND_WITHIN: Duration = Duration::from_secs(10);
+
+/// The pods that the servers have listed for a pick.
+#[derive(Debug, Default)]
+pub(super) struct Listed {
+    candidates: BTreeMap<String, Member>,
+    askers: BTreeMap<String, Member>,
+}
+
+/// A running pod with the labels of a pick.
+#[derive(Debug)]
+pub(super) struct Candidate {
+    /// `NAMESPACE/NAME`.
+    pub(super) pod: String,
+    address: String,
+    /// The container in which the command runs for it, if there is one.
+    asker: Option<Container>,
+}
+
+impl Candidate {
+    fn name(&self) -> &str {
+        self.pod.rsplit('/').next().unwrap_or_default()
+    }
+}
+
+impl PodPick {
+    /// The name of a running pod that fits. The seed decides between several.
+    pub(super) async fn resolve(
+        &self,
+        client: &Client,
+        containers: &Containers,
+        seed: u64,
+        within_ms: Option<u64>,
+    ) -> Result<String, CliError> {
+        let within_ms = within_ms.unwrap_or(PICK_MS_DEFAULT);
+        let began = Instant::now();
+        loop {
+            let mut fitting = Vec::new();
+            let mut reasons = Vec::new();
+            let candidates = self.candidates(&self.list(client).await?, containers)?;
+            let ask = async |candidate: &Candidate| {
+                let is_paused = self.command.is_some() && candidate.asker.as_ref().is_some_and(Container::is_paused);
+                anyhow::ensure!(!is_paused, "the pod in which the command runs is paused");
+                tokio::time::timeout(Duration::from_millis(within_ms), self.ask(candidate))
+                    .await
+                    .context("the command does not end")?
+            };
+            for (candidate, answer) in candidates.iter().zip(join_all(candidates.iter().map(ask)).await) {
+                match answer {
+                    Ok(()) => fitting.push(candidate.name().to_owned()),
+                    Err(error) => reasons.push(format!("{}: {error:#}", short(&candidate.pod))),
+                }
+            }
+            fitting.sort();
+            if let Some(index) = seed.checked_rem(fitting.len() as u64) {
+                return Ok(fitting.swap_remove(index as usize));
+            }
+            if began.elapsed() >= Duration::from_millis(within_ms) {
+                let message = match reasons.is_empty() {
+                    true => format!("no {} runs", self.pods),
+                    false => format!("`where` has succeeded for no pod within {}", duration::format_ms(within_ms)),
+                };
+                return Err(CliError { details: reasons, ..CliError::refused(message) });
+            }
+            tokio::time::sleep(PICK_PAUSE).await;
+        }
+    }
+
+    pub(super) async fn list(&self, client: &Client) -> Result<Listed, CliError> {
+        let askers = match &self.askers {
+            Some(askers) => askers.list(client).await?,
+            None => BTreeMap::new(),
+        };
+        Ok(Listed { candidates: self.pods.list(client).await?, askers })
+    }
+
+    pub(super) fn candidates(&self, listed: &Listed, containers: &Containers) -> anyhow::Result<Vec<Candidate>> {
+        let mut running = containers.all()?;
+        running.retain(Container::is_alive);
+        let member = |pods: &BTreeMap<String, Member>, container: &Container| {
+            pods.get(&container.pod).filter(|member| member.container == container.name).cloned()
+        };
+        let other = running.iter().rfind(|container| member(&listed.askers, container).is_some());
+        let candidate = |container: &Container| {
+            let asker = if self.askers.is_some() { other } else { Some(container) };
+            let address = member(&listed.candidates, container)?.address;
+            Some(Candidate { pod: container.pod.clone(), address, asker: asker.cloned() })
+        };
+        Ok(running.iter().filter_map(candidate).collect())
+    }
+
+    /// Succeeds if a pod fits. The error says why it does not.
+    pub(super) async fn ask(&self, candidate: &Candidate) -> anyhow::Result<()> {
+        let Some(command) = &self.command else { return Ok(()) };
+        let asker = candidate.asker.as_ref().context("no pod of `in` runs")?;
+        let (name, address) = (candidate.name(), &candidate.address);
+        let asking = async {
+            let (process, streams) = match command {
+                // Neither a name nor an address needs quotes.
+                Command::Shell(line) => {
+                    asker.start_shell(format!("export CANDIDATE_NAME={name} CANDIDATE_IP={address}; {line}")).await?
+                }
+                Command::Words(words) => {
+                    let fill =
+                        |word: &String| word.replace("$(CANDIDATE_NAME)", name).replace("$(CANDIDATE_IP)", address);
+                    asker.start(words.iter().map(fill).collect(), false).await?
+                }
+            };
+            anyhow::Ok(process.output(streams).await?)
+        };
+        let output = tokio::time::timeout(COMMAND_WITHIN, asking).await.context("the command does not end")??;
+        anyhow::ensure!(output.code == 0, output.reason());
+        Ok(())
+    }
+}

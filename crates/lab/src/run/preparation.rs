@@ -1,0 +1,122 @@
+//! The part of a run before its load: the checks of the scenario, its manifests, its `setup` and its picks.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cli::commands::apply::{Report, apply_all, wait_for_deployments};
+use cli::commands::pulls::until_all_pulled;
+use cli::commands::readiness::wait_ready;
+use cli::commands::up::SETS_READY_MS_MAX;
+use cli::local_images;
+use cli::manifests::Manifest;
+use client::ClusterAddress;
+use client::objects::ApplyOptions;
+use console::error::CliError;
+use console::{duration, print};
+use local_cluster::{ClusterFile, Control};
+use tokio::task::block_in_place;
+use tokio::time::Instant;
+use trace::logs::newest_state;
+
+use super::needs;
+use super::one_run::Experiment;
+use super::requirements::{check_drivers, check_requirements};
+use super::steps::{Before, Steps};
+use crate::scenario::Scenario;
+
+/// How long a webhook may take to answer after its pod has become ready.
+const WEBHOOK_WITHIN: Duration = Duration::from_secs(30);
+const WEBHOOK_PAUSE: Duration = Duration::from_millis(500);
+
+pub(super) struct Preparation<'a> {
+    pub(super) experiment: &'a Experiment<'a>,
+    /// The scenario before its picks are known.
+    pub(super) plan: &'a Scenario,
+    pub(super) steps: &'a Steps,
+}
+
+impl Preparation<'_> {
+    /// Refuses a scenario that cannot work on this cluster. It changes nothing.
+    pub(super) async fn check(&self) -> Result<Before, CliError> {
+        let Self { experiment, plan, .. } = *self;
+        let status = Control::connect(&experiment.dir).await?.status().await?;
+        let checked = check_requirements(&self.steps.client, &status, plan, &experiment.applied.all).await;
+        checked.map_err(|error| experiment.in_file(error))?;
+        let links = ClusterFile::read(&experiment.layout()?)?.as_ref().map(ClusterFile::pod_links).unwrap_or_default();
+        let processes: Vec<_> = status.processes.iter().map(|process| process.name).collect();
+        let state = block_in_place(|| newest_state(&experiment.dir))?;
+        needs::check_faults(plan, &processes, links, &state)
+            .map_err(|reason| CliError::in_file(&experiment.source.path, reason))?;
+        for fault in &status.faults {
+            print::note(format!("fault {} was there before, and is left alone: {}", fault.id, fault.kind));
+        }
+        Ok(Before { faults: status.faults.iter().map(|fault| fault.id).collect() })
+    }
+
+    /// Applies the manifests, carries out `setup`, and resolves `pick` into `picked`.
+    pub(super) async fn run(&self, picked: &mut BTreeMap<String, String>) -> Result<(), CliError> {
+        let Self { experiment, plan, steps } = *self;
+        self.apply().await?;
+        // A pick may depend on the setup, so it is resolved as late as possible.
+        let early = plan.setup.iter().take_while(|step| !plan.picks.are_in(&step.template)).count();
+        let first = experiment.parse(picked)?.setup.drain(..early).collect();
+        steps.run(first).await.map_err(|error| experiment.in_file(error))?;
+        let names: Vec<String> = plan.picks.names().cloned().collect();
+        let found = steps.pick(&names, BTreeMap::new(), experiment.seed, plan.ready_ms).await;
+        let found = found.map_err(|error| experiment.in_file(error))?;
+        let last = experiment.parse(&found)?.setup.split_off(early);
+        *picked = found;
+        steps.run(last).await.map_err(|error| experiment.in_file(error))?;
+        until_all_pulled(&steps.client).await
+    }
+
+    /// Custom objects come last, because their definitions must be there, and their webhooks must answer.
+    async fn apply(&self) -> Result<(), CliError> {
+        let (built_in, custom) = self.experiment.applied.built_in_and_custom();
+        local_images::warn(&ClusterAddress::Directory(self.experiment.dir.clone()), built_in).await;
+        let sets = self.apply_all(built_in).await?;
+        let state = block_in_place(|| newest_state(&self.experiment.dir))?;
+        check_drivers(&state, &sets).map_err(|error| self.experiment.in_file(error))?;
+        // A pod may need a custom object to become ready, so they are tried at once.
+        let early = self.apply_all(custom).await;
+        if !built_in.iter().any(|given| given.kind().ends_with("WebhookConfiguration")) {
+            early?;
+            return self.wait_until_ready(&sets, built_in).await;
+        }
+        self.wait_until_ready(&sets, built_in).await?;
+        let began = Instant::now();
+        let mut applied = early;
+        while applied.is_err() && began.elapsed() < WEBHOOK_WITHIN {
+            tokio::time::sleep(WEBHOOK_PAUSE).await;
+            applied = self.apply_all(custom).await;
+        }
+        applied.map(drop)
+    }
+
+    /// Returns the namespaces and names of the sets.
+    async fn apply_all(&self, given: &[Manifest]) -> Result<Vec<(String, String)>, CliError> {
+        apply_all(&self.steps.client, given, &ApplyOptions::default(), Report::Nothing).await
+    }
+
+    async fn wait_until_ready(&self, sets: &[(String, String)], given: &[Manifest]) -> Result<(), CliError> {
+        let client = &self.steps.client;
+        let within_ms = self.plan.ready_ms.unwrap_or(SETS_READY_MS_MAX);
+        until_all_pulled(client).await?;
+        for (namespace, name) in sets {
+            wait_ready(client, namespace, name, within_ms).await.map_err(|mut error| {
+                let within = duration::format_ms(within_ms);
+                error.details.push(format!("the run has waited {within}; `ready` in the scenario changes that"));
+                error
+            })?;
+        }
+        let unready = wait_for_deployments(client, given, within_ms).await?;
+        if self.plan.ready_ms.is_none() || unready.is_empty() {
+            return Ok(());
+        }
+        let (names, within) = (print::some_names(unready), duration::format_ms(within_ms));
+        Err(CliError::in_file(
+            &self.experiment.source.path,
+            format!("ready: these Deployments are not ready within {within}: {names}"),
+        ))
+    }
+}

@@ -1,0 +1,123 @@
+//! Asks again and again which pods fit the picks of a scenario, so that the report can show how a role has moved.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use client::Client;
+use console::{duration, print};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use trace::facts::Role;
+
+use super::containers::Containers;
+use super::picking::Listed;
+use crate::scenario::pod_pick::PodPick;
+
+/// The pause between two questions about one pod. A slow command gets a pause as long as it took, up to the second value.
+const PAUSE: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(3);
+/// How often new pods and finished questions are looked for.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// How long the servers may take to list the pods while there may be faults.
+const LIST_WITHIN: Duration = Duration::from_secs(1);
+/// Further periods are not recorded.
+const ROLES_MAX: usize = 10_000;
+
+/// Asks until it is finished or dropped.
+#[derive(Debug, Default)]
+pub(super) struct RoleWatcher {
+    tasks: JoinSet<()>,
+    record: Arc<Mutex<Record>>,
+}
+
+/// Joins answers into periods.
+#[derive(Debug, Default)]
+pub(super) struct Record {
+    pub(super) roles: Vec<Role>,
+    /// The index of the period of each pick and pod whose last answer was yes.
+    open: BTreeMap<(String, String), usize>,
+}
+
+impl RoleWatcher {
+    pub(super) fn start(picks: &[(String, PodPick)], client: &Client, containers: &Arc<Containers>) -> Self {
+        let mut watcher = Self::default();
+        for (name, pick) in picks {
+            let record = Arc::clone(&watcher.record);
+            watcher.tasks.spawn(watch(
+                name.clone(),
+                Arc::new(pick.clone()),
+                client.clone(),
+                Arc::clone(containers),
+                record,
+            ));
+        }
+        watcher
+    }
+
+    pub(super) async fn finish(mut self) -> Vec<Role> {
+        self.tasks.shutdown().await;
+        std::mem::take(&mut self.record.lock().unwrap_or_else(PoisonError::into_inner).roles)
+    }
+}
+
+/// Each pod is asked by itself, because a paused one does not answer.
+async fn watch(
+    name: String,
+    pick: Arc<PodPick>,
+    client: Client,
+    containers: Arc<Containers>,
+    record: Arc<Mutex<Record>>,
+) {
+    let mut listed = Listed::default();
+    let mut questions = JoinSet::new();
+    let mut asked = BTreeSet::new();
+    loop {
+        // While a fault keeps the servers away, the last list counts.
+        if let Ok(Ok(newer)) = tokio::time::timeout(LIST_WITHIN, pick.list(&client)).await {
+            listed = newer;
+        }
+        let candidates = match pick.candidates(&listed, &containers) {
+            Ok(candidates) => candidates,
+            Err(error) => return print::note(format!("warning: the report shows {name} only up to here: {error:#}")),
+        };
+        while let Some(Ok(pod)) = questions.try_join_next() {
+            asked.remove(&pod);
+        }
+        let is_open = |(pick, pod): &(String, String)| *pick != name || candidates.iter().any(|one| one.pod == *pod);
+        record.lock().unwrap_or_else(PoisonError::into_inner).open.retain(|key, _| is_open(key));
+        for candidate in candidates.into_iter().filter(|candidate| asked.insert(candidate.pod.clone())) {
+            let (name, pick, record) = (name.clone(), Arc::clone(&pick), Arc::clone(&record));
+            questions.spawn(async move {
+                let began = Instant::now();
+                let fits = pick.ask(&candidate).await.is_ok();
+                record.lock().unwrap_or_else(PoisonError::into_inner).add(
+                    name,
+                    &candidate.pod,
+                    fits,
+                    duration::now_ms(),
+                );
+                tokio::time::sleep(began.elapsed().clamp(PAUSE, PAUSE_MAX)).await;
+                candidate.pod
+            });
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+impl Record {
+    pub(super) fn add(&mut self, pick: String, pod: &str, fits: bool, at_ms: u64) {
+        let key = (pick, pod.to_owned());
+        match self.open.get(&key) {
+            _ if !fits => {
+                self.open.remove(&key);
+            }
+            Some(index) => self.roles[*index].until_ms = at_ms,
+            None if self.roles.len() >= ROLES_MAX => {}
+            None => {
+                self.roles.push(Role { pick: key.0.clone(), pod: key.1.clone(), since_ms: at_ms, until_ms: at_ms });
+                self.open.insert(key, self.roles.len() - 1);
+            }
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! Runs a scenario on a local cluster, as often as it is asked for.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use clap::Args;
+use cli::commands::fault::draw_seed;
+use cli::local::local_dir;
+use cli::privileged::PrivilegedFlag;
+use client::ClusterAddress;
+use console::error::CliError;
+use console::{print, terminal};
+use trace::source::Source;
+
+use super::kept_volumes::KeepVolumes;
+use super::one_run::{Experiment, Interrupt};
+use super::own_cluster::OwnCluster;
+use super::{inputs, needs};
+use crate::report::Out;
+use crate::report::junit::{self, Suite};
+use crate::scenario::Scenario;
+use crate::scenario::manifests::Applied;
+use crate::scenario::own_options::OwnOptions;
+
+/// What is kept of a run on a real cluster.
+#[derive(Debug, Default, Args)]
+pub(crate) struct Results {
+    #[command(flatten)]
+    pub(crate) out: Out,
+    /// Also write the results to this file, as JUnit XML.
+    #[arg(long, value_name = "FILE")]
+    junit: Option<PathBuf>,
+    /// When a run with a cluster of its own keeps the files of its volumes, up to 1 GiB [default: failed].
+    #[arg(long, value_name = "WHEN", value_enum)]
+    pub(super) keep_volumes: Option<KeepVolumes>,
+}
+
+pub(crate) struct Options<'a> {
+    pub(crate) times: Option<u32>,
+    pub(crate) seed: Option<u64>,
+    pub(crate) results: &'a Results,
+    /// Whether the user has named the cluster.
+    pub(crate) is_named: bool,
+    pub(crate) privileged: PrivilegedFlag,
+}
+
+pub(crate) async fn run_source(
+    address: &ClusterAddress,
+    source: &Source,
+    options: Options<'_>,
+) -> Result<(), CliError> {
+    let mut suites = Vec::new();
+    write_unfinished(options.results, source, &suites)?;
+    let outcome = run_rounds(address, source, &options, &mut suites).await;
+    if let Err(error) = &outcome
+        && suites.iter().all(Suite::has_passed)
+    {
+        suites.push(Suite::not_started(&source.name(), error));
+    }
+    let written = write_junit(options.results, &suites);
+    outcome.and(written)
+}
+
+/// A process that is killed leaves the results that it has, and none of an earlier process.
+fn write_unfinished(results: &Results, source: &Source, finished: &[Suite]) -> Result<(), CliError> {
+    let unfinished =
+        Suite::not_started(&source.name(), &CliError::refused("holdfast was killed before the run had a result"));
+    write_junit(results, &[finished, &[unfinished]].concat())
+}
+
+pub(crate) fn write_junit(results: &Results, suites: &[Suite]) -> Result<(), CliError> {
+    let Some(path) = &results.junit else { return Ok(()) };
+    let written = path
+        .parent()
+        .map_or(Ok(()), std::fs::create_dir_all)
+        .and_then(|()| std::fs::write(path, junit::to_xml(suites)));
+    written.map_err(|error| CliError::refused(format!("writing {}: {error}", path.display())))
+}
+
+/// Adds the results of each run to `suites`.
+async fn run_rounds(
+    address: &ClusterAddress,
+    source: &Source,
+    options: &Options<'_>,
+    suites: &mut Vec<Suite>,
+) -> Result<(), CliError> {
+    let mut note_unreadable = |_: &CliError| suites.push(Suite::unreadable(&source.name()));
+    let scenario = Scenario::parse(source, "", &BTreeMap::new());
+    let scenario =
+        scenario.map_err(|error| CliError::in_file(&source.path, error)).inspect_err(&mut note_unreadable)?;
+    let is_own = scenario.own_cluster.is_some() && !options.is_named;
+    let times = options.times.unwrap_or(scenario.times);
+    needs::check(&scenario).map_err(|error| CliError::in_file(&source.path, error))?;
+    if let Some(own) = scenario.own_cluster.as_ref().filter(|own| !is_own && !own.others.is_empty()) {
+        print::note(format!(
+            "warning: cluster: {} has no effect on a cluster that runs already",
+            own.others.join(", ")
+        ));
+    }
+    if !is_own && options.results.keep_volumes.is_some_and(|when| when != KeepVolumes::Never) {
+        return Err(CliError::usage(
+            "--keep-volumes is for a run with a cluster of its own: this cluster keeps its volumes",
+        ));
+    }
+    if !is_own && options.privileged.allow_privileged {
+        print::note("warning: --allow-privileged has no effect on a cluster that runs already");
+    }
+    let allows_privileged = is_own && options.privileged.consent()?;
+    if is_own && !allows_privileged && scenario.own_cluster.as_ref().is_some_and(OwnOptions::needs_privileged) {
+        let reason = "its pods can change this machine; if you trust it, run it as root with --allow-privileged";
+        return Err(CliError::in_file(&source.path, format!("cluster: allow-privileged: {reason}")));
+    }
+    let applied = Applied::read(source, &scenario, is_own).inspect_err(note_unreadable)?;
+    let inputs = inputs::gather(source, &scenario, &applied)?;
+    let first_seed = options.seed.or(scenario.seed).map_or_else(draw_seed, Ok)?;
+    // From here on a signal does not end this process by itself: the faults must be ended first.
+    let mut interrupt: Interrupt<'_> = std::pin::pin!(terminal::wait_for_signal());
+    let mut failed = Vec::new();
+    for round in 0..times {
+        if times > 1 {
+            print::note(format!("run {} of {times}", round + 1));
+        }
+        let own = is_own.then(|| OwnCluster::reserve(allows_privileged)).transpose()?;
+        let experiment = Experiment {
+            source,
+            dir: own.as_ref().map_or_else(|| local_dir(address), |own| Ok(own.dir()))?.to_owned(),
+            own: own.as_ref(),
+            applied: &applied,
+            inputs: &inputs,
+            seed: first_seed.wrapping_add(round.into()),
+            results: options.results,
+        };
+        let ended = Box::pin(experiment.run(&scenario, &mut interrupt)).await;
+        if let Some(own) = own {
+            own.remove().await;
+        }
+        let for_user = |error: CliError| if is_own { error.without_cluster() } else { error };
+        let ended = ended.map_err(for_user)?;
+        suites.push(ended.suite);
+        write_unfinished(options.results, source, suites)?;
+        match ended.error.map(for_user) {
+            Some(error) if times > 1 && !ended.is_aborted => {
+                print::error(&error);
+                failed.push((round + 1).to_string());
+            }
+            Some(error) => return Err(error),
+            None => {}
+        }
+    }
+    match failed.len() {
+        0 => Ok(()),
+        count => Err(CliError::in_file(
+            &source.path,
+            format!("{count} of {times} runs failed: {}", print::some_names(failed)),
+        )),
+    }
+}

@@ -1,0 +1,64 @@
+//! The database of a load with a ready-made client.
+
+use consistency::Model;
+use db_clients::{Data, Isolation, Protocol, Target};
+use serde::Deserialize;
+
+use super::file::Reader;
+use super::load::FileLoad;
+
+/// A key of a Secret in the namespace of the load's pods.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SecretKey {
+    pub(crate) secret: String,
+    pub(crate) key: String,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Database {
+    pub(crate) target: Target,
+    pub(crate) password: Option<SecretKey>,
+    pub(crate) data: Data,
+    pub(crate) isolation: Option<Isolation>,
+    pub(crate) before: Vec<String>,
+}
+
+impl Database {
+    /// `url` is the value of `client`.
+    pub(super) fn read(url: &str, model: Model, given: &FileLoad, reader: &Reader<'_>) -> Result<Self, String> {
+        let target: Target = reader.fill(url).parse().map_err(|error| format!("client: {error}"))?;
+        let isolation = given.isolation.as_ref().map(|text| reader.fill(text).parse()).transpose();
+        let isolation = isolation.map_err(|error| format!("isolation: {error}"))?;
+        if isolation.is_some() && matches!(target.protocol(), Protocol::Resp) {
+            return Err("isolation: RESP has no levels to choose from".to_owned());
+        }
+        // The parser's own message would quote a password.
+        let password = given.password.as_ref().map(SecretKey::deserialize).transpose();
+        let password =
+            password.map_err(|_| "password: expected the key of a Secret, as in {secret: NAME, key: KEY}")?;
+        let before = given.before.as_ref().map(Vec::<String>::deserialize).transpose();
+        let before = before.map_err(|_| "before: expected a list of statements, as in ['set a = 1']")?;
+        let fill =
+            |SecretKey { secret, key }: &SecretKey| SecretKey { secret: reader.fill(secret), key: reader.fill(key) };
+        Ok(Self {
+            target,
+            password: password.as_ref().map(fill),
+            data: match model {
+                Model::Set => Data::Set,
+                Model::Register => Data::Register,
+                Model::Append => Data::Lists,
+            },
+            isolation,
+            before: before.iter().flatten().map(|statement| reader.fill(statement)).collect(),
+        })
+    }
+
+    /// The URL and the statements, each with a name, for the report.
+    pub(super) fn statements(&self) -> Vec<(&'static str, String)> {
+        let mut all = vec![("client", self.target.to_string())];
+        all.extend(self.before.iter().map(|statement| ("before", statement.clone())));
+        all.extend(db_clients::statements(self.target.protocol(), self.data, self.isolation));
+        all
+    }
+}

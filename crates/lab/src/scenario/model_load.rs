@@ -1,0 +1,229 @@
+//! Loads with a model: Holdfast chooses operations, a user's commands or a ready-made client carry them out in pods, and their
+//! history is recorded.
+
+use std::collections::BTreeMap;
+
+use consistency::{Function, Model};
+
+use super::database::Database;
+use super::file::Reader;
+use super::load::FileLoad;
+use super::pods::Pods;
+
+/// The label and the namespace of the pods that are made for a load with an image.
+pub(crate) const CLIENTS_LABEL: &str = "holdfast.dev/load";
+pub(crate) const CLIENTS_NAMESPACE: &str = "default";
+const KEYS_DEFAULT: u32 = 3;
+const LISTS_DEFAULT: u32 = 8;
+const KEYS_MAX: u32 = 100;
+
+/// What a load with a model has beside the fields of all loads.
+#[derive(Clone, Debug)]
+pub(crate) struct ModelLoad {
+    pub(crate) model: Model,
+    pub(crate) pods: Pods,
+    /// The image of pods that are made for the clients.
+    pub(crate) image: Option<String>,
+    pub(crate) way: Way,
+    pub(crate) functions: Vec<Function>,
+    pub(crate) keys: u32,
+    /// How long the program may take to recover, and to show a write, if the file says so.
+    pub(crate) settle_ms: Option<u64>,
+}
+
+/// How an operation is carried out.
+#[derive(Clone, Debug)]
+pub(crate) enum Way {
+    /// By a command line of the shell for each function. These exit codes mean that it has certainly not happened.
+    Commands { lines: BTreeMap<Function, String>, fails_with: Vec<u8> },
+    /// By a lasting program that answers lines of JSON.
+    Program(Vec<String>),
+    /// By a ready-made client, which is a lasting program of Holdfast in the network of the pod.
+    Client(Box<Database>),
+}
+
+impl ModelLoad {
+    /// `program` has the words of `run`.
+    pub(super) fn read(
+        given: &FileLoad,
+        program: Option<&Vec<String>>,
+        reader: &Reader<'_>,
+    ) -> Result<Option<Self>, String> {
+        let lines = [
+            (Function::Add, &given.add),
+            (Function::Read, &given.read),
+            (Function::Write, &given.write),
+            (Function::Cas, &given.cas),
+        ];
+        let lines: BTreeMap<_, _> =
+            lines.into_iter().filter_map(|(function, line)| Some((function, reader.fill(line.as_ref()?)))).collect();
+        if given.client.is_none() && (given.password.is_some() || given.isolation.is_some() || given.before.is_some()) {
+            return Err("`password`, `isolation` and `before` need `client`".to_owned());
+        }
+        let Some(model) = &given.model else {
+            let has_place = given.within.is_some() || given.image.is_some() || given.client.is_some();
+            let has_others = given.keys.is_some() || given.fails_with.is_some() || given.operations.is_some();
+            if has_place || has_others || given.settle.is_some() || !lines.is_empty() {
+                return Err(
+                    "`in`, `image`, `client`, `keys`, `settle` and the fields for operations need `model`".to_owned()
+                );
+            }
+            return Ok(None);
+        };
+        let model: Model = reader.fill(model).parse().map_err(|error| format!("model: {error}"))?;
+        if given.at.is_some() {
+            return Err("at: a load with a model runs in pods, which `in` or `image` names".to_owned());
+        }
+        let (way, functions) = read_way(model, given, program, lines, reader)?;
+        let keys = match (&given.keys, model) {
+            (Some(_), Model::Set) => return Err("keys: a set has none".to_owned()),
+            (Some(text), _) => reader.fill(text).parse().ok(),
+            (None, Model::Append) => Some(LISTS_DEFAULT),
+            (None, _) => Some(KEYS_DEFAULT),
+        };
+        let keys =
+            keys.filter(|keys| (1..=KEYS_MAX).contains(keys)).ok_or(format!("keys: expected 1 to {KEYS_MAX}"))?;
+        let pods = match (&given.within, &given.image) {
+            (Some(text), None) => Pods::parse(reader.words(text).map_err(|error| format!("in: {error}"))?)?,
+            (None, Some(_)) => Pods {
+                namespace: CLIENTS_NAMESPACE.to_owned(),
+                selector: format!("{CLIENTS_LABEL}={}", given.name),
+                container: None,
+            },
+            _ => return Err("a load with a model needs one of `in` and `image`".to_owned()),
+        };
+        Ok(Some(Self {
+            model,
+            pods,
+            image: given.image.as_ref().map(|image| reader.fill(image)),
+            way,
+            functions,
+            keys,
+            settle_ms: reader.time("settle", given.settle.as_ref())?,
+        }))
+    }
+
+    /// The namespace and the labels of the pods in which its clients run, unless they have pods of their own.
+    pub(crate) fn host_pods(&self) -> Option<(&str, &str)> {
+        self.image.is_none().then_some((&self.pods.namespace, &self.pods.selector))
+    }
+
+    /// The model, and where its clients run.
+    pub(super) fn describe(&self) -> String {
+        let model = match self.model {
+            Model::Set => "adds of unique numbers to a set, and reads of it".to_owned(),
+            Model::Register => format!("operations on registers (keys: {})", self.keys),
+            Model::Append => format!("transactions that append to lists and read them (keys at a time: {})", self.keys),
+        };
+        match &self.image {
+            Some(image) => format!("{model}, in a pod of the image {image} on each node"),
+            None => format!("{model}, in each {}", self.pods),
+        }
+    }
+
+    /// The command line or the statements for each function. A lasting program has none.
+    pub(crate) fn commands(&self) -> Vec<(&'static str, String)> {
+        let (lines, fails_with) = match &self.way {
+            Way::Commands { lines, fails_with } => (lines, fails_with),
+            Way::Program(_) => return Vec::new(),
+            Way::Client(database) => return database.statements(),
+        };
+        let mut commands: Vec<_> = lines.iter().map(|(function, line)| (function.as_str(), line.clone())).collect();
+        if !fails_with.is_empty() {
+            commands.push(("failsWith", format!("{fails_with:?}")));
+        }
+        commands
+    }
+}
+
+fn read_way(
+    model: Model,
+    given: &FileLoad,
+    program: Option<&Vec<String>>,
+    lines: BTreeMap<Function, String>,
+    reader: &Reader<'_>,
+) -> Result<(Way, Vec<Function>), String> {
+    let (all, expected) = match model {
+        Model::Set => (&[Function::Add, Function::Read][..], "a set needs `add` and `read`"),
+        Model::Register => (
+            &[Function::Read, Function::Write, Function::Cas][..],
+            "a register needs `read` and `write`, and may have `cas`",
+        ),
+        Model::Append => {
+            (&[Function::Txn][..], "transactions need `client` or `run`, and have only the operation `txn`")
+        }
+    };
+    let has_commands = !lines.is_empty() || given.fails_with.is_some();
+    let named = given.operations.clone().unwrap_or_else(|| all.to_vec());
+    let (way, functions): (_, Vec<Function>) = match (program, &given.client) {
+        (_, Some(_)) if has_commands || program.is_some() => {
+            return Err("client: it takes the place of the commands, of `failsWith` and of `run`".to_owned());
+        }
+        (_, Some(url)) => (Way::Client(Box::new(Database::read(url, model, given, reader)?)), named),
+        (Some(_), None) if has_commands => {
+            return Err(
+                "run: the program carries out all operations, so it takes no commands and no `failsWith`".to_owned()
+            );
+        }
+        (Some(words), None) => (Way::Program(words.clone()), named),
+        (None, None) if given.operations.is_some() => return Err("`operations` needs `run` or `client`".to_owned()),
+        (None, None) => {
+            let fails_with = given.fails_with.clone().unwrap_or_default();
+            // Shells use the higher codes for signals, and for commands that they could not start.
+            if fails_with.iter().any(|code| !(1..126).contains(code)) {
+                return Err("failsWith: expected exit codes from 1 to 125".to_owned());
+            }
+            if lines.contains_key(&Function::Cas) && fails_with.is_empty() {
+                return Err("cas: it needs `failsWith`, with the exit code for a value that differs".to_owned());
+            }
+            let functions = lines.keys().copied().collect();
+            (Way::Commands { lines, fails_with }, functions)
+        }
+    };
+    if all.iter().any(|one| *one != Function::Cas && !functions.contains(one))
+        || functions.iter().any(|one| !all.contains(one))
+    {
+        return Err(expected.to_owned());
+    }
+    Ok((way, functions))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario::parse;
+
+    #[test]
+    fn a_load_that_cannot_be_judged_is_refused() {
+        for (fields, reason) in [
+            ("add: a", "need `model`"),
+            ("model: queue", "there is no model `queue`"),
+            ("model: append, in: pods, read: r", "transactions need `client` or `run`"),
+            ("model: append, in: pods, run: p", "needs an expectation with a level"),
+            ("client: 'redis://a'", "need `model`"),
+            ("model: set, in: pods, run: p, isolation: serializable", "need `client`"),
+            ("model: set, in: pods, client: 'redis://a', add: a", "takes the place of the commands"),
+            ("model: set, in: pods, client: 'redis://a', isolation: serializable", "RESP has no levels"),
+            ("model: set, in: pods, client: 'mysql://u@a/d', isolation: high", "isolation: "),
+            ("model: set, in: pods, client: 'redis://a', password: hunter2", "{secret: NAME, key: KEY}"),
+            ("model: set, in: pods, client: 'redis://a', before: select 1", "before: expected a list"),
+            ("model: set, in: pods, client: 'http://a'", "client: "),
+            ("model: set, in: pods, add: a", "a set needs `add` and `read`"),
+            ("model: set, in: pods, add: a, read: r, write: w", "a set needs `add` and `read`"),
+            ("model: set, add: a, read: r", "one of `in` and `image`"),
+            ("model: set, in: pods, image: i, add: a, read: r", "one of `in` and `image`"),
+            ("model: set, in: nodes, add: a, read: r", "in: expected `pods -l"),
+            ("model: set, in: pods web-0, add: a, read: r", "in: expected `pods -l"),
+            ("model: set, in: pods, add: a, read: r, keys: 2", "a set has none"),
+            ("model: set, in: pods, add: a, read: r, at: n1", "at: a load with a model"),
+            ("model: set, in: pods, add: a, read: r, failsWith: [137]", "from 1 to 125"),
+            ("model: set, in: pods, run: p, read: r", "takes no commands"),
+            ("model: register, in: pods, read: r, write: w, cas: c", "it needs `failsWith`"),
+            ("model: register, in: pods, read: r, write: w, keys: 0", "keys: expected 1 to 100"),
+            ("model: register, in: pods, run: p, operations: [write]", "needs `read` and `write`"),
+            ("model: register, in: pods, read: r, write: w, operations: [read]", "`operations` needs `run`"),
+        ] {
+            let error = parse(&format!("{{steps: [], load: [{{name: a, {fields}}}]}}"), "data").unwrap_err();
+            assert!(error.starts_with("line 1: load[0]: ") && error.contains(reason), "{fields}: {error}");
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! Decides the claims about the end of objects, about an operator, and about the faults of accounts.
+
+use std::collections::BTreeSet;
+
+use fault_hooks::{AccountFault, ApiRequest};
+use faults::{Fault, FaultKind};
+use trace::facts::Process;
+use trace::spans::is_of_user;
+
+use super::Evaluator;
+use crate::scenario::object_claim::{ObjectClaim, count_text, field_text, times};
+use crate::verdict::end_state::{EndState, Object, fields};
+use crate::verdict::kills::has_killed;
+
+impl Evaluator<'_> {
+    fn end_state(&self) -> &EndState {
+        self.end_state.get_or_init(|| EndState::of(self.trace))
+    }
+
+    /// `None` if there is no such kind.
+    pub(super) fn objects_of(&self, claim: &ObjectClaim) -> Option<Vec<&Object>> {
+        self.end_state().find(&claim.object)
+    }
+
+    pub(super) fn decide_object(&self, claim: &ObjectClaim) -> (bool, String) {
+        let refutation = claim.refutation(&self.objects_of(claim).unwrap_or_default(), self.end_state());
+        refutation.map_or((true, "true".to_owned()), |seen| (false, seen))
+    }
+
+    pub(super) fn requests_of_operator(&self) -> impl Iterator<Item = &ApiRequest> {
+        let account = self.scenario.operator.as_ref().map(|operator| &operator.account);
+        self.trace.facts.requests.iter().filter(move |request| Some(&request.account) == account)
+    }
+
+    pub(super) fn decide_rest(&self) -> (bool, String) {
+        match &self.trace.facts.operator_unrest {
+            Some(unrest) => (false, format!("the operator {unrest}")),
+            None => (true, "true".to_owned()),
+        }
+    }
+
+    /// Only a container that was started again counts: others have done their work, or have ended with their pods.
+    pub(super) fn decide_stays_up(&self) -> (bool, String) {
+        let facts = &self.trace.facts;
+        let pods: BTreeSet<&String> = self.requests_of_operator().filter_map(|one| one.pod.as_ref()).collect();
+        let crash = |process: &Process| {
+            let at_ms = process.until_ms.filter(|at_ms| *at_ms >= facts.began_ms)?;
+            let is_successor = |next: &Process| {
+                next.uid == process.uid && next.container == process.container && next.since_ms > process.since_ms
+            };
+            let is_unexplained = facts.processes.iter().any(is_successor)
+                && !facts.faults.iter().any(|fault| has_killed(fault, process, at_ms));
+            let at = self.trace.time(at_ms);
+            is_unexplained
+                .then(|| format!("the operator's container {} has ended by itself at {at}", process.container))
+        };
+        let mut own = facts.processes.iter().filter(|one| pods.contains(&one.pod) && is_of_user(&one.container));
+        own.find_map(crash).map_or((true, "true".to_owned()), |seen| (false, seen))
+    }
+
+    /// The request that the fault of the step in this line has hit, or the reason why there is none.
+    pub(super) fn hit_of(&self, line: u64) -> Result<String, String> {
+        let facts = &self.trace.facts;
+        let by = format!(", line {line}");
+        let of_step = || facts.faults.iter().filter(|fault| fault.by.ends_with(&by));
+        let mut result = Err("its step was not carried out".to_owned());
+        for Fault { id, kind, .. } in of_step() {
+            let FaultKind::OfAccount { fault, .. } = kind else { continue };
+            let request =
+                facts.requests.iter().find(|request| request.fault == Some(*id)).ok_or_else(|| match fault {
+                    AccountFault::Crash { after, nth: 1, .. } => format!("no pod has made the write '{after}'"),
+                    AccountFault::Crash { after, nth, .. } => format!("pods have not made {nth} writes '{after}'"),
+                    AccountFault::Stale { resource, .. } => {
+                        format!("no list of {resource} with resourceVersion=0 has got the stale view")
+                    }
+                    AccountFault::Lag { resource } => format!("no watch of {resource} was held back"),
+                })?;
+            if request.is_change && !of_step().any(|fault| matches!(fault.kind, FaultKind::Crash { .. })) {
+                return Err("the write was made, but no container was killed".to_owned());
+            }
+            result = Ok(format!("{} {} at {}", request.verb, request.object(), self.trace.time(request.at_ms)));
+        }
+        result
+    }
+}
+
+impl ObjectClaim {
+    /// The way in which its objects are otherwise, if they are.
+    fn refutation(&self, objects: &[&Object], end: &EndState) -> Option<String> {
+        let present: Vec<_> = objects.iter().filter(|object| object.exists).collect();
+        let creations: usize = objects.iter().map(|object| object.creations).sum();
+        let mut parts = Vec::new();
+        if self.count.is_some_and(|count| count != present.len()) || present.is_empty() && !self.fields.is_empty() {
+            parts.push(count_text(present.len()));
+        }
+        if self.max_creations.is_some_and(|most| most < creations) || self.min_creations > Some(creations) {
+            parts.push(format!("was created {} and deleted {}", times(creations), times(creations - present.len())));
+        }
+        parts.extend(present.iter().find_map(|object| {
+            let found = fields(end.json(object));
+            let others = self.fields.iter().filter(|(path, value)| found.get(*path) != value.as_ref());
+            let others: Vec<String> = others.map(|(path, _)| field_text(path, found.get(path))).collect();
+            (!others.is_empty()).then(|| format!("ends with {}", others.join(", ")))
+        }));
+        (!parts.is_empty()).then(|| format!("{} {}", self.object, parts.join(" and ")))
+    }
+}

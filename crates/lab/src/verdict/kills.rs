@@ -1,0 +1,36 @@
+//! Tells the processes that a fault has killed from those that have ended by themselves.
+
+use faults::{Endpoint, Fault, FaultKind};
+use trace::facts::Process;
+
+/// The records of a fault, of a batch and of the end that they cause may be so far apart.
+pub(crate) const APART_MS_MAX: u64 = 1_000;
+/// A node is recorded as restarted only when it is up again.
+const RESTART_MS_MAX: u64 = 5_000;
+
+/// Whether a fault explains the end of a process at this time.
+pub(crate) fn has_killed(fault: &Fault, process: &Process, at_ms: u64) -> bool {
+    let is_its_pod = |target: &Endpoint| matches!(target, Endpoint::Pod { namespace, name } if process.pod == format!("{namespace}/{name}"));
+    let is_within = |before_ms: u64, until_ms: u64| {
+        process.since_ms <= until_ms
+            && fault.since_ms <= at_ms + before_ms
+            && at_ms <= until_ms.saturating_add(APART_MS_MAX)
+    };
+    let until_ms = fault.until_ms.unwrap_or(u64::MAX);
+    match &fault.kind {
+        FaultKind::Crash { target, container } => {
+            is_its_pod(target)
+                && container.as_ref().is_none_or(|name| *name == process.container)
+                && is_within(APART_MS_MAX, until_ms)
+        }
+        FaultKind::Memory { target, .. } | FaultKind::Volume { target, .. } => {
+            is_its_pod(target) && is_within(0, until_ms)
+        }
+        FaultKind::PowerLoss { target } => target.to_string() == process.node && is_within(0, fault.since_ms),
+        FaultKind::Shutdown { target } => target.to_string() == process.node && is_within(0, until_ms),
+        FaultKind::Restart { target, new_boot: true } => {
+            target.to_string() == process.node && is_within(RESTART_MS_MAX, until_ms)
+        }
+        _ => false,
+    }
+}

@@ -1,0 +1,9 @@
+//! Judges a run that is over, from its trace. `evaluation.rs` decides the expectations, and `checks.rs` asks the checkers of Holdfast.
+
+pub(crate) mod checks;
+pub(crate) mod end_state;
+pub(crate) mod evaluation;
+pub(crate) mod kills;
+pub(crate) mod stakes;
+pub(crate) mod step_writes;
+pub(crate) mod waiting;
