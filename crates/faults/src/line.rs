@@ -65,9 +65,9 @@ impl FaultLine {
         Ok(line)
     }
 
-    /// The text of `--for`, if the user has typed it.
-    pub fn typed_length(&self) -> Option<&str> {
-        self.spellings.get(&Slot::Flag("for".to_owned())).map(|spelling| spelling.typed.as_str())
+    /// Whether the time of `--for` comes from a parameter.
+    pub fn has_parameter_in_length(&self) -> bool {
+        self.spellings.get(&Slot::Flag("for".to_owned())).is_some_and(|spelling| spelling.typed.contains('{'))
     }
 
     /// The words from `fault` on.

@@ -8,7 +8,7 @@ use serde_saphyr::Error;
 
 use super::known::closest;
 use super::mend::is_blank_of_web_pages;
-use super::node::{Node, Place, Value};
+use super::node::{Node, Place, Value, cause};
 use super::reader::Finding;
 use super::{decode, syntax};
 use crate::text::shown;
@@ -41,8 +41,8 @@ pub fn parse_as<T: DeserializeOwned>(text: &str) -> Result<T, String> {
 /// The line and the cause of an error of the parser, if more is known about them than the parser says.
 #[must_use]
 pub fn explain(text: &str, error: &Error) -> Option<(u64, String)> {
-    let found = syntax::damage_by_copying(text).or_else(|| reworded(error)).or_else(|| misplaced_blank(text)).or_else(
-        || {
+    let found =
+        syntax::damage_by_copying(text).or_else(|| reworded(error)).or_else(|| misplaced_blank(text)).or_else(|| {
             syntax::split(text).into_iter().find_map(|chunk| {
                 let (nodes, findings) = syntax::read(&chunk.text);
                 let line = error.location()?.line().saturating_sub(chunk.lines_before);
@@ -54,8 +54,8 @@ pub fn explain(text: &str, error: &Error) -> Option<(u64, String)> {
                 found.place.line += chunk.lines_before;
                 Some(found)
             })
-        },
-    )?;
+        });
+    let found = found.or_else(|| wrong_type(error))?;
     Some((found.place.line, found.message))
 }
 
@@ -70,9 +70,46 @@ fn reworded(error: &Error) -> Option<Finding> {
                 None => format!("unknown field `{}`, expected one of {}", shown(field), expected.join(", ")),
             }
         }
+        Error::BinaryNotUtf8 { .. } => "the value with !!binary is not UTF-8".to_owned(),
         _ => return None,
     };
     Some(Finding::at(error.location()?.into(), message))
+}
+
+/// The mistakes that the parser describes by the types of Rust.
+fn wrong_type(error: &Error) -> Option<Finding> {
+    let expected = match cause(error) {
+        Error::InvalidScalar { ty: expected, .. } | Error::Unexpected { expected, .. } => {
+            in_plain_words(expected).to_owned()
+        }
+        Error::SerdeInvalidType { expected, .. } | Error::SerdeInvalidValue { expected, .. } => {
+            in_plain_words(expected).to_owned()
+        }
+        Error::SerdeUnknownVariant { variant, expected, .. } => {
+            format!("one of {}, not `{}`", expected.join(", "), shown(variant))
+        }
+        Error::ExternallyTaggedEnumExpectedScalarOrMapping { .. } => "a word".to_owned(),
+        Error::NullIntoString { .. } => "a text; `null` and `~` are texts only in quotes".to_owned(),
+        _ => return None,
+    };
+    Some(Finding::at(error.location()?.into(), format!("expected {expected}")))
+}
+
+fn in_plain_words(expected: &str) -> &str {
+    match expected {
+        "u8" => "a whole number from 0 to 255",
+        "u16" => "a whole number from 0 to 65535",
+        "u32" => "a whole number from 0 to 4294967295",
+        "u64" | "usize" => "a whole number that is not negative",
+        "a nonzero u32" => "a whole number above 0",
+        "i32" | "i64" => "a whole number",
+        "boolean" => "true or false",
+        "string scalar" => "a text",
+        "sequence start" => "a list",
+        "mapping start" => "a map",
+        _ if expected.starts_with("struct ") => "a map",
+        other => other,
+    }
 }
 
 /// A no-break space in the indentation of a line, or after its first colon. The parser takes it for a part of a word.

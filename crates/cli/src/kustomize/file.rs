@@ -7,7 +7,7 @@ use serde::Deserialize;
 pub(super) type Pairs = BTreeMap<String, String>;
 
 #[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase", expecting = "a map")]
 pub(super) struct Kustomization {
     pub(super) resources: Vec<String>,
     pub(super) bases: Vec<String>,
@@ -33,7 +33,7 @@ pub(super) struct Kustomization {
 
 /// More fields that name other objects, such as those of custom kinds.
 #[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
+#[serde(deny_unknown_fields, rename_all = "camelCase", expecting = "a map")]
 pub(super) struct Configuration {
     pub(super) name_reference: Vec<NameReference>,
 }
@@ -56,7 +56,7 @@ pub(super) struct FieldSpec {
 }
 
 #[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase", expecting = "a map")]
 pub(super) struct Labels {
     pub(super) pairs: Pairs,
     pub(super) include_selectors: bool,
@@ -64,7 +64,7 @@ pub(super) struct Labels {
 }
 
 #[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase", expecting = "a map")]
 pub(super) struct Image {
     pub(super) name: String,
     pub(super) new_name: Option<String>,
@@ -73,14 +73,14 @@ pub(super) struct Image {
 }
 
 #[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "a map")]
 pub(super) struct Replicas {
     pub(super) name: String,
     pub(super) count: u32,
 }
 
 #[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+#[serde(default, deny_unknown_fields, expecting = "a map")]
 pub(super) struct Patch {
     pub(super) path: Option<String>,
     pub(super) patch: Option<String>,
@@ -89,7 +89,7 @@ pub(super) struct Patch {
 
 /// Selects objects; an empty field selects all.
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase", expecting = "a map")]
 pub(super) struct Target {
     pub(super) group: String,
     pub(super) version: String,
@@ -101,7 +101,7 @@ pub(super) struct Target {
 
 /// The description of a config map or a secret.
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+#[serde(default, deny_unknown_fields, expecting = "a map")]
 pub(crate) struct Generator {
     pub(crate) name: String,
     pub(crate) namespace: String,
@@ -120,7 +120,7 @@ pub(crate) struct Generator {
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase", expecting = "a map")]
 pub(crate) struct GeneratorOptions {
     pub(super) labels: Pairs,
     pub(super) annotations: Pairs,

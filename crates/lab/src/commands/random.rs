@@ -10,18 +10,21 @@ use cli::local::local_dir;
 use client::{Client, ClusterAddress, Resource, objects};
 use console::error::CliError;
 use console::{duration, print};
-use faults::{ProcessName, Sort};
+use faults::arguments::{DiskState, Links, OneWay, Process, ProcessOrPod, ShortTime, Timing};
+use faults::{Injection, ProcessName, Sort, Target, Targets};
 use local_cluster::Control;
-use serde_json::{Value, json};
+use serde_json::json;
 use sim::chance::{Chance, Stream};
 use trace::source::Source;
 
 use crate::run::rounds::{Options, Results, run_source};
+use crate::scenario::planned::{PlannedStep, Time};
 use crate::scenario::writing;
 
 /// How long a fault lasts, and the pause after a round, in tenths of a second.
 const LASTS: std::ops::RangeInclusive<u64> = 5..=60;
 const PAUSE: std::ops::RangeInclusive<u64> = 5..=15;
+const STEADY_WITHIN_MS: u64 = 60_000;
 const FOR_MS_MAX: u64 = 3_600_000;
 
 /// The flags of `experiment random`.
@@ -72,7 +75,7 @@ struct Shape {
     processes: Vec<ProcessName>,
     /// The sets of the default namespace, with their replicas.
     sets: BTreeMap<String, u32>,
-    /// Their pods.
+    /// The names of their pods.
     pods: Vec<String>,
     /// Whether it has to be made.
     is_own: bool,
@@ -107,7 +110,7 @@ pub(crate) async fn run(address: &ClusterAddress, args: &Random, is_named: bool)
 impl Shape {
     fn own() -> Self {
         let processes = (1..=3).map(ProcessName::Server).chain((1..=3).map(ProcessName::Node)).collect();
-        let pods = (0..3).map(|ordinal| format!("pod/web-{ordinal}")).collect();
+        let pods = (0..3).map(|ordinal| format!("web-{ordinal}")).collect();
         Self { processes, sets: BTreeMap::from([("web".to_owned(), 3)]), pods, is_own: true }
     }
 
@@ -120,7 +123,7 @@ impl Shape {
             let spec = set.spec.clone().unwrap_or_default();
             let (start, replicas) = (spec.ordinals.map_or(0, |ordinals| ordinals.start), spec.replicas.unwrap_or(1));
             shape.sets.insert(object.name().to_owned(), replicas.unsigned_abs());
-            shape.pods.extend((0..replicas).map(|index| format!("pod/{}-{}", object.name(), start + index)));
+            shape.pods.extend((0..replicas).map(|index| format!("{}-{}", object.name(), start + index)));
         }
         Ok(shape)
     }
@@ -136,18 +139,20 @@ impl Random {
         let nodes = (0 < shape.count(Sort::Node)).then(|| "wait --for=condition=Ready node --all".to_owned());
         let steady: Vec<String> =
             nodes.into_iter().chain(shape.sets.keys().map(|set| format!("rollout status sts/{set}"))).collect();
-        let (mut chance, mut steps) = (Chance::new(seed, Stream::Processes), Vec::<Value>::new());
+        let (mut chance, mut steps) = (Chance::new(seed, Stream::Processes), Vec::new());
         let (mut planned_ms, mut after_ms) = (0, 0);
         while planned_ms < self.for_ms {
             let round = self.round(shape, &mut chance);
-            let lasts_ms = round.iter().map(|(_, lasts_ms)| *lasts_ms).max().ok_or_else(|| {
+            let lasts_ms = round.iter().map(|fault| fault.for_ms().unwrap_or(0)).max().ok_or_else(|| {
                 CliError::refused("no fault of these kinds fits the cluster").hint("add kinds, or --beyond-quorum")
             })?;
-            for (index, (line, _)) in round.into_iter().enumerate() {
-                steps.push(match index == 0 && after_ms != 0 {
-                    true => json!({"after": writing::time(after_ms), "when": steady, "within": "60s", "do": line}),
-                    false => json!({"do": line}),
-                });
+            for (index, mut step) in round.into_iter().map(PlannedStep::fault).enumerate() {
+                if index == 0 && after_ms != 0 {
+                    step.after = Some(Time::of_ms(after_ms));
+                    step.when = Some(json!(steady).into());
+                    step.within = Some(Time::of_ms(STEADY_WITHIN_MS));
+                }
+                steps.push(step);
             }
             after_ms = lasts_ms + 100 * chance.between(PAUSE);
             planned_ms += after_ms;
@@ -157,25 +162,25 @@ impl Random {
             "sets": shape.sets,
             "load": [{"name": "changes", "clients": 2}],
             "steady": steady,
-            "steps": steps,
             "expect": [{"never": "two-at-once"}, {"always": "changes", "is": "acknowledged-kept"}],
             "rest": "1s",
         });
         let size = if shape.is_own { &mut scenario["cluster"] } else { &mut scenario };
         (size["servers"], size["nodes"]) = (shape.count(Sort::Server).into(), shape.count(Sort::Node).into());
-        Ok(writing::to_text(&[], scenario.as_object().expect("invariant: it was made as an object")))
+        Ok(writing::new_scenario(&[], scenario, &steps))
     }
 
-    /// The command lines of one round, each with the time that its fault lasts.
-    fn round(&self, shape: &Shape, chance: &mut Chance) -> Vec<(String, u64)> {
+    /// The faults of one round.
+    fn round(&self, shape: &Shape, chance: &mut Chance) -> Vec<Injection> {
         let servers = shape.count(Sort::Server);
         let mut servers_left = if self.beyond_quorum { servers } else { servers.saturating_sub(1) / 2 };
-        let (mut free, mut lines) = (shape.processes.clone(), Vec::new());
+        let (mut free, mut faults) = (shape.processes.clone(), Vec::new());
         // A pod may be on a node that has a fault, or may have been killed with it, so pods have rounds of their own.
         if self.kinds.contains(&Kind::Crash) && chance.below(self.kinds.len() as u64) == 0 {
-            lines.extend(chance.pick(&shape.pods).map(|pod| (format!("fault crash {pod}"), 0)));
+            faults
+                .extend(chance.pick(&shape.pods).map(|pod| Kind::Crash.injection(Target::pod(pod).into(), 0, chance)));
         }
-        let count = if lines.is_empty() { chance.between(1..=self.at_most) } else { 0 };
+        let count = if faults.is_empty() { chance.between(1..=self.at_most) } else { 0 };
         for _ in 0..count {
             let fits = |kind: Kind, name: &ProcessName| match Sort::of(*name) {
                 Sort::Server => 0 < servers_left && !matches!(kind, Kind::Reboot | Kind::Crash),
@@ -190,25 +195,47 @@ impl Random {
             free.retain(|other| *other != name);
             servers_left -= usize::from(Sort::of(name) == Sort::Server);
             let lasts_ms = 100 * chance.between(LASTS);
-            let mut one_of = |words: &[&'static str]| chance.pick(words).copied().unwrap_or_default();
-            let line = match kind {
-                Kind::Kill => format!("kill {name}"),
-                Kind::Partition => format!("partition {name}{}", one_of(&["", "", " --one-way in", " --one-way out"])),
-                Kind::Delay => format!("delay {name} {}", one_of(&["20ms", "100ms", "400ms"])),
-                Kind::Loss => format!("loss {name} {}", one_of(&["2%", "10%", "30%"])),
-                Kind::Pause => format!("pause {name}"),
-                Kind::Disk => format!("disk {name} {}", one_of(&["full", "fail", "slow 50ms"])),
-                Kind::Clock => format!("clock {name} {}", one_of(&["+5s", "-5s", "-1h"])),
-                Kind::Reset => format!("reset {name}"),
-                Kind::Reboot | Kind::Crash => format!("restart {name} --new-boot"),
-            };
-            lines.push(match kind {
-                Kind::Reset | Kind::Reboot => (format!("fault {line}"), 0),
-                _ => (format!("fault {line} --for {}", writing::time(lasts_ms)), lasts_ms),
-            });
+            faults.push(kind.injection(Target::from(name).into(), lasts_ms, chance));
         }
-        lines
+        faults
     }
+}
+
+impl Kind {
+    /// Draws the further arguments of a fault.
+    fn injection(self, target: Targets, lasts_ms: u64, chance: &mut Chance) -> Injection {
+        let timing = Timing::once(Some(lasts_ms));
+        let repetition = timing.repetition;
+        let links = Links::of(target.clone(), timing);
+        match self {
+            Self::Kill => Injection::Kill(Process { target, timing }),
+            Self::Partition => Injection::Partition(Links {
+                one_way: one_of(&[None, None, Some(OneWay::In), Some(OneWay::Out)], chance),
+                ..links
+            }),
+            Self::Delay => {
+                Injection::Delay { links, by: ShortTime::of_ms(one_of(&[20, 100, 400], chance)), jitter: None }
+            }
+            Self::Loss => Injection::Loss { links, permille: one_of(&[20, 100, 300], chance) },
+            Self::Pause => Injection::Pause(ProcessOrPod { target, timing }),
+            Self::Disk => {
+                let state = one_of(&[DiskState::Full, DiskState::Fail, DiskState::Slow], chance);
+                let sync_time = (state == DiskState::Slow).then_some(ShortTime::of_ms(50));
+                Injection::Disk { process: Process { target, timing }, state, sync_time }
+            }
+            Self::Clock => Injection::Clock {
+                process: ProcessOrPod { target, timing },
+                ahead_ms: one_of(&[5_000, -5_000, -3_600_000], chance),
+            },
+            Self::Reset => Injection::Reset { target, repetition },
+            Self::Reboot => Injection::Restart { target, new_boot: true, repetition },
+            Self::Crash => Injection::Crash { target, after: None, nth: None, container: None, repetition },
+        }
+    }
+}
+
+fn one_of<T: Copy>(choices: &[T], chance: &mut Chance) -> T {
+    *chance.pick(choices).expect("invariant: there is a choice")
 }
 
 #[cfg(test)]

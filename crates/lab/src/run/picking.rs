@@ -12,8 +12,9 @@ use tokio::time::Instant;
 use trace::spans::short;
 
 use super::containers::{Container, Containers};
-use crate::scenario::pod_pick::{Command, PodPick};
+use crate::scenario::pod_pick::PodPick;
 use crate::scenario::pods::Member;
+use crate::scenario::words::Words;
 
 /// How long a pick waits for a pod that fits, unless the scenario has `ready`.
 const PICK_MS_DEFAULT: u64 = 60_000;
@@ -118,10 +119,10 @@ impl PodPick {
         let asking = async {
             let (process, streams) = match command {
                 // Neither a name nor an address needs quotes.
-                Command::Shell(line) => {
+                Words::Text(line) => {
                     asker.start_shell(format!("export CANDIDATE_NAME={name} CANDIDATE_IP={address}; {line}")).await?
                 }
-                Command::Words(words) => {
+                Words::List(words) => {
                     let fill =
                         |word: &String| word.replace("$(CANDIDATE_NAME)", name).replace("$(CANDIDATE_IP)", address);
                     asker.start(words.iter().map(fill).collect(), false).await?

@@ -65,6 +65,9 @@ pub(crate) struct Scenario {
     /// The seeds that the simulator runs, and how often a real cluster does.
     pub(crate) seeds: Option<RangeInclusive<u64>>,
     pub(crate) times: u32,
+    /// The parameters and the picks.
+    pub(super) values: Values,
+    has_field_steps: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -93,7 +96,7 @@ struct File {
     operator: Option<FileOperator>,
     #[serde(default)]
     steady: Vec<Spanned<String>>,
-    steps: Vec<Spanned<FileStep>>,
+    steps: Option<Vec<Spanned<FileStep>>>,
     #[serde(default)]
     expect: Vec<Spanned<FileExpectation>>,
     ready: Option<String>,
@@ -156,6 +159,22 @@ impl Scenario {
     /// Parses the scenario, and every command line in it. `cluster` is the value of their `--cluster`. Parameters that are not
     /// `picked` yet stand for the first server or node. An error quotes only the beginning of a long text.
     pub(crate) fn parse(source: &Source, cluster: &str, picked: &BTreeMap<String, String>) -> Result<Self, String> {
+        let scenario = Self::parse_draft(source, cluster, picked)?;
+        if !scenario.has_field_steps {
+            let file = local_cluster::shell_word(&source.path);
+            return Err(format!(
+                "missing field `steps`: write them, or let a search draw them: holdfast experiment search {file}"
+            ));
+        }
+        Ok(scenario)
+    }
+
+    /// Parses a scenario that may lack `steps`.
+    pub(crate) fn parse_draft(
+        source: &Source,
+        cluster: &str,
+        picked: &BTreeMap<String, String>,
+    ) -> Result<Self, String> {
         Self::parse_all(source, cluster, picked).map_err(|error| match error.char_indices().nth(ERROR_CHARS_MAX) {
             Some((end, _)) => format!("{}…", &error[..end]),
             None => error,
@@ -191,7 +210,8 @@ impl Scenario {
             let place = placed("load", index, load.referenced.line());
             loads.push(load.value.read(&place, &reader, &loads).map_err(|error| format!("{place}: {error}"))?);
         }
-        let steps = read_steps("steps", file.steps, &mut reader)?;
+        let has_field_steps = file.steps.is_some();
+        let steps = read_steps("steps", file.steps.unwrap_or_default(), &mut reader)?;
         picks.check_named(&steps)?;
         let mut expectations = Vec::new();
         for (index, line) in file.steady.into_iter().enumerate() {
@@ -231,6 +251,8 @@ impl Scenario {
             rest_ms: reader.time("rest", file.rest.as_ref())?.unwrap_or(REST_MS_DEFAULT),
             seeds: file.repeat.seeds.map(|text| read_seeds(&reader.fill(&text))).transpose()?,
             times: file.repeat.times.map_or(1, Into::into),
+            values: reader.values,
+            has_field_steps,
         })
     }
 }
@@ -238,7 +260,7 @@ impl Scenario {
 impl File {
     fn check_counts(&self) -> Result<(), String> {
         for (field, what, count, most) in [
-            ("steps", "steps", self.steps.len(), STEPS_MAX),
+            ("steps", "steps", self.steps.as_ref().map_or(0, Vec::len), STEPS_MAX),
             ("setup", "steps", self.setup.len(), STEPS_MAX),
             ("expect", "expectations", self.expect.len() + self.steady.len(), EXPECTATIONS_MAX),
             ("load", "loads", self.load.len(), LOADS_MAX),
@@ -326,7 +348,12 @@ rest: 3s
             ("{steps: [], cluster: {data-dir: here}}", "cluster: data-dir: the run decides"),
             ("{steps: [], setup: [{do: fault clear}]}", "setup[0]: faults and `at` belong into `steps`"),
             ("steps: [{do: fault clear, retry: 1s}]", "not for faults"),
-            ("{steps: [], pick: {a: {pod: {label: a}}}}", "pick: a: unknown field `label`"),
+            ("{steps: [], pick: {a: {pod: {label: a}}}}", "line 1: unknown field `label`"),
+            ("rest: 1s", "holdfast experiment search"),
+            ("steps: [{do: 5}]", "line 1: expected a text"),
+            ("steps: [{do: [exec, a, null]}]", "in quotes"),
+            ("{steps: [], pick: {a: [b]}}", "line 1: expected a selector"),
+            ("{steps: [], seed: -1}", "line 1: expected a whole number"),
             ("{steps: [], expect: [{succeeds: a}]}", "succeeds: no step is called \"a\""),
             ("{steps: [], load: [{name: a}], expect: [{always: a, is: linearizable}]}", "with `model: register`"),
             ("{steps: [], pick: {a: {pod: {in: pods}}}}", "pick: a: `in` needs `where`"),
@@ -359,6 +386,45 @@ rest: 3s
             assert!(error.contains(word), "{error}");
             assert!(error.lines().count() == 1, "{error}");
         }
+    }
+
+    #[test]
+    fn no_error_has_the_name_of_a_rust_type() {
+        let places = [
+            "steps: @",
+            "steps: [@]",
+            "steps: [{do: @}]",
+            "steps: [{do: [@]}]",
+            "steps: [{do: a, pick: @}]",
+            "seed: @",
+            "sets: {a: @}",
+            "repeat: @",
+            "repeat: {times: @}",
+            "steady: [@]",
+            "pick: {a: @}",
+            "pick: {a: {pod: @}}",
+            "pick: {a: {pod: {where: @}}}",
+            "load: [{name: a, failsWith: [@]}]",
+            "load: [{name: a, operations: [@]}]",
+            "expect: [{count: @}]",
+            "operator: @",
+            "{apply: [&a @], nodes: *a}",
+        ];
+        let names =
+            ["u8", "u32", "u64", "usize", "struct", "enum", "variant", "unit", "Option", "String", "Words", "File"];
+        for place in places {
+            for value in ["~", "0", "-1", "300", "1.5", "x", "true", "[x]", "{x: z}", "!!binary /w=="] {
+                let text = place.replace('@', value);
+                let error = parse(&text, "data").err().unwrap_or_default();
+                assert!(!names.iter().any(|name| error.contains(name)), "{text}: {error}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_number_in_the_command_of_a_pick_is_an_argument() {
+        let scenario = parse("{steps: [], pick: {a: {pod: {where: [test, 0644, -eq, 1.10]}}}}", "data").unwrap();
+        assert!(scenario.picks.pods[0].1.to_string().contains("`test 0644 -eq 1.10`"));
     }
 
     #[test]

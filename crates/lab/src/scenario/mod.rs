@@ -4,6 +4,7 @@ pub(crate) mod built_in;
 pub mod command;
 pub(crate) mod condition;
 pub(crate) mod database;
+pub(crate) mod document;
 pub(crate) mod expectation;
 mod file;
 mod load;
@@ -15,11 +16,14 @@ pub(crate) mod objects;
 pub(crate) mod operator;
 pub(crate) mod own_options;
 mod picks;
+pub(crate) mod planned;
 pub(crate) mod pod_pick;
 pub(crate) mod pods;
 mod source;
 pub(crate) mod step;
+pub(crate) mod words;
 pub(crate) mod writing;
+pub(crate) mod yaml;
 
 pub(crate) use file::Scenario;
 #[cfg(test)]

@@ -1,13 +1,15 @@
 //! The parameters of a scenario that are resolved before the first step, and again at each step that asks for it.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use faults::{ClusterView, Selector, Sort};
-use serde::Deserialize;
-use serde_json::Value;
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{Error, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
 
 use super::Step;
-use super::pod_pick::PodPick;
+use super::pod_pick::{FilePodPick, PodPick};
 use super::pods::UNKNOWN_POD;
 use super::source::Values;
 
@@ -17,11 +19,38 @@ pub(crate) struct Picks {
     pub(crate) pods: Vec<(String, PodPick)>,
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(untagged, expecting = "expected a selector, or {pod: {selector: LABELS, where: COMMAND}}")]
+#[derive(Debug)]
 pub(super) enum FilePick {
     Selector(String),
-    Pod { pod: Value },
+    Pod { pod: FilePodPick },
+}
+
+impl<'de> Deserialize<'de> for FilePick {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(PickVisitor)
+    }
+}
+
+struct PickVisitor;
+
+impl<'de> Visitor<'de> for PickVisitor {
+    type Value = FilePick;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a selector, or {pod: {selector: LABELS, where: COMMAND}}")
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<FilePick, E> {
+        Ok(FilePick::Selector(text.to_owned()))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<FilePick, A::Error> {
+        #[derive(Deserialize)]
+        struct OfPod {
+            pod: FilePodPick,
+        }
+        OfPod::deserialize(MapAccessDeserializer::new(fields)).map(|OfPod { pod }| FilePick::Pod { pod })
+    }
 }
 
 impl Picks {

@@ -3,48 +3,41 @@
 use std::fmt;
 
 use serde::Deserialize;
-use serde_json::Value;
 
 use super::pods::Pods;
+use super::words::Words;
 
 #[derive(Clone, Debug)]
 pub(crate) struct PodPick {
     pub(crate) pods: Pods,
-    pub(crate) command: Option<Command>,
+    /// A command line for a shell, or the words of a program.
+    pub(crate) command: Option<Words>,
     /// The pods in one of which the command runs. `None`: it runs in each candidate.
     pub(crate) askers: Option<Pods>,
 }
 
-#[derive(Clone, Debug, Deserialize)]
-#[serde(untagged, expecting = "expected a command line, or a list of words")]
-pub(crate) enum Command {
-    Shell(String),
-    Words(Vec<String>),
-}
-
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct FilePodPick {
+pub(super) struct FilePodPick {
     #[serde(default)]
     selector: String,
     namespace: Option<String>,
     container: Option<String>,
     #[serde(rename = "where")]
-    command: Option<Command>,
+    command: Option<Words>,
     #[serde(rename = "in")]
     askers: Option<String>,
 }
 
 impl PodPick {
     /// `fill` fills in the parameters of a text.
-    pub(super) fn read(given: Value, fill: impl Fn(&str) -> String) -> Result<Self, String> {
-        let given = FilePodPick::deserialize(given).map_err(|error| error.to_string())?;
+    pub(super) fn read(given: FilePodPick, fill: impl Fn(&str) -> String) -> Result<Self, String> {
         let command = match given.command {
             None if given.askers.is_some() => return Err("`in` needs `where`".to_owned()),
             None => None,
-            Some(Command::Shell(line)) => Some(Command::Shell(fill(&line))),
-            Some(Command::Words(words)) if words.is_empty() => return Err("where: expected a command".to_owned()),
-            Some(Command::Words(words)) => Some(Command::Words(words.iter().map(|word| fill(word)).collect())),
+            Some(Words::Text(line)) => Some(Words::Text(fill(&line))),
+            Some(Words::List(words)) if words.is_empty() => return Err("where: expected a command".to_owned()),
+            Some(Words::List(words)) => Some(Words::List(words.iter().map(|word| fill(word)).collect())),
         };
         let pods = Pods {
             namespace: given.namespace.as_deref().map_or_else(|| "default".to_owned(), &fill),
@@ -61,8 +54,8 @@ impl fmt::Display for PodPick {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "a {}", self.pods)?;
         match &self.command {
-            Some(Command::Shell(line)) => write!(f, ", for which `{}` succeeds", line.trim())?,
-            Some(Command::Words(words)) => write!(f, ", for which `{}` succeeds", words.join(" "))?,
+            Some(Words::Text(line)) => write!(f, ", for which `{}` succeeds", line.trim())?,
+            Some(Words::List(words)) => write!(f, ", for which `{}` succeeds", words.join(" "))?,
             None => {}
         }
         self.askers.iter().try_for_each(|askers| write!(f, " in a {askers}"))

@@ -13,6 +13,7 @@ use trace::source::Source;
 use super::command::StepCommand;
 use super::condition::Asked;
 use super::file::Reader;
+use super::words::Words;
 
 /// The field with the steps that come before the load.
 pub(crate) const SETUP: &str = "setup";
@@ -60,13 +61,17 @@ impl Step {
 
     /// Whether its command, or that of its tool, has this verb. Flags may come before it.
     pub(crate) fn has_verb(&self, verb: &str) -> bool {
-        self.words.iter().take_while(|word| *word != "--").any(|word| word == verb)
+        has_verb(&self.words, verb)
     }
 
     /// The seed for its selectors in one of its repetitions.
     pub(crate) const fn seed(index: usize, round: u32, seed: u64) -> u64 {
         seed.wrapping_mul(1_000_003).wrapping_add(index as u64 * 100_003 + round as u64 * 11)
     }
+}
+
+pub(super) fn has_verb(words: &[String], verb: &str) -> bool {
+    words.iter().take_while(|word| *word != "--").any(|word| word == verb)
 }
 
 /// The position of a step in its file, for errors.
@@ -111,22 +116,6 @@ pub(super) struct FileStep {
     timeout: Option<String>,
     #[serde(default)]
     may_fail: bool,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(untagged)]
-enum Words {
-    Text(String),
-    List(Vec<String>),
-}
-
-impl Words {
-    fn texts(&self) -> &[String] {
-        match self {
-            Self::Text(text) => std::slice::from_ref(text),
-            Self::List(texts) => texts,
-        }
-    }
 }
 
 pub(super) fn read_steps(

@@ -4,7 +4,11 @@ use std::path::Path;
 
 pub(crate) use api::duration::to_text as time;
 use console::error::CliError;
-use serde_json::{Map, Value};
+use local_cluster::shell_word;
+use serde_json::Value;
+
+use super::planned::{Action, PlannedStep, Time};
+use super::yaml::{Fields, Yaml, is_plain};
 
 /// The order of the fields that scenarios have. Others follow by name.
 const ORDER: [&str; 33] = [
@@ -44,13 +48,13 @@ const ORDER: [&str; 33] = [
 ];
 
 /// The text of a scenario, below a comment with these lines.
-pub(crate) fn to_text(comment: &[String], scenario: &Map<String, Value>) -> String {
+pub(crate) fn to_text(comment: &[String], scenario: &Fields) -> String {
     let mut text: String = comment.iter().map(|line| format!("# {}\n", line.replace(char::is_control, " "))).collect();
     for (field, value) in ordered(scenario) {
         match value {
-            Value::Array(items) if !items.is_empty() => {
+            Yaml::List(items) if !items.is_empty() => {
                 text.push_str(&format!("{field}:\n"));
-                text.extend(items.iter().map(|item| format!("- {}\n", flow(item))));
+                text.extend(items.iter().map(item_line));
             }
             _ => text.push_str(&format!("{field}: {}\n", flow(value))),
         }
@@ -58,11 +62,56 @@ pub(crate) fn to_text(comment: &[String], scenario: &Map<String, Value>) -> Stri
     text
 }
 
+/// An item of a list at the top of a scenario.
+pub(crate) fn item_line(item: &Yaml) -> String {
+    format!("- {}\n", flow(item))
+}
+
+/// The text of a new scenario, which has the fields of `others` beside its steps.
+pub(crate) fn new_scenario(comment: &[String], others: Value, planned: &[PlannedStep]) -> String {
+    let mut fields = Yaml::from(others).into_fields();
+    fields.insert("steps".to_owned(), steps(planned));
+    to_text(comment, &fields)
+}
+
+/// The value of the field `steps`.
+pub(crate) fn steps(planned: &[PlannedStep]) -> Yaml {
+    Yaml::List(planned.iter().map(step).collect())
+}
+
+fn step(step: &PlannedStep) -> Yaml {
+    let PlannedStep { name, at, after, pick, when, within, mut checks, .. } = step.clone();
+    let times =
+        [("at", at), ("after", after), ("within", within)].map(|(field, time)| (field, time.map(|Time(value)| value)));
+    let others = [("name", name), ("pick", pick), ("when", when), ("do", Some(command(step)))];
+    checks.extend(times.into_iter().chain(others).filter_map(|(field, value)| Some((field.to_owned(), value?))));
+    Yaml::Map(checks)
+}
+
+/// A command keeps its text until it is changed.
+fn command(step: &PlannedStep) -> Yaml {
+    let words = match &step.action {
+        Action::Fault(line) => line.to_words(),
+        Action::Other(words) => words.clone(),
+    };
+    match &step.typed {
+        Some(typed) if typed.action == step.action => typed.command.clone(),
+        Some(typed) if typed.needs_list => Yaml::List(words.into_iter().map(Yaml::from).collect()),
+        _ => words.into_iter().map(quoted).collect::<Vec<_>>().join(" ").into(),
+    }
+}
+
+/// The braces of parameters need no quotes.
+fn quoted(word: String) -> String {
+    let without_braces = word.replace(['{', '}'], "");
+    if shell_word(Path::new(&without_braces)) == without_braces { word } else { shell_word(Path::new(&word)) }
+}
+
 pub(crate) fn save(path: &Path, text: &str) -> Result<(), CliError> {
     std::fs::write(path, text).map_err(|error| CliError::refused(format!("writing {}: {error}", path.display())))
 }
 
-fn ordered(fields: &Map<String, Value>) -> Vec<(&String, &Value)> {
+fn ordered(fields: &Fields) -> Vec<(&String, &Yaml)> {
     let mut fields: Vec<_> = fields.iter().collect();
     // The `pick` of a step has the place of its `when`.
     let is_step = fields.iter().any(|(name, _)| *name == "do");
@@ -71,23 +120,17 @@ fn ordered(fields: &Map<String, Value>) -> Vec<(&String, &Value)> {
     fields
 }
 
-fn flow(value: &Value) -> String {
+fn flow(value: &Yaml) -> String {
     match value {
-        Value::Array(items) => format!("[{}]", items.iter().map(flow).collect::<Vec<_>>().join(", ")),
-        Value::Object(fields) => {
-            let field = |(name, value): (&String, &Value)| format!("{}: {}", flow(&name.as_str().into()), flow(value));
+        Yaml::List(items) => format!("[{}]", items.iter().map(flow).collect::<Vec<_>>().join(", ")),
+        Yaml::Map(fields) => {
+            let field = |(name, value): (&String, &Yaml)| format!("{}: {}", flow(&name.clone().into()), flow(value));
             format!("{{{}}}", ordered(fields).into_iter().map(field).collect::<Vec<_>>().join(", "))
         }
-        Value::String(text) if is_plain(text) => text.clone(),
-        _ => value.to_string(),
+        Yaml::Text(text) if is_plain(text) => text.clone(),
+        Yaml::Text(text) => Value::from(text.as_str()).to_string(),
+        Yaml::Bare(text) => text.clone(),
     }
-}
-
-/// Whether YAML reads this text without quotes as the same text.
-fn is_plain(text: &str) -> bool {
-    text.chars().all(|char| char.is_ascii_alphanumeric() || " -_/=.<>%+".contains(char))
-        && text.starts_with(|char: char| char.is_ascii_alphanumeric())
-        && serde_saphyr::from_str::<Value>(&format!("[{text}]")).is_ok_and(|read| read[0] == text)
 }
 
 #[cfg(test)]
@@ -113,7 +156,7 @@ mod tests {
             "é",
         ];
         let scenario = serde_json::json!({"steps": texts.map(|text| serde_json::json!({"do": text, text: [text]})), "load": [], "seed": 7});
-        let text = to_text(&["two\nlines".to_owned()], scenario.as_object().unwrap());
+        let text = to_text(&["two\nlines".to_owned()], &Yaml::from(scenario.clone()).into_fields());
         assert_eq!(serde_saphyr::from_str::<Value>(&text).unwrap(), scenario, "{text}");
         assert!(text.contains("- {do: fault kill s1 --for 2s, "), "{text}");
     }

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use console::error::CliError;
 use console::print;
-use serde_json::{Map, json};
 use trace::kept;
 use trace::source::Source;
 
@@ -181,8 +180,7 @@ impl Finding<'_> {
         };
         let dir = publish(runner, &best, &note)?;
         print::line(format!("{}:", runner.best));
-        let steps = writing::to_text(&[], &Map::from_iter([("steps".to_owned(), json!(best.plan.steps))]));
-        steps.lines().skip(1).for_each(print::line);
+        writing::steps(&best.plan.steps).items().iter().for_each(|step| print::lines(&writing::item_line(step)));
         print_sharing(&dir);
         Ok(())
     }

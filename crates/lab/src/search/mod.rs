@@ -25,7 +25,6 @@ use cli::commands::fault::draw_seed;
 use cli::privileged::PrivilegedFlag;
 use console::error::{CliError, Failure};
 use console::{duration, print};
-use serde_json::json;
 use trace::source::Source;
 
 use self::draft::Draft;
@@ -36,7 +35,7 @@ use self::shrinker::{Origin, TRIES};
 use self::tally::Tally;
 use self::targets::Targets;
 use crate::report::{Conclusion, Out};
-use crate::scenario::writing::time;
+use crate::scenario::planned::PlannedStep;
 use crate::scenario::{Parameters, open_source};
 
 /// How long the load runs without faults, beside the scenario's own `rest`.
@@ -128,7 +127,7 @@ pub(crate) async fn run(args: &Search, namespace: &str, is_named: bool) -> Resul
 async fn search(args: &Search, runner: &mut Runner, mut targets: Targets) -> Result<bool, CliError> {
     let seed = args.seed.map_or_else(draw_seed, Ok)?;
     runner.begin("checking the load", None);
-    runner.start(Plan::new(vec![json!({"at": time(CONTROL_MS), "do": "get pods"})], seed))?;
+    runner.start(Plan::new(vec![PlannedStep::idle().at_ms(CONTROL_MS)], seed))?;
     let control = runner.next().await?.ok_or_else(|| CliError::refused("interrupted"))?;
     if control.is_grave {
         print::sentence("the scenario fails without any fault");

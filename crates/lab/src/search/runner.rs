@@ -13,7 +13,6 @@ use console::error::CliError;
 use console::{duration, print};
 use futures_util::future::LocalBoxFuture;
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::{Map, Value};
 use tokio::process::{Child, Command};
 use tokio::time::Instant;
 use trace::kept;
@@ -22,21 +21,23 @@ use super::Shrinking;
 use super::draft::Draft;
 use super::trial::{OUTPUT_FILE, Trial, read_output};
 use crate::report::PAGE_FILE;
+use crate::scenario::planned::PlannedStep;
+use crate::scenario::yaml::Fields;
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// The part of a scenario that differs from run to run.
 #[derive(Clone, Debug)]
 pub(super) struct Plan {
-    pub(super) steps: Vec<Value>,
+    pub(super) steps: Vec<PlannedStep>,
     pub(super) seed: u64,
     /// Further fields that it replaces.
-    pub(super) fields: Map<String, Value>,
+    pub(super) fields: Fields,
 }
 
 impl Plan {
-    pub(super) fn new(steps: Vec<Value>, seed: u64) -> Self {
-        Self { steps, seed, fields: Map::new() }
+    pub(super) fn new(steps: Vec<PlannedStep>, seed: u64) -> Self {
+        Self { steps, seed, fields: Fields::new() }
     }
 }
 
@@ -111,7 +112,7 @@ impl Runner {
     /// Returns the number of the run.
     pub(super) fn start(&mut self, plan: Plan) -> Result<usize, CliError> {
         self.started += 1;
-        let source = self.draft.source_for(&plan)?;
+        let source = self.draft.source_for(&plan);
         let dir = self.scratch.join(self.started.to_string());
         let spawn = || {
             // The text may have Secrets.

@@ -1,21 +1,21 @@
 //! Draws the steps of a search. It knows nothing of the program but its pods and their picks.
 
 use std::collections::VecDeque;
-use std::path::Path;
 
-use local_cluster::shell_word;
-use serde_json::{Value, json};
+use faults::arguments::{DamageKind, Group, Links, OneWay, ProcessOrPod, ShortTime, Timing};
+use faults::{FaultLine, Injection, Selector, Share, SomePods, Sort, Target};
 use sim::chance::{Chance, Stream};
 
 use super::kinds::{Choice, Kind, Kinds};
 use super::runner::Plan;
 use super::targets::Targets;
+use crate::scenario::planned::{PlannedStep, Time};
 
 /// Each of these is first tried alone. Most published findings need only one of them, and further faults often hide it: no
 /// replica takes over while it is paused itself.
 const OPENING: [Kind; 4] = [Kind::Partition, Kind::PowerLoss, Kind::Crash, Kind::Pause];
 /// How long a step waits for a pod that fits its pick. A longer wait would put off the later steps.
-const PICK_WITHIN: &str = "3s";
+const PICK_WITHIN_MS: u64 = 3_000;
 const SEEDS: u64 = 1_000_000;
 
 pub(super) struct Schedules<'a> {
@@ -52,14 +52,15 @@ impl<'a> Schedules<'a> {
     }
 
     /// A fault that lasts hits one pod for the longest time, and another one hits all pods at once.
-    fn single_fault(&mut self, kind: Kind) -> Value {
+    fn single_fault(&mut self, kind: Kind) -> PlannedStep {
         let for_s = kind.lasts().then_some(self.choice.longest_s);
         let count = if kind.lasts() { 1 } else { self.targets.names.len().min(self.kinds[&kind]) };
         let victims = self.role().filter(|_| count == 1).unwrap_or_else(|| self.victims(kind, count, &[]));
-        json!({"at": format!("{}s", self.targets.first_at_s), "do": self.command(kind, &victims, "", for_s)})
+        let injection = self.injection(kind, &victims, for_s);
+        self.step(injection, 0)
     }
 
-    fn several_faults(&mut self) -> Vec<Value> {
+    fn several_faults(&mut self) -> Vec<PlannedStep> {
         let hand: Vec<Kind> = (0..3).map(|_| self.deal()).collect();
         let count = self.chance.between(self.choice.faults.min(3)..=self.choice.faults);
         let mut allowed = self.kinds.clone();
@@ -76,15 +77,17 @@ impl<'a> Schedules<'a> {
                 hit.extend_from_slice(names);
             }
             let for_s = kind.lasts().then(|| self.length_s());
-            let variant = self.variant(kind);
-            let at = format!("{}s", self.targets.first_at_s + at_s);
-            let mut step = json!({"at": at, "do": self.command(kind, &victims, variant, for_s)});
+            let mut injection = self.injection(kind, &victims, for_s);
+            if let Injection::Partition(links) = &mut injection {
+                links.one_way = self.one_of(&[None, None, None, None, Some(OneWay::In), Some(OneWay::Out)]);
+            }
+            let mut step = self.step(injection, at_s);
             // An earlier fault may have taken the pod down, or moved its role.
             if !steps.is_empty() {
-                step["mayFail"] = Value::Bool(true);
+                step.allow_failure();
                 if let Victims::Pick(name) = victims {
-                    step["pick"] = name.into();
-                    step["within"] = PICK_WITHIN.into();
+                    step.pick = Some(name.into());
+                    step.within = Some(Time::of_ms(PICK_WITHIN_MS));
                 }
             }
             steps.push(step);
@@ -117,7 +120,7 @@ impl<'a> Schedules<'a> {
         let total = self.targets.names.len();
         let minority = ((total - 1) / 2).max(1);
         match kind {
-            Kind::Bridge | Kind::Ring => 1,
+            _ if kind.is_of_group() => 1,
             Kind::Split => self.one_of(&[1, total / 2]),
             // While a majority is away, little is acknowledged.
             Kind::Partition | Kind::Pause => self.one_of(&[1, 1, 1, 1, minority, total / 2 + 1]),
@@ -169,36 +172,72 @@ impl<'a> Schedules<'a> {
         }
     }
 
-    /// The arguments after the target.
-    fn variant(&mut self, kind: Kind) -> &'static str {
+    /// Draws the further arguments of a fault.
+    fn injection(&mut self, kind: Kind, victims: &Victims, for_s: Option<u64>) -> Injection {
+        let target = faults::Targets(self.pods_of(victims));
+        let timing = Timing::once(for_s.map(|for_s| for_s * 1_000));
+        let repetition = timing.repetition;
         match kind {
-            Kind::Partition => self.one_of(&["", "", "", "", " --one-way in", " --one-way out"]),
-            Kind::Delay => self.one_of(&[" 50ms", " 200ms --jitter 100ms", " 1s"]),
-            Kind::Clock => self.one_of(&[" +2s", " -2s", " +5m", " -5m"]),
-            Kind::Damage => self.one_of(&[" . bit", " . end"]),
-            _ => "",
+            Kind::Crash => Injection::Crash { target, after: None, nth: None, container: None, repetition },
+            Kind::Pause => Injection::Pause(ProcessOrPod { target, timing }),
+            Kind::Partition => Injection::Partition(Links::of(target, timing)),
+            Kind::Split => Injection::Split { side: target, from: vec![self.some_pods(Share::All)], timing },
+            Kind::Bridge => Injection::Bridge(Group { members: target, timing }),
+            Kind::Ring => Injection::Ring(Group { members: target, timing }),
+            Kind::Delay => {
+                let (by_ms, jitter_ms) = self.one_of(&[(50, None), (200, Some(100)), (1_000, None)]);
+                Injection::Delay {
+                    links: Links::of(target, timing),
+                    by: ShortTime::of_ms(by_ms),
+                    jitter: jitter_ms.map(ShortTime::of_ms),
+                }
+            }
+            Kind::Reset => Injection::Reset { target, repetition },
+            Kind::PowerLoss => Injection::PowerLoss { targets: self.nodes_of(victims), timing },
+            Kind::Clock => Injection::Clock {
+                process: ProcessOrPod { target, timing },
+                ahead_ms: self.one_of(&[2_000, -2_000, 300_000, -300_000]),
+            },
+            Kind::Damage => {
+                let damage = self.one_of(&[DamageKind::Bit, DamageKind::End]);
+                Injection::Damage { target, path: ".".into(), damage, volume: None, seed: None, repetition }
+            }
+            Kind::Stale | Kind::Lag => unreachable!("invariant: only the search of an account has these kinds"),
         }
     }
 
-    fn command(&self, kind: Kind, victims: &Victims, variant: &str, for_s: Option<u64>) -> String {
-        let Targets { namespace, labels, .. } = self.targets;
-        let with_labels = |pods: &str| match labels.as_str() {
-            "" => pods.to_owned(),
-            _ => shell_word(Path::new(&format!("{pods} with {}", labels.replace(',', " and ")))),
-        };
-        let prefix = if kind == Kind::PowerLoss { "node of pod/" } else { "pod/" };
-        let target = match victims {
-            Victims::Pick(name) => format!("{prefix}{{{name}}}"),
-            Victims::Named(names) => names.iter().map(|name| format!("{prefix}{name}")).collect::<Vec<_>>().join(","),
-            Victims::Any(count) if kind == Kind::PowerLoss && *count == self.targets.names.len() => "nodes".to_owned(),
-            Victims::Any(_) if kind == Kind::PowerLoss => "any node".to_owned(),
-            Victims::Any(1) => with_labels("any pod"),
-            Victims::Any(count) => with_labels(&format!("any {count} pods")),
-        };
-        let from = if kind == Kind::Split { format!(" --from {}", with_labels("pods")) } else { String::new() };
-        let length = for_s.map(|for_s| format!(" --for {for_s}s")).unwrap_or_default();
-        let namespace = if namespace == "default" { String::new() } else { format!(" -n {namespace}") };
-        format!("fault {kind} {target}{from}{variant}{length}{namespace}")
+    fn pods_of(&self, victims: &Victims) -> Vec<Target> {
+        match victims {
+            Victims::Pick(name) => vec![Target::picked_pod(name)],
+            Victims::Named(names) => names.iter().map(|name| Target::pod(name)).collect(),
+            Victims::Any(count) => vec![self.some_pods(Share::Any(*count))],
+        }
+    }
+
+    fn nodes_of(&self, victims: &Victims) -> Vec<Target> {
+        match victims {
+            Victims::Pick(name) => vec![Target::node_of_pick(name)],
+            Victims::Named(names) => names.iter().map(|name| Target::node_of(name)).collect(),
+            Victims::Any(count) if *count == self.targets.names.len() => {
+                vec![Target::Selector(Selector::Every(Some(Sort::Node)))]
+            }
+            Victims::Any(_) => vec![Target::Selector(Selector::Any { count: 1, sort: Sort::Node })],
+        }
+    }
+
+    fn some_pods(&self, share: Share) -> Target {
+        Target::Selector(Selector::Pods(SomePods {
+            share,
+            namespace: String::new(),
+            labels: self.targets.labels.clone(),
+        }))
+    }
+
+    /// `at_s` counts from the first fault.
+    fn step(&self, injection: Injection, at_s: u64) -> PlannedStep {
+        let mut line = FaultLine::from(injection);
+        line.namespace = Some(self.targets.namespace.clone()).filter(|namespace| namespace != "default");
+        PlannedStep::fault(line).at_ms((self.targets.first_at_s + at_s) * 1_000)
     }
 }
 
@@ -207,8 +246,11 @@ mod tests {
     use std::collections::BTreeSet;
 
     use clap::{Args as _, FromArgMatches as _, ValueEnum as _};
+    use serde_json::json;
 
     use super::*;
+    use crate::scenario::planned::tests::assert_steps;
+    use crate::scenario::writing::new_scenario;
 
     fn choice(flags: &[&str]) -> Choice {
         let command = Choice::augment_args(clap::Command::new("search").no_binary_name(true));
@@ -227,7 +269,7 @@ mod tests {
         let kinds = [(Kind::Crash, 9), (Kind::Partition, 9), (Kind::PowerLoss, 1), (Kind::Delay, 9)].into();
         let mut schedules = Schedules::new(&choice, kinds, &targets, 1);
         for fault in ["partition pod/b --for 45s", "power-loss node of pod/b", "crash pod/a,pod/b"] {
-            assert_eq!(schedules.draw().steps, [json!({"at": "3s", "do": format!("fault {fault}")})]);
+            assert_steps(&schedules.draw().steps, &format!("[{{at: 3s, do: 'fault {fault}'}}]"));
         }
         assert!(schedules.draw().steps.len() > 1);
     }
@@ -251,7 +293,7 @@ mod tests {
             let mut schedules = Schedules::new(&choice, kinds, &targets, seed);
             let mut verbs = BTreeSet::new();
             for _ in 0..10 {
-                let text = json!({"pick": {"primary": {"pod": {}}}, "steps": schedules.draw().steps}).to_string();
+                let text = new_scenario(&[], json!({"pick": {"primary": {"pod": {}}}}), &schedules.draw().steps);
                 let steps = crate::scenario::parse(&text, "data").unwrap().steps;
                 assert!((1..=4).contains(&steps.len()) && text.matches("node").count() <= 1, "{text}");
                 for step in steps {
@@ -278,8 +320,7 @@ mod tests {
             let mut schedules = Schedules::new(&choice, kinds, &targets, seed);
             for _ in 0..10 {
                 let Plan { steps, seed, .. } = schedules.draw();
-                text +=
-                    &crate::scenario::writing::to_text(&[], json!({"seed": seed, "steps": steps}).as_object().unwrap());
+                text += &new_scenario(&[], json!({"seed": seed}), &steps);
             }
         }
         crate::golden::check("search.txt", &text);

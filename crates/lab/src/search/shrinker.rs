@@ -2,11 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use console::duration::parse_ms;
-use faults::join_words;
-use serde_json::Value;
+use faults::Injection;
 
-use crate::scenario::writing::time;
+use crate::scenario::planned::{PlannedStep, Time};
 
 /// A failure depends on chance, so a step or a target counts as needed only after so many runs without it.
 pub(super) const TRIES: u32 = 3;
@@ -49,7 +47,7 @@ impl Cut {
     }
 }
 
-type Steps = BTreeMap<usize, Value>;
+type Steps = BTreeMap<usize, PlannedStep>;
 
 pub(super) struct Shrinker {
     steps: Steps,
@@ -62,7 +60,7 @@ pub(super) struct Shrinker {
 }
 
 impl Shrinker {
-    pub(super) fn new(steps: &[Value], origin: Origin) -> Self {
+    pub(super) fn new(steps: &[PlannedStep], origin: Origin) -> Self {
         Self {
             steps: steps.iter().cloned().enumerate().collect(),
             origin,
@@ -77,7 +75,7 @@ impl Shrinker {
     }
 
     /// The next cut with its steps. It counts as tried.
-    pub(super) fn propose(&mut self) -> Option<(Cut, Vec<Value>)> {
+    pub(super) fn propose(&mut self) -> Option<(Cut, Vec<PlannedStep>)> {
         let mut open = self.cuts();
         open.retain(|cut| self.tries(cut) < cut.stage_and_tries().1);
         open.sort_by_key(|cut| (cut.stage_and_tries().0, self.tries(cut)));
@@ -114,11 +112,12 @@ impl Shrinker {
         let mut cuts: Vec<Cut> = halves.rev().map(|half| Cut::Half(half.concat())).collect();
         for unit in units.iter().rev() {
             cuts.push(Cut::Unit(unit.clone()));
-            if let [verb, targets, ..] = &fault_words(&self.steps[&unit[0]])[..]
-                && targets.contains(',')
-                && !["bridge", "ring"].contains(&verb.as_str())
+            if let Some(line) = self.steps[&unit[0]].fault_line()
+                && !matches!(line.injection, Injection::Bridge(_) | Injection::Ring(_))
             {
-                cuts.extend(targets.split(',').map(|name| Cut::Target(unit.clone(), name.to_owned())));
+                cuts.extend(
+                    line.injection.targets().iter().map(|target| Cut::Target(unit.clone(), target.to_string())),
+                );
             }
         }
         for cut in [Cut::Earlier, Cut::Length, Cut::Pause] {
@@ -141,37 +140,48 @@ impl Shrinker {
     /// The steps after a cut, if it can be made.
     fn after(&self, cut: &Cut) -> Option<Steps> {
         let mut steps = self.steps.clone();
-        let half = |ms: u64| (ms >= HALVED_MS_MIN).then(|| time(ms.div_ceil(2_000) * 1_000));
+        let half = |ms: u64| (ms >= HALVED_MS_MIN).then(|| ms.div_ceil(2_000) * 1_000);
         match cut {
             Cut::Half(ids) | Cut::Unit(ids) => ids.iter().for_each(|id| remove(&mut steps, *id)),
             Cut::Target(ids, name) => {
-                let all = fault_words(&steps[&ids[0]]).swap_remove(1);
-                let fewer = all.split(',').filter(|other| other != name).collect::<Vec<_>>().join(",");
-                ids.iter().try_for_each(|id| replace(steps.get_mut(id)?, &all, &fewer))?;
+                for id in ids {
+                    let targets = steps.get_mut(id)?.injection_mut()?.targets_mut()?;
+                    targets.retain(|target| target.to_string() != *name);
+                    if targets.is_empty() {
+                        return None;
+                    }
+                }
             }
+            Cut::Length(id) if steps[id].fault_line()?.has_parameter_in_length() => return None,
             Cut::Length(id) => {
-                let (flag, length) = flag_for(&steps[id])?;
-                replace(
-                    steps.get_mut(id)?,
-                    &format!("{flag}{length}"),
-                    &format!("{flag}{}", half(parse_ms(&length).ok()?)?),
-                )?;
+                let for_ms = steps.get_mut(id)?.injection_mut()?.for_ms_mut()?.as_mut()?;
+                *for_ms = half(*for_ms)?;
             }
-            Cut::Pause(id) => steps.get_mut(id)?["after"] = half(time_of(&self.steps[id], "after")?)?.into(),
+            Cut::Pause(id) => {
+                let after = steps.get_mut(id)?.after.as_mut()?;
+                *after = Time::of_ms(half(after.ms()?)?);
+            }
             Cut::Earlier(id) => {
-                let before_ms = steps.range(..id).rev().find_map(|(_, step)| time_of(step, "at"));
-                let gap_ms =
-                    time_of(&steps[id], "at")?.checked_sub(before_ms.unwrap_or(0)).filter(|ms| *ms >= HALVED_MS_MIN)?;
+                let before_ms = steps.range(..id).rev().find_map(|(_, step)| step.at.as_ref()?.ms());
+                let gap_ms = steps[id]
+                    .at
+                    .as_ref()?
+                    .ms()?
+                    .checked_sub(before_ms.unwrap_or(0))
+                    .filter(|ms| *ms >= HALVED_MS_MIN)?;
                 // Before the first step, the load only has to begin.
                 let by_ms = if before_ms.is_some() { gap_ms / 2_000 * 1_000 } else { gap_ms - HALVED_MS_MIN / 2 };
-                for (_, step) in steps.range_mut(id..).filter(|(_, step)| !step["at"].is_null()) {
-                    step["at"] = time(time_of(step, "at")?.saturating_sub(by_ms)).into();
+                for at in steps.range_mut(id..).filter_map(|(_, step)| step.at.as_mut()) {
+                    *at = Time::of_ms(at.ms()?.saturating_sub(by_ms));
                 }
             }
         }
         if self.origin == Origin::Drawn {
             // Without any step, it has passed already.
-            steps.values_mut().next()?.as_object_mut()?.retain(|field, _| field == "at" || field == "do");
+            let first = steps.values_mut().next()?;
+            let at = first.at.take();
+            *first = PlannedStep::new(first.action.clone());
+            first.at = at;
         }
         Some(steps)
     }
@@ -179,73 +189,33 @@ impl Shrinker {
 
 /// Removes a step. The next one takes over its times, so that it comes no earlier.
 fn remove(steps: &mut Steps, id: usize) {
-    let gone = steps.remove(&id).unwrap_or_default();
-    let Some((_, next)) = steps.range_mut(id..).next().filter(|(_, next)| next["at"].is_null()) else { return };
-    let Some(after_ms) = time_of(next, "after").or(next["after"].is_null().then_some(0)) else { return };
-    for field in ["at", "after"] {
-        if let Some(ms) = time_of(&gone, field) {
-            next[field] = time(ms.saturating_add(after_ms)).into();
+    let Some(gone) = steps.remove(&id) else { return };
+    let Some((_, next)) = steps.range_mut(id..).next().filter(|(_, next)| next.at.is_none()) else { return };
+    let Some(after_ms) = next.after.as_ref().map_or(Some(0), Time::ms) else { return };
+    for (field, of_gone) in [(&mut next.at, gone.at), (&mut next.after, gone.after)] {
+        if let Some(ms) = of_gone.and_then(|time| time.ms()) {
+            *field = Some(Time::of_ms(ms.saturating_add(after_ms)));
         }
     }
 }
 
-/// `None` also for a time that is a parameter.
-fn time_of(step: &Value, field: &str) -> Option<u64> {
-    parse_ms(&step[field].as_str().map_or_else(|| step[field].to_string(), str::to_owned)).ok()
-}
-
-/// The words after `fault`; none for another command.
-fn fault_words(step: &Value) -> Vec<String> {
-    let words = match &step["do"] {
-        Value::String(line) => shlex::split(line),
-        list => serde_json::from_value(list.clone()).ok(),
-    };
-    let words = words.filter(|words| words.first().is_some_and(|first| first == "fault"));
-    words.map(|words| join_words(words).split_off(1)).unwrap_or_default()
-}
-
-/// The flag `--for` as a fault has it, and its value.
-fn flag_for(step: &Value) -> Option<(&'static str, String)> {
-    let line = fault_words(step).join(" ");
-    ["--for ", "--for="]
-        .into_iter()
-        .find_map(|flag| Some((flag, line.split_once(flag)?.1.split(' ').next()?.to_owned())))
-}
-
 /// Whether a step ends the fault that an earlier one has begun.
-fn ends(step: &Value, earlier: &Value) -> bool {
-    let ([end, target, ..], [verb, begun, ..]) = (&fault_words(step)[..], &fault_words(earlier)[..]) else {
-        return false;
-    };
-    let expected = match verb.as_str() {
-        "pause" => "resume",
-        "kill" | "shutdown" => "restart",
-        "crash" | "reset" | "damage" | "restart" | "power-loss" | "heal" | "resume" => return false,
-        _ => "heal",
-    };
-    end == expected && target == begun && flag_for(earlier).is_none()
-}
-
-/// Changes the command line of a step, if that has the old text.
-fn replace(step: &mut Value, old: &str, new: &str) -> Option<()> {
-    step["do"] = step["do"].as_str().filter(|line| line.contains(old))?.replacen(old, new, 1).into();
-    Some(())
+fn ends(step: &PlannedStep, earlier: &PlannedStep) -> bool {
+    let lines = step.fault_line().zip(earlier.fault_line());
+    lines.is_some_and(|(line, earlier)| line.namespace == earlier.namespace && line.injection.ends(&earlier.injection))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn steps(text: &str) -> Vec<Value> {
-        serde_saphyr::from_str(text).unwrap()
-    }
+    use crate::scenario::planned::tests::{assert_steps, steps};
 
     /// Steps fail if they have all of `needed`, but only in every `nth` run of the same steps.
-    fn shrunk(text: &str, origin: Origin, needed: &[&str], nth: u32) -> Vec<Value> {
+    fn shrunk(text: &str, origin: Origin, needed: &[&str], nth: u32) -> Vec<PlannedStep> {
         let mut shrinker = Shrinker::new(&steps(text), origin);
         let mut runs = BTreeMap::<String, u32>::new();
         while let Some((cut, steps)) = shrinker.propose() {
-            let text = Value::from(steps).to_string();
+            let text = format!("{:?}", crate::scenario::writing::steps(&steps));
             let count = runs.entry(text.clone()).or_default();
             *count += 1;
             if needed.iter().all(|part| text.contains(part))
@@ -266,7 +236,7 @@ mod tests {
 - {at: 11s, do: fault reset pod/a, mayFail: true}
 - {at: 22s, do: 'fault power-loss node of pod/a,node of pod/b,node of pod/c', mayFail: true}";
         let expected = "[{at: 2s, do: 'fault pause pod/{p} --for 2s'}, {at: 5s, do: fault power-loss node of pod/b, mayFail: true}]";
-        assert_eq!(shrunk(drawn, Origin::Drawn, &["pause", "pod/b"], 1), steps(expected));
+        assert_steps(&shrunk(drawn, Origin::Drawn, &["pause", "pod/b"], 1), expected);
     }
 
     #[test]
@@ -285,6 +255,47 @@ mod tests {
 - {after: 1s, do: fault heal pod/a}
 - {after: 2s, do: fault resume pod/a}";
         let expected = "[{at: 3s, do: fault pause pod/a}, {after: 3s, do: fault resume pod/a}]";
-        assert_eq!(shrunk(written, Origin::Written, &["pause"], TRIES), steps(expected));
+        assert_steps(&shrunk(written, Origin::Written, &["pause"], TRIES), expected);
+    }
+
+    #[test]
+    fn every_spelling_of_a_fault_shrinks_to_the_same_steps() {
+        let expected = "[{do: fault pause pod/b --for 2s -n shop}, {do: fault kill node of pod/b}, {do: fault restart node of pod/b}]";
+        for pause in [
+            "'fault pause pod/a,pod/b --for 30s -n shop'",
+            "[fault, pause, 'pod/a,pod/b', --for, 30, -n, shop]",
+            "'-n shop fault pause pod/a,pod/b --for=30s'",
+            "'fault --namespace=shop pause --for 0.5m po/a,po/b'",
+        ] {
+            let text = format!(
+                "[{{do: {pause}}}, {{do: [fault, kill, 'n1,node of pod/b']}}, {{do: 'fault restart n1,node of pod/b'}}]"
+            );
+            let mut shrinker = Shrinker::new(&steps(&text), Origin::Written);
+            let hits_b = |step: &PlannedStep| {
+                step.fault_line().unwrap().injection.targets().iter().any(|target| target.to_string().ends_with("/b"))
+            };
+            while let Some((cut, steps)) = shrinker.propose() {
+                if steps.len() == 3 && steps.iter().all(hits_b) {
+                    shrinker.accept(&cut, std::iter::empty());
+                }
+            }
+            assert_steps(&Vec::from_iter(shrinker.steps.into_values()), expected);
+        }
+    }
+
+    #[test]
+    fn a_step_keeps_its_parameters() {
+        for (written, expected) in [
+            (
+                "[{after: '{cut}', do: 'fault pause pod/a,pod/{p} --for {cut}'}]",
+                "[{after: '{cut}', do: 'fault pause pod/{p} --for {cut}'}]",
+            ),
+            (
+                r#"[{do: 'fault damage pod/a,pod/{p} "{file}" bit'}]"#,
+                "[{do: [fault, damage, 'pod/{p}', '{file}', bit]}]",
+            ),
+        ] {
+            assert_steps(&shrunk(written, Origin::Written, &["{p}"], 1), expected);
+        }
     }
 }

@@ -188,7 +188,7 @@ impl Hit {
                 present().filter(|role| short(&role.pod) == short(pod)).map(|role| Some(role.pick.clone())).collect();
             roles.extend(if own.is_empty() { vec![None] } else { own });
         }
-        Some(Self { verb: step.words.iter().skip_while(|word| *word != "fault").nth(1)?.clone(), roles })
+        Some(Self { verb: step.command.injection()?.verb().to_owned(), roles })
     }
 }
 

@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use console::error::CliError;
 use domain::spec::{PodManagement, SetSpec};
 use domain::{Command, Request};
-use serde_json::{Map, Value, json};
+use faults::arguments::{self, DiskState, Links, OneWay, ProcessOrPod, Repetition, ShortTime, Timing};
+use faults::{Injection, ProcessName, Target, Targets};
+use serde_json::{Value, json};
 use sim::checker::Violation;
 use sim::history::{Question, What};
 use sim::scenario::{Action, Direction, Process, Scenario};
@@ -14,8 +16,11 @@ use trace::source::Source;
 
 use super::played::{NOT_AS_EXPECTED, Played, STEP_FAILED};
 use super::script::Script;
+use crate::scenario::document::Document;
 use crate::scenario::manifests::idle_set;
+use crate::scenario::planned::PlannedStep;
 use crate::scenario::writing;
+use crate::scenario::yaml::Fields;
 
 /// The part of a failure that stays the same when steps are left out.
 pub(super) fn essence(violation: &Violation) -> (&'static str, String) {
@@ -34,19 +39,10 @@ pub(super) fn shrink(script: &Script, seed: u64) -> Result<(String, usize), CliE
     let failure = |script: &Script| script.play(seed).judged(|_| {}).ended.violation.as_ref().map(essence);
     let wanted =
         failure(script).ok_or_else(|| CliError::refused("the scenario does not fail, so it cannot be shrunk"))?;
-    let mut file: Map<String, Value> = api::manifest::settings::parse_as(&script.source.text)
+    let document = Document::of(&script.source, &script.plan.scenario)
         .map_err(|error| CliError::in_file(&script.source.path, error))?;
-    file.remove("repeat");
-    file.insert("seed".to_owned(), seed.into());
-    for (name, value) in &script.source.with {
-        file["with"][name] = value.as_str().into();
-    }
-    let text_with = |steps: &[Value]| {
-        let mut file = file.clone();
-        file["steps"] = steps.into();
-        writing::to_text(&[], &file)
-    };
-    let steps = sim::shrink_list(file["steps"].as_array().cloned().unwrap_or_default(), |steps| {
+    let text_with = |steps: &[PlannedStep]| document.text_with(steps, seed, &Fields::new());
+    let steps = sim::shrink_list(document.steps.clone(), |steps| {
         let source = Source { text: text_with(steps), ..script.source.clone() };
         Script::load(source).is_ok_and(|script| failure(&script).as_ref() == Some(&wanted))
     });
@@ -66,41 +62,39 @@ pub(super) fn to_file(scenario: &Scenario) -> (String, BTreeMap<String, usize>) 
         _ => {}
     });
     let (mut lines, mut sets, mut left_out) =
-        (Vec::<(u64, String)>::new(), BTreeMap::new(), BTreeMap::<String, usize>::new());
+        (Vec::<(u64, PlannedStep)>::new(), BTreeMap::new(), BTreeMap::<String, usize>::new());
     for step in scenario.steps.iter().filter(|step| step.at_ms < scenario.setup.faults_ms) {
         let line = match &step.action {
             Action::Operate { .. } => continue,
-            Action::CrashPod { .. } => {
-                crashed.get(&step.at_ms).cloned().flatten().map(|pod| vec![format!("crash pod/{pod}")])
-            }
-            action => fault_lines(action),
+            Action::CrashPod { .. } => crashed.get(&step.at_ms).cloned().flatten().map(|pod| vec![crash(&pod)]),
+            action => injections(action),
         };
         match line {
-            Some(found) => lines.extend(found.into_iter().map(|line| (step.at_ms, format!("fault {line}")))),
+            Some(found) => lines.extend(found.into_iter().map(|fault| (step.at_ms, PlannedStep::fault(fault)))),
             None => *left_out.entry(kind_of(&step.action)).or_default() += 1,
         }
     }
     for (at_ms, request) in requests {
         match change_lines(&request.command, &mut sets) {
-            Some(found) => lines.extend(found.into_iter().map(|line| (at_ms, line))),
+            Some(found) => lines.extend(found.into_iter().map(|line| (at_ms, PlannedStep::command(&line)))),
             None => *left_out.entry(kind_of(&request.command)).or_default() += 1,
         }
     }
     lines.sort_by_key(|(at_ms, _)| *at_ms);
-    let step = |(at_ms, line): (u64, String)| json!({"at": writing::time(at_ms), "do": line, "mayFail": true});
+    let mut steps: Vec<PlannedStep> = lines.into_iter().map(|(at_ms, step)| step.at_ms(at_ms)).collect();
+    steps.iter_mut().for_each(PlannedStep::allow_failure);
     let Scenario { setup, .. } = scenario;
     let file = json!({
         "about": format!("The steps of seed {} of the simulator.", setup.seed),
         "seed": setup.seed,
         "cluster": {"servers": setup.servers, "nodes": setup.nodes},
         "apply": sets.into_values().map(|(first, _)| first).collect::<Vec<Value>>(),
-        "steps": lines.into_iter().map(step).collect::<Vec<_>>(),
     });
     let comment: Vec<String> = left_out
         .iter()
         .map(|(kind, count)| format!("Left out, because no command line has it: {kind} ({count})"))
         .collect();
-    (writing::to_text(&comment, file.as_object().expect("invariant: it was made as an object")), left_out)
+    (writing::new_scenario(&comment, file, &steps), left_out)
 }
 
 /// The name of the variant.
@@ -108,52 +102,78 @@ fn kind_of(value: &impl std::fmt::Debug) -> String {
     format!("{value:?}").chars().take_while(char::is_ascii_alphanumeric).collect()
 }
 
-/// The words after `fault`.
-fn fault_lines(action: &Action) -> Option<Vec<String>> {
-    let links = |target: &Process, from: &[Process], direction: &Direction| {
-        let from: Vec<String> = from.iter().filter(|other| *other != target).map(ToString::to_string).collect();
-        let from = if from.is_empty() { String::new() } else { format!(" --from {}", from.join(",")) };
-        let way = match direction {
-            Direction::Both => "",
-            Direction::In => " --one-way in",
-            Direction::Out => " --one-way out",
-        };
-        format!("{target}{from}{way}")
-    };
-    Some(vec![match action {
-        Action::Partition { target, from, direction } => format!("partition {}", links(target, from, direction)),
-        Action::Delay { target, from, direction, delay_ms, jitter_ms } => {
-            format!("delay {} {delay_ms}ms --jitter {}ms", links(target, from, direction), jitter_ms.min(delay_ms))
+fn target_of(process: Process) -> Target {
+    match process {
+        Process::Server(id) => ProcessName::Server(id).into(),
+        Process::Node(number) => ProcessName::Node(number).into(),
+    }
+}
+
+fn links(target: Process, from: &[Process], direction: Direction) -> Links {
+    Links {
+        from: from.iter().copied().filter(|other| *other != target).map(target_of).collect(),
+        one_way: match direction {
+            Direction::Both => None,
+            Direction::In => Some(OneWay::In),
+            Direction::Out => Some(OneWay::Out),
+        },
+        ..Links::of(target_of(target).into(), Timing::default())
+    }
+}
+
+fn crash(pod: &str) -> Injection {
+    Injection::Crash {
+        target: Target::pod(pod).into(),
+        after: None,
+        nth: None,
+        container: None,
+        repetition: Repetition::default(),
+    }
+}
+
+/// The faults of a real cluster that an action stands for.
+fn injections(action: &Action) -> Option<Vec<Injection>> {
+    let only = |target| Targets::from(target_of(target));
+    let process = |target, for_ms| arguments::Process { target: only(target), timing: Timing::once(for_ms) };
+    let lasting = |target| ProcessOrPod { target: only(target), timing: Timing::default() };
+    let disk = |process, state, sync_time| Injection::Disk { process, state, sync_time };
+    let repetition = Repetition::default();
+    let restart = |target, new_boot| Injection::Restart { target: only(target), new_boot, repetition };
+    Some(vec![match *action {
+        Action::Partition { target, ref from, direction } => Injection::Partition(links(target, from, direction)),
+        Action::Delay { target, ref from, direction, delay_ms, jitter_ms } => Injection::Delay {
+            links: links(target, from, direction),
+            by: ShortTime::of_ms(delay_ms),
+            jitter: Some(ShortTime::of_ms(jitter_ms.min(delay_ms))),
+        },
+        Action::Loss { target, ref from, direction, permille } => {
+            Injection::Loss { links: links(target, from, direction), permille: permille.clamp(1, 999) }
         }
-        Action::Loss { target, from, direction, permille } => {
-            format!("loss {} {}%", links(target, from, direction), f64::from((*permille).clamp(1, 999)) / 10.0)
-        }
-        Action::Heal { target: None } => "heal".to_owned(),
-        Action::Heal { target: Some(target) }
-        | Action::EndPartition { target, .. }
+        Action::Heal { target } => Injection::Heal { target: target.map(only) },
+        Action::EndPartition { target, .. }
         | Action::EndDelay { target, .. }
         | Action::EndLoss { target, .. }
-        | Action::MendDisk { target } => format!("heal {target}"),
-        Action::Break { target } => format!("reset {target}"),
-        Action::Kill { target } | Action::PowerLoss { target: target @ Process::Server(_) } => format!("kill {target}"),
+        | Action::MendDisk { target } => Injection::Heal { target: Some(only(target)) },
+        Action::Break { target } => Injection::Reset { target: only(target), repetition },
+        Action::Kill { target } | Action::PowerLoss { target: target @ Process::Server(_) } => {
+            Injection::Kill(process(target, None))
+        }
         Action::PowerLoss { target } => {
-            return Some(vec![format!("restart {target} --new-boot"), format!("kill {target}")]);
+            return Some(vec![restart(target, true), Injection::Kill(process(target, None))]);
         }
         Action::ShutDown { node, grace_ms, off_ms } => {
-            format!(
-                "shutdown n{node}{}",
-                off_ms.map(|off_ms| format!(" --for {}", writing::time(grace_ms + off_ms))).unwrap_or_default()
-            )
+            Injection::Shutdown(process(Process::Node(node), off_ms.map(|off_ms| grace_ms + off_ms)))
         }
-        Action::Restart { target: target @ Process::Node(_), new_boot: true } => format!("restart {target} --new-boot"),
-        Action::Restart { target, .. } => format!("restart {target}"),
-        Action::Upgrade { server } => format!("restart s{server}"),
-        Action::Pause { target } => format!("pause {target}"),
-        Action::Resume { target } => format!("resume {target}"),
-        Action::FailDisk { target, .. } => format!("disk {target} fail --for 1s"),
-        Action::FillDisk { target } => format!("disk {target} full"),
-        Action::SlowDisk { target, sync_ms } => format!("disk {target} slow {sync_ms}ms"),
-        Action::SetClock { target, ahead_ms } => format!("clock {target} {ahead_ms:+}ms"),
+        Action::Restart { target, new_boot } => restart(target, new_boot && matches!(target, Process::Node(_))),
+        Action::Upgrade { server } => restart(Process::Server(server), false),
+        Action::Pause { target } => Injection::Pause(lasting(target)),
+        Action::Resume { target } => Injection::Resume { target: only(target) },
+        Action::FailDisk { target, .. } => disk(process(target, Some(1_000)), DiskState::Fail, None),
+        Action::FillDisk { target } => disk(process(target, None), DiskState::Full, None),
+        Action::SlowDisk { target, sync_ms } => {
+            disk(process(target, None), DiskState::Slow, Some(ShortTime::of_ms(sync_ms)))
+        }
+        Action::SetClock { target, ahead_ms } => Injection::Clock { process: lasting(target), ahead_ms },
         _ => return None,
     }])
 }

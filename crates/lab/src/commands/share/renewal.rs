@@ -11,6 +11,8 @@ use trace::kept::SecretValue;
 use trace::source::Source;
 
 use crate::report::secrets::{Found, KEYWORDS, Secrets, VALUE_BYTES_MIN, values_in_manifest};
+use crate::scenario::writing;
+use crate::scenario::yaml::Yaml;
 
 /// A shorter value is hexadecimal by chance.
 const HEX_CHARS_MIN: usize = 16;
@@ -109,6 +111,20 @@ impl<'a> Renewal<'a> {
         Ok(documents.iter().map(api::manifest::to_yaml).collect::<Result<Vec<_>, _>>()?.join("---\n"))
     }
 
+    /// Replaces the values in a scenario. If it has to be written anew, its other values keep their spelling.
+    pub(super) fn scenario(&self, text: &str) -> Result<String, String> {
+        let text = self.text(text);
+        let old = api::manifest::parse_value("", &text).unwrap_or_default();
+        let mut new = old.clone();
+        self.renew_secrets(&mut new);
+        if new == old {
+            return Ok(text);
+        }
+        let mut scenario = Yaml::parse(&text)?;
+        scenario.update(&old, &new);
+        Ok(writing::to_text(&[], &scenario.into_fields()))
+    }
+
     fn renew_secrets(&self, document: &mut Value) {
         if document["kind"] != "Secret" {
             match document {
@@ -161,5 +177,13 @@ command: [login, 'p@ss w0rd', 'db://u:p%40ss%20w0rd@db', 42]
         let word = text("word");
         assert_eq!(renewed[1]["command"], serde_json::json!(["login", word, format!("db://u:{word}@db"), 42]));
         assert!(text("pin").parse::<u8>().is_ok() && u128::from_str_radix(&text("key"), 16).is_ok(), "{renewed:?}");
+    }
+
+    #[test]
+    fn a_scenario_with_a_short_secret_keeps_the_spelling_of_its_steps() {
+        let text = "apply: [{kind: Secret, metadata: {name: a}, stringData: {pin: XY}}]\nsteps: [{do: [a, 1.10], prints: 0644}]";
+        let values = values_in_manifest(&api::manifest::parse_value("", text).unwrap()).into_iter().collect();
+        let renewed = Renewal::new(&values).scenario(text).unwrap();
+        assert!(!renewed.contains("XY") && renewed.contains("{do: [a, 1.10], prints: 0644}"), "{renewed}");
     }
 }

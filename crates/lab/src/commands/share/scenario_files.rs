@@ -54,7 +54,7 @@ impl ScenarioFiles {
         if run.inputs.version.is_empty() && !run.is_simulated {
             warnings.push("an earlier version has kept this run, without the files that its scenario names".to_owned());
         }
-        source.text = renewal.file(&source.text)?;
+        source.text = renewal.scenario(&source.text).map_err(|error| CliError::in_file(&source.path, error))?;
         source.with.values_mut().for_each(|value| *value = renewal.text(value));
         while texts.contains_key(&source.path.display().to_string()) {
             source.path = format!("scenario-{}", source.path.display()).into();

@@ -1,10 +1,12 @@
 //! The ways in which a run has ended otherwise than those without faults, and the expectations that say so.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::baseline::{self, Ending};
 use super::plans::{FaultPlan, name_step};
 use crate::scenario::object_claim::ObjectClaim;
+use crate::scenario::planned::PlannedStep;
+use crate::scenario::yaml::Yaml;
 use crate::search::kinds::Kind;
 use crate::search::trial::Trial;
 
@@ -57,7 +59,7 @@ pub(super) struct Symptoms {
 
 impl Symptoms {
     /// There are none if the fault has hit nothing: whatever has happened then is not its effect.
-    pub(super) fn of(Attempt { plan, trial, ending }: &Attempt, plain: &[Ending], given_steps: &[Value]) -> Self {
+    pub(super) fn of(Attempt { plan, trial, ending }: &Attempt, plain: &[Ending], given_steps: &[PlannedStep]) -> Self {
         let facts = &trial.run.facts;
         if !trial.is_grave && facts.requests.iter().all(|request| request.fault.is_none()) {
             return Self::default();
@@ -101,17 +103,17 @@ impl Symptoms {
     }
 
     /// The expectations that they add to a scenario. A step may get a name for that.
-    pub(super) fn expectations(&self, steps: &mut [Value]) -> Vec<Value> {
+    pub(super) fn expectations(&self, steps: &mut [PlannedStep]) -> Vec<Yaml> {
         let of_step =
             self.failed_step.iter().map(|(index, _)| json!({"succeeds": name_step(steps, *index, "failing")}));
-        of_step.chain(self.objects.iter().map(|claim| json!(claim))).collect()
+        of_step.chain(self.objects.iter().map(|claim| json!(claim))).map(Yaml::from).collect()
     }
 }
 
 /// The number that the first step of `rest` has among the user's steps, unless the plan has added it. Its command may have a Secret.
 /// Equal commands are counted from the end, because a lag leaves out earlier steps.
-fn number_among(given: &[Value], rest: &[Value]) -> Option<usize> {
-    let is_same = |step: &Value| step["do"] == rest[0]["do"];
+fn number_among(given: &[PlannedStep], rest: &[PlannedStep]) -> Option<usize> {
+    let is_same = |step: &PlannedStep| step.action == rest[0].action;
     let later = rest[1..].iter().filter(|step| is_same(step)).count();
     (1..=given.len()).rev().filter(|number| is_same(&given[number - 1])).nth(later)
 }
@@ -146,8 +148,8 @@ mod tests {
 
     #[test]
     fn a_failed_step_has_its_number_in_the_scenario_of_the_user() {
-        let given = ["grow", "wait", "shrink", "wait", "wait"].map(|line| json!({"do": line}));
-        let planned = ["lag", "grow", "shrink", "heal", "wait", "wait"].map(|line| json!({"do": line}));
+        let given = ["grow", "wait", "shrink", "wait", "wait"].map(PlannedStep::command);
+        let planned = ["lag", "grow", "shrink", "heal", "wait", "wait"].map(PlannedStep::command);
         let numbers = [0, 1, 2, 3, 4, 5].map(|index| number_among(&given, &planned[index..]));
         assert_eq!(numbers, [None, Some(1), Some(3), None, Some(4), Some(5)]);
     }

@@ -17,7 +17,6 @@ use cli::commands::fault::accounts::check_exists;
 use console::error::CliError;
 use console::print;
 use faults::parse_account;
-use serde_json::{Value, json};
 use trace::facts::{Facts, Trace};
 
 use self::alarm::{Attempt, Proof, Symptoms};
@@ -31,7 +30,9 @@ use super::trial::Trial;
 use super::{Search, UNDECIDED_KEPT, finding};
 use crate::report::Conclusion;
 use crate::scenario::operator::Operator;
+use crate::scenario::planned::PlannedStep;
 use crate::scenario::writing::time;
+use crate::scenario::yaml::Yaml;
 
 const PLAIN_RUNS: usize = 2;
 /// The least `rest` of the first plain runs. It shows the writes that go on at rest.
@@ -232,11 +233,11 @@ impl Hunt<'_> {
         let mut scenario = self.with_operator(plan.steps.clone(), symptoms.map_or(1, |_| REPEAT_PATIENCE));
         let given = self.runner.draft.expectations();
         // A state that the operator has not seen need not come about.
-        let is_kept = |one: &&Value| plan.kind != Kind::Lag || one["ever"].is_null() && one["by"].is_null();
+        let is_kept = |one: &&Yaml| plan.kind != Kind::Lag || !(one.has("ever") || one.has("by"));
         let mut expectations = symptoms.map(|found| found.expectations(&mut scenario.steps)).unwrap_or_default();
         expectations.extend(given.iter().filter(is_kept).cloned());
         if expectations != given {
-            scenario.fields.insert("expect".to_owned(), json!(expectations));
+            scenario.fields.insert("expect".to_owned(), Yaml::List(expectations));
         }
         scenario
     }
@@ -249,9 +250,9 @@ impl Hunt<'_> {
         scenario
     }
 
-    fn with_operator(&self, steps: Vec<Value>, patience: u64) -> Plan {
+    fn with_operator(&self, steps: Vec<PlannedStep>, patience: u64) -> Plan {
         let mut scenario = Plan::new(steps, self.order.seed);
-        scenario.fields.insert("operator".to_owned(), pace::to_field(&self.operator, patience));
+        scenario.fields.insert("operator".to_owned(), pace::to_field(&self.operator, patience).into());
         scenario
     }
 

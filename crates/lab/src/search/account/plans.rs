@@ -6,25 +6,25 @@ use domain::id::{Key, Revision};
 use domain::record::StoreExt as _;
 use domain::{ObjectKind, State};
 use fault_hooks::{ApiRequest, WritePattern};
-use faults::account_name;
-use serde_json::{Value, json};
+use faults::arguments::{AccountView, Repetition, Timing};
+use faults::{Injection, Target};
+use serde_json::Value;
 use trace::facts::Trace;
 use trace::objects::{Renderer, fields_of};
 
 use crate::scenario::operator::Operator;
+use crate::scenario::planned::PlannedStep;
+use crate::scenario::yaml::Yaml;
 use crate::search::kinds::Kind;
 use crate::verdict::end_state::{DELETION, EndState};
 use crate::verdict::step_writes;
-
-/// The fields of a step that say when it begins.
-const TIMING: [&str; 4] = ["at", "after", "when", "within"];
 
 #[derive(Clone, Debug)]
 pub(super) struct FaultPlan {
     pub(super) kind: Kind,
     /// For people.
     pub(super) title: String,
-    pub(super) steps: Vec<Value>,
+    pub(super) steps: Vec<PlannedStep>,
     /// The index of the first step whose failure is the operator's. Earlier ones may need what a lag keeps from it.
     pub(super) first_judged_step: usize,
     /// The objects that only the states which it skips have brought about.
@@ -32,7 +32,7 @@ pub(super) struct FaultPlan {
 }
 
 impl FaultPlan {
-    const fn new(kind: Kind, title: String, steps: Vec<Value>) -> Self {
+    const fn new(kind: Kind, title: String, steps: Vec<PlannedStep>) -> Self {
         Self { kind, title, steps, first_judged_step: 0, skipped_objects: BTreeSet::new() }
     }
 }
@@ -85,14 +85,14 @@ impl Edit {
 
 pub(super) struct Planner<'a> {
     operator: &'a Operator,
-    steps: &'a [Value],
+    steps: &'a [PlannedStep],
     runs: &'a [Trace],
     /// Those of the first run, by the name of their resource.
     edits: BTreeMap<String, Vec<Edit>>,
 }
 
 impl<'a> Planner<'a> {
-    pub(super) fn new(operator: &'a Operator, steps: &'a [Value], runs: &'a [Trace]) -> Self {
+    pub(super) fn new(operator: &'a Operator, steps: &'a [PlannedStep], runs: &'a [Trace]) -> Self {
         let (run, renderer) = (&runs[0], Renderer::default());
         let mut edits = BTreeMap::<String, Vec<Edit>>::new();
         for step in &run.facts.steps {
@@ -117,8 +117,16 @@ impl<'a> Planner<'a> {
         if plans.is_empty() { Err(lack) } else { Ok(plans) }
     }
 
-    fn fault(&self, verb: &str, arguments: &str) -> Value {
-        json!({"do": format!("fault {verb} {} {arguments}", account_name(&self.operator.account)).trim_end()})
+    fn account(&self) -> faults::Targets {
+        Target::account(&self.operator.account).into()
+    }
+
+    fn view_of(&self, resource: &str) -> AccountView {
+        AccountView { account: self.account(), kind: resource.to_owned(), timing: Timing::default() }
+    }
+
+    fn heal(&self) -> PlannedStep {
+        PlannedStep::fault(Injection::Heal { target: Some(self.account()) })
     }
 
     /// The edits of the resources that the operator has read in some way.
@@ -153,10 +161,17 @@ impl<'a> Planner<'a> {
         }
         ranked.sort_by_key(|(rank, _)| *rank);
         let plan = |((nth, ..), pattern): ((usize, usize), WritePattern)| {
-            let flag = if nth == 1 { String::new() } else { format!(" --nth {nth}") };
-            let arguments = format!("--after {}{flag}", quoted(&pattern.to_string()));
-            let steps = [&[self.fault("crash", &arguments)], self.steps].concat();
-            FaultPlan::new(Kind::Crash, format!("crash {arguments}"), steps)
+            let nth = u32::try_from(nth).ok().filter(|nth| *nth > 1);
+            let title =
+                format!("crash --after '{pattern}'{}", nth.map(|nth| format!(" --nth {nth}")).unwrap_or_default());
+            let crash = Injection::Crash {
+                target: self.account(),
+                after: Some(pattern),
+                nth,
+                container: None,
+                repetition: Repetition::default(),
+            };
+            FaultPlan::new(Kind::Crash, title, [&[PlannedStep::fault(crash)], self.steps].concat())
         };
         ranked.into_iter().map(plan).collect()
     }
@@ -191,14 +206,18 @@ impl<'a> Planner<'a> {
         let (word, index) = match moment {
             Moment::After(index) => ("after", index),
             Moment::Before(index) => {
-                insert_before(&mut steps, index, idle_step());
+                insert_before(&mut steps, index, PlannedStep::idle());
                 place += 1;
                 ("before", index)
             }
         };
         let name = name_step(&mut steps, index, "earlier");
-        insert_before(&mut steps, place, self.fault("stale", &format!("{resource} --at {}", quoted(&name))));
-        steps.insert(place + 1, self.fault("heal", ""));
+        insert_before(
+            &mut steps,
+            place,
+            PlannedStep::fault(Injection::Stale { view: self.view_of(resource), at: name }),
+        );
+        steps.insert(place + 1, self.heal());
         FaultPlan::new(Kind::Stale, format!("stale {resource} from {word} step {}", index + 1), steps)
     }
 
@@ -231,16 +250,16 @@ impl<'a> Planner<'a> {
 
     fn lag(&self, resource: &str, first: &Edit, last: &Edit, end: &EndState) -> FaultPlan {
         let mut steps = self.steps[..=first.step].to_vec();
-        insert_before(&mut steps, first.step, self.fault("lag", resource));
+        insert_before(&mut steps, first.step, PlannedStep::fault(Injection::Lag(self.view_of(resource))));
         // The operator does nothing meanwhile, so no step may wait for it. A command in a container may write data.
         for index in first.step + 1..=last.step {
             let mut step = self.steps[index].clone();
-            if self.is_edit(index) || has_word(&step, "exec") {
-                take_timing(&mut step);
+            if self.is_edit(index) || step.has_verb("exec") {
+                move_timing(&mut step, &mut PlannedStep::idle());
                 steps.push(step);
             }
         }
-        steps.push(self.fault("heal", ""));
+        steps.push(self.heal());
         let first_judged_step = steps.len();
         steps.extend_from_slice(&self.steps[last.step + 1..]);
         if first.step != last.step {
@@ -259,27 +278,18 @@ impl<'a> Planner<'a> {
 
 /// Lets the waits among these steps fail, and the conditions of these and of the next one. After two edits that undo each other, the
 /// operator may have nothing to do, so the states that they wait for need not come. Any other step may check the data, and must pass.
-fn excuse_waits(steps: &mut Vec<Value>, range: std::ops::Range<usize>) {
+fn excuse_waits(steps: &mut Vec<PlannedStep>, range: std::ops::Range<usize>) {
     for index in (range.start..steps.len().min(range.end + 1)).rev() {
         let step = &steps[index];
-        let is_wait = (has_word(step, "wait") || has_word(step, "rollout")) && !has_word(step, "exec");
+        let is_wait = (step.has_verb("wait") || step.has_verb("rollout")) && !step.has_verb("exec");
         if !(is_wait && range.contains(&index)) {
-            if step["when"].is_null() {
+            if step.when.is_none() {
                 continue;
             }
-            insert_before(steps, index, idle_step());
+            insert_before(steps, index, PlannedStep::idle());
         }
-        steps[index]["mayFail"] = true.into();
+        steps[index].allow_failure();
     }
-}
-
-fn has_word(step: &Value, wanted: &str) -> bool {
-    step["do"].to_string().split([' ', '"']).any(|word| word == wanted)
-}
-
-/// A step that only marks a moment.
-fn idle_step() -> Value {
-    json!({"do": "get pods"})
 }
 
 fn state_at(run: &Trace, revision: Revision) -> State {
@@ -299,38 +309,42 @@ fn view(renderer: &Renderer, state: &State, kind: ObjectKind) -> View {
 }
 
 /// The name of a step. If it has none, it gets `wanted`, with a number if that is taken.
-pub(super) fn name_step(steps: &mut [Value], index: usize, wanted: &str) -> String {
+pub(super) fn name_step(steps: &mut [PlannedStep], index: usize, wanted: &str) -> String {
     let mut names = std::iter::once(wanted.to_owned()).chain((2_u64..).map(|number| format!("{wanted}-{number}")));
-    if steps[index]["name"].is_null() {
-        steps[index]["name"] = names.find(|name| steps.iter().all(|step| step["name"] != *name)).into();
-    }
-    crate::scenario::object_claim::text_of(&steps[index]["name"])
+    let name_of = |step: &PlannedStep| step.name.as_ref().and_then(Yaml::as_str).map(str::to_owned);
+    name_of(&steps[index]).unwrap_or_else(|| {
+        let name = names.find(|name| steps.iter().all(|step| name_of(step).as_ref() != Some(name)));
+        let name = name.expect("invariant: the numbers do not end");
+        steps[index].name = Some(name.clone().into());
+        name
+    })
 }
 
 /// Inserts a step that begins when the one at `index` would have. That one follows at once.
-fn insert_before(steps: &mut Vec<Value>, index: usize, mut new: Value) {
-    for (field, value) in steps.get_mut(index).map(take_timing).unwrap_or_default() {
-        new[field] = value;
+fn insert_before(steps: &mut Vec<PlannedStep>, index: usize, mut new: PlannedStep) {
+    if let Some(next) = steps.get_mut(index) {
+        move_timing(next, &mut new);
     }
     steps.insert(index, new);
 }
 
-/// Without `when`, `within` is the time for a pick, and stays.
-fn take_timing(step: &mut Value) -> Vec<(String, Value)> {
-    let fields = if step["when"].is_null() { &TIMING[..2] } else { &TIMING[..] };
-    fields.iter().filter_map(|field| step.as_object_mut()?.remove_entry(*field)).collect()
-}
-
-fn quoted(word: &str) -> String {
-    local_cluster::shell_word(std::path::Path::new(word))
+/// Moves the fields that say when a step begins. Without `when`, `within` is the time for a pick, and stays.
+fn move_timing(from: &mut PlannedStep, to: &mut PlannedStep) {
+    to.at = from.at.take();
+    to.after = from.after.take();
+    to.within = from.within.take_if(|_| from.when.is_some());
+    to.when = from.when.take();
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
     use trace::facts::Facts;
 
     use super::*;
     use crate::run::operator::tests::requests;
+    use crate::scenario::planned::tests::{assert_steps, steps};
+    use crate::scenario::writing;
 
     fn run(requests: Vec<ApiRequest>) -> Trace {
         Trace { facts: Facts { requests, began_ms: 1_000, ..Facts::default() }, ..Trace::default() }
@@ -355,20 +369,16 @@ mod tests {
 
     #[test]
     fn excused_waits_never_skip_the_next_edit() {
-        let mut steps = vec![json!({"do": "wait"}), json!({"when": "a", "do": "edit"})];
+        let mut steps = steps("[{do: wait}, {when: a, do: edit}]");
         excuse_waits(&mut steps, 0..1);
-        let expected =
-            json!([{"do": "wait", "mayFail": true}, {"when": "a", "do": "get pods", "mayFail": true}, {"do": "edit"}]);
-        assert_eq!(json!(steps), expected);
+        assert_steps(&steps, "[{do: wait, mayFail: true}, {when: a, do: get pods, mayFail: true}, {do: edit}]");
     }
 
     #[test]
     fn a_check_of_the_data_is_never_excused() {
-        let mut steps = vec![json!({"do": "exec a -- wait"}), json!({"when": "a", "do": "get cm a"})];
+        let mut steps = steps("[{do: exec a -- wait}, {when: a, do: get cm a}]");
         excuse_waits(&mut steps, 0..2);
-        let expected =
-            json!([{"do": "exec a -- wait"}, {"when": "a", "do": "get pods", "mayFail": true}, {"do": "get cm a"}]);
-        assert_eq!(json!(steps), expected);
+        assert_steps(&steps, "[{do: exec a -- wait}, {when: a, do: get pods, mayFail: true}, {do: get cm a}]");
     }
 
     #[test]
@@ -376,7 +386,11 @@ mod tests {
         let view =
             |size: u32| View::from_iter((size > 0).then(|| ((Key::new("", "a"), "size".to_owned()), json!(size))));
         let edit = |(step, before, after)| Edit { step, at_ms: 0, before: view(before), after: view(after) };
-        let steps = ["create", "grow", "wait", "shrink", "delete"].map(|line| json!({"after": "1s", "do": line}));
+        let steps = steps(
+            &["create", "grow", "wait", "shrink", "delete"]
+                .map(|line| format!("- {{after: 1s, do: {line}}}\n"))
+                .concat(),
+        );
         let watch = ApiRequest { account: "default/a".into(), accepts_stale: true, ..requests("0 watch s").remove(0) };
         let planner = Planner {
             operator: &Operator { account: "default/a".into(), ..Operator::default() },
@@ -389,10 +403,19 @@ mod tests {
             ["after step 2", "before step 4", "before step 1"].map(|end| format!("stale s from {end}"))
         );
         let lines = |kind, index: usize| {
-            let line = |step: &Value| {
-                format!("{}{}", if step["after"].is_null() { "" } else { "+" }, step["do"].as_str().unwrap())
+            let line = |step: &Yaml| {
+                format!(
+                    "{}{}",
+                    if step.has("after") { "+" } else { "" },
+                    step.clone().into_fields()["do"].as_str().unwrap()
+                )
             };
-            planner.plans(kind).unwrap()[index].steps.iter().map(line).collect::<Vec<_>>().join("; ")
+            writing::steps(&planner.plans(kind).unwrap()[index].steps)
+                .items()
+                .iter()
+                .map(line)
+                .collect::<Vec<_>>()
+                .join("; ")
         };
         let stale =
             "+create; +grow; +wait; +shrink; +fault stale account/a s --at earlier; fault heal account/a; delete";
@@ -406,14 +429,13 @@ mod tests {
         let archive = std::fs::File::open(crate::golden::path("buggy-operator.tar.gz")).unwrap();
         tar::Archive::new(flate2::read::GzDecoder::new(archive)).unpack(dir.path()).unwrap();
         let run = trace::kept::read(dir.path()).unwrap().unwrap();
-        let steps = api::manifest::parse_value("", &run.source.text).unwrap()["steps"].as_array().cloned().unwrap();
+        let scenario = crate::scenario::parse(&run.source.text, "").unwrap();
+        let steps = crate::scenario::document::Document::of(&run.source, &scenario).unwrap().steps;
         let operator = Operator { account: "default/store-operator".into(), ..Operator::default() };
         let runs = [run.trace()];
         let planner = Planner::new(&operator, &steps, &runs);
         let plans = [Kind::Crash, Kind::Stale, Kind::Lag].into_iter().flat_map(|kind| planner.plans(kind).unwrap());
-        let text = |plan: FaultPlan| {
-            crate::scenario::writing::to_text(&[plan.title], json!({"steps": plan.steps}).as_object().unwrap())
-        };
+        let text = |plan: FaultPlan| writing::new_scenario(&[plan.title], json!({}), &plan.steps);
         crate::golden::check("plans.txt", &plans.map(text).collect::<String>());
     }
 }

@@ -1,0 +1,144 @@
+//! Edits the user's scenario. The fields and the steps that do not change keep their lines, comments included.
+
+use trace::source::Source;
+
+use super::planned::PlannedStep;
+use super::yaml::{Fields, Yaml};
+use super::{Scenario, writing};
+
+#[derive(Clone, Debug)]
+pub(crate) struct Document {
+    text: String,
+    fields: Fields,
+    /// The user's steps.
+    pub(crate) steps: Vec<PlannedStep>,
+}
+
+impl Document {
+    /// The file for a single run of a parsed scenario: it has the values of `--with`, and no `repeat`.
+    pub(crate) fn of(source: &Source, scenario: &Scenario) -> Result<Self, String> {
+        let fields = Yaml::parse(&source.text)?.into_fields();
+        let mut document = Self { text: source.text.clone(), fields, steps: Vec::new() };
+        document.steps = document.items("steps").iter().map(|step| PlannedStep::read(step, &scenario.values)).collect();
+        if !source.with.is_empty() {
+            let mut with = document.fields.get("with").cloned().map(Yaml::into_fields).unwrap_or_default();
+            with.extend(source.with.iter().map(|(name, value)| (name.clone(), value.clone().into())));
+            document.set("with", Some(Yaml::Map(with)));
+        }
+        document.set("repeat", None);
+        Ok(document)
+    }
+
+    pub(crate) fn items(&self, field: &str) -> &[Yaml] {
+        self.fields.get(field).map_or(&[], Yaml::items)
+    }
+
+    /// The text with other steps, a seed, and new values in further fields.
+    pub(crate) fn text_with(&self, steps: &[PlannedStep], seed: u64, further: &Fields) -> String {
+        let mut edited = self.clone();
+        edited.set("steps", Some(writing::steps(steps)));
+        for (name, value) in further {
+            edited.set(name, Some(value.clone()));
+        }
+        edited.set("seed", Some(Yaml::Bare(seed.to_string())));
+        edited.text
+    }
+
+    /// Sets or removes a field at the top. A text in which that field has no lines of its own is written anew.
+    fn set(&mut self, name: &str, value: Option<Yaml>) {
+        if self.fields.get(name) == value.as_ref() {
+            return;
+        }
+        let lines: Vec<String> = self.text.lines().map(|line| format!("{line}\n")).collect();
+        let start = lines.iter().position(|line| line.starts_with(&format!("{name}:"))).unwrap_or(lines.len());
+        let next = (start + 1..lines.len()).find(|index| lines[*index].starts_with(char::is_alphabetic));
+        // The comment above the next field stays.
+        let last = (start..next.unwrap_or(lines.len())).rfind(|index| !lines[*index].starts_with(['#', '\n']));
+        let end = last.map_or(start, |last| last + 1);
+
+        let of_list = value.as_ref().and_then(|value| list_text(&lines[start..end], value.items()));
+        let field = Fields::from_iter(value.map(|value| (name.to_owned(), value)));
+        let new_texts = of_list.into_iter().chain([writing::to_text(&[], &field)]);
+        self.fields.remove(name);
+        self.fields.extend(field);
+        let mut edits = new_texts.map(|new| lines[..start].concat() + &new + &lines[end..].concat());
+        let edited = edits.find(|text| Yaml::parse(text).is_ok_and(|found| found.into_fields() == self.fields));
+        self.text = edited.unwrap_or_else(|| writing::to_text(&[], &self.fields));
+    }
+}
+
+/// The text of a field with these items. Each item that `old_lines` have keeps its lines, and the comment above them.
+fn list_text(old_lines: &[String], items: &[Yaml]) -> Option<String> {
+    let (head, mut rest) = old_lines.split_first()?;
+    let is_comment = |line: &String| line.trim().is_empty() || line.trim_start().starts_with('#');
+    let (indent, _) = rest.iter().find(|line| !is_comment(line))?.split_once('-')?;
+    let begins_with = |line: &String, mark: char| line.strip_prefix(indent).unwrap_or(line).starts_with(mark);
+    let mut old_items = Vec::new();
+    while let Some(dash) = rest.iter().rposition(|line| begins_with(line, '-')) {
+        let above =
+            rest[..dash].iter().rev().take_while(|line| begins_with(line, '#') || line.trim().is_empty()).count();
+        let text = rest[dash - above..].concat();
+        // An item with an alias cannot be read alone.
+        old_items.extend(Yaml::parse(&text).ok().map(|list| (list, text)));
+        rest = &rest[..dash - above];
+    }
+    let lines = |item: &Yaml| match old_items.iter().rposition(|(list, _)| list.items() == std::slice::from_ref(item)) {
+        Some(index) => old_items.remove(index).1,
+        None => indent.to_owned() + &writing::item_line(item),
+    };
+    Some(std::iter::once(head.clone()).chain(items.iter().map(lines)).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn document(text: &str) -> Document {
+        Document { text: text.to_owned(), fields: Yaml::parse(text).unwrap().into_fields(), steps: Vec::new() }
+    }
+
+    #[test]
+    fn only_the_lines_of_the_field_change() {
+        for (text, expected) in [
+            (
+                "a: 1.10 # x\nsteps:\n- b\n# y\n- c\n\n# z\nrest: 1s",
+                "a: 1.10 # x\nsteps:\n- {do: d}\n\n# z\nrest: 1s\n",
+            ),
+            ("a: |\n  steps: b\n", "a: |\n  steps: b\nsteps:\n- {do: d}\n"),
+            ("{rest: 1s,\nsteps: []}", "steps:\n- {do: d}\nrest: 1s\n"),
+            ("steps: # x\n  # y\n  - b\n  # z\n  - do: 'd' # w\n  - c\n", "steps: # x\n  # z\n  - do: 'd' # w\n"),
+            ("steps:\n- &a {b: 1, c: 2}\ne: {c: 03, <<: *a}\n", "steps:\n- {do: d}\ne: {b: 1, c: 03}\n"),
+        ] {
+            let mut document = document(text);
+            document.set("steps", Some(serde_json::json!([{"do": "d"}]).into()));
+            assert_eq!(document.text, expected);
+        }
+    }
+
+    #[test]
+    fn a_scenario_that_is_written_anew_keeps_the_spelling_of_each_value() {
+        for word in [
+            "0644",
+            "1.10",
+            "1e3",
+            "12e4567",
+            "0x1F",
+            "1_000",
+            "+1",
+            "no",
+            "True",
+            ".inf",
+            "\"7\"",
+            "99999999999999999999",
+        ] {
+            let step = format!("do: [exec, a-0, --, echo, {word}], prints: {word}}}");
+            let text = format!("{{with: {{a: {word}, b: c}}, steps: [{{{step}]}}");
+            let source = Source { text, with: [("b".to_owned(), "1.50".to_owned())].into(), ..Source::default() };
+            let document = Document::of(&source, &Scenario::parse(&source, "", &[].into()).unwrap()).unwrap();
+            let saved = document.text_with(&[document.steps[0].clone().at_ms(0)], 1, &Fields::new());
+            assert_eq!(saved, format!("with: {{a: {word}, b: \"1.50\"}}\nsteps:\n- {{at: 0s, {step}\nseed: 1\n"));
+            let read = crate::scenario::parse(&saved, "").unwrap().steps.remove(0);
+            assert_eq!([&read.words[4], &read.prints.unwrap()], [word.trim_matches('"'); 2]);
+        }
+    }
+}

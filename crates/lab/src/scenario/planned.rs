@@ -1,0 +1,151 @@
+//! Steps that a program makes or changes. `writing.rs` turns them into text.
+
+use api::duration;
+use faults::{FaultLine, Injection};
+use serde_json::Value;
+
+use super::source::Values;
+use super::step::has_verb;
+use super::yaml::{Fields, Yaml};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Action {
+    Fault(Box<FaultLine>),
+    /// The words of another command.
+    Other(Vec<String>),
+}
+
+/// A length of time in a field.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Time(pub(super) Yaml);
+
+impl Time {
+    pub(crate) fn of_ms(ms: u64) -> Self {
+        Self(duration::to_text(ms).into())
+    }
+
+    /// `None` if it has a parameter.
+    pub(crate) fn ms(&self) -> Option<u64> {
+        duration::parse_ms(self.0.as_str()?).ok()
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct PlannedStep {
+    pub(crate) name: Option<Yaml>,
+    pub(crate) at: Option<Time>,
+    pub(crate) after: Option<Time>,
+    pub(crate) pick: Option<Yaml>,
+    pub(crate) when: Option<Yaml>,
+    pub(crate) within: Option<Time>,
+    pub(crate) action: Action,
+    /// `prints`, `retry`, `timeout` and `mayFail`.
+    pub(super) checks: Fields,
+    pub(super) typed: Option<Typed>,
+}
+
+/// The command of a step as the user has typed it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Typed {
+    pub(super) command: Yaml,
+    pub(super) action: Action,
+    /// Whether the value of a parameter would be split or unquoted in a line of text.
+    pub(super) needs_list: bool,
+}
+
+impl PlannedStep {
+    pub(crate) const fn new(action: Action) -> Self {
+        Self {
+            name: None,
+            at: None,
+            after: None,
+            pick: None,
+            when: None,
+            within: None,
+            action,
+            checks: Fields::new(),
+            typed: None,
+        }
+    }
+
+    pub(crate) fn fault(line: impl Into<FaultLine>) -> Self {
+        Self::new(Action::Fault(Box::new(line.into())))
+    }
+
+    /// A command whose words have no spaces.
+    pub(crate) fn command(line: &str) -> Self {
+        Self::new(Action::Other(line.split(' ').map(str::to_owned).collect()))
+    }
+
+    /// A step that only marks a moment.
+    pub(crate) fn idle() -> Self {
+        Self::command("get pods")
+    }
+
+    /// Reads a step of a valid scenario, whose parameters have these values.
+    pub(super) fn read(step: &Yaml, values: &Values) -> Self {
+        let mut fields = step.clone().into_fields();
+        fields.retain(|_, value| !value.is_null());
+        let command = fields.remove("do").expect("invariant: a valid step has a command");
+        let words: Vec<String> = match command.as_str() {
+            Some(line) => shlex::split(line).unwrap_or_default(),
+            None => command.items().iter().filter_map(Yaml::as_str).map(str::to_owned).collect(),
+        };
+        let is_special = |char: char| char.is_whitespace() || "'\"\\#".contains(char);
+        let needs_list = words.iter().any(|word| word.contains('{') && values.fill(word).contains(is_special));
+        let action = match FaultLine::of_template(words.clone(), |word| values.fill(word)) {
+            Ok(line) => Action::Fault(Box::new(line)),
+            Err(_) => Action::Other(words),
+        };
+        Self {
+            name: fields.remove("name"),
+            at: fields.remove("at").map(Time),
+            after: fields.remove("after").map(Time),
+            pick: fields.remove("pick"),
+            when: fields.remove("when"),
+            within: fields.remove("within").map(Time),
+            typed: Some(Typed { command, action: action.clone(), needs_list }),
+            action,
+            checks: fields,
+        }
+    }
+
+    pub(crate) fn at_ms(self, ms: u64) -> Self {
+        Self { at: Some(Time::of_ms(ms)), ..self }
+    }
+
+    pub(crate) fn allow_failure(&mut self) {
+        self.checks.insert("mayFail".to_owned(), Value::Bool(true).into());
+    }
+
+    pub(crate) fn fault_line(&self) -> Option<&FaultLine> {
+        if let Action::Fault(line) = &self.action { Some(line) } else { None }
+    }
+
+    pub(crate) fn injection_mut(&mut self) -> Option<&mut Injection> {
+        if let Action::Fault(line) = &mut self.action { Some(&mut line.injection) } else { None }
+    }
+
+    /// Whether its command, or that of its tool, has this verb. A fault has none.
+    pub(crate) fn has_verb(&self, verb: &str) -> bool {
+        matches!(&self.action, Action::Other(words) if has_verb(words, verb))
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    /// Reads a list of steps. The parameter `cut` is 30s, and `file` has a space.
+    pub(crate) fn steps(text: &str) -> Vec<PlannedStep> {
+        let mut values = Values::default();
+        values.add("cut".to_owned(), "30s".to_owned()).unwrap();
+        values.add("file".to_owned(), "a b".to_owned()).unwrap();
+        Yaml::parse(text).unwrap().items().iter().map(|step| PlannedStep::read(step, &values)).collect()
+    }
+
+    #[track_caller]
+    pub(crate) fn assert_steps(found: &[PlannedStep], expected: &str) {
+        assert_eq!(crate::scenario::writing::steps(found), Yaml::parse(expected).unwrap());
+    }
+}
