@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::entry::{Function, Kind};
 use crate::reading::Operation;
-use crate::verdict::{Conclusion, Verdict, Words};
+use crate::verdict::{Verdict, Words};
 
 /// An operation that was tried so often without success is broken. Fewer failures may be chance.
 const TRIES_MIN: usize = 20;
@@ -27,7 +27,7 @@ pub(crate) fn qualify(words: &Words<'_>, mut verdict: Verdict) -> Verdict {
         };
         if count >= TRIES_MIN {
             let error = words.history.first_errors.get(&function).map(|error| format!("its first error was {error}"));
-            let undecided = Verdict::new(Conclusion::Undecided, format!("undecided: {fact}"));
+            let undecided = Verdict::undecided(&fact);
             return Verdict { evidence: error.into_iter().collect(), ..undecided };
         }
         verdict.evidence.push(format!("not covered: {fact}"));

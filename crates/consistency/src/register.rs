@@ -75,8 +75,8 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
                 .unwrap_or_else(|| unexplained(words, operation, &values, others))
         }
         (None, Some(key)) => {
-            let sentence = format!("undecided: too many operations{} overlap to try all orders", words.at_key(*key));
-            Verdict::new(Conclusion::Undecided, sentence)
+            let reason = format!("too many operations{} overlap to try all orders", words.at_key(*key));
+            Verdict::undecided(&reason)
         }
         (None, None) => lack_of_proof(words, &keys).unwrap_or_else(|| {
             let count = operations.iter().filter(|one| one.outcome == Kind::Ok).count();

@@ -47,8 +47,8 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
                 || "the final reads still grew".to_owned(),
                 |read| format!("{} had them at its last read, and has not answered since", words.history.client(read)),
             );
-            let sentence = format!("undecided: {} of {total} acknowledged writes are missing, but {doubt}", lost.len());
-            return Verdict { evidence: behind, ..Verdict::new(Conclusion::Undecided, sentence) };
+            let reason = format!("{} of {total} acknowledged writes are missing, but {doubt}", lost.len());
+            return Verdict { evidence: behind, ..Verdict::undecided(&reason) };
         }
         _ if total == 0 => return words.undecided("no write was acknowledged"),
         _ if !is_read_in_the_end => return words.unread("the set"),

@@ -46,6 +46,8 @@ pub struct Verdict {
     /// For transactions that pass: whether they ran one after the other, so that any single server would have passed.
     #[serde(skip)]
     pub lacks_contention: bool,
+    #[serde(skip)]
+    pub undecided_reason: Option<String>,
 }
 
 /// A transaction of a cycle, and the reason why it precedes the next one. The last one precedes the first.
@@ -99,12 +101,21 @@ impl Verdict {
             anomalies: Vec::new(),
             strongest_level: None,
             lacks_contention: false,
+            undecided_reason: None,
         }
+    }
+
+    #[must_use]
+    pub fn undecided(reason: &str) -> Self {
+        let mut verdict = Self::new(Conclusion::Undecided, String::new());
+        verdict.withdraw(reason);
+        verdict
     }
 
     /// Makes it undecided, so that it vouches for no level. Returns its former sentence.
     pub fn withdraw(&mut self, reason: &str) -> String {
         self.conclusion = Conclusion::Undecided;
+        self.undecided_reason = Some(reason.to_owned());
         if let Some(claim) = self.strongest_level.take().map(strongest_sentence) {
             self.evidence.retain(|line| *line != claim);
         }
@@ -189,10 +200,7 @@ impl Words<'_> {
     /// The verdict on a history that lacks what a proof needs.
     pub(crate) fn undecided(&self, reason: &str) -> Verdict {
         let error = self.history.first_error.as_ref().map(|error| format!("the first error was {error}"));
-        Verdict {
-            evidence: error.into_iter().collect(),
-            ..Verdict::new(Conclusion::Undecided, format!("undecided: {reason}"))
-        }
+        Verdict { evidence: error.into_iter().collect(), ..Verdict::undecided(reason) }
     }
 
     /// The verdict on a history in which nothing is wrong, but whose data could not be read in the end.

@@ -102,6 +102,14 @@ pub struct LoadHistory {
 }
 
 impl LoadHistory {
+    /// `NAMESPACE/NAME` of the pod in which an operation ran, unless its client had a pod of its own. A kept run stores only the
+    /// name of the client, such as `db-0 #2` or `new db-0 on n1`.
+    pub fn pod_of(&self, entry: &consistency::Entry) -> Option<&str> {
+        let words: Vec<&str> = entry.client.as_str()?.split(' ').collect();
+        let (["new", name, "on", ..] | [name, ..]) = words[..] else { return None };
+        self.pods.iter().map(String::as_str).find(|pod| crate::spans::short(pod) == name)
+    }
+
     /// Its file in the directory of a run.
     pub fn file(&self) -> String {
         format!("data/history-{}.jsonl", self.load)

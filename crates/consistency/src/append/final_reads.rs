@@ -11,7 +11,7 @@ use super::keys::{Append, Key, Read};
 use crate::coverage::silent_clients;
 use crate::entry::Kind;
 use crate::reading::{History, Symbol};
-use crate::verdict::{Conclusion, Verdict, Words, few};
+use crate::verdict::{Verdict, Words, few};
 
 /// How many replicas that are behind get a sentence.
 const CLIENTS_SHOWN: usize = 8;
@@ -48,8 +48,7 @@ pub(super) fn check(words: &Words<'_>, keys: &[Key<'_>], findings: &mut Findings
         let count = of_total(survey.missing.len());
         let missing = survey.missing.iter().map(|append| (append.key, append.value)).collect();
         if let Some(hope) = survey.hope(history, keys, &missing) {
-            ending.doubt =
-                Some(Verdict::new(Conclusion::Undecided, format!("undecided: {count} are missing, but {hope}")));
+            ending.doubt = Some(Verdict::undecided(&format!("{count} are missing, but {hope}")));
         } else {
             findings.add_fact(Anomaly::LostWrite, None, &transactions(&survey.missing), || {
                 let verb = if survey.missing.len() == 1 { "is" } else { "are" };

@@ -103,8 +103,12 @@ pub(crate) async fn run(address: &ClusterAddress, args: &Random, is_named: bool)
         with: BTreeMap::new(),
     };
     let privileged = cli::privileged::PrivilegedFlag::default();
-    run_source(address, &source, Options { times: None, seed: None, results: &args.results, is_named, privileged })
-        .await
+    run_source(
+        address,
+        &source,
+        Options { times: None, seed: None, results: &args.results, is_named, privileged, left_behind: None },
+    )
+    .await
 }
 
 impl Shape {

@@ -39,11 +39,21 @@ pub struct Run {
     /// Run it as if it were this file. A search runs its drafts so.
     #[arg(long, value_name = "FILE", hide = true)]
     named: Option<PathBuf>,
+    /// Describe a cluster that cannot be removed in this file, for a search.
+    #[arg(long, value_name = "FILE", hide = true)]
+    left_behind: Option<PathBuf>,
 }
 
 pub(crate) async fn run(address: &ClusterAddress, args: &Run, is_named: bool) -> Result<(), CliError> {
     let privileged = args.privileged;
-    let options = Options { times: args.times, seed: args.seed, results: &args.results, is_named, privileged };
+    let options = Options {
+        times: args.times,
+        seed: args.seed,
+        results: &args.results,
+        is_named,
+        privileged,
+        left_behind: args.left_behind.as_deref(),
+    };
     if !args.shrink && args.shrinking != Shrinking::default() {
         return Err(CliError::usage("--save, --shrink-for and --jobs need --shrink"));
     }

@@ -39,7 +39,7 @@ pub(crate) use self::summary::Conclusion;
 use self::summary::{Summary, Verdict};
 use crate::scenario::Scenario;
 use crate::verdict::checks::Checked;
-use crate::verdict::evaluation::{Finding, evaluate};
+use crate::verdict::evaluation::{Cause, Finding, evaluate};
 
 pub(crate) const PAGE_FILE: &str = "report.html";
 pub(crate) const RESULT_FILE: &str = "result.json";
@@ -237,6 +237,11 @@ impl Outcome {
         self.expectations.iter().chain([&self.checkers])
     }
 
+    /// The output of the last step if that has failed, without the values of Secrets.
+    pub(crate) fn output_of_failed_step(&self) -> &str {
+        self.steps.last().filter(|step| step.error.is_some()).map_or("", |step| &step.output)
+    }
+
     /// Whether the run has got as far as its steady state.
     fn has_begun(&self) -> bool {
         self.conclusion != Conclusion::NotStarted
@@ -302,6 +307,8 @@ fn finding_of_checkers(checked: &Checked) -> Finding {
         history: None,
         is_premise: false,
         is_refuted: checked.is_err(),
+        cause: checked.as_ref().err().map(|violation| Cause::Checker(violation.checker)),
+        undecided_reason: None,
     }
 }
 

@@ -128,7 +128,7 @@ impl Secrets {
                 verdict.cycle.iter_mut().flat_map(|step| step.operations.iter_mut().chain([&mut step.sentence]));
             verdict.evidence.iter_mut().chain([&mut verdict.sentence]).chain(proof).chain(cycle)
         });
-        for text in of_history.chain([&mut finding.seen, &mut finding.sentence]) {
+        for text in of_history.chain([&mut finding.seen, &mut finding.sentence]).chain(&mut finding.undecided_reason) {
             // The verdict on a history has the words of programs only in quotes.
             let start = if is_of_history { text.find('"').unwrap_or(text.len()) } else { 0 };
             text.replace_range(start.., &self.hide(&text[start..]));

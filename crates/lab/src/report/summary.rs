@@ -76,7 +76,7 @@ impl Summary {
             (
                 Verdict::Failed,
                 Conclusion::Undecided,
-                format!("Undecided: {}", undecided.sentence.replacen("undecided: ", "", 1)),
+                format!("Undecided: {}", undecided.undecided_reason.as_ref().unwrap_or(&undecided.sentence)),
             )
         } else {
             let words = match first(|one| one.history.is_some()) {

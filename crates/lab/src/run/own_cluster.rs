@@ -9,18 +9,31 @@ use client::{Client, ClusterAddress};
 use console::error::CliError;
 use console::print;
 use local_cluster::UpOptions;
+use serde::{Deserialize, Serialize};
 use tokio::process::{Child, Command};
 
 use crate::scenario::Scenario;
 
-/// Begins the warning about a cluster that could not be removed. A hint follows it.
-pub(crate) const LEFT_BEHIND: &str = "warning: the cluster in";
 /// How often the removal of a cluster is tried. Beside other clusters, its mounts can be busy for a moment.
 const REMOVALS_MAX: u32 = 5;
 const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
 /// Waits for the end of its input, and removes the cluster in `$1` with the program `$0`. That may be just starting,
 /// or have been killed before it had described itself. `rm` must not enter a mount.
 const GUARD: &str = r#"read -r _; for _ in 1 2 3; do "$0" down --purge --data-dir "$1" && exit; sleep 3; done; [ -e "$1/cluster.json" ] || grep -qF "${1##*/}" /proc/self/mountinfo || rm -rf "$1""#;
+
+/// A cluster that could not be removed.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct LeftBehind {
+    dir: PathBuf,
+    reason: String,
+}
+
+impl LeftBehind {
+    pub(crate) fn warn(&self) {
+        print::note(format!("warning: the cluster in {} could not be removed: {}", self.dir.display(), self.reason));
+        print::command(format!("hint: holdfast down --purge --data-dir {}", local_cluster::shell_word(&self.dir)));
+    }
+}
 
 #[derive(Debug)]
 pub(super) struct OwnCluster {
@@ -69,7 +82,7 @@ impl OwnCluster {
         up::create_classes(&Client::new(&ClusterAddress::Directory(self.dir.clone()))).await.map(drop)
     }
 
-    pub(super) async fn remove(mut self) {
+    pub(super) async fn remove(mut self) -> Result<(), LeftBehind> {
         let mut outcome = self.try_to_remove().await;
         for _ in 1..REMOVALS_MAX {
             if outcome.is_err() {
@@ -77,14 +90,10 @@ impl OwnCluster {
                 outcome = self.try_to_remove().await;
             }
         }
-        if let Err(error) = outcome {
-            let dir = self.dir.display();
-            print::note(format!("{LEFT_BEHIND} {dir} could not be removed: {error:#}"));
-            print::note(format!("hint: holdfast down --purge --data-dir {dir}"));
-        }
         if let Err(error) = self.guard.kill().await {
             print::note(format!("warning: ending the guard of the cluster: {error}"));
         }
+        outcome.map_err(|error| LeftBehind { dir: self.dir, reason: error.to_string() })
     }
 
     async fn try_to_remove(&self) -> Result<(), CliError> {

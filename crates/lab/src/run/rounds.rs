@@ -1,8 +1,9 @@
 //! Runs a scenario on a local cluster, as often as it is asked for.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use anyhow::Context as _;
 use clap::Args;
 use cli::commands::fault::draw_seed;
 use cli::local::local_dir;
@@ -42,6 +43,8 @@ pub(crate) struct Options<'a> {
     /// Whether the user has named the cluster.
     pub(crate) is_named: bool,
     pub(crate) privileged: PrivilegedFlag,
+    /// The file that describes a cluster which could not be removed.
+    pub(crate) left_behind: Option<&'a Path>,
 }
 
 pub(crate) async fn run_source(
@@ -131,8 +134,14 @@ async fn run_rounds(
             results: options.results,
         };
         let ended = Box::pin(experiment.run(&scenario, &mut interrupt)).await;
-        if let Some(own) = own {
-            own.remove().await;
+        if let Some(own) = own
+            && let Err(left) = own.remove().await
+        {
+            left.warn();
+            if let Some(file) = options.left_behind {
+                container_runtime::files::write_json(file, &left)
+                    .with_context(|| format!("writing {}", file.display()))?;
+            }
         }
         let for_user = |error: CliError| if is_own { error.without_cluster() } else { error };
         let ended = ended.map_err(for_user)?;

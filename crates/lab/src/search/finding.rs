@@ -14,7 +14,7 @@ use trace::source::Source;
 
 use super::runner::{Plan, Runner};
 use super::shrinker::{Origin, Shrinker};
-use super::trial::Trial;
+use super::trial::{FailureKey, Trial};
 use crate::report::{self, Conclusion, Outcome};
 use crate::scenario::writing;
 use crate::verdict::checks::check_run;
@@ -29,9 +29,9 @@ struct Finding<'a> {
     /// The run that failed first, once another one is the best.
     first: Option<Trial>,
     /// The way in which that has failed.
-    failure: String,
+    failure: FailureKey,
     /// The other ways in which runs have failed. The first run of each is kept.
-    other_failures: BTreeSet<String>,
+    other_failures: BTreeSet<FailureKey>,
     /// The runs of the final scenario.
     repeats: usize,
     failed: usize,

@@ -19,11 +19,13 @@ use trace::kept;
 
 use super::Shrinking;
 use super::draft::Draft;
-use super::trial::{OUTPUT_FILE, Trial, read_output};
+use super::trial::{OUTPUT_FILE, Trial};
 use crate::report::PAGE_FILE;
+use crate::run::own_cluster::LeftBehind;
 use crate::scenario::planned::PlannedStep;
 use crate::scenario::yaml::Fields;
 
+const LEFT_BEHIND_FILE: &str = "left-behind.json";
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// The part of a scenario that differs from run to run.
@@ -122,6 +124,7 @@ impl Runner {
             let mut command = Command::new(&self.program);
             command.args(["experiment", "run", "--keep-volumes", if self.keeps_volumes { "failed" } else { "never" }]);
             command.args(self.allows_privileged.then_some("--allow-privileged"));
+            command.arg("--left-behind").arg(dir.join(LEFT_BEHIND_FILE));
             command.arg("--out").arg(&dir).arg("--named").arg(&source.path).arg(text_file);
             command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(dir.join(OUTPUT_FILE))?);
             // Ctrl-C must reach only this process, or the end of a run would be taken for its result.
@@ -139,9 +142,6 @@ impl Runner {
 
     /// Prints the line of a run.
     pub(super) fn print_run(&self, trial: &Trial, text: &str) {
-        // A run has the name of the file that a finding would get. A mistake in its setup is one of the user's file.
-        let [own, given] = [&trial.run.source.path, &self.draft.original].map(|path| path.display().to_string());
-        let text = if trial.run.never_began { text.replacen(&own, &given, 1) } else { text.to_owned() };
         print::sentence(&format!("run {} ({}): {text}", trial.number, self.progress()));
     }
 
@@ -151,7 +151,8 @@ impl Runner {
         let Some((Running { number, plan, dir, .. }, status)) = ended.context("waiting for a run")? else {
             return Ok(None);
         };
-        Trial::read(number, plan, dir, status).map(Some)
+        warn_of_cluster(&dir)?;
+        Trial::read(number, plan, dir, status, &self.draft.original).map(Some)
     }
 
     async fn wait(&mut self) -> std::io::Result<Option<(Running, ExitStatus)>> {
@@ -180,9 +181,8 @@ impl Runner {
         }
         while let Some(mut run) = self.running.pop() {
             run.child.wait().await.context("waiting for a run")?;
-            read_output(&run.dir)
-                .and_then(|_| fs::remove_dir_all(&run.dir))
-                .with_context(|| format!("removing {}", run.dir.display()))?;
+            warn_of_cluster(&run.dir)?;
+            fs::remove_dir_all(&run.dir).with_context(|| format!("removing {}", run.dir.display()))?;
         }
         Ok(())
     }
@@ -200,6 +200,15 @@ impl Runner {
             print::note(format!("warning: {} is left behind: {error:#}", self.scratch.display()));
         }
     }
+}
+
+/// Passes on the warning of a run that could not remove its cluster.
+fn warn_of_cluster(run: &Path) -> anyhow::Result<()> {
+    let file = run.join(LEFT_BEHIND_FILE);
+    let left: Option<LeftBehind> =
+        container_runtime::files::read_json(&file).with_context(|| format!("reading {}", file.display()))?;
+    left.iter().for_each(LeftBehind::warn);
+    Ok(())
 }
 
 fn show_status(text: &str) {

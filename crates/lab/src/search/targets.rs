@@ -77,7 +77,8 @@ impl Targets {
         self.picks.retain(|pick| of_targets().any(|role| role.pick == *pick));
         self.names = keys.iter().map(|key| key.name.to_string()).collect();
         self.have_fixed_names = pods.iter().all(|pod| pod.meta.labels.get(&OF_SETS.into()).is_some());
-        self.writer = only_writer(&trace.facts).filter(|name| self.have_fixed_names && self.names.contains(name));
+        let writer = only_writer(&trace.facts).filter(|_| self.have_fixed_names);
+        self.writer = keys.iter().find(|key| Some(key.to_string()) == writer).map(|key| key.name.to_string());
         let acknowledged = trace.facts.changes.iter().filter(|change| change.is_done);
         let first_ms = acknowledged.map(|change| change.at_ms + change.took_ms).min().unwrap_or(0);
         self.first_at_s = first_ms.saturating_sub(trace.facts.began_ms) / 1_000 + WRITING_S;
@@ -126,11 +127,38 @@ impl Targets {
     }
 }
 
-/// The pod in which all writes of the first load were acknowledged, if there is one.
+/// `NAMESPACE/NAME` of the pod in which all writes of the first load were acknowledged, if there is one.
 fn only_writer(facts: &Facts) -> Option<String> {
-    let entries = facts.histories.first()?.entries.iter();
-    let writes = entries.filter(|entry| entry.kind == consistency::Kind::Ok && entry.function != Function::Read);
-    // The name of a client begins with that of its pod.
-    let pods: BTreeSet<&str> = writes.filter_map(|entry| entry.client.as_str()?.split(' ').next()).collect();
-    pods.first().filter(|_| pods.len() == 1).map(ToString::to_string)
+    let history = facts.histories.first()?;
+    let writes =
+        history.entries.iter().filter(|entry| entry.kind == consistency::Kind::Ok && entry.function != Function::Read);
+    let pods: BTreeSet<Option<&str>> = writes.map(|entry| history.pod_of(entry)).collect();
+    pods.first().filter(|_| pods.len() == 1)?.map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+    use trace::facts::LoadHistory;
+
+    use super::*;
+
+    #[test]
+    fn the_only_writer_is_found_in_any_namespace() {
+        for (clients, expected) in [
+            (["a #1", "new a on n2 #2"], Some("default/a")),
+            (["shop/a", "shop/a"], Some("shop/a")),
+            (["a", "shop/a"], None),
+            (["client on n1", "client on n1"], None),
+        ] {
+            let mut history: LoadHistory =
+                from_value(json!({"load": "w", "model": "set", "beganMs": 0, "pods": ["default/a", "shop/a"]}))
+                    .unwrap();
+            let write = |client| {
+                from_value(json!({"process": 0, "type": "ok", "f": "add", "value": 1, "client": client})).unwrap()
+            };
+            history.entries = clients.map(write).into();
+            assert_eq!(only_writer(&Facts { histories: vec![history], ..Facts::default() }).as_deref(), expected);
+        }
+    }
 }

@@ -7,7 +7,6 @@ use std::process::ExitStatus;
 
 use anyhow::Context as _;
 use console::error::CliError;
-use console::print;
 use faults::{Endpoint, Fault, FaultKind};
 use trace::facts::{Change, Facts};
 use trace::kept;
@@ -15,11 +14,10 @@ use trace::spans::short;
 
 use super::runner::Plan;
 use crate::report::{Conclusion, Outcome};
-use crate::run::own_cluster::LEFT_BEHIND;
 use crate::scenario::{Scenario, Step};
 use crate::verdict::checks::check_run;
-use crate::verdict::evaluation::Finding;
-use crate::verdict::stakes::{NO_RECOVERY, has_recovered, touched_pods};
+use crate::verdict::evaluation::Cause;
+use crate::verdict::stakes::{NO_RECOVERY, has_recovered, healed_ms, touched_pods};
 
 /// Has the standard error of the run.
 pub(super) const OUTPUT_FILE: &str = "output";
@@ -40,7 +38,7 @@ pub(super) struct Trial {
     /// Whether it has run to its end, and all client histories are right.
     pub(super) has_judged_loads: bool,
     /// The ways in which it has failed, those of client histories first.
-    pub(super) failures: Vec<String>,
+    pub(super) failures: Vec<FailureKey>,
     /// The texts of the expectations that it has refuted, in the same order.
     pub(super) refuted: Vec<String>,
     /// Whether a client history is wrong, or Holdfast has broken a promise.
@@ -48,6 +46,14 @@ pub(super) struct Trial {
     pub(super) hits: Vec<Hit>,
     /// Its result in one line.
     pub(super) headline: String,
+    output_of_failed_step: String,
+}
+
+/// Two runs with equal keys have failed in the same way.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct FailureKey {
+    expectation: String,
+    cause: Option<Cause>,
 }
 
 /// A step whose fault took effect.
@@ -58,23 +64,30 @@ pub(super) struct Hit {
 }
 
 impl Trial {
-    /// `dir` has the kept run, unless the scenario was refused.
-    pub(super) fn read(number: usize, plan: Plan, dir: PathBuf, status: ExitStatus) -> Result<Self, CliError> {
+    /// `dir` has the kept run, unless the scenario was refused. `original` is the user's file.
+    pub(super) fn read(
+        number: usize,
+        plan: Plan,
+        dir: PathBuf,
+        status: ExitStatus,
+        original: &Path,
+    ) -> Result<Self, CliError> {
         let failed = || format!("reading {}", dir.display());
-        let output = read_output(&dir).with_context(failed)?;
+        let output = String::from_utf8_lossy(&fs::read(dir.join(OUTPUT_FILE)).with_context(failed)?).into_owned();
         let mut entries = fs::read_dir(&dir).with_context(failed)?.flatten().map(|entry| entry.path());
         let run_dir = entries.find(|path| path.is_dir()).unwrap_or_else(|| dir.clone());
         let Some(mut run) = kept::read(&run_dir)? else {
             let details = output.lines().map(str::to_owned).collect();
             return Err(CliError { details, ..CliError::refused(format!("run {number} has left no result")) });
         };
+        name_original_file(&mut run, original);
         let (scenario, checked) = check_run(&run)?;
         let hits: Vec<Hit> = scenario.steps.iter().filter_map(|step| Hit::of(step, &run)).collect();
         let has_refused_faults = !hits.is_empty() && forget_refused_faults(&mut run.facts, &scenario);
         let outcome = Outcome::of(&run, &scenario, &checked, "");
         let mut wrong: Vec<_> = outcome.findings().filter(|one| !one.is_met && !one.is_undecided).collect();
         wrong.sort_by_key(|one| one.history.is_none());
-        // The run has also checked the log of its setup, which is not kept.
+        // The run has also checked the log of its setup, which is not kept. After a refused fault, it always ends with an error.
         let own_error = (!status.success() && !has_refused_faults).then_some("the run has ended with an error");
         let (conclusion, headline) = match undecided_reason(&run.facts, &hits).or(own_error) {
             Some(reason) if outcome.conclusion == Conclusion::Passed => {
@@ -94,8 +107,12 @@ impl Trial {
                 && outcome.conclusion != Conclusion::NotStarted
                 && outcome.findings().all(|one| one.history.is_none() || one.is_met),
             refuted: wrong.iter().map(|one| one.text.clone()).collect(),
-            failures: wrong.into_iter().map(way_of_failure).collect(),
+            failures: wrong
+                .into_iter()
+                .map(|one| FailureKey { expectation: one.text.clone(), cause: one.cause.clone() })
+                .collect(),
             headline,
+            output_of_failed_step: outcome.output_of_failed_step().to_owned(),
             hits,
             run,
         })
@@ -109,9 +126,7 @@ impl Trial {
 
     /// The error for a run without faults that has not passed, with the last lines of the step at which it broke off.
     pub(super) fn refusal(&self, message: &str) -> CliError {
-        let facts = &self.run.facts;
-        let failed = facts.steps.last().or(facts.setup.last()).filter(|step| step.error.is_some());
-        let lines: Vec<&str> = failed.into_iter().flat_map(|step| step.output.lines()).collect();
+        let lines: Vec<&str> = self.output_of_failed_step.lines().collect();
         let details = lines[lines.len().saturating_sub(OUTPUT_LINES_MAX)..].iter().map(ToString::to_string).collect();
         CliError { details, ..CliError::refused(message) }
     }
@@ -122,11 +137,12 @@ impl Trial {
     }
 }
 
-/// The standard error of a run. Its lines about a cluster that could not be removed are passed on.
-pub(super) fn read_output(dir: &Path) -> std::io::Result<String> {
-    let output = String::from_utf8_lossy(&fs::read(dir.join(OUTPUT_FILE))?).into_owned();
-    output.lines().skip_while(|line| !line.starts_with(LEFT_BEHIND)).take(2).for_each(print::note);
-    Ok(output)
+/// A run has the name of the file that a finding would get, but a mistake in its setup is one of the user's file. A kept run stores
+/// only the sentence of that mistake.
+fn name_original_file(run: &mut kept::Run, original: &Path) {
+    if let Some(failure) = run.failure.as_mut().filter(|_| run.never_began) {
+        *failure = failure.replacen(&*run.source.path.to_string_lossy(), &original.to_string_lossy(), 1);
+    }
 }
 
 /// A drawn fault may be impossible at its time, such as the crash of a pod that is down. The run still judges the others.
@@ -143,7 +159,7 @@ fn undecided_reason(facts: &Facts, hits: &[Hit]) -> Option<&'static str> {
     if facts.histories.iter().any(|history| !has_recovered(history, facts)) {
         return Some(NO_RECOVERY);
     }
-    let healed_ms = facts.faults.iter().filter_map(|fault| fault.until_ms).max().unwrap_or(u64::MAX);
+    let healed_ms = healed_ms(facts).unwrap_or(u64::MAX);
     let was_at_stake = |write: &Change| write.is_done && write.at_ms + write.took_ms <= healed_ms;
     if !facts.histories.is_empty() && !facts.changes.iter().any(was_at_stake) {
         return Some("no write was acknowledged before the faults had ended");
@@ -163,15 +179,6 @@ fn victims<'a>(fault: &Fault, facts: &'a Facts) -> BTreeSet<&'a str> {
         }
     }
     pods
-}
-
-/// The part of a finding that stays the same from run to run.
-fn way_of_failure(finding: &Finding) -> String {
-    let detail = match &finding.history {
-        Some(judged) => judged.verdict.anomalies.first().cloned().unwrap_or_default(),
-        None => finding.seen.split(' ').filter(|word| !word.contains(char::is_numeric)).collect(),
-    };
-    format!("{}: {detail}", finding.text)
 }
 
 impl Hit {

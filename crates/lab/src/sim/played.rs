@@ -32,9 +32,33 @@ pub(super) struct Played {
     /// The steps with changes, in the order of their times.
     pub(super) changes: Vec<Change>,
     /// The step that failed. None is played after it.
-    pub(super) failure: Option<Violation>,
+    pub(super) failure: Option<Failure>,
     /// For the scenario of a file: its plan, and its run as far as the player knows it.
     pub(super) file: Option<(Arc<Plan>, Run)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Failure {
+    pub(super) violation: Violation,
+    pub(super) key: FailureKey,
+}
+
+/// The part of a failure that stays the same when steps are left out.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum FailureKey {
+    Checker(&'static str),
+    /// The expectation with this index is not met.
+    Expectation(usize),
+    /// A step was refused for this reason.
+    Refused(String),
+    /// The step with these texts has timed out.
+    TimedOut(String),
+}
+
+impl From<Violation> for Failure {
+    fn from(violation: Violation) -> Self {
+        Self { key: FailureKey::Checker(violation.checker), violation }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -57,7 +81,19 @@ impl Played {
     }
 
     /// The same, with the run of a file.
-    pub(super) fn recorded(&self, mut also: impl FnMut(&Fact)) -> (Judged, Option<Run>) {
+    pub(super) fn recorded(&self, also: impl FnMut(&Fact)) -> (Judged, Option<Run>) {
+        let (mut judged, run, failure) = self.run(also);
+        judged.ended.violation = failure.map(|failure| failure.violation);
+        (judged, run)
+    }
+
+    /// Runs the scenario, and returns the way in which it fails.
+    pub(super) fn failure_key(&self) -> Option<FailureKey> {
+        let (.., failure) = self.run(|_| {});
+        failure.map(|failure| failure.key)
+    }
+
+    fn run(&self, mut also: impl FnMut(&Fact)) -> (Judged, Option<Run>, Option<Failure>) {
         let began_ms = self.file.as_ref().map_or(0, |(_, run)| run.facts.began_ms);
         let mut refusals =
             Refusals { changes: &self.changes, began_ms, asked: BTreeMap::new(), is_calm: false, first: None };
@@ -70,24 +106,21 @@ impl Played {
                 also(fact);
             })
         });
-        let violation = &mut judged.ended.violation;
-        *violation = violation.take().or(refusals.first).or_else(|| self.failure.clone());
+        let mut failure =
+            judged.ended.violation.take().map(Failure::from).or(refusals.first).or_else(|| self.failure.clone());
         let mut run = recorder.map(Recorder::finish);
         if let (Some(run), Some((plan, _))) = (&mut run, &self.file) {
-            run.failure =
-                violation.as_ref().filter(|found| found.checker == STEP_FAILED).map(|found| found.message.clone());
-            let missed = violation
-                .is_none()
-                .then(|| evaluate(&plan.scenario, &run.trace(), &Ok(Checks::default())))
-                .into_iter()
-                .flatten()
-                .find(|one| !one.is_met);
-            if let Some(missed) = missed {
+            let violation = failure.as_ref().map(|failure| &failure.violation);
+            run.failure = violation.filter(|found| found.checker == STEP_FAILED).map(|found| found.message.clone());
+            failure = failure.or_else(|| {
+                let findings = evaluate(&plan.scenario, &run.trace(), &Ok(Checks::default()));
+                let (index, missed) = findings.iter().enumerate().find(|(_, one)| !one.is_met)?;
                 let message = format!("{}: {} ({})", missed.place, missed.text, missed.seen);
-                *violation = Some(Violation { checker: NOT_AS_EXPECTED, at_ms: run.facts.ended_ms, message });
-            }
+                let violation = Violation { checker: NOT_AS_EXPECTED, at_ms: run.facts.ended_ms, message };
+                Some(Failure { violation, key: FailureKey::Expectation(index) })
+            });
         }
-        (judged, run)
+        (judged, run, failure)
     }
 
     /// Runs the scenario twice, to check that it is deterministic.
@@ -104,7 +137,7 @@ struct Refusals<'a> {
     asked: BTreeMap<u64, u64>,
     /// The simulator itself makes changes after the steps.
     is_calm: bool,
-    first: Option<Violation>,
+    first: Option<Failure>,
 }
 
 impl Refusals<'_> {
@@ -133,7 +166,9 @@ impl Refusals<'_> {
 }
 
 /// The failure of a step, at the end of this time of the run.
-pub(super) fn failed(place: Place, time: std::ops::Range<u64>, reason: &str) -> Violation {
+pub(super) fn failed(place: Place, time: std::ops::Range<u64>, reason: &str) -> Failure {
     let after = duration::format_ms(time.end.saturating_sub(time.start));
-    Violation { checker: STEP_FAILED, at_ms: time.end, message: format!("{place}, failed at +{after}: {reason}") }
+    let violation =
+        Violation { checker: STEP_FAILED, at_ms: time.end, message: format!("{place}, failed at +{after}: {reason}") };
+    Failure { violation, key: FailureKey::Refused(reason.to_owned()) }
 }

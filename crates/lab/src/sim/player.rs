@@ -21,7 +21,7 @@ use trace::facts::{Facts, StepDone};
 use trace::kept::Run;
 
 use super::lookout::look_out;
-use super::played::{CLIENT, Change, Played, STEP_FAILED, failed};
+use super::played::{CLIENT, Change, Failure, FailureKey, Played, STEP_FAILED, failed};
 use super::recorder::clients_of;
 use super::script::{Action, NAMESPACE, Plan, Script, TIME_MS_MAX};
 use super::stage::Stage;
@@ -61,8 +61,10 @@ impl Script {
         self.objects.iter().for_each(|operation| player.stage.operate(SETS_AT_MS, operation.clone()));
         let failure = match player.play(self) {
             Ok(()) => None,
-            Err(Failed::Step(message)) => Some(Violation { checker: STEP_FAILED, at_ms: player.stage.now_ms, message }),
-            Err(Failed::Run(violation)) => Some(violation),
+            Err(Failed::Step(message) | Failed::TimedOut(message)) => {
+                Some(Violation { checker: STEP_FAILED, at_ms: player.stage.now_ms, message }.into())
+            }
+            Err(Failed::Run(failure)) => Some(failure),
         };
         let Player { stage, plan, began_ms, picked, changes, done, .. } = player;
         let ended_ms = stage.scenario.steps.iter().map(|step| step.at_ms).fold(stage.now_ms, u64::max);
@@ -74,10 +76,17 @@ impl Script {
 
 /// Why the steps end early.
 enum Failed {
-    /// A real cluster would refuse the command, or it would time out.
+    /// A real cluster would refuse the command.
     Step(String),
+    TimedOut(String),
     /// The run is over: a step has failed that must not, a core panicked, or the world found something.
-    Run(Violation),
+    Run(Failure),
+}
+
+impl From<Violation> for Failed {
+    fn from(violation: Violation) -> Self {
+        Self::Run(violation.into())
+    }
 }
 
 struct Player {
@@ -104,7 +113,7 @@ impl Player {
         }
         let plan = Arc::clone(&self.plan);
         self.wait_for(&[Mode::SteadyBefore]).map_err(|failed| match failed {
-            Failed::Step(reason) => {
+            Failed::Step(reason) | Failed::TimedOut(reason) => {
                 Failed::Step(format!("the cluster is not steady, so no step was carried out: {reason}"))
             }
             failed @ Failed::Run(_) => failed,
@@ -138,7 +147,7 @@ impl Player {
         self.advance(done_ms + plan.scenario.rest_ms)?;
         match self.wait_for(&[Mode::SteadyAfter, Mode::End]) {
             // A condition that stays false is reported with the other expectations.
-            Err(Failed::Step(_)) => Ok(()),
+            Err(Failed::Step(_) | Failed::TimedOut(_)) => Ok(()),
             outcome => outcome,
         }
     }
@@ -175,6 +184,7 @@ impl Player {
     /// Records a step. Its failure ends the run, unless it may fail.
     fn conclude(&mut self, step: &Step, at_ms: u64, outcome: Result<Vec<String>, Failed>) -> Result<(), Failed> {
         let now_ms = self.stage.now_ms;
+        let has_timed_out = matches!(outcome, Err(Failed::TimedOut(_)));
         let (resolved, error) = match outcome {
             _ if BEGIN_MS + TIME_MS_MAX < now_ms => {
                 return Err(Failed::Run(failed(
@@ -184,7 +194,7 @@ impl Player {
                 )));
             }
             Ok(resolved) => (resolved, None),
-            Err(Failed::Step(reason)) => (Vec::new(), Some(reason)),
+            Err(Failed::Step(reason) | Failed::TimedOut(reason)) => (Vec::new(), Some(reason)),
             Err(failed @ Failed::Run(_)) => return Err(failed),
         };
         self.done.push(StepDone {
@@ -195,9 +205,12 @@ impl Player {
             error: error.clone(),
             ..StepDone::default()
         });
-        error
-            .filter(|_| !step.may_fail)
-            .map_or(Ok(()), |reason| Err(Failed::Run(failed(step.place, self.began_ms..now_ms, &reason))))
+        let Some(reason) = error.filter(|_| !step.may_fail) else { return Ok(()) };
+        let mut failure = failed(step.place, self.began_ms..now_ms, &reason);
+        if has_timed_out {
+            failure.key = FailureKey::TimedOut(step.template.clone());
+        }
+        Err(Failed::Run(failure))
     }
 
     /// Lets time pass, and repeats the faults that are due meanwhile.
@@ -338,7 +351,7 @@ impl Player {
             present = Some((Arc::clone(state), leader));
             leader.is_some() || !needs_leader
         });
-        self.stage.advance(shown_ms.map_err(Failed::Run)?.unwrap_or(until_ms));
+        self.stage.advance(shown_ms?.unwrap_or(until_ms));
         present.ok_or_else(|| Failed::Step("no server answers".to_owned()))
     }
 
@@ -373,7 +386,7 @@ impl Player {
                     Err(_) => !is_patient,
                 }
             });
-            let met_ms = met_ms.map_err(Failed::Run)?;
+            let met_ms = met_ms?;
             if met_ms.is_none() && to_ms < until_ms {
                 self.advance(to_ms)?;
                 continue;
@@ -383,8 +396,10 @@ impl Player {
             return match (waiting, met_ms) {
                 (Some(Err(reason)), _) => Err(Failed::Step(reason)),
                 (_, Some(_)) => Ok(()),
-                (Some(Ok(waiting)), None) => Err(Failed::Step(format!("timed out: {}", waiting.obstacle(&newest)))),
-                (None, None) => Err(Failed::Step("timed out: no server answers".to_owned())),
+                (Some(Ok(waiting)), None) => {
+                    Err(Failed::TimedOut(format!("timed out: {}", waiting.obstacle(&newest).sentence)))
+                }
+                (None, None) => Err(Failed::TimedOut("timed out: no server answers".to_owned())),
             };
         }
     }
@@ -544,8 +559,11 @@ expect: [{end: elections = 3}]
     #[test]
     fn the_built_in_scenarios_pass_except_for_the_one_with_a_bug() {
         for (name, text) in crate::scenario::built_in::ALL {
-            let found = play(text).judged(|_| {}).ended.violation.map(|found| crate::sim::saving::essence(&found));
-            assert_eq!(found, (*name == "careless-force").then(|| ("expectation", "expect[1]".to_owned())), "{name}");
+            let played = play(text);
+            let expectations = &played.file.as_ref().unwrap().0.scenario.expectations;
+            let missed = (*name == "careless-force")
+                .then(|| expectations.iter().position(|one| one.place.ends_with("expect[1]")).unwrap());
+            assert_eq!(played.failure_key(), missed.map(FailureKey::Expectation), "{name}");
         }
     }
 
@@ -573,5 +591,21 @@ expect: [{end: elections = 3}]
             assert!(violation.message.contains(expected), "{violation}");
             assert_eq!(play(&text(", mayFail: true")).judged(|_| {}).ended.violation, None, "{step}");
         }
+    }
+
+    #[test]
+    fn the_cause_of_a_miss_tells_a_pending_pod_from_a_missing_one() {
+        use crate::verdict::evaluation::{Cause, evaluate};
+        let cause = |step: &str| {
+            let expect = "[{end: wait --for=condition=Ready pod/web-0 --timeout=1s}]";
+            let played = play(&format!(
+                "{{servers: 1, nodes: 1, sets: {{web: 1}}, steps: [{step}], rest: 10s, expect: {expect}}}"
+            ));
+            let trace = played.recorded(|_| {}).1.unwrap().trace();
+            evaluate(&played.file.unwrap().0.scenario, &trace, &Ok(Default::default())).remove(0).cause
+        };
+        assert_eq!(cause(""), None);
+        assert_eq!(cause("{do: scale sts/web --replicas=0}"), Some(Cause::NoObject));
+        assert!(matches!(cause("{do: cordon n1}, {do: delete pod web-0}"), Some(Cause::State(Some(_)))));
     }
 }

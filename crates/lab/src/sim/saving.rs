@@ -9,12 +9,11 @@ use domain::{Command, Request};
 use faults::arguments::{self, DiskState, Links, OneWay, ProcessOrPod, Repetition, ShortTime, Timing};
 use faults::{Injection, ProcessName, Target, Targets};
 use serde_json::{Value, json};
-use sim::checker::Violation;
 use sim::history::{Question, What};
 use sim::scenario::{Action, Direction, Process, Scenario};
 use trace::source::Source;
 
-use super::played::{NOT_AS_EXPECTED, Played, STEP_FAILED};
+use super::played::Played;
 use super::script::Script;
 use crate::scenario::document::Document;
 use crate::scenario::manifests::idle_set;
@@ -22,21 +21,9 @@ use crate::scenario::planned::PlannedStep;
 use crate::scenario::writing;
 use crate::scenario::yaml::Fields;
 
-/// The part of a failure that stays the same when steps are left out.
-pub(super) fn essence(violation: &Violation) -> (&'static str, String) {
-    let detail = match violation.checker {
-        // The message is `line 9: expect[0]: …`.
-        NOT_AS_EXPECTED => violation.message.split(": ").nth(1),
-        // Here it is `line 9: steps[2], failed at +3s: REASON; …`.
-        STEP_FAILED => violation.message.splitn(3, ": ").nth(2).and_then(|reason| reason.split(';').next()),
-        _ => None,
-    };
-    (violation.checker, detail.unwrap_or_default().to_owned())
-}
-
 /// The file without the steps that its failure does not need. Returns the text, and how many steps are left.
 pub(super) fn shrink(script: &Script, seed: u64) -> Result<(String, usize), CliError> {
-    let failure = |script: &Script| script.play(seed).judged(|_| {}).ended.violation.as_ref().map(essence);
+    let failure = |script: &Script| script.play(seed).failure_key();
     let wanted =
         failure(script).ok_or_else(|| CliError::refused("the scenario does not fail, so it cannot be shrunk"))?;
     let document = Document::of(&script.source, &script.plan.scenario)
@@ -229,6 +216,7 @@ fn set_lines(name: &str, spec: &SetSpec, sets: &mut BTreeMap<String, (Value, Str
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sim::played::FailureKey;
     use crate::sim::script::tests::script;
 
     #[test]
@@ -257,7 +245,6 @@ rest: 0s
 ";
         let (shorter, count) = shrink(&script(text).unwrap(), 1).unwrap();
         assert!(count <= 2 && shorter.contains("--force") && !shorter.contains("scale"), "{shorter}");
-        let violation = script(&shorter).unwrap().play(1).judged(|_| {}).ended.violation.unwrap();
-        assert_eq!(essence(&violation), (NOT_AS_EXPECTED, "expect[1]".to_owned()));
+        assert_eq!(script(&shorter).unwrap().play(1).failure_key(), Some(FailureKey::Expectation(1)));
     }
 }

@@ -1,5 +1,6 @@
 //! Decides the expectations of a scenario on the trace of a run, which is over by then.
 
+mod cause;
 mod coverage;
 mod operators;
 
@@ -12,6 +13,7 @@ use serde::Serialize;
 use trace::facts::{StepDone, Trace, is_of_config, seconds};
 use trace::spans::Span;
 
+pub(crate) use self::cause::Cause;
 use super::checks::Checked;
 use super::end_state::EndState;
 use super::stakes;
@@ -45,6 +47,12 @@ pub(crate) struct Finding {
     /// Whether it was missed in a way that no further step could have changed.
     #[serde(skip)]
     pub(crate) is_refuted: bool,
+    /// Why it was missed.
+    #[serde(skip)]
+    pub(crate) cause: Option<Cause>,
+    /// Why it is undecided, with its load or its text.
+    #[serde(skip)]
+    pub(crate) undecided_reason: Option<String>,
 }
 
 impl Finding {
@@ -66,8 +74,10 @@ impl Finding {
         if let Some(Judged { load, verdict, .. }) = &mut self.history {
             verdict.withdraw(reason);
             self.sentence = format!("{load}: {}", self.seen);
+            self.undecided_reason = Some(format!("{load}: {reason}"));
         } else {
             self.sentence = format!("{} (expected: {})", self.seen, self.text);
+            self.undecided_reason = Some(format!("{reason} (expected: {})", self.text));
         }
     }
 
@@ -118,6 +128,10 @@ pub(crate) fn evaluate(scenario: &Scenario, trace: &Trace, checked: &Checked) ->
             is_undecided: history.as_ref().is_some_and(|judged| judged.verdict.conclusion == Conclusion::Undecided),
             seen,
             not_covered: Vec::new(),
+            cause: (!is_met).then(|| run.cause(one, history.as_ref())),
+            undecided_reason: history
+                .as_ref()
+                .and_then(|judged| Some(format!("{}: {}", judged.load, judged.verdict.undecided_reason.as_ref()?))),
             history,
             is_premise: one.mode == Mode::SteadyBefore,
             is_refuted,
@@ -168,6 +182,18 @@ struct Phase {
     reason: String,
     /// Whether the reason says by itself what was true.
     is_sentence: bool,
+    cause: Cause,
+}
+
+/// Each phase within the windows, with its first moment there.
+fn phases_within<'a>(windows: &[Span], phases: &'a [Phase]) -> Vec<(u64, &'a Phase)> {
+    let mut within = Vec::new();
+    for window in windows {
+        let first = phases.partition_point(|phase| phase.since_ms <= window.start).saturating_sub(1);
+        let inside = phases[first..].iter().take_while(|phase| phase.since_ms < window.end);
+        within.extend(inside.map(|phase| (phase.since_ms.max(window.start), phase)));
+    }
+    within
 }
 
 impl Evaluator<'_> {
@@ -178,7 +204,7 @@ impl Evaluator<'_> {
             Ok(history) => {
                 stakes::qualify(consistency::judge(&history, origin_ns, level), recorded, self.scenario, self.trace)
             }
-            Err(error) => Verdict::new(Conclusion::Undecided, format!("undecided: {}: {error}", recorded.file())),
+            Err(error) => Verdict::undecided(&format!("{}: {error}", recorded.file())),
         };
         Some(Judged { load: load.to_owned(), file: recorded.file(), verdict })
     }
@@ -348,19 +374,18 @@ impl Evaluator<'_> {
         let first_counted = self.states.iter().position(|one| !is_early(one)).unwrap_or(0);
         let phase = |(index, (since_ms, state)): (usize, &(u64, State))| {
             let obstacle = match Waiting::begin(condition, at_origin.unwrap_or(state)) {
-                _ if index < first_counted => Some("no such object has existed yet".to_owned()),
+                _ if index < first_counted => Some(("no such object has existed yet".to_owned(), Cause::NoObject)),
                 Ok(waiting) => {
                     let mut waiting = waiting.taking_stale(mode.is_throughout());
-                    (!waiting.is_over(state)).then(|| waiting.obstacle(state))
+                    (!waiting.is_over(state))
+                        .then(|| waiting.obstacle(state))
+                        .map(|found| (found.sentence, Cause::State(found.reason)))
                 }
-                Err(reason) => Some(reason),
+                Err(reason) => Some((reason, Cause::NoObject)),
             };
-            Phase {
-                since_ms: *since_ms,
-                is_true: obstacle.is_none(),
-                reason: obstacle.unwrap_or_default(),
-                is_sentence: false,
-            }
+            let is_true = obstacle.is_none();
+            let (reason, cause) = obstacle.unwrap_or((String::new(), Cause::Claim));
+            Phase { since_ms: *since_ms, is_true, reason, is_sentence: false, cause }
         };
         self.states.iter().enumerate().map(phase).collect()
     }
@@ -381,19 +406,13 @@ impl Evaluator<'_> {
                 };
                 format!("{pods} ran for {lasted} from {}, on {nodes}", self.trace.time(overlap.span.start))
             });
-            Phase { since_ms, is_true: found.is_some(), reason, is_sentence: true }
+            Phase { since_ms, is_true: found.is_some(), reason, is_sentence: true, cause: Cause::Claim }
         };
         edges.into_iter().map(phase).collect()
     }
 
     fn over_time(&self, mode: Mode, windows: &[Span], origin_ms: u64, phases: &[Phase]) -> (bool, String) {
-        // Each phase within the windows, with its first moment there.
-        let mut within = Vec::new();
-        for window in windows {
-            let first = phases.partition_point(|phase| phase.since_ms <= window.start).saturating_sub(1);
-            let inside = phases[first..].iter().take_while(|phase| phase.since_ms < window.end);
-            within.extend(inside.map(|phase| (phase.since_ms.max(window.start), phase)));
-        }
+        let within = phases_within(windows, phases);
         let said = |words: &str, when: String, phase: &Phase| match (phase.is_sentence, phase.is_true) {
             (true, true) => phase.reason.clone(),
             (true, false) => format!("{}{when}", phase.reason),

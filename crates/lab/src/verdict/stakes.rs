@@ -72,10 +72,14 @@ fn has_write_since(history: &LoadHistory, facts: &Facts, since_ms: u64) -> bool 
     facts.changes.iter().any(|change| change.load == history.load && change.is_done && change.at_ms >= since_ms)
 }
 
+/// The end of the last fault.
+pub(crate) fn healed_ms(facts: &Facts) -> Option<u64> {
+    facts.faults.iter().filter_map(|fault| fault.until_ms).max()
+}
+
 /// Whether a write was acknowledged after the last fault, if there was one.
 pub(crate) fn has_recovered(history: &LoadHistory, facts: &Facts) -> bool {
-    let last_ms = facts.faults.iter().filter_map(|fault| fault.until_ms).max();
-    last_ms.is_none_or(|last_ms| has_write_since(history, facts, last_ms))
+    healed_ms(facts).is_none_or(|last_ms| has_write_since(history, facts, last_ms))
 }
 
 /// A load may be small on purpose, or because replicas refuse its writes. It is starved if it is small because of time-outs.

@@ -2,10 +2,18 @@
 
 use cli::commands::wait::WaitFor;
 use domain::id::Key;
-use domain::{ObjectKind, State};
+use domain::{ObjectKind, Reason, State};
 
 use crate::scenario::condition::Condition;
 use crate::scenario::objects::Target;
+
+/// Why a wait is not over.
+#[derive(Debug, Default)]
+pub(crate) struct Obstacle {
+    /// The condition, and the explanation for the state of the object.
+    pub(crate) sentence: String,
+    pub(crate) reason: Option<Reason>,
+}
 
 /// A condition, once its step has begun.
 #[derive(Debug)]
@@ -68,9 +76,8 @@ impl<'a> Waiting<'a> {
         true
     }
 
-    /// Why it is not over: the condition, and the reason for the state of the object.
-    pub(crate) fn obstacle(&self, state: &State) -> String {
-        let Some(target) = self.left.first() else { return String::new() };
+    pub(crate) fn obstacle(&self, state: &State) -> Obstacle {
+        let Some(target) = self.left.first() else { return Obstacle::default() };
         let Target { kind, key: Key { name, .. }, .. } = target;
         let (failed, object_kind) = match self.condition {
             Condition::Met { objects, wanted, text } => {
@@ -94,8 +101,10 @@ impl<'a> Waiting<'a> {
         };
         let has_reasons = |kind: &ObjectKind| !is_passive(*kind) || state.is_deleting(*kind, &target.key);
         match object_kind.filter(has_reasons).and_then(|kind| domain::explain(state, kind, &target.key)) {
-            Some(explanation) => format!("{failed}; {}", explanation.sentence),
-            None => failed,
+            Some(explanation) => {
+                Obstacle { sentence: format!("{failed}; {}", explanation.sentence), reason: Some(explanation.reason) }
+            }
+            None => Obstacle { sentence: failed, reason: None },
         }
     }
 }
