@@ -131,7 +131,7 @@ impl CliError {
         self
     }
 
-    /// The same for a command that inspects the cluster, such as `why` or `status`.
+    /// Adds a hint that inspects the cluster, such as `why` or `status`.
     #[must_use]
     pub fn inspect_with(mut self, command: impl Into<String>) -> Self {
         self.hint_needs_cluster |= self.hint.is_none();

@@ -21,9 +21,9 @@ pub enum Endpoint {
     Process(ProcessName),
     /// A pod, and each later one of the same name.
     Pod {
-        /// Its namespace.
+        /// The pod's namespace.
         namespace: String,
-        /// Its name.
+        /// The pod's name.
         name: String,
     },
 }
@@ -95,7 +95,7 @@ pub enum VolumeFault {
 pub enum Damage {
     /// One bit is flipped.
     Bit,
-    /// Its last bytes are lost.
+    /// The last bytes of the file are lost.
     End,
 }
 
@@ -336,7 +336,7 @@ impl FaultKind {
         if let Self::OfAccount { account, .. } = self { Some(account) } else { None }
     }
 
-    /// Its targets or its account, as commands name them.
+    /// The targets or the account of the fault, as commands name them.
     pub fn target_names(&self) -> Vec<String> {
         self.targets().iter().map(ToString::to_string).chain(self.account().map(account_name)).collect()
     }
@@ -632,7 +632,7 @@ fn includes(links: &[Endpoint], others: &[Endpoint]) -> bool {
 /// A fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
-    /// Its number, which it keeps as long as it lasts. No other fault of this launcher ever has the same.
+    /// The number of the fault, which it keeps as long as it lasts. No other fault of this launcher ever has the same.
     pub id: u64,
     /// The kind.
     #[serde(flatten)]

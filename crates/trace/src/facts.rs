@@ -62,7 +62,7 @@ pub struct Facts {
     /// When the loads were stopped, if that was before the end.
     #[serde(default)]
     pub loads_ended_ms: Option<u64>,
-    /// Those of service accounts, also from the setup. Only a kept run has them here; [`requests_of`] reads those of a cluster.
+    /// The requests of service accounts, also from the setup. Only a kept run has them here; [`requests_of`] reads those of a cluster.
     #[serde(default)]
     pub requests: Vec<ApiRequest>,
     /// What the operator of the scenario was still doing when the run gave up waiting for it.
@@ -110,7 +110,7 @@ impl LoadHistory {
         self.pods.iter().map(String::as_str).find(|pod| crate::spans::short(pod) == name)
     }
 
-    /// Its file in the directory of a run.
+    /// The file of the history in the directory of a run.
     pub fn file(&self) -> String {
         format!("data/history-{}.jsonl", self.load)
     }
@@ -134,7 +134,7 @@ pub struct ContainerLog {
 }
 
 impl ContainerLog {
-    /// Its file in the directory of a run, if it has this index among the logs.
+    /// The file of the log in the directory of a run, if it has this index among the logs.
     pub fn file(&self, index: usize) -> String {
         format!(
             "data/pods/{:03}-{}-{}.txt",
@@ -187,11 +187,11 @@ pub struct Change {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StepDone {
-    /// Its index in the scenario.
+    /// The index of the step in the scenario.
     pub index: usize,
     pub at_ms: u64,
     pub took_ms: u64,
-    /// Its selectors, with their results.
+    /// The selectors of the step, with their results.
     pub resolved: Vec<String>,
     pub error: Option<String>,
     /// The end of what it has printed.

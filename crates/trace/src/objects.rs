@@ -78,7 +78,7 @@ impl FieldChange {
         self.is_long
     }
 
-    /// The same change with other texts for its values.
+    /// A copy of the change with other texts for its values.
     #[must_use]
     pub fn map_values(&self, text: impl Fn(&str) -> String) -> Self {
         Self { before: self.before.as_deref().map(&text), after: self.after.as_deref().map(&text), ..self.clone() }

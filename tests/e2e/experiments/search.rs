@@ -33,6 +33,26 @@ fn kept_runs(place: &Cluster) -> Vec<String> {
     entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).filter(|name| name != ".gitignore").collect()
 }
 
+#[test]
+fn a_run_says_that_its_pods_have_no_sandboxes() {
+    let place = place_with("{cluster: {servers: 1, nodes: 1, runtime: process}, steps: [], rest: 0s}");
+    let said = alone(&place, "experiment run mine.yaml");
+    assert!(said.code == Some(0) && said.stderr.contains("pods run without sandboxes"), "{said:#?}");
+}
+
+#[test]
+fn a_search_hides_secrets_in_the_output_of_a_failed_step() {
+    let place = place_with(
+        "
+cluster: {servers: 1, nodes: 1}
+apply: [{apiVersion: v1, kind: Secret, metadata: {name: login}, stringData: {word: swordfish}}]
+steps: [{do: [get, secret, login, -o, 'jsonpath=word: {.data.word}'], prints: 0644}]",
+    );
+    let said = alone(&place, "experiment search mine.yaml --account operator");
+    assert!(said.code == Some(3) && said.stdout.contains("0644"), "{said:#?}");
+    assert!(said.stderr.contains("word: ") && !said.stderr.contains("c3dvcmRmaXNo"), "{said:#?}");
+}
+
 /// The verbs of the faults in a file, by the alphabet.
 pub(super) fn faults_in(place: &Cluster, file: &str) -> Vec<String> {
     let text = read(place, file);

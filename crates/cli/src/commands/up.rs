@@ -399,7 +399,7 @@ fn storage_classes(nodes: &[Object]) -> String {
 }
 
 /// Describes how pods run. All nodes are on this machine, so one is enough to tell.
-fn describe_runtime(nodes: &[Object]) -> Vec<String> {
+pub fn describe_runtime(nodes: &[Object]) -> Vec<String> {
     let unknown = BTreeMap::new();
     let describe = |node: &Object| pod_runtime::sentences(node.name(), features(node).unwrap_or(&unknown));
     let ceph = nodes.first().and_then(features).and_then(|features| features.get(CEPH_FEATURE));

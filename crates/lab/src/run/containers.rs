@@ -33,7 +33,7 @@ pub(super) struct Containers {
 
 #[derive(Debug, Default)]
 struct Known {
-    /// Those of the records when they were last read.
+    /// The lengths of the records when they were last read.
     lengths: Vec<u64>,
     /// The directories that have been looked at, each with the time of its start.
     seen: BTreeSet<(PathBuf, u64)>,

@@ -33,9 +33,9 @@ const FILE_FLAGS: [(&str, Keep); 9] = [
 /// The files of a directory that are kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Keep {
-    /// Its manifests, which may lie beside anything else.
+    /// The manifests in the directory, which may lie beside anything else.
     Manifests,
-    /// Its kustomization, and the files that it names.
+    /// The kustomization of the directory, and the files that it names.
     Kustomization,
     All,
 }

@@ -11,7 +11,7 @@ use local_cluster::Request;
 use crate::scenario::condition::{Awaited, Condition};
 use crate::scenario::{Scenario, Step};
 
-/// So many pods are enough for every shape of a partition.
+/// A number of pods that is enough for every shape of a partition.
 const EXAMPLE_PODS: usize = 5;
 
 /// Refuses a scenario for which something is missing.

@@ -28,7 +28,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 enum Progress {
     AtRest,
     Busy,
-    /// Its time is over, and this is what it does.
+    /// The time of the operator is over. The text says what it still does.
     Restless(String),
 }
 

@@ -79,7 +79,9 @@ impl OwnCluster {
             error
         })?;
         status.network_note.iter().for_each(print::note);
-        up::create_classes(&Client::new(&ClusterAddress::Directory(self.dir.clone()))).await.map(drop)
+        let nodes = up::create_classes(&Client::new(&ClusterAddress::Directory(self.dir.clone()))).await?;
+        up::describe_runtime(&nodes).iter().for_each(print::note);
+        Ok(())
     }
 
     pub(super) async fn remove(mut self) -> Result<(), LeftBehind> {

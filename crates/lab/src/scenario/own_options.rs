@@ -67,7 +67,7 @@ impl OwnOptions {
         self.up.privileged.allow_privileged
     }
 
-    /// Its servers and nodes.
+    /// The numbers of servers and nodes.
     pub(crate) fn size(&self) -> (Option<u64>, Option<u64>) {
         (self.up.options(Path::new("")).servers, self.nodes)
     }

@@ -26,7 +26,7 @@ type Expected = &'static str;
 #[derive(Debug)]
 pub(super) struct Adapter<'a> {
     load: &'a ModelLoad,
-    /// Those of a ready-made client.
+    /// The settings of a ready-made client.
     settings: Option<&'a Settings>,
     container: &'a Container,
     timeout: Duration,

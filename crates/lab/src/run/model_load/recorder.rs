@@ -15,7 +15,7 @@ use crate::scenario::model_load::ModelLoad;
 
 /// When a load has so many operations, its clients stop.
 const OPERATIONS_MAX: usize = 1_000_000;
-/// The same for transactions, which take more memory.
+/// The limit for transactions, which take more memory.
 const TRANSACTIONS_MAX: usize = 250_000;
 /// How often each client reads the whole set.
 const SET_READ_EVERY: Duration = Duration::from_secs(1);
