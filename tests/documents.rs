@@ -244,8 +244,13 @@ fn has_function(code: &str, name: &str) -> bool {
 
 #[test]
 fn every_step_of_a_command_through_the_code_is_there() {
+    check_tour("\n## One command through the code");
+    check_tour("\n## One search through the code");
+}
+
+fn check_tour(heading: &str) {
     let text = read(&root().join("ARCHITECTURE.md"));
-    let (_, tour) = text.split_once("\n## One command through the code").expect("ARCHITECTURE.md follows a command");
+    let (_, tour) = text.split_once(heading).expect("ARCHITECTURE.md follows a command");
     let (tour, _) = tour.split_once("\n## ").expect("another section follows");
     let rows: Vec<_> = tour.lines().filter_map(cells).skip(2).collect();
     assert!(!rows.is_empty());
