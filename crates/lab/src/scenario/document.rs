@@ -19,7 +19,11 @@ impl Document {
     pub(crate) fn of(source: &Source, scenario: &Scenario) -> Result<Self, String> {
         let fields = Yaml::parse(&source.text)?.into_fields();
         let mut document = Self { text: source.text.clone(), fields, steps: Vec::new() };
-        document.steps = document.items("steps").iter().map(|step| PlannedStep::read(step, &scenario.values)).collect();
+        document.steps = document
+            .items("steps")
+            .iter()
+            .map(|step| PlannedStep::read(step, &scenario.parameters, &scenario.values))
+            .collect();
         if !source.with.is_empty() {
             let mut with = document.fields.get("with").cloned().map(Yaml::into_fields).unwrap_or_default();
             with.extend(source.with.iter().map(|(name, value)| (name.clone(), value.clone().into())));
@@ -36,7 +40,8 @@ impl Document {
     /// The text with other steps, a seed, and new values in further fields.
     pub(crate) fn text_with(&self, steps: &[PlannedStep], seed: u64, further: &Fields) -> String {
         let mut edited = self.clone();
-        edited.set("steps", Some(writing::steps(steps)));
+        let originals: Vec<_> = steps.iter().map(|step| step.typed.as_ref().map(|typed| &typed.step)).collect();
+        edited.replace("steps", Some(writing::steps(steps)), &originals);
         for (name, value) in further {
             edited.set(name, Some(value.clone()));
         }
@@ -44,8 +49,13 @@ impl Document {
         edited.text
     }
 
-    /// Sets or removes a field at the top. A text in which that field has no lines of its own is written anew.
     fn set(&mut self, name: &str, value: Option<Yaml>) {
+        self.replace(name, value, &[]);
+    }
+
+    /// Sets or removes a field at the top. A text in which that field has no lines of its own is written anew. `originals` has the
+    /// items of a list as they were before a change.
+    fn replace(&mut self, name: &str, value: Option<Yaml>, originals: &[Option<&Yaml>]) {
         if self.fields.get(name) == value.as_ref() {
             return;
         }
@@ -56,7 +66,7 @@ impl Document {
         let last = (start..next.unwrap_or(lines.len())).rfind(|index| !lines[*index].starts_with(['#', '\n']));
         let end = last.map_or(start, |last| last + 1);
 
-        let of_list = value.as_ref().and_then(|value| list_text(&lines[start..end], value.items()));
+        let of_list = value.as_ref().and_then(|value| list_text(&lines[start..end], value.items(), originals));
         let field = Fields::from_iter(value.map(|value| (name.to_owned(), value)));
         let new_texts = of_list.into_iter().chain([writing::to_text(&[], &field)]);
         self.fields.remove(name);
@@ -67,8 +77,8 @@ impl Document {
     }
 }
 
-/// The text of a field with these items. Each item that `old_lines` have keeps its lines, and the comment above them.
-fn list_text(old_lines: &[String], items: &[Yaml]) -> Option<String> {
+/// The text of a field with these items. An item of `old_lines` keeps the comment above it, and its own lines unless it has changed.
+fn list_text(old_lines: &[String], items: &[Yaml], originals: &[Option<&Yaml>]) -> Option<String> {
     let (head, mut rest) = old_lines.split_first()?;
     let is_comment = |line: &String| line.trim().is_empty() || line.trim_start().starts_with('#');
     let (indent, _) = rest.iter().find(|line| !is_comment(line))?.split_once('-')?;
@@ -77,16 +87,20 @@ fn list_text(old_lines: &[String], items: &[Yaml]) -> Option<String> {
     while let Some(dash) = rest.iter().rposition(|line| begins_with(line, '-')) {
         let above =
             rest[..dash].iter().rev().take_while(|line| begins_with(line, '#') || line.trim().is_empty()).count();
-        let text = rest[dash - above..].concat();
+        let text = rest[dash..].concat();
         // An item with an alias cannot be read alone.
-        old_items.extend(Yaml::parse(&text).ok().map(|list| (list, text)));
+        old_items.extend(Yaml::parse(&text).ok().map(|list| (list, rest[dash - above..dash].concat(), text)));
         rest = &rest[..dash - above];
     }
-    let lines = |item: &Yaml| match old_items.iter().rposition(|(list, _)| list.items() == std::slice::from_ref(item)) {
-        Some(index) => old_items.remove(index).1,
-        None => indent.to_owned() + &writing::item_line(item),
-    };
-    Some(std::iter::once(head.clone()).chain(items.iter().map(lines)).collect())
+    let mut text = head.clone();
+    for (index, item) in items.iter().enumerate() {
+        let original = originals.get(index).copied().flatten().unwrap_or(item);
+        let found = old_items.iter().rposition(|(list, ..)| list.items() == std::slice::from_ref(original));
+        let (comment, lines) = found.map(|at| old_items.remove(at)).map(|(_, comment, lines)| (comment, lines)).unzip();
+        text.extend(comment);
+        text += &lines.filter(|_| item == original).unwrap_or_else(|| indent.to_owned() + &writing::item_line(item));
+    }
+    Some(text)
 }
 
 #[cfg(test)]
@@ -104,6 +118,7 @@ mod tests {
                 "a: 1.10 # x\nsteps:\n- b\n# y\n- c\n\n# z\nrest: 1s",
                 "a: 1.10 # x\nsteps:\n- {do: d}\n\n# z\nrest: 1s\n",
             ),
+            ("'steps': [b]\n", "steps:\n- {do: d}\n"),
             ("a: |\n  steps: b\n", "a: |\n  steps: b\nsteps:\n- {do: d}\n"),
             ("{rest: 1s,\nsteps: []}", "steps:\n- {do: d}\nrest: 1s\n"),
             ("steps: # x\n  # y\n  - b\n  # z\n  - do: 'd' # w\n  - c\n", "steps: # x\n  # z\n  - do: 'd' # w\n"),
@@ -140,5 +155,13 @@ mod tests {
             let read = crate::scenario::parse(&saved, "").unwrap().steps.remove(0);
             assert_eq!([&read.words[4], &read.prints.unwrap()], [word.trim_matches('"'); 2]);
         }
+    }
+
+    #[test]
+    fn a_changed_step_keeps_the_comment_above_it() {
+        let source = Source { text: "steps:\n# why\n- at: 9s\n  do: get pods\n".to_owned(), ..Source::default() };
+        let document = Document::of(&source, &crate::scenario::parse(&source.text, "").unwrap()).unwrap();
+        let saved = document.text_with(&[document.steps[0].clone().at_ms(2_000)], 1, &Fields::new());
+        assert_eq!(saved, "steps:\n# why\n- {at: 2s, do: get pods}\nseed: 1\n");
     }
 }

@@ -65,6 +65,7 @@ pub(crate) struct Scenario {
     /// The seeds that the simulator runs, and how often a real cluster does.
     pub(crate) seeds: Option<RangeInclusive<u64>>,
     pub(crate) times: u32,
+    pub(super) parameters: Values,
     /// The parameters and the picks.
     pub(super) values: Values,
     has_field_steps: bool,
@@ -202,6 +203,7 @@ impl Scenario {
             file.cluster.map(|given| OwnOptions::read(given, |value| reader.fill_all(value), source.dir()));
         let own_cluster = own_cluster.transpose().map_err(|error| format!("cluster: {error}"))?;
         let apply = file.apply.into_iter().map(|entry| reader.fill_all(entry)).collect();
+        let parameters = reader.values.clone();
         let picks = Picks::read(file.pick, picked, &mut reader.values)?;
         let setup = read_steps(SETUP, file.setup, &mut reader)?;
         let placed = |field: &str, index: usize, line: u64| format!("line {line}: {field}[{index}]");
@@ -251,6 +253,7 @@ impl Scenario {
             rest_ms: reader.time("rest", file.rest.as_ref())?.unwrap_or(REST_MS_DEFAULT),
             seeds: file.repeat.seeds.map(|text| read_seeds(&reader.fill(&text))).transpose()?,
             times: file.repeat.times.map_or(1, Into::into),
+            parameters,
             values: reader.values,
             has_field_steps,
         })

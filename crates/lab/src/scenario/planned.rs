@@ -1,7 +1,7 @@
 //! Steps that a program makes or changes. `writing.rs` turns them into text.
 
 use api::duration;
-use faults::{FaultLine, Injection};
+use faults::{FaultLine, Injection, join_words};
 use serde_json::Value;
 
 use super::source::Values;
@@ -44,9 +44,10 @@ pub(crate) struct PlannedStep {
     pub(super) typed: Option<Typed>,
 }
 
-/// The command of a step as the user has typed it.
+/// A step as the user has typed it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Typed {
+    pub(super) step: Yaml,
     pub(super) command: Yaml,
     pub(super) action: Action,
     /// Whether the value of a parameter would be split or unquoted in a line of text.
@@ -82,21 +83,23 @@ impl PlannedStep {
         Self::command("get pods")
     }
 
-    /// Reads a step of a valid scenario, whose parameters have these values.
-    pub(super) fn read(step: &Yaml, values: &Values) -> Self {
+    /// Reads a step of a valid scenario. `values` has its parameters and its picks.
+    pub(super) fn read(step: &Yaml, parameters: &Values, values: &Values) -> Self {
         let mut fields = step.clone().into_fields();
         fields.retain(|_, value| !value.is_null());
         let command = fields.remove("do").expect("invariant: a valid step has a command");
-        let words: Vec<String> = match command.as_str() {
-            Some(line) => shlex::split(line).unwrap_or_default(),
-            None => command.items().iter().filter_map(Yaml::as_str).map(str::to_owned).collect(),
+        let fault_of = |words: &[String]| FaultLine::of_template(words.to_vec(), |word| values.fill(word)).ok();
+        let template = words_of(&command, &Values::default());
+        let filled = words_of(&command, parameters);
+        // A parameter that stands for a verb, a flag or several arguments has no place in a fault.
+        let are_alike = join_words(template.clone()).len() == join_words(filled.clone()).len();
+        let (fault, words) = match fault_of(&template).filter(|_| are_alike) {
+            Some(line) => (Some(line), template),
+            None => (fault_of(&filled), filled),
         };
         let is_special = |char: char| char.is_whitespace() || "'\"\\#".contains(char);
         let needs_list = words.iter().any(|word| word.contains('{') && values.fill(word).contains(is_special));
-        let action = match FaultLine::of_template(words.clone(), |word| values.fill(word)) {
-            Ok(line) => Action::Fault(Box::new(line)),
-            Err(_) => Action::Other(words),
-        };
+        let action = fault.map_or(Action::Other(words), |line| Action::Fault(Box::new(line)));
         Self {
             name: fields.remove("name"),
             at: fields.remove("at").map(Time),
@@ -104,7 +107,7 @@ impl PlannedStep {
             pick: fields.remove("pick"),
             when: fields.remove("when"),
             within: fields.remove("within").map(Time),
-            typed: Some(Typed { command, action: action.clone(), needs_list }),
+            typed: Some(Typed { step: step.clone(), command, action: action.clone(), needs_list }),
             action,
             checks: fields,
         }
@@ -132,16 +135,24 @@ impl PlannedStep {
     }
 }
 
+fn words_of(command: &Yaml, values: &Values) -> Vec<String> {
+    match command.as_str() {
+        Some(line) => shlex::split(&values.fill(line)).unwrap_or_default(),
+        None => command.items().iter().filter_map(Yaml::as_str).map(|word| values.fill(word)).collect(),
+    }
+}
+
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
 
-    /// Reads a list of steps. The parameter `cut` is 30s, and `file` has a space.
+    /// Reads a list of steps. They may have the parameters `cut`, `file` and `reboot`.
     pub(crate) fn steps(text: &str) -> Vec<PlannedStep> {
         let mut values = Values::default();
         values.add("cut".to_owned(), "30s".to_owned()).unwrap();
+        values.add("reboot".to_owned(), "restart --new-boot".to_owned()).unwrap();
         values.add("file".to_owned(), "a b".to_owned()).unwrap();
-        Yaml::parse(text).unwrap().items().iter().map(|step| PlannedStep::read(step, &values)).collect()
+        Yaml::parse(text).unwrap().items().iter().map(|step| PlannedStep::read(step, &values, &values)).collect()
     }
 
     #[track_caller]

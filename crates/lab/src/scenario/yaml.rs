@@ -62,16 +62,18 @@ impl Yaml {
     /// `values` has keys and their values in turns.
     fn map(values: Vec<Self>) -> Result<Self, String> {
         let mut fields = Fields::new();
+        let mut merged = Vec::new();
         let mut values = values.into_iter();
         while let Some((key, value)) = values.next().zip(values.next()) {
-            if key != Self::Bare("<<".to_owned()) {
-                fields.insert(key.as_str().ok_or("expected the name of a field")?.to_owned(), value);
-                continue;
+            let name = key.as_str().ok_or("expected the name of a field")?;
+            if key == Self::Bare("<<".to_owned()) {
+                merged.extend(if let Self::List(maps) = value { maps } else { vec![value] });
+            } else if fields.insert(name.to_owned(), value).is_some() {
+                return Err(format!("duplicate field {name:?}"));
             }
-            let merged = if let Self::List(maps) = value { maps } else { vec![value] };
-            for (name, value) in merged.into_iter().flat_map(Self::into_fields) {
-                fields.entry(name).or_insert(value);
-            }
+        }
+        for (name, value) in merged.into_iter().flat_map(Self::into_fields) {
+            fields.entry(name).or_insert(value);
         }
         Ok(Self::Map(fields))
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use faults::Injection;
+use faults::{FaultLine, Injection};
 
 use crate::scenario::planned::{PlannedStep, Time};
 
@@ -201,8 +201,10 @@ fn remove(steps: &mut Steps, id: usize) {
 
 /// Whether a step ends the fault that an earlier one has begun.
 fn ends(step: &PlannedStep, earlier: &PlannedStep) -> bool {
+    let namespace = |line: &FaultLine| line.namespace.clone().filter(|name| name != "default");
     let lines = step.fault_line().zip(earlier.fault_line());
-    lines.is_some_and(|(line, earlier)| line.namespace == earlier.namespace && line.injection.ends(&earlier.injection))
+    lines
+        .is_some_and(|(line, earlier)| namespace(line) == namespace(earlier) && line.injection.ends(&earlier.injection))
 }
 
 #[cfg(test)]
@@ -284,8 +286,9 @@ mod tests {
     }
 
     #[test]
-    fn a_step_keeps_its_parameters() {
+    fn a_step_keeps_the_parameters_that_are_single_arguments() {
         for (written, expected) in [
+            ("[{do: 'fault {reboot} n1,node of pod/{p}'}]", "[{do: 'fault restart node of pod/{p} --new-boot'}]"),
             (
                 "[{after: '{cut}', do: 'fault pause pod/a,pod/{p} --for {cut}'}]",
                 "[{after: '{cut}', do: 'fault pause pod/{p} --for {cut}'}]",

@@ -1,5 +1,7 @@
 //! Tells the ways apart in which one expectation can be missed, so that shrinking does not drift to another failure.
 
+use std::cmp::Ordering;
+
 use domain::Reason;
 
 use super::{Evaluator, Judged, phases_within};
@@ -15,6 +17,12 @@ pub(crate) enum Cause {
     NoObject,
     /// A condition was false, for the reason that `why` gives.
     State(Option<Reason>),
+    /// Objects are too few or too many, were created too often or too rarely, or differ in the fields with these paths.
+    Object {
+        count: Ordering,
+        has_other_creations: bool,
+        paths: Vec<String>,
+    },
     /// The gravest anomaly of transactions.
     Anomaly(String),
     /// A step has failed, or an operator has not come to rest.
@@ -54,10 +62,7 @@ impl Evaluator<'_> {
             }
             Claim::OperatorRests => facts.operator_unrest.as_deref().map(Cause::of_stored_sentence),
             Claim::Measure { measure, .. } => self.measure(measure, &windows).map(|_| Cause::Claim),
-            Claim::Object(claim) => {
-                let exists = self.objects_of(claim).unwrap_or_default().iter().any(|object| object.exists);
-                Some(if exists { Cause::Claim } else { Cause::NoObject })
-            }
+            Claim::Object(claim) => self.cause_of_object(claim),
             Claim::History(..) | Claim::FaultHits(_) => None,
             Claim::State(_) | Claim::TwoAtOnce | Claim::Kept(_) | Claim::OperatorStaysUp | Claim::Checker { .. } => {
                 Some(Cause::Claim)

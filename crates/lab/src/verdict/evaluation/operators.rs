@@ -1,5 +1,6 @@
 //! Decides the claims about the end of objects, about an operator, and about the faults of accounts.
 
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use fault_hooks::{AccountFault, ApiRequest};
@@ -7,7 +8,7 @@ use faults::{Fault, FaultKind};
 use trace::facts::Process;
 use trace::spans::is_of_user;
 
-use super::Evaluator;
+use super::{Cause, Evaluator};
 use crate::scenario::object_claim::{ObjectClaim, count_text, field_text, times};
 use crate::verdict::end_state::{EndState, Object, fields};
 use crate::verdict::kills::has_killed;
@@ -24,7 +25,11 @@ impl Evaluator<'_> {
 
     pub(super) fn decide_object(&self, claim: &ObjectClaim) -> (bool, String) {
         let refutation = claim.refutation(&self.objects_of(claim).unwrap_or_default(), self.end_state());
-        refutation.map_or((true, "true".to_owned()), |seen| (false, seen))
+        refutation.map_or((true, "true".to_owned()), |(seen, _)| (false, seen))
+    }
+
+    pub(super) fn cause_of_object(&self, claim: &ObjectClaim) -> Option<Cause> {
+        claim.refutation(&self.objects_of(claim)?, self.end_state()).map(|(_, cause)| cause)
     }
 
     pub(super) fn requests_of_operator(&self) -> impl Iterator<Item = &ApiRequest> {
@@ -86,22 +91,30 @@ impl Evaluator<'_> {
 
 impl ObjectClaim {
     /// The way in which its objects are otherwise, if they are.
-    fn refutation(&self, objects: &[&Object], end: &EndState) -> Option<String> {
+    fn refutation(&self, objects: &[&Object], end: &EndState) -> Option<(String, Cause)> {
         let present: Vec<_> = objects.iter().filter(|object| object.exists).collect();
         let creations: usize = objects.iter().map(|object| object.creations).sum();
-        let mut parts = Vec::new();
-        if self.count.is_some_and(|count| count != present.len()) || present.is_empty() && !self.fields.is_empty() {
-            parts.push(count_text(present.len()));
-        }
-        if self.max_creations.is_some_and(|most| most < creations) || self.min_creations > Some(creations) {
-            parts.push(format!("was created {} and deleted {}", times(creations), times(creations - present.len())));
-        }
-        parts.extend(present.iter().find_map(|object| {
+        let count = match self.count {
+            _ if present.is_empty() && !self.fields.is_empty() => Ordering::Less,
+            expected => expected.map_or(Ordering::Equal, |count| present.len().cmp(&count)),
+        };
+        let has_other_creations =
+            self.max_creations.is_some_and(|most| creations > most) || self.min_creations > Some(creations);
+        let mut other_fields = present.iter().map(|object| -> (Vec<String>, Vec<String>) {
             let found = fields(end.json(object));
             let others = self.fields.iter().filter(|(path, value)| found.get(*path) != value.as_ref());
-            let others: Vec<String> = others.map(|(path, _)| field_text(path, found.get(path))).collect();
-            (!others.is_empty()).then(|| format!("ends with {}", others.join(", ")))
-        }));
-        (!parts.is_empty()).then(|| format!("{} {}", self.object, parts.join(" and ")))
+            others.map(|(path, _)| (path.clone(), field_text(path, found.get(path)))).unzip()
+        });
+        let (paths, values) = other_fields.find(|(paths, _)| !paths.is_empty()).unwrap_or_default();
+
+        let mut parts = Vec::from_iter(count.is_ne().then(|| count_text(present.len())));
+        if has_other_creations {
+            parts.push(format!("was created {} and deleted {}", times(creations), times(creations - present.len())));
+        }
+        if !values.is_empty() {
+            parts.push(format!("ends with {}", values.join(", ")));
+        }
+        let cause = Cause::Object { count, has_other_creations, paths };
+        (!parts.is_empty()).then(|| (format!("{} {}", self.object, parts.join(" and ")), cause))
     }
 }
