@@ -48,12 +48,9 @@ pub struct Facts {
     pub container_logs: Vec<ContainerLog>,
     #[serde(default)]
     pub pod_links: PodLinks,
-    /// The ports with a fault that has hit no packet.
+    /// The ports on which the faults of some step have hit no packet.
     #[serde(default)]
     pub unused_ports: Vec<u16>,
-    /// The numbers of the other faults of those ports, which have hit a packet.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub faults_with_hits: Vec<u64>,
     #[serde(default)]
     pub roles: Vec<Role>,
     /// Whether the servers had dropped the first batches of the period before they were read.

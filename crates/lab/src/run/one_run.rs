@@ -1,6 +1,6 @@
 //! One run of a scenario on a local cluster: it is carried out, recorded, judged and kept, however far it gets.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -309,25 +309,21 @@ impl Experiment<'_> {
         (run, checked)
     }
 
-    /// Records which faults of ports have hit no packet.
+    /// Records the ports on which a step has hit no packet. A step may have many targets and rounds, of which one hit is enough.
     fn read_hits(&self, facts: &mut Facts) -> anyhow::Result<()> {
         const READING: &str = "reading the network of the cluster";
         if !facts.faults.iter().any(|fault| matches!(fault.kind, FaultKind::OfPort { .. })) {
             return Ok(());
         }
         let network = Directory::open(&self.layout()?.network()).context(READING)?;
-        let mut hits = Vec::new();
-        let mut unused = BTreeSet::new();
+        let mut hits = BTreeMap::<(u16, &str), bool>::new();
         for fault in &facts.faults {
             let FaultKind::OfPort { port, .. } = fault.kind else { continue };
-            if network.has_hit(port, fault.id, UNIX_EPOCH + Duration::from_millis(fault.since_ms)).context(READING)? {
-                hits.push((port, fault.id));
-            } else {
-                unused.insert(port);
-            }
+            let since = UNIX_EPOCH + Duration::from_millis(fault.since_ms);
+            *hits.entry((port, &fault.by)).or_default() |= network.has_hit(port, fault.id, since).context(READING)?;
         }
-        facts.faults_with_hits = hits.into_iter().filter(|(port, _)| unused.contains(port)).map(|(_, id)| id).collect();
-        facts.unused_ports = unused.into_iter().collect();
+        facts.unused_ports = hits.into_iter().filter(|(_, has_hit)| !has_hit).map(|((port, _), _)| port).collect();
+        facts.unused_ports.dedup();
         Ok(())
     }
 

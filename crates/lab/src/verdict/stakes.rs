@@ -18,8 +18,7 @@ pub(crate) const NO_RECOVERY: &str = "no write was acknowledged after the faults
 
 /// `NAMESPACE/NAME` of the pods that ran under a fault, or were killed by it.
 pub(crate) fn touched_pods<'a>(fault: &Fault, facts: &'a Facts) -> BTreeSet<&'a str> {
-    let is_unused = matches!(fault.kind, FaultKind::OfPort { port, .. } if facts.unused_ports.contains(&port))
-        && !facts.faults_with_hits.contains(&fault.id);
+    let is_unused = matches!(fault.kind, FaultKind::OfPort { port, .. } if facts.unused_ports.contains(&port));
     if is_unused || fault.kind.spares_pods(facts.pod_links) {
         return BTreeSet::new();
     }
