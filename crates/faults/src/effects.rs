@@ -62,7 +62,7 @@ impl Injection {
             },
             Self::Resume { target } => names.any(target)?.into_iter().map(Effect::Resume).collect(),
             Self::Clear { .. } => vec![Effect::Clear],
-            Self::PowerLoss { targets, .. } => vec![Effect::PowerLoss(names.processes(targets)?)],
+            Self::PowerLoss { .. } => vec![Effect::PowerLoss(names.processes(&self.targets())?)],
             _ => self.faults(&mut names)?.into_iter().map(Effect::Begin).collect(),
         })
     }

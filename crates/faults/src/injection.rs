@@ -196,8 +196,8 @@ pub enum Injection {
     /// This needs a cluster that runs as root, and volumes of the class `loop`.
     PowerLoss {
         /// Nodes, such as n1, nodes or node of pod/db-0.
-        #[arg(value_name = "NODE", value_delimiter = ',', required = true)]
-        targets: Vec<Target>,
+        #[arg(value_name = "NODE", required = true)]
+        targets: Vec<Targets>,
         #[command(flatten)]
         timing: Timing,
     },
@@ -275,7 +275,11 @@ impl Injection {
                 (target, Schedule::Lasting(timing, Remedy::Restart))
             }
             Self::Pause(ProcessOrPod { target, timing }) => (target, Schedule::Lasting(timing, Remedy::Resume)),
-            Self::PowerLoss { targets, timing } => return (Some(targets), Schedule::Lasting(timing, Remedy::None)),
+            Self::PowerLoss { targets, timing } => {
+                // Several arguments mean the same as one with commas.
+                *targets = vec![Targets(targets.drain(..).flat_map(|one| one.0).collect())];
+                (&mut targets[0], Schedule::Lasting(timing, Remedy::None))
+            }
             Self::Damage { target, repetition, .. }
             | Self::Reset { target, repetition }
             | Self::Crash { target, repetition, .. }

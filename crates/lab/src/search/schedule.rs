@@ -193,7 +193,7 @@ impl<'a> Schedules<'a> {
                 }
             }
             Kind::Reset => Injection::Reset { target, repetition },
-            Kind::PowerLoss => Injection::PowerLoss { targets: self.nodes_of(victims), timing },
+            Kind::PowerLoss => Injection::PowerLoss { targets: vec![faults::Targets(self.nodes_of(victims))], timing },
             Kind::Clock => Injection::Clock {
                 process: ProcessOrPod { target, timing },
                 ahead_ms: self.one_of(&[2_000, -2_000, 300_000, -300_000]),
