@@ -70,7 +70,6 @@ fn reworded(error: &Error) -> Option<Finding> {
                 None => format!("unknown field `{}`, expected one of {}", shown(field), expected.join(", ")),
             }
         }
-        Error::BinaryNotUtf8 { .. } => "the value with !!binary is not UTF-8".to_owned(),
         _ => return None,
     };
     Some(Finding::at(error.location()?.into(), message))
@@ -147,7 +146,7 @@ mod tests {
             ("```yaml\na: {b: c}\n```\n", "line 1: the line is the fence"),
             ("# note\n---\na:\n  b:\n  c: d\n", "line 4: `b` has no value"),
             ("a:\n\tb: c\n", "line 2: the line is indented with a tab"),
-            ("a: [b]\n", "at line 1"),
+            ("a: [b]\n", "line 1: expected a map"),
             ("a: {}\na: {}\n", "line 2: duplicate field `a`"),
             ("a: {}\n---\nb: {}\n", "the file can have only one"),
         ] {

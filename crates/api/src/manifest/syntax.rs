@@ -107,6 +107,9 @@ fn explain(error: &Error) -> String {
     let too_deep = || format!("values are nested too deeply: at most {DEPTH_MAX} levels are allowed");
     match error.without_snippet() {
         _ if is_too_deep(error) => too_deep(),
+        _ if matches!(super::node::cause(error), Error::BinaryNotUtf8 { .. }) => {
+            "the value with !!binary is not UTF-8".to_owned()
+        }
         Error::Budget { .. } | Error::AliasReplayLimitExceeded { .. } | Error::AliasError { .. } => {
             "the aliases (*NAME) of the document repeat too much text: write it several times, or in several documents"
                 .to_owned()

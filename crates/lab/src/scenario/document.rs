@@ -146,7 +146,7 @@ mod tests {
             "\"7\"",
             "99999999999999999999",
         ] {
-            let step = format!("do: [exec, a-0, --, echo, {word}], prints: {word}}}");
+            let step = format!("do: [exec, a-0, \"--\", echo, {word}], prints: {word}}}");
             let text = format!("{{with: {{a: {word}, b: c}}, steps: [{{{step}]}}");
             let source = Source { text, with: [("b".to_owned(), "1.50".to_owned())].into(), ..Source::default() };
             let document = Document::of(&source, &Scenario::parse(&source, "", &[].into()).unwrap()).unwrap();

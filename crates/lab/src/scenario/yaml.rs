@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, Tag};
 
+const MERGE_KEY: &str = "<<";
+
 pub(crate) type Fields = BTreeMap<String, Yaml>;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +56,9 @@ impl Yaml {
                 Self::Bare(format!("{} {}", tag.original(), Value::from(text)))
             }
             None if style == ScalarStyle::Plain && text.is_empty() => Value::Null.into(),
-            None if style == ScalarStyle::Plain && is_word && !is_plain(text) => Self::Bare(text.to_owned()),
+            None if style == ScalarStyle::Plain && is_word && (text == MERGE_KEY || !is_read_as_text(text)) => {
+                Self::Bare(text.to_owned())
+            }
             _ => Self::Text(text.to_owned()),
         }
     }
@@ -66,7 +70,7 @@ impl Yaml {
         let mut values = values.into_iter();
         while let Some((key, value)) = values.next().zip(values.next()) {
             let name = key.as_str().ok_or("expected the name of a field")?;
-            if key == Self::Bare("<<".to_owned()) {
+            if key == Self::Bare(MERGE_KEY.to_owned()) {
                 merged.extend(if let Self::List(maps) = value { maps } else { vec![value] });
             } else if fields.insert(name.to_owned(), value).is_some() {
                 return Err(format!("duplicate field {name:?}"));
@@ -143,5 +147,9 @@ impl From<Value> for Yaml {
 pub(super) fn is_plain(text: &str) -> bool {
     text.chars().all(|char| char.is_ascii_alphanumeric() || " -_/=.<>%+".contains(char))
         && text.starts_with(|char: char| char.is_ascii_alphanumeric())
-        && serde_saphyr::from_str::<Value>(&format!("[{text}]")).is_ok_and(|read| read[0] == text)
+        && is_read_as_text(text)
+}
+
+fn is_read_as_text(text: &str) -> bool {
+    serde_saphyr::from_str::<Value>(&format!("[{text}]")).is_ok_and(|read| read[0] == text)
 }
