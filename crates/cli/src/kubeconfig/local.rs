@@ -31,12 +31,12 @@ pub(crate) enum IfRevoked {
     Refuse,
 }
 
-/// A local cluster with a lasting port.
+/// A local cluster with a stable port.
 #[derive(Debug)]
 pub(crate) struct LocalCluster {
     pub(crate) layout: Layout,
     pub(crate) file: ClusterFile,
-    /// The lasting port.
+    /// The stable port.
     pub(crate) address: SocketAddr,
     /// The command that writes its kubeconfig.
     command: String,
