@@ -3,7 +3,7 @@
 use trace::source::Source;
 
 use super::planned::PlannedStep;
-use super::yaml::{Fields, Yaml};
+use super::yaml::{Fields, Yaml, comment_lines};
 use super::{Scenario, writing};
 
 #[derive(Clone, Debug)]
@@ -68,16 +68,18 @@ impl Document {
 
         let of_list = value.as_ref().and_then(|value| list_text(&lines[start..end], value.items(), originals));
         let field = Fields::from_iter(value.map(|value| (name.to_owned(), value)));
-        let new_texts = of_list.into_iter().chain([writing::to_text(&[], &field)]);
+        let on_new_lines = comment_lines(&lines[start..end].concat(), "") + &writing::to_text(&[], &field);
+        let new_texts = of_list.into_iter().chain([on_new_lines]);
         self.fields.remove(name);
         self.fields.extend(field);
         let mut edits = new_texts.map(|new| lines[..start].concat() + &new + &lines[end..].concat());
         let edited = edits.find(|text| Yaml::parse(text).is_ok_and(|found| found.into_fields() == self.fields));
-        self.text = edited.unwrap_or_else(|| writing::to_text(&[], &self.fields));
+        let edited = edited.unwrap_or_else(|| comment_lines(&self.text, "") + &writing::to_text(&[], &self.fields));
+        self.text = if self.text.contains("\r\n") { edited.replace('\n', "\r\n") } else { edited };
     }
 }
 
-/// The text of a field with these items. An item of `old_lines` keeps the comment above it, and its own lines unless it has changed.
+/// The text of a field with these items. An item of `old_lines` keeps its comments, and its lines unless it has changed.
 fn list_text(old_lines: &[String], items: &[Yaml], originals: &[Option<&Yaml>]) -> Option<String> {
     let (head, mut rest) = old_lines.split_first()?;
     let is_comment = |line: &String| line.trim().is_empty() || line.trim_start().starts_with('#');
@@ -98,7 +100,10 @@ fn list_text(old_lines: &[String], items: &[Yaml], originals: &[Option<&Yaml>]) 
         let found = old_items.iter().rposition(|(list, ..)| list.items() == std::slice::from_ref(original));
         let (comment, lines) = found.map(|at| old_items.remove(at)).map(|(_, comment, lines)| (comment, lines)).unzip();
         text.extend(comment);
-        text += &lines.filter(|_| item == original).unwrap_or_else(|| indent.to_owned() + &writing::item_line(item));
+        text += &match lines {
+            Some(lines) if item == original => lines,
+            lines => comment_lines(&lines.unwrap_or_default(), indent) + indent + &writing::item_line(item),
+        };
     }
     Some(text)
 }
@@ -119,6 +124,7 @@ mod tests {
                 "a: 1.10 # x\nsteps:\n- {do: d}\n\n# z\nrest: 1s\n",
             ),
             ("'steps': [b]\n", "steps:\n- {do: d}\n"),
+            ("a: b\r\nsteps: [] # x\r\n", "a: b\r\n# x\r\nsteps:\r\n- {do: d}\r\n"),
             ("a: |\n  steps: b\n", "a: |\n  steps: b\nsteps:\n- {do: d}\n"),
             ("{rest: 1s,\nsteps: []}", "steps:\n- {do: d}\nrest: 1s\n"),
             ("steps: # x\n  # y\n  - b\n  # z\n  - do: 'd' # w\n  - c\n", "steps: # x\n  # z\n  - do: 'd' # w\n"),
@@ -158,10 +164,11 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_step_keeps_the_comment_above_it() {
-        let source = Source { text: "steps:\n# why\n- at: 9s\n  do: get pods\n".to_owned(), ..Source::default() };
+    fn a_changed_step_keeps_its_comments() {
+        let source =
+            Source { text: "steps:\n# why\n- at: 9s # late\n  do: get pods\n".to_owned(), ..Source::default() };
         let document = Document::of(&source, &crate::scenario::parse(&source.text, "").unwrap()).unwrap();
         let saved = document.text_with(&[document.steps[0].clone().at_ms(2_000)], 1, &Fields::new());
-        assert_eq!(saved, "steps:\n# why\n- {at: 2s, do: get pods}\nseed: 1\n");
+        assert_eq!(saved, "steps:\n# why\n# late\n- {at: 2s, do: get pods}\nseed: 1\n");
     }
 }

@@ -153,3 +153,11 @@ pub(super) fn is_plain(text: &str) -> bool {
 fn is_read_as_text(text: &str) -> bool {
     serde_saphyr::from_str::<Value>(&format!("[{text}]")).is_ok_and(|read| read[0] == text)
 }
+
+/// The comments in a part of a file, each on a line of its own.
+pub(super) fn comment_lines(text: &str, indent: &str) -> String {
+    let line =
+        |(event, _)| if let Event::Comment(comment, _) = event { Some(format!("{indent}#{comment}\n")) } else { None };
+    // The part may end early, at an alias without its anchor.
+    Parser::new_from_str(text).map_while(Result::ok).filter_map(line).collect()
+}

@@ -185,6 +185,9 @@ pub(crate) async fn shrink(
         let draft = Draft::new(&source?, shrinking.save.as_deref(), is_named)?;
         let plan = Plan::new(draft.steps().to_vec(), seed.or(draft.seed).map_or_else(draw_seed, Ok)?);
         draft.parse(&plan)?;
+        if plan.steps.is_empty() {
+            print::note("note: the scenario has no steps to shrink; `holdfast experiment search` draws them");
+        }
         Ok((Runner::new(draft, shrinking, out, privileged)?, plan))
     };
     let (mut runner, plan) = prepare().map_err(with_code(Failure::Usage))?;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use console::duration;
-use domain::Command;
+use domain::{Command, Reason};
 use sim::Judged;
 use sim::checker::{self, Violation};
 use sim::history::{Fact, Question, Response, What};
@@ -51,8 +51,8 @@ pub(super) enum FailureKey {
     Expectation(usize),
     /// A step was refused for this reason.
     Refused(String),
-    /// The step with these texts has timed out.
-    TimedOut(String),
+    /// The step with these texts has timed out, for the reason that `why` gives.
+    TimedOut(String, Option<Reason>),
 }
 
 impl From<Violation> for Failure {

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use cli::commands::fault::cluster_view::sample;
 use cli::commands::wait::WaitFor;
 use cli::targets::Selection;
-use domain::State;
 use domain::id::Key;
 use domain::object::Pod;
+use domain::{Reason, State};
 use faults::{ClusterView, Endpoint, Injection, ProcessName, Selector};
 use local_cluster::Request;
 use sim::checker::Violation;
@@ -61,7 +61,7 @@ impl Script {
         self.objects.iter().for_each(|operation| player.stage.operate(SETS_AT_MS, operation.clone()));
         let failure = match player.play(self) {
             Ok(()) => None,
-            Err(Failed::Step(message) | Failed::TimedOut(message)) => {
+            Err(Failed::Step(message) | Failed::TimedOut(message, _)) => {
                 Some(Violation { checker: STEP_FAILED, at_ms: player.stage.now_ms, message }.into())
             }
             Err(Failed::Run(failure)) => Some(failure),
@@ -78,7 +78,7 @@ impl Script {
 enum Failed {
     /// A real cluster would refuse the command.
     Step(String),
-    TimedOut(String),
+    TimedOut(String, Option<Reason>),
     /// The run is over: a step has failed that must not, a core panicked, or the world found something.
     Run(Failure),
 }
@@ -113,7 +113,7 @@ impl Player {
         }
         let plan = Arc::clone(&self.plan);
         self.wait_for(&[Mode::SteadyBefore]).map_err(|failed| match failed {
-            Failed::Step(reason) | Failed::TimedOut(reason) => {
+            Failed::Step(reason) | Failed::TimedOut(reason, _) => {
                 Failed::Step(format!("the cluster is not steady, so no step was carried out: {reason}"))
             }
             failed @ Failed::Run(_) => failed,
@@ -147,7 +147,7 @@ impl Player {
         self.advance(done_ms + plan.scenario.rest_ms)?;
         match self.wait_for(&[Mode::SteadyAfter, Mode::End]) {
             // A condition that stays false is reported with the other expectations.
-            Err(Failed::Step(_) | Failed::TimedOut(_)) => Ok(()),
+            Err(Failed::Step(_) | Failed::TimedOut(..)) => Ok(()),
             outcome => outcome,
         }
     }
@@ -184,7 +184,10 @@ impl Player {
     /// Records a step. Its failure ends the run, unless it may fail.
     fn conclude(&mut self, step: &Step, at_ms: u64, outcome: Result<Vec<String>, Failed>) -> Result<(), Failed> {
         let now_ms = self.stage.now_ms;
-        let has_timed_out = matches!(outcome, Err(Failed::TimedOut(_)));
+        let key_of_timeout = match &outcome {
+            Err(Failed::TimedOut(_, reason)) => Some(FailureKey::TimedOut(step.template.clone(), *reason)),
+            _ => None,
+        };
         let (resolved, error) = match outcome {
             _ if BEGIN_MS + TIME_MS_MAX < now_ms => {
                 return Err(Failed::Run(failed(
@@ -194,7 +197,7 @@ impl Player {
                 )));
             }
             Ok(resolved) => (resolved, None),
-            Err(Failed::Step(reason) | Failed::TimedOut(reason)) => (Vec::new(), Some(reason)),
+            Err(Failed::Step(reason) | Failed::TimedOut(reason, _)) => (Vec::new(), Some(reason)),
             Err(failed @ Failed::Run(_)) => return Err(failed),
         };
         self.done.push(StepDone {
@@ -207,9 +210,7 @@ impl Player {
         });
         let Some(reason) = error.filter(|_| !step.may_fail) else { return Ok(()) };
         let mut failure = failed(step.place, self.began_ms..now_ms, &reason);
-        if has_timed_out {
-            failure.key = FailureKey::TimedOut(step.template.clone());
-        }
+        failure.key = key_of_timeout.unwrap_or(failure.key);
         Err(Failed::Run(failure))
     }
 
@@ -397,9 +398,10 @@ impl Player {
                 (Some(Err(reason)), _) => Err(Failed::Step(reason)),
                 (_, Some(_)) => Ok(()),
                 (Some(Ok(waiting)), None) => {
-                    Err(Failed::TimedOut(format!("timed out: {}", waiting.obstacle(&newest).sentence)))
+                    let obstacle = waiting.obstacle(&newest);
+                    Err(Failed::TimedOut(format!("timed out: {}", obstacle.sentence), obstacle.reason))
                 }
-                (None, None) => Err(Failed::TimedOut("timed out: no server answers".to_owned())),
+                (None, None) => Err(Failed::TimedOut("timed out: no server answers".to_owned(), None)),
             };
         }
     }

@@ -247,4 +247,12 @@ rest: 0s
         assert!(count <= 2 && shorter.contains("--force") && !shorter.contains("scale"), "{shorter}");
         assert_eq!(script(&shorter).unwrap().play(1).failure_key(), Some(FailureKey::Expectation(1)));
     }
+
+    #[test]
+    fn a_shrunk_file_times_out_for_the_same_reason() {
+        let steps = "[{do: get pods}, {do: fault kill n1}, {do: wait --for=delete pod/web-0 --timeout 15s}]";
+        let text = format!("{{servers: 1, nodes: 1, sets: {{web: 1}}, steps: {steps}}}");
+        let (shorter, count) = shrink(&script(&text).unwrap(), 1).unwrap();
+        assert!(count == 2 && shorter.contains("fault kill"), "{shorter}");
+    }
 }
