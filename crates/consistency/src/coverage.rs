@@ -30,9 +30,8 @@ pub(crate) fn qualify(words: &Words<'_>, mut verdict: Verdict) -> Verdict {
             let undecided = Verdict::undecided(&fact);
             return Verdict { evidence: error.into_iter().collect(), ..undecided };
         }
-        verdict.evidence.push(format!("not covered: {fact}"));
+        verdict.add_not_covered(fact);
     }
-    verdict.evidence.extend(silent_clients(words).map(|fact| format!("not covered: {fact}")));
     verdict
 }
 

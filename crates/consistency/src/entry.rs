@@ -91,7 +91,13 @@ pub struct Entry {
     /// A name for people, which several processes may share.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub client: Value,
-    /// Why it was not acknowledged.
+    /// Why it was not acknowledged. On an acknowledged read: the error that was taken for an empty result.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub error: Value,
+    /// On the line of the outcome: the name of the server that answered. Only a string is a name.
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    pub server: Value,
+    /// On the line of a failure: the role because of which the server refused. No checker uses it.
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    pub role: Value,
 }

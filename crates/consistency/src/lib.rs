@@ -6,8 +6,11 @@
 mod append;
 mod clients;
 mod coverage;
+mod empty_reads;
 mod entry;
 mod file;
+mod holes;
+mod keepers;
 mod level;
 mod micro_op;
 pub mod order;
@@ -26,6 +29,19 @@ pub use verdict::{Conclusion, CycleStep, ProofStep, Verdict};
 /// Judges a history. Times in the sentences count from `origin_ns`. Only [`Model::Append`] uses the `level`.
 #[must_use]
 pub fn judge(history: &History, origin_ns: u64, level: Level) -> Verdict {
+    let mut verdict = judge_operations(history, origin_ns, level);
+    if verdict.conclusion == Conclusion::Right
+        && let Some(part) = coverage::silent_clients(&verdict::Words { history, origin_ns })
+    {
+        verdict.add_not_covered(part);
+    }
+    verdict
+}
+
+/// Judges a history like [`judge`], but a pass does not name the clients without a final read. It is for callers that know which
+/// replicas should have been read.
+#[must_use]
+pub fn judge_operations(history: &History, origin_ns: u64, level: Level) -> Verdict {
     let words = verdict::Words { history, origin_ns };
     let mut verdict = match history.model {
         Model::Set => set::judge(&words),
@@ -35,6 +51,7 @@ pub fn judge(history: &History, origin_ns: u64, level: Level) -> Verdict {
     if verdict.conclusion == Conclusion::Right {
         verdict = coverage::qualify(&words, verdict);
     }
+    verdict.evidence.extend(empty_reads::describe(history));
     verdict.clients = clients::describe(&words);
     verdict
 }

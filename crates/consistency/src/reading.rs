@@ -1,6 +1,6 @@
 //! Pairs the entries of a history into operations, and refuses those that do not fit the model.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::BufRead;
 
@@ -18,6 +18,8 @@ const EXACT_MAX: f64 = (1_u64 << 53) as f64;
 const SHOWN_CHARS_MAX: usize = 60;
 /// The same for the name of a client. The pods of a set differ only at the ends of their names, so these must fit whole.
 const NAME_CHARS_MAX: usize = 400;
+/// A longer error is cut off.
+const ERROR_CHARS_MAX: usize = 200;
 
 /// The number of a JSON value in its history.
 pub(crate) type Symbol = u32;
@@ -44,6 +46,8 @@ pub struct History {
     pub(crate) first_errors: BTreeMap<Function, String>,
     /// The last reason for which a read was not acknowledged.
     pub(crate) last_read_error: Option<String>,
+    /// The servers that no longer exist.
+    pub(crate) removed_servers: BTreeSet<Symbol>,
     texts: Vec<String>,
     /// The entries whose number is not that of their line, in order.
     places: Vec<Place>,
@@ -71,6 +75,10 @@ pub struct Operation {
     pub ended: Option<Moment>,
     pub(crate) is_final: bool,
     pub(crate) client: Symbol,
+    /// The server that answered, or [`NULL`].
+    pub(crate) server: Symbol,
+    /// The error that was taken for an empty result, or [`NULL`].
+    pub(crate) read_error: Symbol,
     pub(crate) key: Symbol,
     /// One value; for a compare-and-set the old and the new one; for a read of a set, all.
     pub(crate) values: Vec<Symbol>,
@@ -91,6 +99,25 @@ impl Operation {
 
     pub(crate) fn is_acknowledged_write(&self) -> bool {
         self.outcome == Kind::Ok && self.is_write()
+    }
+
+    /// Each key that it has read successfully, with the values. The key of a value set is [`NULL`].
+    pub(crate) fn results(&self) -> impl Iterator<Item = (Symbol, &[Symbol])> {
+        let is_ok = self.outcome == Kind::Ok;
+        let single = (is_ok && self.function == Function::Read).then_some((self.key, self.values.as_slice()));
+        single.into_iter().chain(self.micro_ops.iter().filter_map(move |micro_op| match micro_op {
+            MicroOp::Read { key, list } if is_ok => Some((*key, list.as_slice())),
+            MicroOp::Read { .. } | MicroOp::Append { .. } => None,
+        }))
+    }
+
+    /// Each key and value that it adds to a value set or appends to a list, if it succeeds.
+    pub(crate) fn added(&self) -> impl Iterator<Item = (Symbol, Symbol)> {
+        let single = (self.function == Function::Add).then(|| (self.key, self.values[0]));
+        single.into_iter().chain(self.micro_ops.iter().filter_map(|micro_op| match micro_op {
+            MicroOp::Append { key, value } => Some((*key, *value)),
+            MicroOp::Read { .. } => None,
+        }))
     }
 
     /// Its end, or its beginning if it has none.
@@ -147,6 +174,18 @@ impl History {
         Ok(self)
     }
 
+    /// Declares that these servers no longer exist, so that they cannot have a missing value.
+    #[must_use]
+    pub fn with_removed_servers(mut self, names: &[&str]) -> Self {
+        let removed: BTreeSet<String> = names.iter().map(|name| Value::from(*name).to_string()).collect();
+        for operation in &self.operations {
+            if removed.contains(&self.texts[operation.server as usize]) {
+                self.removed_servers.insert(operation.server);
+            }
+        }
+        self
+    }
+
     /// The time of the first operation.
     #[must_use]
     pub fn first_ns(&self) -> u64 {
@@ -156,11 +195,17 @@ impl History {
     /// Who has carried an operation out.
     #[must_use]
     pub fn client(&self, operation: &Operation) -> String {
-        self.client_name(operation.client)
+        self.name(operation.client)
     }
 
-    pub(crate) fn client_name(&self, client: Symbol) -> String {
-        shorten(self.texts[client as usize].trim_matches('"'), NAME_CHARS_MAX)
+    /// The name of a client or a server.
+    pub(crate) fn name(&self, symbol: Symbol) -> String {
+        shorten(self.json(symbol).trim_matches('"'), NAME_CHARS_MAX)
+    }
+
+    /// A value as JSON, in full.
+    pub(crate) fn json(&self, symbol: Symbol) -> &str {
+        &self.texts[symbol as usize]
     }
 
     /// Where the entry with a number stands: `line 7`, or `line 1, entry 7` if it is not the first of its line.
@@ -223,6 +268,7 @@ impl Reader {
             first_error: None,
             first_errors: BTreeMap::new(),
             last_read_error: None,
+            removed_servers: BTreeSet::new(),
             texts: Vec::new(),
             places: Vec::new(),
         };
@@ -303,6 +349,8 @@ impl Reader {
             ended: None,
             is_final: false,
             client,
+            server: NULL,
+            read_error: NULL,
             key,
             values,
             micro_ops,
@@ -346,7 +394,7 @@ impl Reader {
             }
         }
         if entry.kind != Kind::Ok && !entry.error.is_null() {
-            let error = shorten(&entry.error.to_string(), 200);
+            let error = shorten(&entry.error.to_string(), ERROR_CHARS_MAX);
             self.history.first_error.get_or_insert_with(|| error.clone());
             self.history.first_errors.entry(function).or_insert_with(|| error.clone());
             if !self.history.operations[index].is_write() {
@@ -355,7 +403,23 @@ impl Reader {
         }
         let operation = &mut self.history.operations[index];
         (operation.outcome, operation.ended) = (entry.kind, Some(ended));
+        // Other tools also write errors beside real results.
+        if !entry.error.is_null() && operation.results().any(|(_, values)| matches!(values, [] | [NULL])) {
+            self.history.operations[index].read_error = self.read_error(&entry.error);
+        }
+        if entry.server.as_str().is_some_and(|name| !name.is_empty()) {
+            self.history.operations[index].server = self.symbol(&entry.server);
+        }
         Ok(())
+    }
+
+    /// The error of an acknowledged read, as a string. Some tools write `""` or `false` for none.
+    fn read_error(&mut self, error: &Value) -> Symbol {
+        let text = error.as_str().map_or_else(|| error.to_string(), str::to_owned);
+        if text.is_empty() || error.as_bool() == Some(false) {
+            return NULL;
+        }
+        self.symbol(&Value::String(shorten(&text, ERROR_CHARS_MAX)))
     }
 
     fn micro_ops(&mut self, entry: &Entry) -> Result<Vec<MicroOp>, String> {

@@ -5,8 +5,11 @@ use std::collections::BTreeMap;
 use foldhash::{HashMap, HashSet};
 
 use crate::coverage::silent_clients;
+use crate::empty_reads;
 use crate::entry::{Function, Kind};
-use crate::reading::{Operation, Symbol};
+use crate::holes::SteadyReplicas;
+use crate::keepers::Keepers;
+use crate::reading::{NULL, Operation, Symbol};
 use crate::verdict::{Conclusion, Verdict, Words, length};
 
 /// How many clients get a sentence about their lost writes.
@@ -26,7 +29,7 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
     let present: HashSet<Symbol> = last.iter().flat_map(|read| read.values.iter().copied()).collect();
     let (kept, missing): (Vec<&Operation>, Vec<_>) =
         acknowledged.iter().partition(|add| present.contains(&add.values[0]));
-    let (lost, unread): (Vec<_>, Vec<_>) =
+    let (missing, unread): (Vec<_>, Vec<_>) =
         missing.into_iter().partition(|add| last.iter().any(|read| add.last() < read.began));
     let (strange, total) = (strange_values(words, &reads), acknowledged.len());
     let behind: Vec<_> = last.iter().filter_map(|read| lag(words, read, &kept)).collect();
@@ -37,28 +40,44 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
     let previous = last.iter().filter_map(|read| earlier_finals(read, &reads).next());
     let known: HashSet<Symbol> = previous.flat_map(|read| read.values.iter().copied()).collect();
     let is_growing = gained.iter().any(|value| !known.contains(value));
-    let keeper = hanging_keeper(operations, &reads, &lost);
-    let is_lost = !lost.is_empty() && !is_growing && keeper.is_none();
-    let mut verdict = match (lost.is_empty(), &strange) {
-        _ if is_lost => losses(words, &lost, total),
-        (_, Some((sentence, _))) => Verdict::new(Conclusion::Wrong, sentence.clone()),
-        (false, None) => {
-            let doubt = keeper.map_or_else(
-                || "the final reads still grew".to_owned(),
-                |read| format!("{} had them at its last read, and has not answered since", words.history.client(read)),
-            );
-            let reason = format!("{} of {total} acknowledged writes are missing, but {doubt}", lost.len());
-            return Verdict { evidence: behind, ..Verdict::undecided(&reason) };
+    let hope = match hanging_keeper(operations, &reads, &missing) {
+        Some(read) => {
+            Some(format!("{} had them at its last read, and has not answered since", words.history.client(read)))
         }
+        None => is_growing.then(|| "the final reads still grew".to_owned()),
+    };
+    let is_split_for_good = is_split && gained.is_empty() && hope.is_none();
+    let keepers = Keepers::new(words.history);
+    let (unproven, lost): (Vec<&Operation>, Vec<_>) =
+        missing.into_iter().partition(|add| hope.is_some() || keepers.may_have(add, NULL, add.values[0]));
+    let doubt = unproven.first().map(|add| {
+        let reason = hope.unwrap_or_else(|| keepers.doubt(add));
+        format!("{} of {total} acknowledged writes are missing, but {reason}", unproven.len())
+    });
+    let is_lost = !lost.is_empty();
+    let hole = if behind.is_empty() { None } else { lasting_hole(words, &last, &kept, total) };
+    let mut verdict = match (&strange, hole, &doubt) {
+        (_, hole, _) if is_lost => {
+            let mut verdict = losses(words, &lost, total);
+            let at_servers = lost.iter().filter_map(|add| keepers.read_without(add, NULL, add.values[0]));
+            empty_reads::cite(words.history, &mut verdict, last.iter().copied().chain(at_servers));
+            verdict.is_only_loss = strange.is_none() && hole.is_none() && !is_split_for_good;
+            verdict.evidence.extend(hole.map(|hole| hole.sentence));
+            verdict
+        }
+        (Some((sentence, _)), _, _) => Verdict::new(Conclusion::Wrong, sentence.clone()),
+        _ if is_split_for_good => split_brain(words, &last, &kept, total),
+        (_, Some(hole), _) => hole,
+        (_, _, Some(reason)) => return Verdict { evidence: behind, ..Verdict::undecided(reason) },
         _ if total == 0 => return words.undecided("no write was acknowledged"),
         _ if !is_read_in_the_end => return words.unread("the set"),
-        _ if is_split && gained.is_empty() => split_brain(&last, &kept, total),
         _ if !unread.is_empty() => {
             return words.undecided(&format!("no read has followed {} of {total} acknowledged writes", unread.len()));
         }
         _ if !behind.is_empty() => return Verdict { evidence: behind, ..words.undecided("the last reads disagree") },
         _ => Verdict::new(Conclusion::Right, format!("all {total} acknowledged writes are kept")),
     };
+    verdict.evidence.extend(doubt.map(|doubt| format!("besides, {doubt}")));
     verdict.evidence.extend(behind);
     if is_lost || is_split {
         verdict.evidence.extend(steadiness(words, &last, &reads));
@@ -147,7 +166,7 @@ fn steadiness(words: &Words<'_>, last: &[&Operation], reads: &[&Operation]) -> O
 }
 
 /// The verdict on replicas of which each has acknowledged writes that another one lacks.
-fn split_brain(last: &[&Operation], kept: &[&Operation], total: usize) -> Verdict {
+fn split_brain(words: &Words<'_>, last: &[&Operation], kept: &[&Operation], total: usize) -> Verdict {
     let sets: Vec<HashSet<Symbol>> = last.iter().map(|read| read.values.iter().copied().collect()).collect();
     let lacks = |add: &Operation, (read, set): (&&Operation, &HashSet<Symbol>)| {
         add.last() < read.began && !set.contains(&add.values[0])
@@ -158,17 +177,39 @@ fn split_brain(last: &[&Operation], kept: &[&Operation], total: usize) -> Verdic
         "split brain: no replica has all {total} acknowledged writes, and {} of them are only at some replicas",
         blamed.len()
     );
-    Verdict { blamed, ..Verdict::new(Conclusion::Wrong, sentence) }
+    let mut verdict = Verdict { blamed, ..Verdict::new(Conclusion::Wrong, sentence) };
+    empty_reads::cite(words.history, &mut verdict, last.iter().copied());
+    verdict
+}
+
+/// The verdict on the first replica that has skipped a write for good.
+fn lasting_hole(words: &Words<'_>, last: &[&Operation], kept: &[&Operation], total: usize) -> Option<Verdict> {
+    let replicas = SteadyReplicas::new(words.history);
+    last.iter().find_map(|read| {
+        let mut skipped = lacking(read, kept);
+        skipped.retain(|add| replicas.has_skipped(read.client, NULL, add));
+        if skipped.is_empty() {
+            return None;
+        }
+        let count = format!("{} of {total} acknowledged writes", skipped.len());
+        let values = words.some(skipped.iter().map(|add| add.values[0]));
+        let sentence = format!("replicas differ for good: {}", replicas.describe(read.client, &count, &values));
+        let blamed = skipped.iter().map(|add| add.began.1).collect();
+        Some(Verdict { blamed, ..Verdict::new(Conclusion::Wrong, sentence) })
+    })
+}
+
+/// The writes that a read lacks, although they were acknowledged before it.
+fn lacking<'a>(read: &Operation, adds: &[&'a Operation]) -> Vec<&'a Operation> {
+    let own: HashSet<Symbol> = read.values.iter().copied().collect();
+    adds.iter().copied().filter(|add| add.last() < read.began && !own.contains(&add.values[0])).collect()
 }
 
 /// A sentence about the values that one of the last reads lacks, and another one has.
 fn lag(words: &Words<'_>, read: &Operation, kept: &[&Operation]) -> Option<String> {
-    let own: HashSet<Symbol> = read.values.iter().copied().collect();
-    let earlier = kept.iter().filter(|add| add.last() < read.began).map(|add| add.values[0]);
-    let lacking: Vec<_> = earlier.filter(|value| !own.contains(value)).collect();
+    let lacking = lacking(read, kept).into_iter().map(|add| add.values[0]);
     let (client, count) = (words.history.client(read), lacking.len());
-    (count != 0)
-        .then(|| format!("{client} does not see {count} writes that others see: {}", words.some(lacking.into_iter())))
+    (count != 0).then(|| format!("{client} does not see {count} writes that others see: {}", words.some(lacking)))
 }
 
 /// `lost` is in the order of the acknowledgements.

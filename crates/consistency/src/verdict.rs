@@ -2,12 +2,14 @@
 
 use serde::Serialize;
 
+use crate::empty_reads;
 use crate::entry::{Function, Kind};
 use crate::level::Level;
 use crate::reading::{History, NULL, Operation, Symbol};
 
 /// How many values a sentence names.
 const VALUES_SHOWN: usize = 5;
+pub(crate) const NO_LEVEL: &str = "the history keeps no level";
 
 /// Whether a history is one that its model allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -48,6 +50,12 @@ pub struct Verdict {
     pub lacks_contention: bool,
     #[serde(skip)]
     pub undecided_reason: Option<String>,
+    /// The parts that the verdict does not cover. Each also has a line in `evidence`.
+    #[serde(skip)]
+    pub not_covered: Vec<String>,
+    /// Whether it is wrong only because acknowledged values are missing from all final reads.
+    #[serde(skip)]
+    pub is_only_loss: bool,
 }
 
 /// A transaction of a cycle, and the reason why it precedes the next one. The last one precedes the first.
@@ -102,6 +110,8 @@ impl Verdict {
             strongest_level: None,
             lacks_contention: false,
             undecided_reason: None,
+            not_covered: Vec::new(),
+            is_only_loss: false,
         }
     }
 
@@ -112,8 +122,22 @@ impl Verdict {
         verdict
     }
 
-    /// Makes it undecided, so that it vouches for no level. Returns its former sentence.
+    /// Names a part that the verdict does not cover.
+    pub fn add_not_covered(&mut self, part: String) {
+        self.evidence.push(format!("not covered: {part}"));
+        self.not_covered.push(part);
+    }
+
+    /// Makes it undecided, so that it blames nothing and vouches for no level. Returns its former sentence.
     pub fn withdraw(&mut self, reason: &str) -> String {
+        if self.conclusion == Conclusion::Wrong {
+            self.blamed.clear();
+            self.proof.clear();
+            self.cycle.clear();
+            self.anomalies.clear();
+            self.evidence.retain(|line| line != NO_LEVEL);
+            self.is_only_loss = false;
+        }
         self.conclusion = Conclusion::Undecided;
         self.undecided_reason = Some(reason.to_owned());
         if let Some(claim) = self.strongest_level.take().map(strongest_sentence) {
@@ -189,12 +213,14 @@ impl Words<'_> {
         };
         let mut all = [others, &[blamed]].concat();
         all.sort_by_key(|one| one.began);
-        Verdict {
+        let mut verdict = Verdict {
             evidence: all.iter().map(|one| self.operation(one)).collect(),
             blamed: vec![blamed.began.1],
             proof: all.into_iter().map(step).collect(),
             ..Verdict::new(Conclusion::Wrong, sentence)
-        }
+        };
+        empty_reads::cite(self.history, &mut verdict, [blamed]);
+        verdict
     }
 
     /// The verdict on a history that lacks what a proof needs.

@@ -19,6 +19,8 @@ pub(super) enum Anomaly {
     ReorderedAppends,
     IntermediateRead,
     IncompatibleOrder,
+    /// A replica has skipped an append for good.
+    LastingHole,
     Cycle(Shape),
     /// A cycle that needs the order in real time.
     RealTimeCycle(Shape),
@@ -84,6 +86,7 @@ impl Anomaly {
             Self::ReorderedAppends => "reordered appends",
             Self::IntermediateRead => "G1b",
             Self::IncompatibleOrder => "incompatible order",
+            Self::LastingHole => "replicas differ for good",
             Self::Cycle(shape) => shape.class(),
             Self::RealTimeCycle(shape) => return format!("{}-realtime", shape.class()),
         };

@@ -10,7 +10,9 @@ use super::anomaly::{Anomaly, Findings};
 use super::keys::{Append, Key, Read};
 use crate::coverage::silent_clients;
 use crate::entry::Kind;
-use crate::reading::{History, Symbol};
+use crate::holes::SteadyReplicas;
+use crate::keepers::Keepers;
+use crate::reading::{History, Operation, Symbol};
 use crate::verdict::{Verdict, Words, few};
 
 /// How many replicas that are behind get a sentence.
@@ -18,24 +20,27 @@ const CLIENTS_SHOWN: usize = 8;
 
 /// The state of the data at the end of a history.
 #[derive(Default)]
-pub(super) struct Ending {
-    /// The keys and values of the lost appends.
+pub(super) struct Ending<'a> {
+    /// The keys and values of the missing appends, if any of them is lost.
     pub(super) lost: HashSet<(Symbol, Symbol)>,
     /// The verdict, if the final reads prevent a pass and nothing is wrong.
     pub(super) doubt: Option<Verdict>,
     /// Evidence for any verdict.
     pub(super) remarks: Vec<String>,
+    pub(super) not_covered: Option<String>,
+    /// The reads that prove the gravest anomaly of the final reads.
+    pub(super) proof: Vec<&'a Operation>,
 }
 
-pub(super) fn check(words: &Words<'_>, keys: &[Key<'_>], findings: &mut Findings) -> Ending {
+pub(super) fn check<'a>(words: &Words<'a>, keys: &'a [Key<'a>], findings: &mut Findings) -> Ending<'a> {
     let history = words.history;
     let acknowledged = || keys.iter().flat_map(Key::acknowledged);
     let total = acknowledged().count();
     let of_total = |count: usize| format!("{count} of {total} acknowledged appends");
     if !history.operations.iter().any(|one| one.is_final) {
         let unseen = of_total(acknowledged().filter(|append| !append.is_seen).count());
-        let remark = format!("not covered: lost writes, because there are no final reads. {unseen} were never read");
-        return Ending { remarks: vec![remark], ..Ending::default() };
+        let part = format!("lost writes, because there are no final reads. {unseen} were never read");
+        return Ending { not_covered: Some(part), ..Ending::default() };
     }
     let mut survey = Survey::default();
     for key in keys {
@@ -44,26 +49,46 @@ pub(super) fn check(words: &Words<'_>, keys: &[Key<'_>], findings: &mut Findings
     survey.missing.sort_by_key(|append| append.operation.last());
 
     let mut ending = Ending { remarks: survey.describe_lags(history), ..Ending::default() };
-    if let [first, ..] = survey.missing[..] {
-        let count = of_total(survey.missing.len());
-        let missing = survey.missing.iter().map(|append| (append.key, append.value)).collect();
-        if let Some(hope) = survey.hope(history, keys, &missing) {
-            ending.doubt = Some(Verdict::undecided(&format!("{count} are missing, but {hope}")));
-        } else {
-            findings.add_fact(Anomaly::LostWrite, None, &transactions(&survey.missing), || {
-                let verb = if survey.missing.len() == 1 { "is" } else { "are" };
-                let moment = words.moment(first.operation.last());
-                format!("{count} {verb} lost, the first at {moment}: {}", describe(history, &survey.missing))
-            });
-            ending.lost = missing;
-            ending.remarks.extend(silent_clients(words));
-        }
-    } else if survey.is_split() {
-        let apart: Vec<_> = survey.lags.into_values().flatten().collect();
+    let missing: HashSet<_> = survey.missing.iter().map(|append| (append.key, append.value)).collect();
+    let hope = if missing.is_empty() { None } else { survey.hope(history, keys, &missing) };
+    let is_split = survey.is_split() && hope.is_none();
+    let keepers = Keepers::new(history);
+    let (unproven, lost): (Vec<&Append<'_>>, Vec<_>) = survey
+        .missing
+        .iter()
+        .copied()
+        .partition(|append| hope.is_some() || keepers.may_have(append.operation, append.key, append.value));
+    let doubt = unproven.first().map(|append| {
+        let reason = hope.unwrap_or_else(|| keepers.doubt(append.operation));
+        format!("{} are missing, but {reason}", of_total(unproven.len()))
+    });
+
+    if is_split {
+        let apart: Vec<_> = survey.lags.values().flatten().copied().collect();
         findings.add_fact(Anomaly::SplitBrain, None, &transactions(&apart), || {
             format!("no replica has all {total} acknowledged appends")
         });
+        ending.proof = survey.reads_of(&apart);
+    } else if survey.lags.values().any(|lag| !lag.is_empty()) {
+        ending.proof = survey.check_holes(history, total, findings);
+    }
+    if let [first, ..] = lost[..] {
+        findings.add_fact(Anomaly::LostWrite, None, &transactions(&lost), || {
+            let count = of_total(lost.len());
+            let verb = if lost.len() == 1 { "is" } else { "are" };
+            let moment = words.moment(first.operation.last());
+            format!("{count} {verb} lost, the first at {moment}: {}", describe(history, &lost))
+        });
+        ending.lost = missing;
+        ending.proof = survey.reads_of(&lost);
+        ending.proof.extend(lost.iter().filter_map(|one| keepers.read_without(one.operation, one.key, one.value)));
+    }
+
+    if !ending.proof.is_empty() {
+        ending.remarks.extend(doubt.map(|doubt| format!("besides, {doubt}")));
         ending.remarks.extend(silent_clients(words));
+    } else if let Some(reason) = doubt {
+        ending.doubt = Some(Verdict::undecided(&reason));
     } else if !survey.unread_keys.is_empty() {
         let noun = if survey.unread_keys.len() == 1 { "key" } else { "keys" };
         ending.doubt = Some(words.unread(&format!("{noun} {}", words.some(survey.unread_keys.into_iter()))));
@@ -88,6 +113,8 @@ struct Survey<'a> {
     unread_keys: Vec<Symbol>,
     /// For each client with a successful final read: the appends that it lacks, and another one has.
     lags: BTreeMap<Symbol, Vec<&'a Append<'a>>>,
+    /// For each key: the last successful final read of each client.
+    last_reads: BTreeMap<Symbol, Vec<&'a Operation>>,
     /// Whether a last read has a value that the previous one of its client lacked.
     is_catching_up: bool,
     /// Whether the previous reads of all clients lacked such a value.
@@ -107,6 +134,7 @@ impl<'a> Survey<'a> {
             self.unread_keys.extend(key.acknowledged().next().map(|append| append.key));
             return;
         };
+        self.last_reads.insert(key.name, last.values().map(|read| read.operation).collect());
         let known = values(previous.values().copied());
         for (client, earlier) in previous {
             let now = values([last[&client]]);
@@ -134,19 +162,42 @@ impl<'a> Survey<'a> {
         self.lags.len() > 1 && self.lags.values().all(|lag| !lag.is_empty()) && !self.is_catching_up
     }
 
+    /// Reports the first replica that has skipped an append for good, and returns the reads that show it.
+    fn check_holes(&self, history: &History, total: usize, findings: &mut Findings) -> Vec<&'a Operation> {
+        let replicas = SteadyReplicas::new(history);
+        for (&client, lag) in &self.lags {
+            let skipped: Vec<_> =
+                lag.iter().copied().filter(|one| replicas.has_skipped(client, one.key, one.operation)).collect();
+            if !skipped.is_empty() {
+                findings.add_fact(Anomaly::LastingHole, None, &transactions(&skipped), || {
+                    let count = format!("{} of {total} acknowledged appends", skipped.len());
+                    replicas.describe(client, &count, &describe(history, &skipped))
+                });
+                return self.reads_of(&skipped).into_iter().filter(|read| read.client == client).collect();
+            }
+        }
+        Vec::new()
+    }
+
+    /// The last final reads of the keys of these appends.
+    fn reads_of(&self, appends: &[&Append<'_>]) -> Vec<&'a Operation> {
+        let keys: BTreeSet<Symbol> = appends.iter().map(|append| append.key).collect();
+        keys.iter().flat_map(|key| &self.last_reads[key]).copied().collect()
+    }
+
     /// A reason why the missing appends may still appear.
     fn hope(&self, history: &History, keys: &[Key<'_>], missing: &HashSet<(Symbol, Symbol)>) -> Option<String> {
         if self.is_growing {
             return Some("the final reads still grew".to_owned());
         }
-        let keeper = history.client_name(hanging_keeper(history, keys, missing)?);
+        let keeper = history.name(hanging_keeper(history, keys, missing)?);
         Some(format!("{keeper} may have them, and has not answered its final reads"))
     }
 
     fn describe_lags(&self, history: &History) -> Vec<String> {
         let behind = self.lags.iter().filter(|(_, lag)| !lag.is_empty()).take(CLIENTS_SHOWN);
         let sentence = |(client, lag): (&Symbol, &Vec<_>)| {
-            let client = history.client_name(*client);
+            let client = history.name(*client);
             format!("{client} does not see {} appends that others see: {}", lag.len(), describe(history, lag))
         };
         behind.map(sentence).collect()

@@ -14,12 +14,13 @@ mod keys;
 mod lost_update;
 mod reads;
 
-use self::anomaly::Findings;
+use self::anomaly::{Anomaly, Findings};
 use self::graph::Graph;
 use self::keys::Key;
+use crate::empty_reads;
 use crate::entry::Kind;
 use crate::level::Level;
-use crate::verdict::{Conclusion, Verdict, Words, strongest_sentence};
+use crate::verdict::{Conclusion, NO_LEVEL, Verdict, Words, strongest_sentence};
 
 pub(crate) fn judge(words: &Words<'_>, level: Level) -> Verdict {
     let history = words.history;
@@ -35,11 +36,25 @@ pub(crate) fn judge(words: &Words<'_>, level: Level) -> Verdict {
 
     let headline = findings.iter().find(|(anomaly, _)| !anomaly.is_allowed_at(level));
     let mut verdict = match headline {
-        Some((anomaly, example)) => evidence::blame(words, level, anomaly, example),
+        Some((anomaly, example)) => {
+            let mut verdict = evidence::blame(words, level, anomaly, example);
+            let proof = if matches!(anomaly, Anomaly::LostWrite | Anomaly::SplitBrain | Anomaly::LastingHole) {
+                ending.proof
+            } else {
+                history.operations.iter().filter(|one| verdict.blamed.binary_search(&one.began.1).is_ok()).collect()
+            };
+            empty_reads::cite(history, &mut verdict, proof);
+            verdict.is_only_loss =
+                findings.iter().all(|(one, _)| one == Anomaly::LostWrite || one.is_allowed_at(level));
+            verdict
+        }
         None => {
             ending.doubt.or_else(|| lack_of_proof(words, level, &keys, &graph)).unwrap_or_else(|| pass(words, level))
         }
     };
+    if let Some(part) = ending.not_covered {
+        verdict.add_not_covered(part);
+    }
     verdict.evidence.extend(ending.remarks);
     for (anomaly, example) in findings.iter() {
         if headline.is_none_or(|(first, _)| first != anomaly) {
@@ -53,7 +68,7 @@ pub(crate) fn judge(words: &Words<'_>, level: Level) -> Verdict {
         });
         verdict.evidence.push(match verdict.strongest_level {
             Some(level) => strongest_sentence(level),
-            None => "the history keeps no level".to_owned(),
+            None => NO_LEVEL.to_owned(),
         });
     }
     verdict
@@ -89,7 +104,7 @@ fn pass(words: &Words<'_>, level: Level) -> Verdict {
     let mut verdict = Verdict::new(Conclusion::Right, sentence);
     verdict.lacks_contention = words.history.has_invocations && !words.history.has_contention();
     if verdict.lacks_contention {
-        verdict.evidence.push(format!("not covered: {}", contention::NO_CONTENTION));
+        verdict.add_not_covered(contention::NO_CONTENTION.to_owned());
     }
     verdict
 }

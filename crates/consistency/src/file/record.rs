@@ -21,6 +21,8 @@ pub(super) struct Record {
     is_final: Value,
     client: Value,
     error: Value,
+    server: Value,
+    role: Value,
 }
 
 impl Record {
@@ -48,6 +50,8 @@ impl Record {
             is_final,
             client: self.client,
             error: self.error,
+            server: self.server,
+            role: self.role,
         })
     }
 }

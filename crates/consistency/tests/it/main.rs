@@ -4,6 +4,7 @@
 
 mod all_orders;
 mod files;
+mod replicas;
 mod store;
 mod transactions;
 mod verdicts;

@@ -20,6 +20,8 @@ pub(crate) fn entry(process: usize, kind: Kind, value: Value) -> Entry {
         is_final: false,
         client: Value::Null,
         error: Value::Null,
+        server: Value::Null,
+        role: Value::Null,
     }
 }
 

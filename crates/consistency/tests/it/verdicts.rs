@@ -273,6 +273,8 @@ fn generate(shape: &Shape, seed: u64) -> Vec<Entry> {
                     is_final: false,
                     client: Value::Null,
                     error: Value::Null,
+                    server: Value::Null,
+                    role: Value::Null,
                 };
                 entries.push(entry.clone());
                 Some((entry, false))
