@@ -3,12 +3,13 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::{Instant, timeout};
 
 use crate::connection::Connection;
 use crate::error::{Error, ErrorKind, Result};
 use crate::request::Request;
+use crate::response::Success;
 use crate::target::Role;
 use crate::{Settings, names};
 
@@ -24,9 +25,9 @@ impl<'a> Client<'a> {
         Self { settings, connection: None }
     }
 
-    pub(crate) async fn handle(&mut self, request: &Request) -> Result<Value> {
+    pub(crate) async fn handle(&mut self, request: &Request) -> Result<Success> {
         let role = match request {
-            Request::Ping => return Ok(Value::Null),
+            Request::Ping => return Ok(Success::default()),
             // Another name may lead to several servers. The status is that of the one which operations reach.
             Request::Status if self.settings.target.is_localhost() => Role::Any,
             // An administrator could create the table on a replica of MySQL, and no other server would get it.
@@ -36,10 +37,12 @@ impl<'a> Client<'a> {
         let (address, mut connection) = self.take_connection(role).await.map_err(Error::before_commit)?;
         let result = match request {
             Request::Ping => unreachable!("invariant: it is answered above"),
-            Request::Prepare => connection.prepare().await.map(|()| Value::Null),
+            Request::Prepare => connection.prepare().await.map(|()| Success::default()),
             Request::Status => {
                 let status = connection.status().await.map_err(Error::before_commit);
-                status.map(|status| json!({"version": status.version, "primary": status.primary, "address": address}))
+                status
+                    .map(|status| json!({"version": status.version, "primary": status.primary, "address": address}))
+                    .map(Success::from)
             }
             Request::Operation(operation) if operation.is_read_only() => connection.read(operation, role).await,
             Request::Operation(operation) => connection.execute(operation).await,
@@ -48,7 +51,7 @@ impl<'a> Client<'a> {
         if matches!(result, Ok(_) | Err(Error { kind: ErrorKind::Conflict, .. })) {
             self.connection = Some((address, connection));
         }
-        result
+        result.map(|success| Success { address: Some(address), ..success }).map_err(|error| error.at(address))
     }
 
     /// Returns the present connection if it still fits, or else a new one. A server can change its role while a connection lasts.
@@ -82,13 +85,17 @@ async fn connect(settings: &Settings, role: Role) -> Result<(IpAddr, Connection)
             connection.require(role).await?;
             Ok(connection)
         };
-        match within(share, Box::pin(attempt)).await {
+        let error = match within(share, Box::pin(attempt)).await {
             Ok(connection) => return Ok((*ip, connection)),
-            // The words of a server explain more than a closed port at another address.
-            Err(error) if reason.kind == ErrorKind::Unreachable => {
-                reason = error.context(format!("connecting to {address}"))
-            }
-            Err(_) => {}
+            Err(error) => error.context(format!("connecting to {address}")).at(*ip),
+        };
+        if error.kind == ErrorKind::Unsupported {
+            return Err(error);
+        }
+        // The words of a server explain more than a closed port at another address, and a role shows that a server works.
+        let has_role = |error: &Error| matches!(error.kind, ErrorKind::Refused(_));
+        if reason.kind == ErrorKind::Unreachable || has_role(&error) && !has_role(&reason) {
+            reason = error;
         }
     }
     Err(reason)

@@ -2,12 +2,11 @@
 
 use std::net::SocketAddr;
 
-use serde_json::Value;
 use tokio::net::TcpStream;
 
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Result, ServerRole};
 use crate::request::Operation;
-use crate::response::Status;
+use crate::response::{Status, Success};
 use crate::sql::{Mysql, Postgresql};
 use crate::target::Role;
 use crate::{Protocol, Settings, resp, sql};
@@ -59,20 +58,20 @@ impl Connection {
         }
     }
 
-    pub(crate) async fn execute(&mut self, operation: &Operation) -> Result<Value> {
+    pub(crate) async fn execute(&mut self, operation: &Operation) -> Result<Success> {
         match self {
             Self::Postgresql(session) => session.execute(operation).await,
             Self::Mysql(session) => session.execute(operation).await,
-            Self::Resp(session) => session.execute(operation).await,
+            Self::Resp(session) => session.execute(operation).await.map(Success::from),
         }
     }
 
     /// Executes an operation without writes. Its result counts only if the server still has the role afterwards, because a server
     /// that has just become a replica refuses no reads.
-    pub(crate) async fn read(&mut self, operation: &Operation, role: Role) -> Result<Value> {
-        let value = self.execute(operation).await.map_err(Error::before_commit)?;
+    pub(crate) async fn read(&mut self, operation: &Operation, role: Role) -> Result<Success> {
+        let success = self.execute(operation).await.map_err(Error::before_commit)?;
         self.require(role).await.map_err(Error::before_commit)?;
-        Ok(value)
+        Ok(success)
     }
 
     /// Fails unless the server has the role now.
@@ -81,11 +80,14 @@ impl Connection {
             return Ok(());
         }
         let status = self.status().await?;
+        if !status.primary && !status.is_ready {
+            return Err(Error::failed("the server is not a primary, and is not ready"));
+        }
         if !status.primary {
-            return Err(Error::failed("the server is not a primary"));
+            return Err(Error::new(ErrorKind::Refused(ServerRole::Replica), "the server is not a primary"));
         }
         if role == Role::ReadWrite && status.read_only {
-            return Err(Error::failed("the session is read-only"));
+            return Err(Error::new(ErrorKind::Refused(ServerRole::Primary), "the session is read-only"));
         }
         Ok(())
     }

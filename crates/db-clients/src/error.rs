@@ -1,6 +1,9 @@
 //! Errors, classified by their effect on the data.
 
 use std::fmt::Display;
+use std::net::IpAddr;
+
+use serde::Serialize;
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
@@ -9,6 +12,16 @@ pub(crate) type Result<T> = std::result::Result<T, Error>;
 pub(crate) struct Error {
     pub(crate) kind: ErrorKind,
     pub(crate) message: String,
+    /// The address of the server, if one was reached.
+    pub(crate) address: Option<IpAddr>,
+}
+
+/// The role of a working server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum ServerRole {
+    Primary,
+    Replica,
 }
 
 /// Every kind except `Unknown` promises that the operation has not happened, and never will.
@@ -20,6 +33,10 @@ pub(crate) enum ErrorKind {
     Conflict,
     /// The server does not have the table.
     MissingTable,
+    /// A working server has refused because of its role.
+    Refused(ServerRole),
+    /// The client cannot test this server, so a retry is useless.
+    Unsupported,
     /// Any other certain failure.
     Failed,
     /// The operation may have happened, or may still happen.
@@ -28,7 +45,7 @@ pub(crate) enum ErrorKind {
 
 impl Error {
     pub(crate) fn new(kind: ErrorKind, message: impl Display) -> Self {
-        Self { kind, message: message.to_string() }
+        Self { kind, message: message.to_string(), address: None }
     }
 
     pub(crate) fn failed(message: impl Display) -> Self {
@@ -37,6 +54,10 @@ impl Error {
 
     pub(crate) fn unknown(message: impl Display) -> Self {
         Self::new(ErrorKind::Unknown, message)
+    }
+
+    pub(crate) fn unsupported(message: impl Display) -> Self {
+        Self::new(ErrorKind::Unsupported, message)
     }
 
     pub(crate) fn value_differs() -> Self {
@@ -49,6 +70,10 @@ impl Error {
     }
 
     pub(crate) fn context(self, context: impl Display) -> Self {
-        Self { kind: self.kind, message: format!("{context}: {}", self.message) }
+        Self { message: format!("{context}: {}", self.message), ..self }
+    }
+
+    pub(crate) fn at(self, address: IpAddr) -> Self {
+        Self { address: Some(address), ..self }
     }
 }

@@ -1,25 +1,50 @@
 //! The responses of a client, and the values in them.
 
+use std::net::IpAddr;
+
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Result, ServerRole};
 use crate::request::Step;
 
 /// A line of the output.
 #[derive(Debug, Serialize)]
 #[serde(tag = "type", rename_all = "lowercase")]
 pub(crate) enum Response {
-    Ok {
-        #[serde(skip_serializing_if = "Value::is_null")]
-        value: Value,
-    },
+    Ok(Success),
     Fail {
         error: String,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        role: Option<ServerRole>,
+        /// The address of the server that has the role.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        address: Option<IpAddr>,
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        unsupported: bool,
     },
     Info {
         error: String,
     },
+}
+
+/// The result of an acknowledged request.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct Success {
+    #[serde(skip_serializing_if = "Value::is_null")]
+    pub(crate) value: Value,
+    /// The address of the server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) address: Option<IpAddr>,
+    /// The error that was taken for an empty result.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) error: Option<String>,
+}
+
+impl From<Value> for Success {
+    fn from(value: Value) -> Self {
+        Self { value, address: None, error: None }
+    }
 }
 
 /// The version and the role of a server.
@@ -27,21 +52,31 @@ pub(crate) enum Response {
 pub(crate) struct Status {
     pub(crate) version: String,
     pub(crate) primary: bool,
+    /// Whether the server has loaded its data and joined its group.
+    pub(crate) is_ready: bool,
     /// Whether the transactions of this connection are read-only by default.
     pub(crate) read_only: bool,
 }
 
 impl Response {
     /// Removes the password from errors, because a server may repeat its input.
-    pub(crate) fn new(result: Result<Value>, password: Option<&str>) -> Self {
+    pub(crate) fn new(result: Result<Success>, password: Option<&str>) -> Self {
         let redact = |message: String| match password {
             None | Some("") => message,
             Some(password) => message.replace(password, "***"),
         };
         match result {
-            Ok(value) => Self::Ok { value },
-            Err(Error { kind: ErrorKind::Unknown, message }) => Self::Info { error: redact(message) },
-            Err(Error { message, .. }) => Self::Fail { error: redact(message) },
+            Ok(success) => Self::Ok(Success { error: success.error.map(redact), ..success }),
+            Err(Error { kind: ErrorKind::Unknown, message, .. }) => Self::Info { error: redact(message) },
+            Err(Error { kind: ErrorKind::Refused(role), message, address }) => {
+                Self::Fail { error: redact(message), role: Some(role), address, unsupported: false }
+            }
+            Err(Error { kind, message, .. }) => Self::Fail {
+                error: redact(message),
+                role: None,
+                address: None,
+                unsupported: kind == ErrorKind::Unsupported,
+            },
         }
     }
 }

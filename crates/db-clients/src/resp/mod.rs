@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 pub(crate) use self::commands::describe;
 use self::commands::{Command, Commands, SET_KEY, command};
 use crate::Settings;
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::request::{Operation, Step};
 use crate::response::Status;
 use crate::target::TlsMode;
@@ -23,6 +23,8 @@ pub(crate) struct Session {
     /// The task that owns the socket.
     driver: JoinHandle<()>,
     commands: Commands,
+    /// The readiness of the server at its last status.
+    is_ready: bool,
 }
 
 impl Session {
@@ -52,7 +54,12 @@ impl Session {
         let config = AsyncConnectionConfig::new().set_response_timeout(None);
         let (connection, driver) =
             MultiplexedConnection::new_with_config(&info, stream, config).await.map_err(Error::failed)?;
-        Ok(Self { connection, driver: tokio::spawn(driver), commands: Commands { prefix: settings.table.clone() } })
+        Ok(Self {
+            connection,
+            driver: tokio::spawn(driver),
+            commands: Commands { prefix: settings.table.clone() },
+            is_ready: true,
+        })
     }
 
     async fn log_in(&mut self, settings: &Settings) -> Result<()> {
@@ -63,6 +70,13 @@ impl Session {
             (None, None) => command(&["PING"]),
         };
         self.call(greeting).await?;
+        // This precedes `SELECT`, which a cluster and a Sentinel reject with a general error.
+        match replies::status(self.info().await?) {
+            Ok(status) => self.is_ready = status.is_ready,
+            Err(error) if error.kind == ErrorKind::Unsupported => return Err(error),
+            // Operations need no right to `INFO`. Requests that need the status report this error.
+            Err(_) => {}
+        }
         if let Some(database) = &settings.target.database {
             self.call(command(&["SELECT", database])).await?;
         }
@@ -79,10 +93,24 @@ impl Session {
     }
 
     pub(crate) async fn status(&mut self) -> Result<Status> {
-        replies::status(self.call_all(&[command(&["INFO", "server"]), command(&["INFO", "replication"])]).await?)
+        let status = replies::status(self.info().await?)?;
+        self.is_ready = status.is_ready;
+        Ok(status)
+    }
+
+    async fn info(&mut self) -> Result<Vec<Reply>> {
+        self.call_all(&replies::INFO_SECTIONS.map(|section| command(&["INFO", section]))).await
     }
 
     pub(crate) async fn execute(&mut self, operation: &Operation) -> Result<Value> {
+        match self.send(operation).await {
+            // A replica also says `READONLY` while it loads its data, and before it has joined.
+            Err(Error { kind: ErrorKind::Refused(_), message, .. }) if !self.is_ready => Err(Error::failed(message)),
+            result => result,
+        }
+    }
+
+    async fn send(&mut self, operation: &Operation) -> Result<Value> {
         let reply = match operation {
             Operation::Add { value } => self.call(self.commands.append(SET_KEY, value)).await?,
             Operation::ReadSet => self.call(self.commands.read_list(SET_KEY)).await?,
@@ -108,6 +136,7 @@ impl Session {
         // `EXECABORT` does not repeat why a step was refused.
         let refusal = queued.into_iter().find_map(|reply| replies::check(reply).err());
         match (replies::check(executed), refusal) {
+            (Err(error), Some(refusal)) if error.kind == ErrorKind::Failed => Err(refusal.before_commit()),
             (Err(error), Some(refusal)) => Err(Error::new(error.kind, refusal.message)),
             (result, _) => result,
         }

@@ -3,9 +3,15 @@
 use redis::{ServerError, Value as Reply};
 use serde_json::Value;
 
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Result, ServerRole};
 use crate::request::{Operation, Step};
 use crate::response::{Status, completed_step, stored_value};
+
+/// The sections of `INFO` that [`status`] needs. Servers before Redis 7 take only one in a command.
+pub(super) const INFO_SECTIONS: [&str; 4] = ["server", "replication", "persistence", "cluster"];
+/// Other servers with this protocol may reject all but so many of the first sections.
+const INFO_SECTIONS_REQUIRED: usize = 2;
+const NO_CLUSTER: &str = "Redis Cluster is not supported, because the client would test only one shard";
 
 /// Turns an error of the server into an `Err`.
 pub(super) fn check(reply: Reply) -> Result<Reply> {
@@ -42,18 +48,33 @@ fn step_outcome(step: Step, reply: &Reply) -> Result<Value> {
     }
 }
 
-/// Parses the replies to `INFO`.
+/// Parses the replies to `INFO`, and rejects a server that the client cannot test.
 pub(super) fn status(sections: Vec<Reply>) -> Result<Status> {
     let mut info = String::new();
-    for section in sections {
-        info += &text(&check(section)?)?;
+    for (index, section) in sections.into_iter().enumerate() {
+        if index < INFO_SECTIONS_REQUIRED || matches!(section, Reply::BulkString(_)) {
+            info += &text(&check(section)?)?;
+            info.push('\n');
+        }
     }
     let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+    let mode = field("redis_mode").or_else(|| field("server_mode"));
+    if mode == Some("cluster") || field("cluster_enabled") == Some("1") {
+        return Err(Error::unsupported(NO_CLUSTER));
+    }
+    if mode == Some("sentinel") {
+        return Err(Error::unsupported("this is a Sentinel, which has no data: use the port of the servers"));
+    }
+    // The link of a replica that has never reached its primary is down since -1.
+    let is_ready = field("role").is_some()
+        && field("loading") != Some("1")
+        && field("master_sync_in_progress") != Some("1")
+        && field("master_link_down_since_seconds") != Some("-1");
     let version = match field("valkey_version") {
         Some(number) => format!("Valkey {number}"),
         None => format!("Redis {}", field("redis_version").unwrap_or("of an unknown version")),
     };
-    Ok(Status { version, primary: field("role") == Some("master"), read_only: false })
+    Ok(Status { version, primary: field("role") == Some("master"), is_ready, read_only: false })
 }
 
 fn list(values: &[Reply]) -> Result<Value> {
@@ -79,11 +100,10 @@ fn unexpected(reply: &Reply) -> Error {
 fn classify(error: &ServerError) -> Error {
     let message = quote(error);
     match error.code() {
-        "MOVED" | "ASK" | "CROSSSLOT" | "CLUSTERDOWN" => {
-            Error::failed(message).context("Redis Cluster is not supported")
-        }
-        "READONLY" | "LOADING" | "MASTERDOWN" | "NOREPLICAS" | "MISCONF" | "OOM" | "BUSY" | "NOAUTH" | "NOPERM"
-        | "WRONGTYPE" | "EXECABORT" => Error::failed(message),
+        "MOVED" | "ASK" | "CROSSSLOT" | "CLUSTERDOWN" => Error::unsupported(message).context(NO_CLUSTER),
+        "READONLY" => Error::new(ErrorKind::Refused(ServerRole::Replica), message),
+        "LOADING" | "MASTERDOWN" | "NOREPLICAS" | "MISCONF" | "OOM" | "BUSY" | "NOAUTH" | "NOPERM" | "WRONGTYPE"
+        | "EXECABORT" => Error::failed(message),
         _ => Error::unknown(message),
     }
 }
@@ -98,15 +118,14 @@ fn quote(error: &ServerError) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::error::ErrorKind;
 
     #[test]
     fn only_errors_before_the_execution_are_certain() {
         let transaction = Operation::Transaction(vec![Step::Append { key: 1, value: 1 }, Step::Read { key: 2 }]);
         for (reply, expected) in [
-            ("-READONLY replica\r\n", ErrorKind::Failed),
+            ("-READONLY replica\r\n", ErrorKind::Refused(ServerRole::Replica)),
             ("-EXECABORT discarded\r\n", ErrorKind::Failed),
-            ("-MOVED 1 db:6379\r\n", ErrorKind::Failed),
+            ("-MOVED 1 db:6379\r\n", ErrorKind::Unsupported),
             ("-ERR upstream failure\r\n", ErrorKind::Unknown),
             ("-TIMEOUT no reply from leader\r\n", ErrorKind::Unknown),
             ("*2\r\n:1\r\n-WRONGTYPE no list\r\n", ErrorKind::Unknown),

@@ -14,7 +14,7 @@ pub(crate) use self::statements::{Dialect, describe};
 use crate::Settings;
 use crate::error::{Error, ErrorKind, Result};
 use crate::request::{Operation, Step};
-use crate::response::{Status, completed_step, stored_value};
+use crate::response::{Status, Success, completed_step, stored_value};
 
 /// The parts of a session that depend on the protocol.
 pub(crate) trait Driver {
@@ -38,6 +38,8 @@ pub(crate) trait Driver {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Output {
     rows: Vec<Vec<String>>,
+    /// Whether the server has sent a result set, which may have no rows.
+    has_columns: bool,
     /// The number of rows that an update has found, whether it has changed them or not.
     matched: u64,
     /// A warning that puts a commit in doubt.
@@ -82,24 +84,16 @@ impl<D: Driver> Session<D> {
         self.driver.finish_table(&self.table).await
     }
 
-    pub(crate) async fn execute(&mut self, operation: &Operation) -> Result<Value> {
+    pub(crate) async fn execute(&mut self, operation: &Operation) -> Result<Success> {
         let statements = self.statements_of(operation);
-        let outputs = match self.transact(&statements).await {
+        let (outputs, error) = match self.transact(&statements).await {
             // A server without the table has none of the values. A failed read would hide that they are lost.
             Err(error) if error.kind == ErrorKind::MissingTable && operation.is_read_only() => {
-                vec![Output::default(); statements.len()]
+                (vec![Output { has_columns: true, ..Output::default() }; statements.len()], Some(error.message))
             }
-            result => result?,
+            result => (result?, None),
         };
-        match operation {
-            Operation::Cas { .. } if outputs[0].matched == 0 => Err(Error::value_differs()),
-            Operation::Add { .. } | Operation::Write { .. } | Operation::Cas { .. } => Ok(Value::Null),
-            Operation::ReadSet => Ok(outputs[0].list()),
-            Operation::Read { .. } => Ok(outputs[0].register()),
-            Operation::Transaction(steps) => {
-                Ok(steps.iter().zip(outputs).map(|(step, output)| completed_step(*step, &output.list())).collect())
-            }
-        }
+        Ok(Success { value: outcome(operation, &outputs)?, address: None, error })
     }
 
     fn statements_of(&self, operation: &Operation) -> Vec<String> {
@@ -156,13 +150,56 @@ impl<D: Driver> Session<D> {
     }
 }
 
+/// The value of an operation, from the outputs of its statements.
+fn outcome(operation: &Operation, outputs: &[Output]) -> Result<Value> {
+    match operation {
+        Operation::Cas { .. } if outputs[0].matched == 0 => Err(Error::value_differs()),
+        Operation::Add { .. } | Operation::Write { .. } | Operation::Cas { .. } => Ok(Value::Null),
+        Operation::ReadSet => outputs[0].list(),
+        Operation::Read { .. } => outputs[0].register(),
+        Operation::Transaction(steps) => steps
+            .iter()
+            .zip(outputs)
+            .map(|(step, output)| match step {
+                Step::Append { .. } => Ok(completed_step(*step, &Value::Null)),
+                Step::Read { .. } => output.list().map(|list| completed_step(*step, &list)),
+            })
+            .collect(),
+    }
+}
+
 impl Output {
-    fn list(&self) -> Value {
-        self.rows.iter().flatten().flat_map(|text| text.split(',')).map(stored_value).collect()
+    /// The rows of a `SELECT`. A mere acknowledgement, as a proxy may send it, says nothing about the data.
+    fn selected(&self) -> Result<&[Vec<String>]> {
+        if !self.has_columns {
+            return Err(Error::unknown("the response to a read has no result set"));
+        }
+        Ok(&self.rows)
+    }
+
+    fn list(&self) -> Result<Value> {
+        Ok(self.selected()?.iter().flatten().flat_map(|text| text.split(',')).map(stored_value).collect())
     }
 
     /// Several rows for one key give a value that nobody has written, so the damage is visible.
-    fn register(&self) -> Value {
-        if self.rows.is_empty() { Value::Null } else { stored_value(&self.rows.concat().join(",")) }
+    fn register(&self) -> Result<Value> {
+        let rows = self.selected()?;
+        Ok(if rows.is_empty() { Value::Null } else { stored_value(&rows.concat().join(",")) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_read_without_a_result_set_is_not_empty() {
+        let transaction = Operation::Transaction(vec![Step::Read { key: 1 }]);
+        for operation in [Operation::ReadSet, Operation::Read { key: 1 }, transaction] {
+            for has_columns in [false, true] {
+                let outputs = [Output { has_columns, ..Output::default() }];
+                assert_eq!(outcome(&operation, &outputs).is_ok(), has_columns, "{operation:?}");
+            }
+        }
     }
 }

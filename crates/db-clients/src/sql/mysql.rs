@@ -8,7 +8,7 @@ use mysql_async::{Conn, OptsBuilder, Row, Value};
 
 use super::{Dialect, Driver, Output};
 use crate::Settings;
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Result, ServerRole};
 use crate::response::Status;
 
 /// MariaDB's serialization failure under `innodb_snapshot_isolation`.
@@ -19,10 +19,11 @@ const ER_TABLEACCESS_DENIED_ERROR: u16 = 1142;
 const ER_NO_SUCH_TABLE: u16 = 1146;
 /// Galera also reports a failed certification as a deadlock.
 const ER_LOCK_DEADLOCK: u16 = 1213;
-/// The error of a server with `read_only`.
+/// The error of a server with `read_only`. Other options cause it too, and the message names the option in any language.
 const ER_OPTION_PREVENTS_STATEMENT: u16 = 1290;
 const ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION: u16 = 1792;
 const ER_READ_ONLY_MODE: u16 = 1836;
+const ER_SECURE_TRANSPORT_REQUIRED: u16 = 3159;
 
 pub(crate) struct Mysql {
     connection: Conn,
@@ -57,8 +58,15 @@ impl Driver for Mysql {
     const DIALECT: Dialect = Dialect::Mysql;
 
     async fn query(&mut self, statement: &str) -> Result<Output> {
-        let rows: Vec<Row> = self.connection.query(statement).await?;
-        Ok(Output { rows: rows.iter().map(cells).collect(), matched: self.connection.affected_rows(), warning: None })
+        let result = self.connection.query_iter(statement).await?;
+        let has_columns = !result.columns_ref().is_empty();
+        let rows = Box::pin(result.collect_and_drop::<Row>()).await?;
+        Ok(Output {
+            rows: rows.iter().map(cells).collect(),
+            has_columns,
+            matched: self.connection.affected_rows(),
+            warning: None,
+        })
     }
 
     async fn configure(&mut self) -> Result<()> {
@@ -73,7 +81,7 @@ impl Driver for Mysql {
              WHERE table_schema = DATABASE() AND table_name = '{table}' AND transactions = 'NO'"
         );
         if let Some(engine) = self.query(&without_transactions).await?.rows.concat().first() {
-            return Err(Error::failed(format!(
+            return Err(Error::unsupported(format!(
                 "the engine {engine} cannot roll back: add `SET default_storage_engine = InnoDB` to `before`"
             )));
         }
@@ -93,6 +101,7 @@ impl Driver for Mysql {
         Ok(Status {
             version: short_version(variables.get("version").map_or("", String::as_str)),
             primary: is_ready && !is_on("read_only") && !is_on("innodb_read_only"),
+            is_ready,
             read_only: is_on("transaction_read_only") || is_on("tx_read_only"),
         })
     }
@@ -123,7 +132,10 @@ fn short_version(version: &str) -> String {
 impl From<mysql_async::Error> for Error {
     fn from(error: mysql_async::Error) -> Self {
         match error {
-            mysql_async::Error::Server(error) => Self::new(classify(error.code), error),
+            mysql_async::Error::Server(error) if error.code == ER_SECURE_TRANSPORT_REQUIRED => {
+                Self::unsupported(error).context("the client of MySQL has no TLS")
+            }
+            mysql_async::Error::Server(error) => Self::new(classify(error.code, &error.message), error),
             mysql_async::Error::Io(error) => Self::unknown(error),
             error => Self::unknown(error),
         }
@@ -132,15 +144,15 @@ impl From<mysql_async::Error> for Error {
 
 /// Other errors that speak of a rollback are not certain: a member that leaves its group rolls back its waiting transactions, and
 /// the majority may have received them.
-const fn classify(code: u16) -> ErrorKind {
+fn classify(code: u16, message: &str) -> ErrorKind {
     match code {
         ER_LOCK_DEADLOCK | ER_CHECKREAD => ErrorKind::Conflict,
         ER_NO_SUCH_TABLE => ErrorKind::MissingTable,
-        ER_UNKNOWN_COM_ERROR
-        | ER_TABLEACCESS_DENIED_ERROR
-        | ER_OPTION_PREVENTS_STATEMENT
-        | ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION
-        | ER_READ_ONLY_MODE => ErrorKind::Failed,
+        ER_OPTION_PREVENTS_STATEMENT if !message.replace('_', "-").contains("read-only") => ErrorKind::Failed,
+        ER_OPTION_PREVENTS_STATEMENT | ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION | ER_READ_ONLY_MODE => {
+            ErrorKind::Refused(ServerRole::Replica)
+        }
+        ER_UNKNOWN_COM_ERROR | ER_TABLEACCESS_DENIED_ERROR => ErrorKind::Failed,
         _ => ErrorKind::Unknown,
     }
 }
@@ -153,14 +165,16 @@ mod tests {
     fn only_listed_errors_of_a_commit_are_certain() {
         for (code, meaning, expected) in [
             (1213, "deadlock", ErrorKind::Conflict),
-            (1290, "read-only", ErrorKind::Failed),
+            (1290, "--super-read-only", ErrorKind::Refused(ServerRole::Replica)),
+            (1290, "--skip-grant-tables", ErrorKind::Failed),
+            (1047, "Galera is not ready", ErrorKind::Failed),
             (1180, "error during commit", ErrorKind::Unknown),
             (1205, "time-out of a lock", ErrorKind::Unknown),
             (1317, "interrupted", ErrorKind::Unknown),
             (1932, "the engine cannot open the table", ErrorKind::Unknown),
             (3101, "rollback by group replication", ErrorKind::Unknown),
         ] {
-            assert_eq!(classify(code), expected, "{meaning}");
+            assert_eq!(classify(code, meaning), expected, "{meaning}");
         }
     }
 }

@@ -12,7 +12,7 @@ use tokio_postgres::{AsyncMessage, Client, Config, SimpleQueryMessage};
 use super::postgresql_tls::Connector;
 use super::{Dialect, Driver, Output};
 use crate::Settings;
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Result, ServerRole};
 use crate::response::Status;
 use crate::target::TlsMode;
 
@@ -77,6 +77,7 @@ impl Driver for Postgresql {
                     output.rows.push(cells.collect());
                 }
                 SimpleQueryMessage::CommandComplete(rows) => output.matched = rows,
+                SimpleQueryMessage::RowDescription(_) => output.has_columns = true,
                 _ => {}
             }
         }
@@ -100,7 +101,12 @@ impl Driver for Postgresql {
         let Some([version, in_recovery, read_only]) = output.rows.first().map(Vec::as_slice) else {
             return Err(Error::failed("the server has not reported its status"));
         };
-        Ok(Status { version: short_version(version), primary: in_recovery == "f", read_only: read_only == "on" })
+        Ok(Status {
+            version: short_version(version),
+            primary: in_recovery == "f",
+            is_ready: true,
+            read_only: read_only == "on",
+        })
     }
 
     fn is_closed(&self) -> bool {
@@ -129,7 +135,8 @@ fn classify(code: &SqlState) -> ErrorKind {
     match *code {
         SqlState::T_R_SERIALIZATION_FAILURE | SqlState::T_R_DEADLOCK_DETECTED => ErrorKind::Conflict,
         SqlState::UNDEFINED_TABLE => ErrorKind::MissingTable,
-        SqlState::READ_ONLY_SQL_TRANSACTION | SqlState::INSUFFICIENT_PRIVILEGE => ErrorKind::Failed,
+        SqlState::READ_ONLY_SQL_TRANSACTION => ErrorKind::Refused(ServerRole::Replica),
+        SqlState::INSUFFICIENT_PRIVILEGE => ErrorKind::Failed,
         _ => ErrorKind::Unknown,
     }
 }
@@ -147,7 +154,8 @@ mod tests {
         for (code, meaning, expected) in [
             ("40001", "serialization failure", ErrorKind::Conflict),
             ("40P01", "deadlock", ErrorKind::Conflict),
-            ("25006", "read-only", ErrorKind::Failed),
+            ("25006", "read-only", ErrorKind::Refused(ServerRole::Replica)),
+            ("42501", "no privilege", ErrorKind::Failed),
             ("40003", "completion unknown", ErrorKind::Unknown),
             ("08P01", "a pooler has lost its server", ErrorKind::Unknown),
             ("57014", "cancelled", ErrorKind::Unknown),

@@ -42,6 +42,16 @@ pub(super) fn keeps_all_kinds_of_data(settings: impl Fn(Data) -> Settings) {
     lists.ok(txn((0..100).map(|value| json!(["append", 2, value])).collect()));
 }
 
+pub(super) fn a_missing_table_leaves_its_error(server: &Server) {
+    // The error quotes the name of the table, which shows that the password is removed.
+    let mut set = Program::start(&Settings { table: PASSWORD.to_owned(), ..server.settings(Data::Set) });
+    let response = set.send(json!({"f": "read"})).receive();
+    assert_eq!(response["value"], json!([]), "{response}");
+    assert!(response["error"].as_str().unwrap().contains("***"), "{response}");
+    set.ok(json!({"f": "prepare"}));
+    assert_eq!(set.send(json!({"f": "read"})).receive(), json!({"type": "ok", "value": [], "address": "127.0.0.1"}));
+}
+
 pub(super) fn logs_in(server: &Server, product: &str, refusal: &str) {
     let settings = server.settings(Data::Set);
     let status = Program::start(&settings).ok(json!({"f": "status"}));

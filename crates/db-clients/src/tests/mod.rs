@@ -7,4 +7,5 @@ mod postgresql;
 mod program;
 mod proxy;
 mod redis;
+mod responses;
 mod server;

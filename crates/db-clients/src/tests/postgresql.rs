@@ -50,6 +50,7 @@ fn outcomes_agree_with_the_data() {
     Program::start(&server.settings_with("sslmode=require", Data::Set))
         .fails(json!({"f": "status"}), "does not support TLS");
     contract::a_lost_response_is_unknown_only_after_the_commit(&server, "INSERT", "COMMIT");
+    contract::a_missing_table_leaves_its_error(&server);
     contract::the_isolation_level_applies(&server);
     contract::an_open_transaction_of_before_is_committed(&server);
 
@@ -99,6 +100,7 @@ fn the_table_survives_a_crash_and_a_standby_refuses_writes() {
     start(&mut server, "");
     server.execute("TABLE \"set\"");
     any.fails(json!({"f": "add", "value": 1}), "25006");
+    assert_eq!(any.send(json!({"f": "add", "value": 1})).receive()["role"], "replica");
 
     let mut primary = Program::start(&server.settings_with("target_session_attrs=primary", Data::Set));
     primary.fails(json!({"f": "read"}), "not a primary");

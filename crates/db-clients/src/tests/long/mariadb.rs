@@ -42,6 +42,7 @@ fn a_primary_with_transactions_keeps_all_kinds_of_data() {
 fn outcomes_agree_with_the_data() {
     let server = start("--autocommit=0 --completion-type=CHAIN --innodb-lock-wait-timeout=1");
     contract::a_lost_response_is_unknown_only_after_the_commit(&server, "INSERT", "COMMIT");
+    contract::a_missing_table_leaves_its_error(&server);
     contract::the_isolation_level_applies(&server);
     contract::an_open_transaction_of_before_is_committed(&server);
 
