@@ -33,13 +33,18 @@ impl Faults {
     /// Adds a fault, and ends those that it replaces. A momentary one only gets its number.
     pub fn add(&mut self, kind: FaultKind, now_ms: u64, for_ms: Option<u64>) -> Begun {
         let replaced = self.end(|older| kind.replaces(&older.kind));
-        self.last_id += 1;
+        self.last_id = self.next_id();
         let until_ms = for_ms.map(|for_ms| now_ms.saturating_add(for_ms));
         let fault = Fault { id: self.last_id, kind, since_ms: now_ms, until_ms, by: self.by.clone() };
         if !fault.kind.is_momentary() {
             self.active.insert(fault.id, fault.clone());
         }
         Begun { fault, replaced }
+    }
+
+    /// The number that the next fault gets.
+    pub(crate) const fn next_id(&self) -> u64 {
+        self.last_id + 1
     }
 
     /// Ends the faults that `fits` selects, and returns them.
@@ -126,6 +131,15 @@ impl Faults {
         let faults = self.on_links();
         let effect = |from: ProcessName, to: ProcessName| Effect::of(&faults, |end| *end == from, |end| *end == to);
         LinkEffects { forward: effect(from, to), backward: effect(to, from) }
+    }
+
+    /// The faults that apply to the data that `from` sends to `to`.
+    pub(crate) fn between(&self, from: ProcessName, to: ProcessName) -> Vec<LinkFault<Endpoint>> {
+        let mut faults = self.on_links();
+        faults.retain(|fault| {
+            Effect::of(std::slice::from_ref(fault), |end| *end == from, |end| *end == to) != Effect::default()
+        });
+        faults
     }
 
     /// The faults that concern pods, in a cluster whose pods have networks of their own.

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 pub use pod_network::faults::Effect;
+use pod_network::hits::HitRecorder;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Interest};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -46,6 +47,8 @@ pub struct Link {
     address: SocketAddr,
     forward: watch::Sender<Effect>,
     backward: watch::Sender<Effect>,
+    /// Forward and backward.
+    recorders: [watch::Sender<Vec<HitRecorder>>; 2],
     /// Whether the process that connects cannot send a token.
     lacks_token: Arc<AtomicBool>,
     resets: Arc<Notify>,
@@ -60,11 +63,18 @@ impl Link {
         let (forward, forward_seen) = watch::channel(Effect::default());
         let (backward, backward_seen) = watch::channel(Effect::default());
         let lacks_token = Arc::new(AtomicBool::new(false));
-        let way =
-            Way { upstream, forward: forward_seen, backward: backward_seen, lacks_token: Arc::clone(&lacks_token) };
+        let recorders = [watch::Sender::new(Vec::new()), watch::Sender::new(Vec::new())];
+        let hits = recorders.each_ref().map(|sender| Hits(Some(sender.subscribe())));
+        let way = Way {
+            upstream,
+            forward: forward_seen,
+            backward: backward_seen,
+            hits,
+            lacks_token: Arc::clone(&lacks_token),
+        };
         let resets = Arc::new(Notify::new());
         let task = tokio::spawn(serve(listener, way, Arc::clone(&resets)));
-        Ok(Self { address, forward, backward, lacks_token, resets, task })
+        Ok(Self { address, forward, backward, recorders, lacks_token, resets, task })
     }
 
     /// The address of the proxy.
@@ -77,6 +87,13 @@ impl Link {
         for (sender, effect) in [(&self.forward, effects.forward), (&self.backward, effects.backward)] {
             // After a change, the delays of waiting data are drawn again.
             sender.send_if_modified(|old| std::mem::replace(old, effect) != effect);
+        }
+    }
+
+    /// Replaces the recorders of the faults of each direction. They see only the connections of pods to the Kubernetes API.
+    pub(crate) fn set_recorders(&self, forward: Vec<HitRecorder>, backward: Vec<HitRecorder>) {
+        for (sender, recorders) in self.recorders.iter().zip([forward, backward]) {
+            sender.send_replace(recorders);
         }
     }
 
@@ -104,7 +121,22 @@ struct Way {
     upstream: SocketAddr,
     forward: watch::Receiver<Effect>,
     backward: watch::Receiver<Effect>,
+    /// Forward and backward.
+    hits: [Hits; 2],
     lacks_token: Arc<AtomicBool>,
+}
+
+/// The recorders of one direction of a connection; `None` unless a pod has opened it.
+#[derive(Clone)]
+struct Hits(Option<watch::Receiver<Vec<HitRecorder>>>);
+
+impl Hits {
+    fn on_packet(&self, is_dropped: bool) {
+        let Some(recorders) = &self.0 else { return };
+        for recorder in recorders.borrow().iter() {
+            recorder.on_packet(is_dropped);
+        }
+    }
 }
 
 async fn serve(listener: TcpListener, way: Way, resets: Arc<Notify>) {
@@ -124,7 +156,13 @@ async fn serve(listener: TcpListener, way: Way, resets: Arc<Notify>) {
 }
 
 async fn carry(dialer: TcpStream, way: Way) {
-    let Way { upstream, mut forward, mut backward, lacks_token } = way;
+    let Way { upstream, mut forward, mut backward, hits, lacks_token } = way;
+    // The network daemon connects for pods from this address, which servers and agents do not use for their own calls.
+    let is_of_pod = dialer.peer_addr().is_ok_and(|peer| peer.ip() == outbound::SOURCE);
+    let [forward_hits, backward_hits] = if is_of_pod { hits } else { [Hits(None), Hits(None)] };
+    // A direction that is cut reads nothing, so the handshake counts for both.
+    forward_hits.on_packet(false);
+    backward_hits.on_packet(false);
     // Asked before the connection waits: its other end may be gone afterwards.
     let has_rights = lacks_token.load(Ordering::Relaxed) && !access::is_of_another_user(&dialer);
     // The connecting process has reached the proxy already. The upstream connection is opened only when the link is
@@ -146,8 +184,8 @@ async fn carry(dialer: TcpStream, way: Way) {
     let (from_listener, to_listener) = listener.into_split();
     // If one direction breaks, both connections are closed. If one direction ends in order, the other one continues.
     let _ = tokio::try_join!(
-        carry_direction(from_dialer, to_listener, forward.clone(), backward.clone()),
-        carry_direction(from_listener, to_dialer, backward, forward),
+        carry_direction(from_dialer, to_listener, forward.clone(), backward.clone(), &forward_hits),
+        carry_direction(from_listener, to_dialer, backward, forward, &backward_hits),
     );
 }
 
@@ -176,6 +214,7 @@ async fn carry_direction(
     mut to: OwnedWriteHalf,
     mut effect: watch::Receiver<Effect>,
     mut reverse: watch::Receiver<Effect>,
+    hits: &Hits,
 ) -> Result<(), Broken> {
     let (pieces, mut arriving) = mpsc::channel(PIECES_MAX);
     let mut seen_by_reader = effect.clone();
@@ -191,6 +230,7 @@ async fn carry_direction(
                 }
                 Err(_) => Piece::Reset,
             };
+            hits.on_packet(false);
             let is_last = !matches!(piece, Piece::Bytes(_));
             if pieces.send((Instant::now(), piece)).await.is_err() || is_last {
                 return Ok(());
@@ -199,7 +239,7 @@ async fn carry_direction(
     };
     let write = async move {
         while let Some((sent_at, piece)) = arriving.recv().await {
-            until_due(sent_at, &mut effect).await;
+            until_due(sent_at, &mut effect, hits).await;
             if let Piece::Bytes(bytes) = &piece {
                 until_passed(bytes.len(), &mut effect).await;
             }
@@ -238,9 +278,14 @@ async fn write_while_open(
 }
 
 /// Waits until data that was sent at this time arrives. If the delay changes, the new one counts for this data, too.
-async fn until_due(sent_at: Instant, effect: &mut watch::Receiver<Effect>) {
+async fn until_due(sent_at: Instant, effect: &mut watch::Receiver<Effect>, hits: &Hits) {
     loop {
-        let due = sent_at + effect.borrow_and_update().on_stream();
+        let current = *effect.borrow_and_update();
+        let retransmissions = current.draw_retransmissions();
+        if !retransmissions.is_zero() {
+            hits.on_packet(true);
+        }
+        let due = sent_at + current.draw_delay() + retransmissions;
         // A timer takes at least a millisecond, even for data that is due already.
         if due <= Instant::now() {
             return;

@@ -6,6 +6,7 @@ use std::fs::{self, File};
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -29,7 +30,7 @@ const RESTART_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct PodNetworks {
     pub(crate) addresses: Addresses,
-    pub(crate) directory: Directory,
+    pub(crate) directory: Arc<Directory>,
     layout: Layout,
     executable: PathBuf,
     /// Keeps other clusters from taking the addresses. The daemon has it as its standard input.
@@ -69,6 +70,8 @@ impl PodNetworks {
         directory
             .set_plan(&Plan { addresses, nodes: file.nodes.keys().filter_map(|name| name.node_number()).collect() })?;
         directory.set_faults(&[])?;
+        directory.clear_hits().context("removing the hits of earlier faults")?;
+        let directory = Arc::new(directory);
         let (layout, executable, started_at) = (layout.clone(), executable.to_owned(), Instant::now());
         let mut networks =
             Self { addresses, directory, layout, executable, reservation, namespaces, daemon: None, started_at };

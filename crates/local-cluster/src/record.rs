@@ -1,10 +1,11 @@
-//! The launcher's record of the faults, with their true beginnings and ends.
+//! The launcher's record of the faults, with their true beginnings and ends, and their hits.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use fault_hooks::{FACTS, Observation, Record};
-use faults::Fault;
+use faults::{Fault, FaultKind};
+use pod_network::directory::Directory;
 use serde::{Deserialize, Serialize};
 
 use crate::Layout;
@@ -76,6 +77,29 @@ pub fn recorded_faults(layout: &Layout) -> io::Result<Vec<Fault>> {
         ended.into_iter().for_each(|index| faults[index].until_ms = Some(at_ms));
     }
     Ok(faults)
+}
+
+/// By the ID of a fault: whether a fault of links has met a packet of a pod's program, or a reset of a pod has broken a connection.
+///
+/// An ID is absent if that is not known: for other kinds, without networks of pods, and for very old faults. With a launcher or a
+/// network daemon of an earlier release, it is known only for faults of a port. `since_ms` of each fault must be as recorded.
+pub fn hits(layout: &Layout, faults: &[Fault]) -> io::Result<BTreeMap<u64, bool>> {
+    let mut hits = BTreeMap::new();
+    let directory = match Directory::open(&layout.network()) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(hits),
+        directory => directory?,
+    };
+    for fault in faults {
+        let links = fault.kind.on_links();
+        if links.is_empty() && !matches!(fault.kind, FaultKind::PodReset { .. }) {
+            continue;
+        }
+        let port = links.first().and_then(|link| link.port);
+        if let Some(has_hit) = directory.has_hit(fault.id, fault.since_ms, port)? {
+            hits.insert(fault.id, has_hit);
+        }
+    }
+    Ok(hits)
 }
 
 /// Records a fact that no server and no agent can see.

@@ -7,8 +7,8 @@
 //! | `faults` | the launcher | the active faults |
 //! | `launcher`, `daemon` | that process | the descriptors with which it keeps namespaces open |
 //! | `pods/NODE-UID` | the agent | name, address and ports of a pod |
-//! | `port-PORT-ID` | the daemon | a time at which the fault of this port with this number has hit a packet |
-//! | `port-PORT` | the daemon | that time for all faults of the port, if the launcher is of an earlier release |
+//! | `hits/ID` | the launcher and the daemon | whether the fault with this number has had a [hit](crate::hits) |
+//! | `port-PORT` | the daemon | a time at which a fault of this port has had a hit; earlier releases know only this file |
 //! | `socket` | the daemon | takes one request on each connection |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +19,7 @@ use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use container_runtime::files::{self, read_json_if_whole, write_json_of_boot};
 use container_runtime::processes::{self, Identity};
@@ -82,6 +82,9 @@ struct Held {
     boot_id: String,
     process: Identity,
     descriptors: BTreeMap<u8, i32>,
+    /// Whether the process writes to `hits/`. Those of earlier releases do not.
+    #[serde(default)]
+    records_hits: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -89,7 +92,12 @@ pub(crate) enum Request {
     ReadFaults,
     ReadPod(PodKey),
     ListForwards(Ipv4Addr),
-    Reset { pod: String, process: Identity },
+    /// `id` is the number of the fault. Launchers of earlier releases give none.
+    Reset {
+        pod: String,
+        process: Identity,
+        id: Option<u64>,
+    },
 }
 
 /// The node and the uid of a pod.
@@ -113,7 +121,7 @@ impl Directory {
         File::open(path).map(Self)
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         format!("/proc/self/fd/{}/{name}", self.0.as_raw_fd()).into()
     }
 
@@ -135,25 +143,9 @@ impl Directory {
         Ok(files::read_json(&self.path("faults"))?.unwrap_or_default())
     }
 
-    pub(crate) fn note_hit(&self, port: u16, id: Option<u64>) -> io::Result<()> {
-        write_json_of_boot(&self.hit_path(port, id), &SystemTime::now())
-    }
-
-    /// Whether the fault of a port has hit a packet. `since` is its beginning, because each launcher uses the same numbers.
-    pub fn has_hit(&self, port: u16, id: u64, since: SystemTime) -> io::Result<bool> {
-        for id in [Some(id), None] {
-            if read_json_if_whole::<SystemTime>(&self.hit_path(port, id))?.is_some_and(|at| at >= since) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
-    fn hit_path(&self, port: u16, id: Option<u64>) -> PathBuf {
-        match id {
-            Some(id) => self.path(&format!("port-{port}-{id}")),
-            None => self.path(&format!("port-{port}")),
-        }
+    /// Whether the latest daemon, which may have ended, records the hits of all faults.
+    pub(crate) fn daemon_records_hits(&self) -> io::Result<bool> {
+        Ok(read_json_if_whole::<Held>(&self.holder_path(Holder::Daemon))?.is_some_and(|held| held.records_hits))
     }
 
     /// Replaces or removes the record of a pod.
@@ -188,16 +180,17 @@ impl Directory {
         self.ask(&Request::ListForwards(pod))
     }
 
-    /// Resets the connections of the pod `NAMESPACE/NAME`, in which this process runs.
-    pub fn reset(&self, pod: String, process: Identity) -> io::Result<()> {
-        self.ask(&Request::Reset { pod, process }).map(drop)
+    /// Resets the connections of the pod `NAMESPACE/NAME`, in which this process runs. `id` is the number of the fault.
+    pub fn reset(&self, pod: String, process: Identity, id: u64) -> io::Result<()> {
+        self.ask(&Request::Reset { pod, process, id: Some(id) }).map(drop)
     }
 
     /// Records that this process keeps these namespaces open.
     pub fn hold<'a>(&self, holder: Holder, namespaces: impl Iterator<Item = (u8, BorrowedFd<'a>)>) -> io::Result<()> {
         let process = Identity::of_self().ok_or_else(|| io::Error::other("this process has no entry in /proc"))?;
         let descriptors = namespaces.map(|(key, file)| (key, file.as_raw_fd())).collect();
-        write_json_of_boot(&self.holder_path(holder), &Held { boot_id: processes::boot_id()?, process, descriptors })
+        let held = Held { boot_id: processes::boot_id()?, process, descriptors, records_hits: true };
+        write_json_of_boot(&self.holder_path(holder), &held)
     }
 
     /// The process, if it runs.

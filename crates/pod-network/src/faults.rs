@@ -118,17 +118,18 @@ impl Effect {
         (!self.is_cut && !self.draw_loss()).then(|| self.draw_delay())
     }
 
-    /// Draws the delay of a piece of a TCP stream. A stream loses nothing: each loss costs a retransmission.
-    pub fn on_stream(self) -> Duration {
+    /// Draws the time that losses add to a piece of a TCP stream. A stream loses nothing: each loss costs a retransmission.
+    pub fn draw_retransmissions(self) -> Duration {
         let losses = (0..RETRANSMISSIONS_MAX).take_while(|_| self.draw_loss());
-        self.draw_delay() + losses.map(|count| RETRANSMISSION * (1 << count)).sum()
+        losses.map(|count| RETRANSMISSION * (1 << count)).sum()
     }
 
     fn draw_loss(self) -> bool {
         fastrand::u32(..PERMILLE_ALL) < self.loss_permille
     }
 
-    fn draw_delay(self) -> Duration {
+    /// Draws the delay, with its jitter.
+    pub fn draw_delay(self) -> Duration {
         let (shortest, longest) =
             (self.delay_ms.saturating_sub(self.jitter_ms), self.delay_ms.saturating_add(self.jitter_ms));
         Duration::from_millis(fastrand::u64(shortest..=longest))
@@ -170,7 +171,7 @@ mod tests {
         let delays: Vec<u128> = (0..10_000).filter_map(|_| Some(effect.on_packet()?.as_millis())).collect();
         assert!((7_800..8_200).contains(&delays.len()), "{}", delays.len());
         assert_eq!((delays.iter().min(), delays.iter().max()), (Some(&40), Some(&60)));
-        let repeated = (0..10_000).filter(|_| RETRANSMISSION < effect.on_stream()).count();
+        let repeated = (0..10_000).filter(|_| effect.draw_retransmissions() >= RETRANSMISSION).count();
         assert!((1_800..2_200).contains(&repeated), "{repeated}");
     }
 }

@@ -4,12 +4,14 @@
 //!   lead the addresses of services to them.
 //! * [`daemon`] is the process that connects the nodes with each other and with the machine, and imposes [`faults`].
 //! * [`directory`] has the files by which the launcher, the agents and the daemon work together.
+//! * [`hits`] records whether a fault has met any traffic.
 //! * Tools for all of them: [`addresses`], [`namespace`], [`netlink`], [`relay`], [`users`], `wiring`.
 
 pub mod addresses;
 pub mod daemon;
 pub mod directory;
 pub mod faults;
+pub mod hits;
 pub mod listeners;
 pub mod namespace;
 pub mod netlink;

@@ -1,6 +1,16 @@
 //! Faults between nodes and between pods.
 
+use local_cluster::{Layout, record};
+
 use super::*;
+
+/// For each fault so far, whether it has had a hit.
+fn hits(cluster: &Cluster) -> Vec<Option<bool>> {
+    let layout = Layout::open(std::path::Path::new(&cluster.data_dir())).expect("the cluster has a directory");
+    let faults = record::recorded_faults(&layout).expect("the faults are recorded");
+    let hits = record::hits(&layout, &faults).expect("the hits can be read");
+    faults.iter().map(|fault| hits.get(&fault.id).copied()).collect()
+}
 
 fn is_silent(cluster: &Cluster, pod: &str, host: &str) -> bool {
     peer(cluster, pod, &format!("ask {host} 80 0.3")) == "silence"
@@ -145,6 +155,8 @@ fn a_fault_of_one_port_leaves_the_others_alone() {
 #[ignore = "needs root, user namespaces, python3, and a kernel with CONFIG_INET_DIAG_DESTROY"]
 fn a_reset_of_a_pod_reaches_both_ends_and_spares_localhost() {
     with_peers(|cluster| {
+        // It has no connection yet, except for those of probes.
+        fault(cluster, "reset pod/web-1");
         for (pod, target, error) in
             [("web-0", "web-1", "Connection reset by peer"), ("web-2", "web-2", "Software caused connection abort")]
         {
@@ -156,5 +168,35 @@ fn a_reset_of_a_pod_reaches_both_ends_and_spares_localhost() {
             });
             assert_eq!(peer(cluster, pod, "ask web-1.web"), "web-1");
         }
+        assert_eq!(hits(cluster), [false, true, true].map(Some));
+    });
+}
+
+#[test]
+#[ignore = "needs root, user namespaces and python3"]
+fn only_the_traffic_of_programs_hits_a_fault() {
+    with_peers(|cluster| {
+        // A new pod needs probes, and messages between its agent and the server.
+        for words in ["partition pod/web-1", "delay n2 1ms", "delay n1 1ms --from s1", "clock n1 +1s"] {
+            fault(cluster, words);
+        }
+        let uid = cluster.uid("web-1");
+        cluster.ok(&["delete", "pod", "web-1"]);
+        cluster.wait("its probes pass the partition", || cluster.is_replaced("web-1", &uid));
+        assert_eq!(peer(cluster, "web-1", "ask localhost"), "web-1");
+        assert_eq!(peer(cluster, "web-1", "resolve 127-70-1-5.default.pod.cluster.local."), "127.70.1.5");
+        assert_eq!(hits(cluster), [Some(false), Some(false), Some(false), None]);
+        fault(cluster, "clear");
+
+        for words in ["delay n1 1ms --from s1", "loss pod/web-0 50% --from pod/web-2", "split pod/web-1"] {
+            fault(cluster, words);
+        }
+        assert_eq!(peer(cluster, "web-0", "version_of_api"), "200");
+        assert_eq!(hits(cluster)[4..], [true, false, false].map(Some));
+        fault(cluster, "bandwidth n1 1Mi");
+        assert_eq!(cluster.node_of("web-1"), "n2");
+        peer(cluster, "web-0", "burst web-2.web");
+        peer(cluster, "web-0", &format!("shout {} hello", address(cluster, "web-1")));
+        cluster.wait("each fault has a hit", || hits(cluster)[4..] == [Some(true); 4]);
     });
 }

@@ -31,7 +31,11 @@ impl Launcher {
             FaultKind::Memory { target, .. } => self.check_has_groups(target)?,
             FaultKind::Crash { target, container } => self.crash(target, container.as_deref())?,
             FaultKind::Reset { target } => self.slot(*target).map(|_| self.reset_links(*target))?,
-            FaultKind::PodReset { target } => self.reset_pod(target)?,
+            FaultKind::PodReset { target } => {
+                let since_ms = self.clock.now_ms();
+                self.reset_pod(target, since_ms)?;
+                return self.add_fault(kind, since_ms, for_ms);
+            }
             FaultKind::Pause { target } => self.pause(*target)?,
             FaultKind::Kill { target } => {
                 self.running(*target)?;
@@ -60,6 +64,9 @@ impl Launcher {
         let Begun { fault, replaced } = self.faults.add(kind, since_ms, for_ms);
         if let Err(error) = self.record.begin(&fault) {
             self.notify(Notice::Failed { message: format!("recording a fault: {error}") });
+        }
+        if let Err(error) = self.track_hits(&fault) {
+            self.notify(Notice::Failed { message: format!("recording the hits of a fault: {error}") });
         }
         let mut message = fault.kind.to_string();
         if !replaced.is_empty() {

@@ -1,8 +1,11 @@
 //! Brings about the faults of links, in the proxies and in the networks of nodes and pods.
 
+use std::io;
+
 use anyhow::Context as _;
-use faults::{Endpoint, FaultKind, ProcessName};
+use faults::{Endpoint, Fault, FaultKind, ProcessName};
 use pod_network::faults::Harm;
+use pod_network::hits::HitRecorder;
 
 use super::Launcher;
 use crate::Refused;
@@ -51,20 +54,40 @@ impl Launcher {
         self.links.iter().filter(|((from, to), _)| *from == target || *to == target).for_each(|(_, link)| link.reset());
     }
 
-    pub(super) fn reset_pod(&self, pod: &Endpoint) -> anyhow::Result<()> {
+    /// Breaks the connections of a pod, for the fault that is added next.
+    pub(super) fn reset_pod(&self, pod: &Endpoint, since_ms: u64) -> anyhow::Result<()> {
         let (Some(networks), Endpoint::Pod { namespace, name }) = (&self.parts.pod_networks, pod) else {
             return Err(without_network(pod).into());
         };
+        let id = self.faults.next_id();
+        networks.directory.track_hits(id, since_ms).context("recording the hits of a fault")?;
         // Two copies of a pod have a network each.
         for container in self.running_containers(pod, None)? {
-            let reset = networks.directory.reset(format!("{namespace}/{name}"), container.process);
+            let reset = networks.directory.reset(format!("{namespace}/{name}"), container.process, id);
             reset.with_context(|| format!("breaking the connections of {pod}"))?;
         }
         Ok(())
     }
 
+    /// Prunes the records of hits for a new fault, and creates one if it is a fault of links.
+    pub(super) fn track_hits(&self, fault: &Fault) -> io::Result<()> {
+        let Some(networks) = &self.parts.pod_networks else { return Ok(()) };
+        networks.directory.prune_hits(fault.id)?;
+        if fault.kind.on_links().is_empty() {
+            return Ok(());
+        }
+        networks.directory.track_hits(fault.id, fault.since_ms)
+    }
+
+    /// The recorders of the faults that apply to the data that `from` sends to `to`.
+    fn hit_recorders(&self, from: ProcessName, to: ProcessName) -> Vec<HitRecorder> {
+        let Some(networks) = &self.parts.pod_networks else { return Vec::new() };
+        self.faults.between(from, to).iter().map(|fault| HitRecorder::new(&networks.directory, fault)).collect()
+    }
+
     pub(super) fn impose_on_links(&mut self) -> anyhow::Result<()> {
         for (&(from, to), link) in &self.links {
+            link.set_recorders(self.hit_recorders(from, to), self.hit_recorders(to, from));
             link.set(self.faults.effects_on_link(from, to));
         }
         if let Some(networks) = &self.parts.pod_networks {

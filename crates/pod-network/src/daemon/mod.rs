@@ -149,14 +149,14 @@ impl Daemon {
                 let pods = self.pods.values().filter(|(record, _)| record.address == address);
                 return Ok(pods.flat_map(|(_, forwards)| forwards.list()).collect());
             }
-            Request::Reset { ref pod, process } => return self.reset(pod, process).map(|()| Vec::new()),
+            Request::Reset { ref pod, process, id } => return self.reset(pod, process, id).map(|()| Vec::new()),
             Request::ReadFaults => self.faults = self.directory.faults()?,
             Request::ReadPod(key) => self.read_pod(key).and_then(|()| self.redirect_host_ports())?,
         }
         self.impose_faults().map(|()| Vec::new())
     }
 
-    fn reset(&self, pod: &str, process: Identity) -> io::Result<()> {
+    fn reset(&self, pod: &str, process: Identity, id: Option<u64>) -> io::Result<()> {
         if self.pods.values().any(|(record, _)| record.name == pod && record.is_on_node) {
             return Err(io::Error::other("it shares the network of its node"));
         }
@@ -164,9 +164,14 @@ impl Daemon {
         // Another process may have got its number meanwhile.
         let namespace =
             namespace.filter(|_| process.is_alive()).ok_or_else(|| io::Error::other("it has no network"))?;
-        namespace
-            .within(sockets::reset_all)
-            .map_err(|error| io::Error::other(format!("{error}; the kernel needs the option CONFIG_INET_DIAG_DESTROY")))
+        let prober = self.addresses.agent();
+        let has_hit = namespace.within(|| sockets::reset_all(prober)).map_err(|error| {
+            io::Error::other(format!("{error}; the kernel needs the option CONFIG_INET_DIAG_DESTROY"))
+        })?;
+        if has_hit && let Some(id) = id {
+            self.directory.note_hit(id)?;
+        }
+        Ok(())
     }
 
     fn read_pod(&mut self, key: PodKey) -> io::Result<()> {
@@ -186,7 +191,7 @@ impl Daemon {
 
     fn impose_faults(&mut self) -> io::Result<()> {
         let pods = self.pods.values().map(|(record, _)| record);
-        let table = Arc::new(FaultTable::new(self.addresses, &self.faults, pods, Arc::clone(&self.directory)));
+        let table = Arc::new(FaultTable::new(self.addresses, &self.faults, pods, &self.directory));
         let nodes: Vec<u8> = if self.faults.is_empty() { Vec::new() } else { self.nodes.keys().copied().collect() };
         for (router, rules) in self.nodes.values_mut() {
             router.impose(&table)?;

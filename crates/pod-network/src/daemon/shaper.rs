@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -16,6 +15,7 @@ use super::tap::Tap;
 use crate::addresses::{Addresses, forms};
 use crate::directory::{Directory, PodRecord};
 use crate::faults::{Effect, Fault, Party};
+use crate::hits::HitRecorder;
 use crate::listeners::Protocol;
 use crate::namespace::Namespace;
 use crate::netlink::conntrack::{Conntrack, Flow};
@@ -44,9 +44,8 @@ pub(super) struct FaultTable {
     faults: Vec<Fault>,
     /// A pod in the network of its node is also listed with the address of the node.
     pods: Vec<(Ipv4Addr, Party)>,
-    directory: Arc<Directory>,
-    /// For each of `faults`, whether a hit is recorded.
-    hits: Vec<AtomicBool>,
+    /// One for each of `faults`.
+    recorders: Vec<HitRecorder>,
 }
 
 impl FaultTable {
@@ -54,7 +53,7 @@ impl FaultTable {
         addresses: Addresses,
         faults: &[Fault],
         pods: impl Iterator<Item = &'a PodRecord>,
-        directory: Arc<Directory>,
+        directory: &Arc<Directory>,
     ) -> Self {
         let mut named = Vec::new();
         for pod in pods {
@@ -64,24 +63,19 @@ impl FaultTable {
                 named.extend(node.into_iter().chain([pod.address]).map(|address| (address, party.clone())));
             }
         }
-        let hits = faults.iter().map(|_| AtomicBool::new(false)).collect();
-        Self { addresses, faults: faults.to_vec(), pods: named, directory, hits }
+        let recorders = faults.iter().map(|fault| HitRecorder::new(directory, fault)).collect();
+        Self { addresses, faults: faults.to_vec(), pods: named, recorders }
     }
 
     pub(super) fn effect(&self, ends: [Ipv4Addr; 2], ports: &[u16]) -> Effect {
         self.effect_of(&self.faults, ends, ports)
     }
 
-    /// Records the first packet that each fault of a port hits, so that a run can tell a fault without an effect.
-    fn note_hits(&self, ends: [Ipv4Addr; 2], ports: &[u16]) {
-        for (fault, has_hit) in self.faults.iter().zip(&self.hits) {
-            if let Some(port) = fault.port
-                && !has_hit.load(Ordering::Relaxed)
-                && self.effect_of(std::slice::from_ref(fault), ends, ports) != Effect::default()
-                && !has_hit.swap(true, Ordering::Relaxed)
-                && let Err(error) = self.directory.note_hit(port, fault.id)
-            {
-                tracing::warn!(%error, port, "recording the effect of a fault");
+    /// Notes a packet for each fault that applies to it, even if another fault overrides that one.
+    fn note_hits(&self, ends: [Ipv4Addr; 2], ports: &[u16], is_dropped: bool) {
+        for (fault, recorder) in self.faults.iter().zip(&self.recorders) {
+            if !recorder.has_hit() && self.effect_of(std::slice::from_ref(fault), ends, ports) != Effect::default() {
+                recorder.on_packet(is_dropped);
             }
         }
     }
@@ -250,9 +244,9 @@ fn shape(tap: &Tap, mut conntrack: Option<Conntrack>, table: &watch::Receiver<Ar
                 let (ends, ports) = true_ends(&packet, addresses, conntrack.as_mut());
                 let ports = ports.as_slice().as_flattened();
                 let effect = table.borrow().effect(ends, ports);
-                table.borrow().note_hits(ends, ports);
-                let delay = effect
-                    .on_packet()
+                let delay = effect.on_packet();
+                table.borrow().note_hits(ends, ports, delay.is_none());
+                let delay = delay
                     .and_then(|delay| Some(delay + queues.enter(ends, effect.time_for(packet.len()), Instant::now())?));
                 let delay = delay.filter(|delay| delay.is_zero() || waiting_bytes < WAITING_BYTES_MAX);
                 if let Some(due) = delay.and_then(|delay| Instant::now().checked_add(delay)) {
@@ -277,37 +271,39 @@ fn shape(tap: &Tap, mut conntrack: Option<Conntrack>, table: &watch::Receiver<Ar
 
 #[cfg(test)]
 mod tests {
-    use std::time::UNIX_EPOCH;
-
     use super::*;
     use crate::faults::Harm;
+    use crate::hits::tests::{SINCE_MS, directory, fault};
 
-    /// Whether the faults 1 and 2, of the nodes 1 and 2, count as hit after a packet from node 1 to node 3.
-    fn recorded_hits(has_ids: bool) -> [bool; 2] {
-        let dir = tempfile::tempdir().unwrap();
-        let directory = Arc::new(Directory::create(dir.path()).unwrap());
+    const DELAY: Harm = Harm::Delay { delay_ms: 10, jitter_ms: 0 };
+
+    /// Whether the faults 1 and 2 have a hit after a packet from node 1 to port 7000 of the node `to`.
+    fn recorded_hits(faults: &[Fault], to: u8, is_dropped: bool) -> [bool; 2] {
+        let (_dir, directory) = directory();
         let addresses = Addresses::candidates()[0];
-        let faults = [1, 2].map(|node: u8| Fault {
-            target: Party::Node(node),
-            others: Vec::new(),
-            is_in: true,
-            is_out: true,
-            harm: Harm::Cut,
-            port: Some(7000),
-            id: has_ids.then_some(u64::from(node)),
-        });
-        let table = FaultTable::new(addresses, &faults, std::iter::empty(), Arc::clone(&directory));
-        table.note_hits([addresses.node(1), addresses.node(3)], &[40_000, 7000]);
-        [1, 2].map(|id| directory.has_hit(7000, id, UNIX_EPOCH).unwrap())
+        let table = FaultTable::new(addresses, faults, std::iter::empty(), &directory);
+        table.note_hits([addresses.node(1), addresses.node(to)], &[40_000, 7000], is_dropped);
+        [1, 2].map(|id| directory.has_hit(id, SINCE_MS, faults[0].port).unwrap().unwrap())
     }
 
     #[test]
-    fn a_hit_counts_only_for_its_own_fault() {
-        assert_eq!(recorded_hits(true), [true, false]);
+    fn a_packet_hits_exactly_the_faults_that_apply_to_it() {
+        for (port, to, expected) in [
+            (None, 2, [true, true]),
+            (None, 3, [true, false]),
+            (Some(7000), 3, [true, false]),
+            (Some(7001), 2, [false, false]),
+        ] {
+            let faults = [fault(1, Harm::Cut, port), fault(2, DELAY, port)];
+            assert_eq!(recorded_hits(&faults, to, true), expected, "{port:?} to {to}");
+        }
     }
 
     #[test]
-    fn a_hit_without_a_number_counts_for_all_faults_of_its_port() {
-        assert_eq!(recorded_hits(false), [true, true]);
+    fn only_a_dropped_packet_hits_a_loss() {
+        let faults = [fault(1, Harm::Loss { permille: 1 }, None), fault(2, DELAY, None)];
+        for is_dropped in [false, true] {
+            assert_eq!(recorded_hits(&faults, 2, is_dropped), [is_dropped, true]);
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::io;
+use std::net::Ipv4Addr;
 use std::ops::Range;
 
 use netlink_packet_core::{
@@ -24,19 +25,34 @@ const OWN_ADDRESS: Range<usize> = 4..20;
 const PEER_ADDRESS: Range<usize> = 20..36;
 const NO_ID: [u8; ID.end - ID.start] = [0; _];
 
-/// Resets the connections of the calling thread's namespace, except for those from an address to itself.
-pub(crate) fn reset_all() -> io::Result<()> {
+/// Resets the connections of the calling thread's namespace, except for those from an address to itself. Returns whether it has
+/// broken one that does not come from `prober`.
+pub(crate) fn reset_all(prober: Ipv4Addr) -> io::Result<bool> {
     let socket = socket(Some(rustix::net::netlink::SOCK_DIAG))?;
+    let mut connections: Vec<(u8, Vec<u8>)> = Vec::new();
     for family in FAMILIES {
-        let mut ids = Vec::new();
         let list = Message::request(SOCK_DIAG_BY_FAMILY, family, &NO_ID);
-        exchange(&socket, list, NLM_F_DUMP, |found| ids.extend(found.bytes.get(ID).map(<[u8]>::to_vec)))?;
-        for id in ids.iter().filter(|id| id[OWN_ADDRESS] != id[PEER_ADDRESS]) {
-            // It may have been closed meanwhile.
-            unless(Errno::NOENT, exchange(&socket, Message::request(SOCK_DESTROY, family, id), NLM_F_ACK, drop))?;
-        }
+        exchange(&socket, list, NLM_F_DUMP, |found| {
+            connections.extend(found.bytes.get(ID).map(|id| (family, id.to_vec())));
+        })?;
     }
-    Ok(())
+    connections.retain(|(_, id)| id[OWN_ADDRESS] != id[PEER_ADDRESS]);
+    // A pod that calls itself through a service is called from `prober`, too. The calling end goes first, so that it counts.
+    connections.sort_by_key(|(_, id)| has_peer(id, prober));
+    let mut has_hit = false;
+    for (family, id) in connections {
+        let reset = exchange(&socket, Message::request(SOCK_DESTROY, family, &id), NLM_F_ACK, drop);
+        has_hit |= reset.is_ok() && !has_peer(&id, prober);
+        // It may have been closed meanwhile.
+        unless(Errno::NOENT, reset)?;
+    }
+    Ok(has_hit)
+}
+
+/// Whether the socket with this id, of either family, is connected to this address.
+fn has_peer(id: &[u8], address: Ipv4Addr) -> bool {
+    let peer = &id[PEER_ADDRESS];
+    peer.starts_with(&address.octets()) || peer.starts_with(&address.to_ipv6_mapped().octets())
 }
 
 /// Whether the kernel can reset connections. It is asked to reset a socket with the port 0, which none has.
