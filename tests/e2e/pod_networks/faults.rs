@@ -148,6 +148,14 @@ fn a_fault_of_one_port_leaves_the_others_alone() {
         assert!(is_silent(cluster, "web-0", "second") && is_silent(cluster, "web-1", "web-0.web"));
         assert_eq!(peer(cluster, "web-0", "ask web-1.web 78"), "Connection refused");
         assert_eq!(fault(cluster, "heal pod/web-1"), "ended 2 faults\n");
+
+        for words in ["partition pod/web-1", "delay pod/web-1 1s", "loss pod/web-1 50% --from n2"] {
+            let command = format!("fault {words} --port 53");
+            let refusal = cluster.refused(&command.split(' ').collect::<Vec<_>>());
+            assert!(refusal.contains("would not affect name lookups"), "{refusal}");
+        }
+        fault(cluster, "partition pod/web-1 --port 53 --from pods");
+        assert_eq!(peer(cluster, "web-0", "ask web-1.web 53 0.3"), "silence");
     });
 }
 

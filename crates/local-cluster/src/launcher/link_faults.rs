@@ -11,6 +11,8 @@ use super::Launcher;
 use crate::Refused;
 use crate::network::End;
 
+const DNS_PORT: u16 = 53;
+
 impl Launcher {
     /// Refuses a fault that names something that does not exist, or has no links.
     pub(super) fn check_links(&self, kind: &FaultKind) -> anyhow::Result<()> {
@@ -21,6 +23,7 @@ impl Launcher {
                 None => return Err(without_network(endpoint).into()),
             }
         }
+        check_dns_port(kind)?;
         // A split cuts those links that there are.
         for links in kind.on_links().iter().filter(|_| !matches!(kind, FaultKind::Split { .. })) {
             links.others.iter().try_for_each(|other| self.check_way(&links.target, other, links.harm == Harm::Cut))?;
@@ -99,6 +102,21 @@ impl Launcher {
         let cut = ways.filter(|(from, to)| self.faults.is_cut(*from, *to)).collect();
         network.set_cuts(&cut).context("changing the network of the nodes")
     }
+}
+
+/// Refuses a fault that is meant for name lookups, which pass no shaper. Between pods, port 53 is like any other.
+fn check_dns_port(kind: &FaultKind) -> Result<(), Refused> {
+    for links in kind.on_links() {
+        let is_between_pods = !links.others.is_empty() && links.others.iter().all(|end| end.process().is_none());
+        if links.port == Some(DNS_PORT) && !is_between_pods {
+            let text = "a fault of port 53 would not affect name lookups: pods find names in /etc/hosts and at the DNS \
+                        server of their node, and no fault applies to either";
+            return Err(
+                Refused::new(text).hint("for a DNS server that runs in a pod, add --from pods or --from pod/NAME")
+            );
+        }
+    }
+    Ok(())
 }
 
 fn without_network(pod: &Endpoint) -> Refused {
