@@ -68,7 +68,7 @@ load:
   every: 200ms
   timeout: 3s
   # Each client talks to the Redis of its own pod. A replica refuses writes, and is not asked for the set.
-  add: case $(redis-cli sadd numbers $VALUE) in 1) ;; READONLY*) exit 2 ;; *) exit 1 ;; esac
+  add: case $(redis-cli sadd numbers $VALUE) in 1) ;; READONLY*) echo replica; exit 2 ;; *) exit 1 ;; esac
   read: redis-cli role | grep -qx master && redis-cli -e smembers numbers
   failsWith: [2]
 steps:

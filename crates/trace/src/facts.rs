@@ -16,6 +16,7 @@ use sim::recording::Recording;
 
 use crate::Error;
 use crate::logs::open_layout;
+use crate::recovery::Recovery;
 
 /// A period. All its times are true times in milliseconds: since 1970, or since the beginning of a simulation.
 #[derive(Clone, Debug, Default)]
@@ -48,7 +49,10 @@ pub struct Facts {
     pub container_logs: Vec<ContainerLog>,
     #[serde(default)]
     pub pod_links: PodLinks,
-    /// The ports on which the faults of some step have hit no packet.
+    /// Whether the fault with each id has met a packet or a connection, as far as the network counts that.
+    #[serde(default)]
+    pub hits: BTreeMap<u64, bool>,
+    /// The runs of earlier versions have this in place of `hits`: the ports on which a fault has hit no packet.
     #[serde(default)]
     pub unused_ports: Vec<u16>,
     #[serde(default)]
@@ -65,6 +69,9 @@ pub struct Facts {
     /// What the operator of the scenario was still doing when the run gave up waiting for it.
     #[serde(default)]
     pub operator_unrest: Option<String>,
+    /// `None` unless the run has waited for it.
+    #[serde(default)]
+    pub recovery: Option<Recovery>,
 }
 
 /// A period in which a pod has fitted a pick, such as `primary`.

@@ -6,6 +6,7 @@ pub mod kept;
 pub mod logs;
 pub mod moment;
 pub mod objects;
+pub mod recovery;
 mod rivals;
 pub mod runs;
 pub mod source;

@@ -43,6 +43,7 @@ pub(super) fn run(rest: &str) -> (Cluster, Said) {
 fn each_load_gets_its_own_verdict() {
     let (place, said) = run(&format!(
         r#"
+ready: 40s
 load:
 - name: honest
   model: set

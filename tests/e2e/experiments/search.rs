@@ -68,7 +68,7 @@ fn a_search_without_a_finding_says_what_it_has_covered_and_keeps_nothing() {
     let place = place_with(STORE);
     let said = alone(
         &place,
-        "experiment search mine.yaml --with repair=true --for 1s --faults 1 --longest 2s --limit crash=0,reset=0 --seed 1",
+        "experiment search mine.yaml --with repair=true --for 1s --faults 1 --longest 2s --limit crash=0,reset=0,partition=0 --seed 1",
     );
     assert_eq!(said.code, Some(0), "{said:#?}");
     for part in [
@@ -76,6 +76,7 @@ fn a_search_without_a_finding_says_what_it_has_covered_and_keeps_nothing() {
         "left out: bridge, ring (too few",
         "1 judged, 0 undecided",
         "FIRST   OTHER PODS",
+        "not covered: split, delay (not tried",
     ] {
         assert!(said.stdout.contains(part), "{part}: {said:#?}");
     }
@@ -86,19 +87,35 @@ fn a_search_without_a_finding_says_what_it_has_covered_and_keeps_nothing() {
 #[test]
 #[ignore = "needs user namespaces and flock"]
 fn a_search_is_undecided_if_its_runs_are() {
-    // After a crash, the store takes no writes any more.
+    // After a crash, the store takes writes, but cannot be read any more.
     let broken = STORE
         .replace("touch numbers", "[ -e $POD_NAME.lock ] && touch frozen; touch numbers")
-        .replace("add: echo", "add: test ! -e /data/frozen && echo")
+        .replace("read: cat", "read: test ! -e /data/frozen && cat")
         .replace("replicas: 2", "replicas: 1");
-    for (scenario, reason) in
-        [(broken, "most of its runs were undecided"), (STORE.replace("add: echo", "add: false"), "must pass first")]
-    {
-        let place = place_with(&scenario);
-        let said = alone(&place, "experiment search mine.yaml --for 1s --kinds crash --faults 1");
-        assert!(said.code == Some(3) && said.stderr.contains(reason), "{said:#?}");
-        assert_eq!(kept_runs(&place), ["mine-found-1"]);
-    }
+    is_undecided(&broken, "most of its runs were undecided");
+}
+
+#[test]
+#[ignore = "needs user namespaces and flock"]
+fn a_search_is_undecided_if_its_load_cannot_write() {
+    is_undecided(&(STORE.replace("add: echo", "add: false") + "ready: 25s"), "must pass first");
+}
+
+#[test]
+#[ignore = "needs user namespaces and flock"]
+fn a_search_is_undecided_if_a_pod_never_answers() {
+    let half = STORE
+        .replace("add: ", "add: test $POD_NAME = store-0 && ")
+        .replace("read: ", "read: test $POD_NAME = store-0 && ");
+    is_undecided(&(half + "ready: 25s"), "no answer came from store-1");
+}
+
+#[track_caller]
+fn is_undecided(scenario: &str, reason: &str) {
+    let place = place_with(scenario);
+    let said = alone(&place, "experiment search mine.yaml --for 1s --kinds crash --faults 1");
+    assert!(said.code == Some(3) && said.stderr.contains(reason), "{said:#?}");
+    assert_eq!(kept_runs(&place), ["mine-found-1"]);
 }
 
 #[test]

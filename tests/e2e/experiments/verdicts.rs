@@ -63,11 +63,9 @@ steps:
 - {{do: fault reset n1}}
 "#
     ));
-    for words in [
-        "? stuck: undecided: no write was acknowledged from the first fault on",
-        "✓ w: ",
-        "not covered: no fault touched a pod",
-    ] {
+    for words in
+        ["? stuck: undecided: no write was acknowledged from the first fault on", "✓ w: ", "has touched no pod"]
+    {
         assert!(said.code == Some(1) && said.stdout.contains(words), "{words}: {said:#?}");
     }
     let result = result(&place, "mine-1");
@@ -83,6 +81,14 @@ fn a_store_that_shows_its_values_late_has_lost_none() {
     let (_place, said) =
         run(&(load(late) + "steps: [{do: exec store-0 -- sh -c 'grep 2$ $HOLDFAST_MOUNT_DATA/values', retry: 60s}]"));
     assert!(said.code == Some(0) && said.stdout.contains("not covered: no fault was injected"), "{said:#?}");
+}
+
+#[test]
+fn a_server_that_the_client_cannot_judge_ends_the_run_before_its_steps() {
+    let response = r#"{\"type\":\"fail\",\"error\":\"sharded\",\"unsupported\":true}"#;
+    let (place, said) = run(&(load(&format!("run: \"sed -u 's/.*/{response}/'\"")) + "steps: [{do: get pods}]"));
+    assert!(said.code == Some(1) && said.stderr.contains("client: sharded"), "{said:#?}");
+    assert_eq!(result(&place, "mine-1")["conclusion"], "notStarted");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use trace::spans::short;
 
 use super::changes::Change;
 use super::relative;
-use crate::verdict::stakes::touched_pods;
+use crate::verdict::evidence::faults::touched_pods;
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]

@@ -1,5 +1,6 @@
 //! The report as one page, without scripts and without anything from elsewhere. Every text passes [`escape`].
 
+mod evidence;
 mod subject;
 
 use console::print::some_names;
@@ -107,6 +108,7 @@ pub(crate) fn page(outcome: &Outcome) -> String {
     let sections = sections([
         ("Requests around the fault", around_faults(outcome)),
         ("Time line", time_line::draw(outcome) + GLOSSARY),
+        ("Evidence", evidence::tables(&outcome.evidence)),
         ("Faults", faults(outcome)),
         ("Other expectations", findings(outcome, is_other)),
         ("What happened", story(outcome)),

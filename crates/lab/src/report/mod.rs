@@ -35,11 +35,12 @@ use self::changes::Change;
 use self::lanes::Lane;
 use self::others::Comparison;
 use self::secrets::Secrets;
-pub(crate) use self::summary::Conclusion;
+pub(crate) use self::summary::{Conclusion, restarts};
 use self::summary::{Summary, Verdict};
 use crate::scenario::Scenario;
 use crate::verdict::checks::Checked;
 use crate::verdict::evaluation::{Cause, Finding, evaluate};
+use crate::verdict::evidence::Evidence;
 
 pub(crate) const PAGE_FILE: &str = "report.html";
 pub(crate) const RESULT_FILE: &str = "result.json";
@@ -72,6 +73,8 @@ pub(crate) struct Outcome {
     is_about_holdfast: bool,
     expectations: Vec<Finding>,
     checkers: Finding,
+    /// For each load with a model.
+    pub(crate) evidence: Vec<Evidence>,
     /// The time of day at which the first step was due, which the logs of containers have. `None` in the simulator.
     began_at: Option<String>,
     /// The time that the report covers.
@@ -203,6 +206,7 @@ impl Outcome {
             is_about_holdfast: !has_program || checked.is_err(),
             faults: faults::of(&trace, &changes),
             changes,
+            evidence: evidence(&expectations),
             expectations,
             checkers,
             began_at: (!run.is_simulated).then(|| api::time::format_with_ms(facts.began_ms)),
@@ -293,6 +297,13 @@ impl Outcome {
     }
 }
 
+/// Several expectations may be about one load.
+fn evidence(findings: &[Finding]) -> Vec<Evidence> {
+    let mut loads = BTreeSet::new();
+    let judged = findings.iter().filter_map(|finding| finding.history.as_ref());
+    judged.filter(|judged| loads.insert(&judged.load)).map(|judged| judged.evidence.clone()).collect()
+}
+
 fn finding_of_checkers(checked: &Checked) -> Finding {
     let text = "Holdfast keeps its promises";
     let seen = checked.as_ref().map_or_else(ToString::to_string, |checks| checks.sentence.clone());
@@ -304,6 +315,7 @@ fn finding_of_checkers(checked: &Checked) -> Finding {
         sentence: format!("{} ({seen})", if checked.is_ok() { text } else { "Holdfast has broken a promise" }),
         seen,
         not_covered: Vec::new(),
+        details: Vec::new(),
         history: None,
         is_premise: false,
         is_refuted: checked.is_err(),

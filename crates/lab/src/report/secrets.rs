@@ -118,7 +118,7 @@ impl Secrets {
     }
 
     pub(super) fn hide_in(&self, mut finding: Finding) -> Finding {
-        for text in finding.not_covered.iter_mut().chain([&mut finding.text]) {
+        for text in finding.not_covered.iter_mut().chain(&mut finding.details).chain([&mut finding.text]) {
             *text = self.hide(text);
         }
         let is_of_history = finding.history.is_some();
@@ -126,7 +126,13 @@ impl Secrets {
             let proof = verdict.proof.iter_mut().map(|step| &mut step.text);
             let cycle =
                 verdict.cycle.iter_mut().flat_map(|step| step.operations.iter_mut().chain([&mut step.sentence]));
-            verdict.evidence.iter_mut().chain([&mut verdict.sentence]).chain(proof).chain(cycle)
+            verdict
+                .evidence
+                .iter_mut()
+                .chain(&mut verdict.not_covered)
+                .chain([&mut verdict.sentence])
+                .chain(proof)
+                .chain(cycle)
         });
         for text in of_history.chain([&mut finding.seen, &mut finding.sentence]).chain(&mut finding.undecided_reason) {
             // The verdict on a history has the words of programs only in quotes.

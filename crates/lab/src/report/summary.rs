@@ -1,5 +1,7 @@
 //! The result of a whole run: in one word, in one sentence, and the notes that limit it.
 
+use std::collections::BTreeMap;
+
 use console::print::some_names;
 use domain::ObjectKind;
 use serde::{Serialize, Serializer};
@@ -8,7 +10,8 @@ use trace::spans::short;
 
 use crate::scenario::Scenario;
 use crate::verdict::evaluation::Finding;
-use crate::verdict::stakes::failed_faults;
+use crate::verdict::evidence::{Effect, faults};
+use crate::verdict::kills::own_ends;
 
 /// How many pods that are not ready are explained.
 const EXPLAINED_MAX: usize = 5;
@@ -90,11 +93,26 @@ impl Summary {
     }
 }
 
-/// The faults that did not take effect, and the pods that were not ready at the first step, or when the run gave up.
+/// A sentence for each container that has ended without a fault, and has come back.
+pub(crate) fn restarts(trace: &Trace) -> Vec<String> {
+    let Some(recovery) = &trace.facts.recovery else { return Vec::new() };
+    let mut ends = BTreeMap::<_, Vec<String>>::new();
+    for (process, at_ms) in
+        own_ends(&trace.facts).filter(|(one, _)| recovery.absent.iter().all(|pod| pod.pod != one.pod))
+    {
+        ends.entry((short(&process.pod), &process.container)).or_default().push(trace.time(at_ms));
+    }
+    let sentence = |((pod, container), times)| {
+        format!("container {container} of {pod} has ended by itself at {}, and was started again", some_names(times))
+    };
+    ends.into_iter().map(sentence).collect()
+}
+
+/// The faults that did not take effect, the containers that have ended without one, and the pods that were not ready at the first
+/// step, or when the run gave up.
 pub(super) fn notes(trace: &Trace, scenario: &Scenario, never_began: bool) -> Vec<String> {
-    let failed = failed_faults(scenario, &trace.facts).into_iter();
-    let mut notes: Vec<String> =
-        failed.map(|step| format!("the fault of line {} did not take effect", step.place.line)).collect();
+    let refused = faults::of(scenario, trace).into_iter().filter(|fault| fault.effect == Effect::Refused);
+    let mut notes: Vec<String> = refused.map(|fault| fault.sentence()).chain(restarts(trace)).collect();
     let state = trace.state_at(if never_began { trace.facts.ended_ms } else { trace.facts.began_ms });
     let unready = state.pods.iter().filter(|(_, pod)| !pod.is_ready() && !pod.has_finished()).map(|(key, _)| key);
     if never_began {

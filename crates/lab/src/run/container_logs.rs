@@ -1,11 +1,12 @@
 //! Collects the logs of containers while a scenario runs, because their files go with their pods.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::sync::Arc;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use console::print;
+use console::{duration, print};
 use container_runtime::container_dir::log_path;
 use container_runtime::logs::{LogFollower, LogQuery};
 use tokio::sync::oneshot;
@@ -14,6 +15,7 @@ use trace::facts::ContainerLog;
 use trace::spans::is_of_user;
 
 use super::containers::{Container, Containers};
+use super::log_news::LogNews;
 
 /// The logs of further containers are not kept.
 const CONTAINERS_MAX: usize = 256;
@@ -32,7 +34,11 @@ const PAUSE: Duration = Duration::from_millis(250);
 pub(super) struct Collector {
     must_stop: oneshot::Sender<()>,
     task: JoinHandle<Vec<ContainerLog>>,
+    news: Arc<News>,
 }
+
+/// By the directory of the container.
+type News = Mutex<BTreeMap<PathBuf, LogNews>>;
 
 struct Followed {
     container: Container,
@@ -48,10 +54,13 @@ impl Collector {
     /// Follows all containers of the pods that run, earlier ones included, and those that have begun since `since_ms`.
     pub(super) fn start(containers: Arc<Containers>, since_ms: u64) -> Self {
         let (must_stop, mut stop) = oneshot::channel();
+        let news = Arc::<News>::default();
+        let shared = Arc::clone(&news);
         let task = tokio::spawn(async move {
             let (mut logs, mut count, mut is_last) = (Vec::new(), 0, false);
             loop {
-                let turn = tokio::task::block_in_place(|| take_turn(&containers, since_ms, &mut count, &mut logs));
+                let turn =
+                    tokio::task::block_in_place(|| take_turn(&containers, since_ms, &mut count, &mut logs, &shared));
                 if let Err(error) = &turn {
                     print::note(format!("warning: the logs of containers are kept only up to here: {error:#}"));
                 }
@@ -61,7 +70,17 @@ impl Collector {
                 is_last = tokio::time::timeout(PAUSE, &mut stop).await.is_ok();
             }
         });
-        Self { must_stop, task }
+        Self { must_stop, task, news }
+    }
+
+    /// When a container last printed a line that it had not printed before; 0 if it never has.
+    pub(super) fn news_ms(&self, container: &Container) -> u64 {
+        self.news.lock().unwrap_or_else(PoisonError::into_inner).get(&container.dir).map_or(0, |news| news.at_ms)
+    }
+
+    pub(super) fn last_lines(&self, container: &Container) -> Vec<String> {
+        let all = self.news.lock().unwrap_or_else(PoisonError::into_inner);
+        all.get(&container.dir).map(|news| news.last_lines.iter().cloned().collect()).unwrap_or_default()
     }
 
     pub(super) async fn finish(self) -> anyhow::Result<Vec<ContainerLog>> {
@@ -76,6 +95,7 @@ fn take_turn(
     since_ms: u64,
     count: &mut usize,
     logs: &mut Vec<Followed>,
+    news: &News,
 ) -> anyhow::Result<()> {
     let new = containers.all()?.split_off(*count);
     *count += new.len();
@@ -104,7 +124,8 @@ fn take_turn(
     }
     for log in logs {
         log.program = log.container.program().or(log.program.take());
-        log.read().unwrap_or_else(|error| log.give_up(&error));
+        let mut news = news.lock().unwrap_or_else(PoisonError::into_inner);
+        log.read(news.entry(log.container.dir.clone()).or_default()).unwrap_or_else(|error| log.give_up(&error));
     }
     Ok(())
 }
@@ -128,7 +149,7 @@ impl Followed {
         self.last.extend(format!("(the rest cannot be read: {error})\n").bytes());
     }
 
-    fn read(&mut self) -> io::Result<()> {
+    fn read(&mut self, news: &mut LogNews) -> io::Result<()> {
         let is_over = self.container.is_over();
         for _ in 0..BATCHES_MAX {
             let Some(follower) = &mut self.follower else { break };
@@ -140,6 +161,7 @@ impl Followed {
             self.last
                 .extend(batch.gap.iter().flat_map(|gap| format!("({} lines are missing)\n", gap.lines).into_bytes()));
             for line in batch.lines {
+                news.add(&String::from_utf8_lossy(&line.text), duration::now_ms());
                 self.last.extend(format!("{} ", line.at).bytes().chain(line.text).chain([b'\n']));
             }
             // Lines stay whole, because a part of a secret could not be recognised.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::Context as _;
-use container_runtime::container_dir::ShimFile;
+use container_runtime::container_dir::{RunFile, ShimFile};
 use container_runtime::exec_session::{self, ExecProcess, ExecSpec, ExecStreams};
 use container_runtime::runtime::ContainerRuntime;
 use container_runtime::streams::Source;
@@ -57,6 +57,8 @@ pub(super) struct Container {
     pub(super) node: String,
     pub(super) since_ms: u64,
     pub(super) dir: PathBuf,
+    /// The address of its pod.
+    pub(super) address: Option<String>,
     processes: ShimFile,
     way_in: Arc<WayIn>,
 }
@@ -97,7 +99,19 @@ impl Containers {
                 && let Some(processes) = ShimFile::read_of_boot(&dir, &self.boot_id).with_context(|| reading(&dir))?
             {
                 let way_in = Arc::clone(&self.way_in);
-                all.push(Container { pod, uid, name: container, node, since_ms: at_ms, dir, processes, way_in });
+                let address =
+                    RunFile::read(&dir).with_context(|| reading(&dir))?.and_then(|mut run| run.env.remove("POD_IP"));
+                all.push(Container {
+                    pod,
+                    uid,
+                    name: container,
+                    node,
+                    since_ms: at_ms,
+                    dir,
+                    address,
+                    processes,
+                    way_in,
+                });
             }
         }
         *lengths = present;

@@ -14,7 +14,7 @@ use client::{Client, ClusterAddress, Resource, change, new_request_id};
 use console::duration;
 use console::error::CliError;
 use faults::ProcessName;
-use futures_util::future::join_all;
+use futures_util::future::{join_all, try_join_all};
 use local_cluster::{ClusterFile, Control, Layout};
 use tokio::process::Command;
 use tokio::sync::watch;
@@ -143,9 +143,19 @@ impl Clients {
         Ok(token)
     }
 
-    /// Waits until the program of each load with a model takes writes again, for a limited time.
-    pub(super) async fn wait_for_recovery(&self, healed_ms: u64) {
-        join_all(self.with_models.iter().map(|clients| clients.wait_for_recovery(healed_ms))).await;
+    /// Waits until each load with a model has had a write acknowledged, and an answer in each pod, for a limited time.
+    pub(super) async fn wait_for_answers(&mut self) -> Result<(), CliError> {
+        try_join_all(self.with_models.iter_mut().map(ModelClients::wait_for_answers)).await.map(drop)
+    }
+
+    /// The loads with a model that have had writes acknowledged, but none that began at this time or later.
+    pub(super) fn stalled_loads(&self, since_ms: u64) -> Vec<String> {
+        self.with_models.iter().filter(|load| load.is_stalled(since_ms)).map(|load| load.name().to_owned()).collect()
+    }
+
+    /// Whether clients in the pod `NAMESPACE/NAME` have had answers, but none since this time.
+    pub(super) fn is_silent(&self, pod: &str, since_ms: u64) -> bool {
+        self.with_models.iter().any(|load| load.is_silent(pod, since_ms))
     }
 
     /// Ends all loads with a model, and reads their data for the last time.

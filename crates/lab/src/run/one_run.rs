@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use anyhow::Context as _;
 use client::{Client, ClusterAddress};
@@ -13,9 +13,7 @@ use console::{duration, print};
 use domain::State;
 use domain::id::Revision;
 use fault_hooks::Observation;
-use faults::FaultKind;
 use local_cluster::Layout;
-use pod_network::directory::Directory;
 use sim::recording::Recording;
 use tokio::task::block_in_place;
 use tokio::time::Instant;
@@ -31,6 +29,7 @@ use super::load::Clients;
 use super::operator::Waiter;
 use super::own_cluster::OwnCluster;
 use super::preparation::Preparation;
+use super::recovery::{Baseline, Watcher};
 use super::roles::RoleWatcher;
 use super::rounds::Results;
 use super::steps::{Before, Steps};
@@ -131,7 +130,7 @@ impl Experiment<'_> {
         let prepared = unless_interrupted(interrupt, preparation.run(&mut course.picked)).await;
         course.facts.setup = steps.take_done();
         course.abort = match prepared {
-            Ok(()) => self.play(&mut steps, &containers, &before, &mut course, interrupt).await.err(),
+            Ok(()) => self.play(&mut steps, &collector, &before, &mut course, interrupt).await.err(),
             Err(error) => Some(error),
         };
         course.facts.ended_ms = duration::now_ms();
@@ -159,21 +158,27 @@ impl Experiment<'_> {
     async fn play(
         &self,
         steps: &mut Steps,
-        containers: &Arc<Containers>,
+        logs: &Collector,
         before: &Before,
         course: &mut Course,
         interrupt: &mut Interrupt<'_>,
     ) -> Result<(), CliError> {
         let client = steps.client.clone();
+        let containers = &Arc::clone(&steps.containers);
         steps.picked.clone_from(&course.picked);
         let scenario = self.parse(&course.picked)?;
         steps.operator = scenario.operator.clone().map(|operator| Arc::new(Waiter::new(operator, &self.dir)));
         course.known = Some(block_in_place(|| newest_state(&self.dir))?);
         let prepared_ms = duration::now_ms();
         let mut clients = Clients::default();
+        let mut baseline = None;
         let roles = RoleWatcher::start(&scenario.picks.pods, &client, containers);
         let outcome = unless_interrupted(interrupt, async {
             let steady = self.begin(&client, containers, &scenario, &mut clients).await?;
+            if steady.is_ok() && (scenario.expects_recovery() || scenario.loads.iter().any(|load| load.model.is_some()))
+            {
+                baseline = Some(Baseline::take(&client).await?);
+            }
             course.began_after = Some(block_in_place(|| newest_state(&self.dir))?.revision);
             course.since_ms = prepared_ms;
             course.facts.began_ms = duration::now_ms();
@@ -191,7 +196,13 @@ impl Experiment<'_> {
         let outcome = match before.end_others(&self.dir).await.and(outcome) {
             Ok(Ok(())) => {
                 let resting = async {
-                    self.rest(&client, &scenario, &clients).await?;
+                    let healed_ms = duration::now_ms();
+                    rest(&client, &scenario).await;
+                    if let Some(baseline) = &baseline {
+                        let (client, clients, scenario) = (&client, &clients, &scenario);
+                        let watcher = Watcher { client, containers, logs, clients, scenario, baseline, healed_ms };
+                        course.facts.recovery = watcher.wait().await?;
+                    }
                     course.facts.operator_unrest = steps.let_operator_rest().await?;
                     Ok(())
                 };
@@ -241,22 +252,8 @@ impl Experiment<'_> {
         }
         // Otherwise the time of the last change could be that of the first step.
         tokio::time::sleep(Duration::from_millis(if scenario.loads.is_empty() { 2 } else { WARM_UP_MS })).await;
+        clients.wait_for_answers().await.map_err(|error| self.in_file(error))?;
         Ok(Ok(()))
-    }
-
-    async fn rest(&self, client: &Client, scenario: &Scenario, clients: &Clients) -> Result<(), CliError> {
-        let healed_ms = duration::now_ms();
-        print::note(format!(
-            "the faults of the scenario are ended; waiting {} before the check",
-            duration::format_ms(scenario.rest_ms)
-        ));
-        tokio::time::sleep(Duration::from_millis(scenario.rest_ms)).await;
-        // A condition that stays false is reported with the other expectations.
-        let _ = wait_for(client, scenario, &[Mode::SteadyAfter, Mode::End], None).await;
-        if !local_cluster::record::recorded_faults(&self.layout()?).map_err(anyhow::Error::from)?.is_empty() {
-            clients.wait_for_recovery(healed_ms).await;
-        }
-        Ok(())
     }
 
     /// Adds the files of the cluster to what is known of a run. Without them, the run is aborted.
@@ -309,21 +306,9 @@ impl Experiment<'_> {
         (run, checked)
     }
 
-    /// Records the ports on which a step has hit no packet. A step may have many targets and rounds, of which one hit is enough.
     fn read_hits(&self, facts: &mut Facts) -> anyhow::Result<()> {
-        const READING: &str = "reading the network of the cluster";
-        if !facts.faults.iter().any(|fault| matches!(fault.kind, FaultKind::OfPort { .. })) {
-            return Ok(());
-        }
-        let network = Directory::open(&self.layout()?.network()).context(READING)?;
-        let mut hits = BTreeMap::<(u16, &str), bool>::new();
-        for fault in &facts.faults {
-            let FaultKind::OfPort { port, .. } = fault.kind else { continue };
-            let since = UNIX_EPOCH + Duration::from_millis(fault.since_ms);
-            *hits.entry((port, &fault.by)).or_default() |= network.has_hit(port, fault.id, since).context(READING)?;
-        }
-        facts.unused_ports = hits.into_iter().filter(|(_, has_hit)| !has_hit).map(|((port, _), _)| port).collect();
-        facts.unused_ports.dedup();
+        facts.hits = local_cluster::record::hits(&self.layout()?, &facts.faults)
+            .context("reading the network of the cluster")?;
         Ok(())
     }
 
@@ -351,6 +336,14 @@ impl Experiment<'_> {
         outcome.print_checkers(&checked);
         Ok(Ended { error, is_aborted, suite: Suite::of(&outcome, kept.as_deref()) })
     }
+}
+
+async fn rest(client: &Client, scenario: &Scenario) {
+    let rest = duration::format_ms(scenario.rest_ms);
+    print::note(format!("the faults of the scenario are ended; waiting {rest} before the check"));
+    tokio::time::sleep(Duration::from_millis(scenario.rest_ms)).await;
+    // A condition that stays false is reported with the other expectations.
+    let _ = wait_for(client, scenario, &[Mode::SteadyAfter, Mode::End], None).await;
 }
 
 /// The part of each server's log that follows a revision, if the server has reached it.

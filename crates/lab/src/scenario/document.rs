@@ -49,7 +49,7 @@ impl Document {
         edited.text
     }
 
-    fn set(&mut self, name: &str, value: Option<Yaml>) {
+    pub(crate) fn set(&mut self, name: &str, value: Option<Yaml>) {
         self.replace(name, value, &[]);
     }
 

@@ -15,6 +15,7 @@ use super::object_claim::{ObjectClaim, text_of};
 use super::{Load, Step};
 
 const TWO_AT_ONCE: &str = "two-at-once";
+pub(crate) const RECOVERS: &str = "recovers";
 /// The names that a load cannot have.
 pub(super) const RESERVED: [&str; 6] = [TWO_AT_ONCE, "elections", "holds", "starts", "wait", "rollout"];
 
@@ -49,6 +50,8 @@ pub(crate) enum Claim {
     /// The step with this index has not failed.
     Succeeded(usize),
     Object(ObjectClaim),
+    /// After the faults, the pods are back and writes succeed.
+    Recovers,
     /// The operator of the scenario is at rest in the end.
     OperatorRests,
     /// None of its containers ends without a fault.
@@ -258,6 +261,13 @@ impl FileExpectation {
             (None, name) if self.succeeds.is_some() => {
                 text = format!("the step {name:?} succeeds");
                 Claim::Succeeded(find(&name).ok_or_else(|| format!("succeeds: no step is called {name:?}"))?)
+            }
+            (None, word) if word == RECOVERS && mode == Mode::End => {
+                "the program recovers".clone_into(&mut text);
+                Claim::Recovers
+            }
+            (is, word) if is == Some(RECOVERS) || is.is_none() && word == RECOVERS => {
+                return Err("`recovers` is about the end of a run: expected {end: recovers}".to_owned());
             }
             (Some(is), name)
                 if matches!(

@@ -13,8 +13,9 @@ use trace::source::Source;
 
 use super::command::StepCommand;
 use super::condition::Asked;
-use super::expectation::{Expectation, FileExpectation};
+use super::expectation::{Claim, Expectation, FileExpectation};
 use super::load::{FileLoad, LOADS_MAX, Load};
+use super::model_load::{READY_MS_DEFAULT, SETTLE_MS_DEFAULT};
 use super::operator::{FileOperator, Operator};
 use super::own_options::OwnOptions;
 use super::picks::{FilePick, Picks};
@@ -157,6 +158,22 @@ impl Reader<'_> {
 }
 
 impl Scenario {
+    pub(crate) fn expects_recovery(&self) -> bool {
+        self.expectations.iter().any(|one| matches!(one.claim, Claim::Recovers))
+    }
+
+    /// How long a run waits for its programs after the faults, unless it expects their recovery. It is 0 without a model.
+    pub(crate) fn settle_ms(&self) -> u64 {
+        let models = self.loads.iter().filter_map(|load| load.model.as_ref());
+        models.map(|model| model.settle_ms.unwrap_or(SETTLE_MS_DEFAULT)).max().unwrap_or(0)
+    }
+
+    /// How long a program may show no progress before it counts as stuck.
+    pub(crate) fn patience_ms(&self) -> u64 {
+        let given = self.loads.iter().filter_map(|load| load.model.as_ref()?.settle_ms);
+        given.fold(self.ready_ms.unwrap_or(READY_MS_DEFAULT), u64::max)
+    }
+
     /// Parses the scenario, and every command line in it. `cluster` is the value of their `--cluster`. Parameters that are not
     /// `picked` yet stand for the first server or node. An error quotes only the beginning of a long text.
     pub(crate) fn parse(source: &Source, cluster: &str, picked: &BTreeMap<String, String>) -> Result<Self, String> {

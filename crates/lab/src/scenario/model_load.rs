@@ -13,6 +13,9 @@ use super::pods::Pods;
 /// The label and the namespace of the pods that are made for a load with an image.
 pub(crate) const CLIENTS_LABEL: &str = "holdfast.dev/load";
 pub(crate) const CLIENTS_NAMESPACE: &str = "default";
+/// How long the pods of a load may take to run and to answer, unless the scenario has `ready`.
+pub(crate) const READY_MS_DEFAULT: u64 = 60_000;
+pub(crate) const SETTLE_MS_DEFAULT: u64 = 30_000;
 const KEYS_DEFAULT: u32 = 3;
 const LISTS_DEFAULT: u32 = 8;
 const KEYS_MAX: u32 = 100;

@@ -11,6 +11,13 @@ use console::error::CliError;
 /// The value of a picked pod before it is known.
 pub(super) const UNKNOWN_POD: &str = "picked-pod";
 
+/// Every pod of a StatefulSet has this label.
+pub(crate) const OF_SETS: &str = "statefulset.kubernetes.io/pod-name";
+
+pub(crate) fn is_stateful(pod: &domain::object::Pod) -> bool {
+    !pod.claims.is_empty() || pod.meta.labels.get(&OF_SETS.into()).is_some()
+}
+
 /// One container of each pod with some labels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Pods {

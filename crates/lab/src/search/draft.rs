@@ -10,6 +10,7 @@ use trace::source::Source;
 use super::runner::Plan;
 use crate::run::{inputs, needs};
 use crate::scenario::document::Document;
+use crate::scenario::expectation::RECOVERS;
 use crate::scenario::planned::PlannedStep;
 use crate::scenario::yaml::Yaml;
 use crate::scenario::{Scenario, manifests};
@@ -55,6 +56,12 @@ impl Draft {
 
     pub(super) fn expectations(&self) -> &[Yaml] {
         self.document.items("expect")
+    }
+
+    /// Adds `{end: recovers}` to the expectations.
+    pub(super) fn expect_recovery(&mut self) {
+        let added = serde_json::json!({"end": RECOVERS}).into();
+        self.document.set("expect", Some(Yaml::List([self.expectations(), &[added]].concat())));
     }
 
     /// After a finding is saved, makes room for the next one.

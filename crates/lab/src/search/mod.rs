@@ -40,7 +40,7 @@ use crate::scenario::{Parameters, open_source};
 
 /// How long the load runs without faults, beside the scenario's own `rest`.
 const CONTROL_MS: u64 = 5_000;
-/// So many undecided runs are kept: a program that never recovers gives such runs.
+/// So many undecided runs are kept.
 const UNDECIDED_KEPT: usize = 3;
 
 /// The flags of `experiment search`.
@@ -101,7 +101,7 @@ async fn conclude(runner: Runner, has_found: Result<bool, CliError>) -> Result<(
 /// `is_named`: whether the user has named a cluster.
 pub(crate) async fn run(args: &Search, namespace: &str, is_named: bool) -> Result<(), CliError> {
     let open = || Draft::new(&open_source(&args.file, &args.parameters)?, args.shrinking.save.as_deref(), is_named);
-    let draft = open().map_err(with_code(Failure::Usage))?;
+    let mut draft = open().map_err(with_code(Failure::Usage))?;
     let out = args.out.out.as_deref();
     let runner_for =
         |draft| Runner::new(draft, &args.shrinking, out, args.privileged).map_err(with_code(Failure::Usage));
@@ -114,6 +114,9 @@ pub(crate) async fn run(args: &Search, namespace: &str, is_named: bool) -> Resul
     let prepare = || {
         let scenario = draft.without_steps()?;
         let targets = Targets::new(&scenario, args.selector.as_deref(), namespace)?;
+        if !scenario.expects_recovery() {
+            draft.expect_recovery();
+        }
         if !draft.steps().is_empty() {
             print::note("note: the search draws its own steps, and leaves out those of the scenario");
         }
@@ -137,6 +140,10 @@ async fn search(args: &Search, runner: &mut Runner, mut targets: Targets) -> Res
         runner.keep(&control)?;
         return Err(control.refusal("the run without faults must pass first"));
     }
+    if let Some(error) = control.silence() {
+        runner.keep(&control)?;
+        return Err(error);
+    }
     targets.learn(&control.run.trace(), args.selector.is_some())?;
     control.remove()?;
     let kinds = args.choice.kinds(&targets)?;
@@ -159,6 +166,10 @@ async fn search(args: &Search, runner: &mut Runner, mut targets: Targets) -> Res
         if trial.conclusion == Conclusion::Wrong {
             return finding::report(runner, trial, Origin::Drawn, args.shrinking.shrink_ms).await.map(|()| true);
         }
+        if let Some(error) = trial.silence() {
+            runner.keep(&trial)?;
+            return Err(error);
+        }
         tally.add(&trial);
         if trial.conclusion != Conclusion::Passed && tally.undecided <= UNDECIDED_KEPT {
             runner.keep(&trial)?;
@@ -169,7 +180,7 @@ async fn search(args: &Search, runner: &mut Runner, mut targets: Targets) -> Res
     if runner.is_interrupted {
         return Err(CliError::refused("interrupted"));
     }
-    tally::doubt(tally.judged, tally.undecided).map_or(Ok(false), Err)
+    tally.doubt().map_or(Ok(false), Err)
 }
 
 /// `experiment run --shrink`.
@@ -205,7 +216,7 @@ async fn reproduce(runner: &mut Runner, plan: &Plan, shrinking: &Shrinking) -> R
             Conclusion::Wrong => {
                 return finding::report(runner, trial, Origin::Written, shrinking.shrink_ms).await.map(|()| true);
             }
-            Conclusion::Passed if !trial.has_refused_faults => trial.remove()?,
+            Conclusion::Passed => trial.remove()?,
             _ => {
                 undecided += 1;
                 runner.keep(&trial)?;

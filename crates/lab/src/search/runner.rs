@@ -143,6 +143,11 @@ impl Runner {
     /// Prints the line of a run.
     pub(super) fn print_run(&self, trial: &Trial, text: &str) {
         print::sentence(&format!("run {} ({}): {text}", trial.number, self.progress()));
+        // A run without faults is not meant to cover any.
+        for part in trial.not_covered.iter().filter(|_| !trial.faults.is_empty()) {
+            print::sentence(&format!("    not covered: {part}"));
+        }
+        trial.restarts.iter().for_each(|note| print::note(format!("note: {note}")));
     }
 
     pub(super) async fn next_silently(&mut self) -> Result<Option<Trial>, CliError> {

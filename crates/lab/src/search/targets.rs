@@ -7,16 +7,13 @@ use consistency::Function;
 use console::error::CliError;
 use console::print;
 use domain::driver::DRIVER_LOOP;
-use domain::object::Pod;
 use faults::PodLinks;
 use pod_network::netlink::sockets;
 use trace::facts::{Facts, Trace};
 
 use super::kinds::Kind;
 use crate::scenario::Scenario;
-
-/// Every pod of a StatefulSet has this label.
-const OF_SETS: &str = "statefulset.kubernetes.io/pod-name";
+use crate::scenario::pods::{OF_SETS, is_stateful};
 
 /// How long the load writes before the first fault.
 const WRITING_S: u64 = 2;
@@ -82,7 +79,6 @@ impl Targets {
         let acknowledged = trace.facts.changes.iter().filter(|change| change.is_done);
         let first_ms = acknowledged.map(|change| change.at_ms + change.took_ms).min().unwrap_or(0);
         self.first_at_s = first_ms.saturating_sub(trace.facts.began_ms) / 1_000 + WRITING_S;
-        let is_stateful = |pod: &Pod| !pod.claims.is_empty() || pod.meta.labels.get(&OF_SETS.into()).is_some();
         let spared: Vec<_> = running().filter(|(key, _)| !keys.contains(key)).collect();
         let names = print::some_names(spared.iter().map(|(key, _)| key.name.as_str()));
         // The pods of the load may only be those of its clients.

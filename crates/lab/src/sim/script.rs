@@ -115,6 +115,9 @@ impl Plan {
         if let Some(one) = scenario.expectations.iter().find(|one| matches!(one.claim, Claim::Object(_))) {
             return Err(format!("{}: the simulator lacks most kinds and fields, so it takes no `object`", one.place));
         }
+        if let Some(one) = scenario.expectations.iter().find(|one| matches!(one.claim, Claim::Recovers)) {
+            return Err(format!("{}: recovers: simulated pods run no programs", one.place));
+        }
         if let Some(step) = scenario.setup.first() {
             return Err(format!("{}: the simulator has no setup", step.place));
         }

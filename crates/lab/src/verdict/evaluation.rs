@@ -16,7 +16,8 @@ use trace::spans::Span;
 pub(crate) use self::cause::Cause;
 use super::checks::Checked;
 use super::end_state::EndState;
-use super::stakes;
+use super::evidence::{self, Evidence};
+use super::recovery;
 use super::waiting::Waiting;
 use crate::scenario::condition::Condition;
 use crate::scenario::expectation::{Claim, Expectation, Measure, Mode};
@@ -38,6 +39,9 @@ pub(crate) struct Finding {
     /// For an expectation that is met: the parts of it on which the run says nothing.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) not_covered: Vec<String>,
+    /// Further lines about a miss, such as the end of a log.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) details: Vec<String>,
     /// For a load with a model.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) history: Option<Judged>,
@@ -84,7 +88,16 @@ impl Finding {
     /// The lines below its sentence.
     pub(crate) fn evidence(&self) -> Vec<String> {
         let of_history = self.history.iter().flat_map(|judged| judged.verdict.evidence.iter().cloned());
-        of_history.chain(self.not_covered.iter().map(|part| format!("not covered: {part}"))).collect()
+        of_history
+            .chain(self.details.iter().cloned())
+            .chain(self.not_covered.iter().map(|part| format!("not covered: {part}")))
+            .collect()
+    }
+
+    /// The parts on which the run says nothing, if it is met.
+    pub(crate) fn parts_not_covered(&self) -> Vec<String> {
+        let of_history = self.history.iter().flat_map(|judged| &judged.verdict.not_covered);
+        of_history.chain(&self.not_covered).filter(|_| self.is_met).cloned().collect()
     }
 
     pub(crate) fn mark(&self) -> char {
@@ -103,6 +116,8 @@ pub(crate) struct Judged {
     pub(crate) file: String,
     #[serde(flatten)]
     pub(crate) verdict: Verdict,
+    #[serde(skip)]
+    pub(crate) evidence: Evidence,
 }
 
 /// Decides all expectations.
@@ -128,6 +143,7 @@ pub(crate) fn evaluate(scenario: &Scenario, trace: &Trace, checked: &Checked) ->
             is_undecided: history.as_ref().is_some_and(|judged| judged.verdict.conclusion == Conclusion::Undecided),
             seen,
             not_covered: Vec::new(),
+            details: if matches!(one.claim, Claim::Recovers) { run.recovery().evidence } else { Vec::new() },
             cause: (!is_met).then(|| run.cause(one, history.as_ref())),
             undecided_reason: history
                 .as_ref()
@@ -159,6 +175,7 @@ fn sentence(expectation: &Expectation, is_met: bool, seen: &str) -> String {
     match (&expectation.claim, is_met) {
         (Claim::History(load, _), _) => format!("{load}: {seen}"),
         (Claim::Object(_) | Claim::OperatorRests | Claim::OperatorStaysUp, true) => expectation.text.clone(),
+        (Claim::Recovers, false) => seen.to_owned(),
         (_, true) => format!("{} ({seen})", expectation.text),
         (Claim::State(_), false) if ["true", "false", "still"].iter().any(|word| seen.starts_with(word)) => {
             format!("the condition was {seen} (expected: {})", expectation.text)
@@ -200,13 +217,22 @@ impl Evaluator<'_> {
     fn judge(&self, load: &str, level: Level) -> Option<Judged> {
         let recorded = self.trace.facts.histories.iter().find(|history| history.load == load)?;
         let origin_ns = self.trace.facts.began_ms.saturating_sub(recorded.began_ms) * 1_000_000;
+        let evidence = Evidence::of(recorded, self.scenario, self.trace);
         let verdict = match History::of(recorded.model, &recorded.entries) {
             Ok(history) => {
-                stakes::qualify(consistency::judge(&history, origin_ns, level), recorded, self.scenario, self.trace)
+                let history = history.with_removed_servers(&evidence::removed_servers(self.trace));
+                evidence.conclude(consistency::judge_operations(&history, origin_ns, level))
             }
             Err(error) => Verdict::undecided(&format!("{}: {error}", recorded.file())),
         };
-        Some(Judged { load: load.to_owned(), file: recorded.file(), verdict })
+        Some(Judged { load: load.to_owned(), file: recorded.file(), verdict, evidence })
+    }
+
+    fn recovery(&self) -> Verdict {
+        match &self.trace.facts.recovery {
+            Some(seen) => recovery::judge(seen, self.scenario.patience_ms()),
+            None => Verdict::undecided("the run has not watched its programs after the faults"),
+        }
     }
 
     fn decide(&self, expectation: &Expectation) -> (bool, String) {
@@ -242,6 +268,10 @@ impl Evaluator<'_> {
                 (kept == done && kept != 0, format!("{kept} of {done}"))
             }
             Claim::Object(claim) => self.decide_object(claim),
+            Claim::Recovers => {
+                let verdict = self.recovery();
+                (verdict.conclusion == Conclusion::Right, verdict.sentence)
+            }
             Claim::OperatorRests => self.decide_rest(),
             Claim::OperatorStaysUp => self.decide_stays_up(),
             Claim::FaultHits(line) => self.hit_of(*line).map_or_else(|lack| (false, lack), |hit| (true, hit)),
@@ -294,7 +324,9 @@ impl Evaluator<'_> {
                 kept < done
             }
             Claim::Succeeded(index) => self.trace.facts.steps.iter().any(|step| step.index == *index),
-            Claim::History(..) | Claim::Object(_) | Claim::OperatorRests | Claim::FaultHits(_) => false,
+            Claim::History(..) | Claim::Object(_) | Claim::Recovers | Claim::OperatorRests | Claim::FaultHits(_) => {
+                false
+            }
             Claim::Checker { .. } | Claim::OperatorStaysUp => true,
         }
     }

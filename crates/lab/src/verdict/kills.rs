@@ -1,12 +1,26 @@
 //! Tells the processes that a fault has killed from those that have ended by themselves.
 
 use faults::{Endpoint, Fault, FaultKind};
-use trace::facts::Process;
+use trace::facts::{Facts, Process};
+use trace::spans::is_of_user;
 
 /// The records of a fault, of a batch and of the end that they cause may be so far apart.
 pub(crate) const APART_MS_MAX: u64 = 1_000;
 /// A node is recorded as restarted only when it is up again.
 const RESTART_MS_MAX: u64 = 5_000;
+
+/// The processes that have ended during the run without a fault, each with its end. Only a container that was started again counts:
+/// others have done their work, or have ended with their pods.
+pub(crate) fn own_ends(facts: &Facts) -> impl Iterator<Item = (&Process, u64)> {
+    facts.processes.iter().filter(|process| is_of_user(&process.container)).filter_map(|process| {
+        let at_ms = process.until_ms.filter(|at_ms| *at_ms >= facts.began_ms)?;
+        let is_successor = |next: &Process| {
+            next.uid == process.uid && next.container == process.container && next.since_ms > process.since_ms
+        };
+        let is_killed = facts.faults.iter().any(|fault| has_killed(fault, process, at_ms));
+        (!is_killed && facts.processes.iter().any(is_successor)).then_some((process, at_ms))
+    })
+}
 
 /// Whether a fault explains the end of a process at this time.
 pub(crate) fn has_killed(fault: &Fault, process: &Process, at_ms: u64) -> bool {

@@ -44,8 +44,10 @@ impl Redaction {
 
     /// The line of a history.
     pub(super) fn entry(&self, entry: &Entry) -> serde_json::Result<String> {
-        let [value, client, error] = [&entry.value, &entry.client, &entry.error].map(|field| self.json(field.clone()));
-        serde_json::to_string(&Entry { value, client, error, ..entry.clone() })
+        let [value, client, error, server, role] =
+            [&entry.value, &entry.client, &entry.error, &entry.server, &entry.role]
+                .map(|field| self.json(field.clone()));
+        serde_json::to_string(&Entry { value, client, error, server, role, ..entry.clone() })
     }
 
     /// Changes the texts, titles and links of a report, and leaves its markup alone. Each text of a user is escaped there, so every

@@ -9,8 +9,8 @@ use db_clients::Settings;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::database;
-use super::recorder::{Answer, Request};
+use super::recorder::{Answer, Request, Response};
+use super::{database, refusals};
 use crate::run::containers::{Container, Output, Running, read_errors, read_more};
 use crate::scenario::model_load::{ModelLoad, Way};
 
@@ -28,7 +28,7 @@ pub(super) struct Adapter<'a> {
     load: &'a ModelLoad,
     /// The settings of a ready-made client.
     settings: Option<&'a Settings>,
-    container: &'a Container,
+    pub(super) container: &'a Container,
     timeout: Duration,
     /// It is kept only while it answers: a late answer would be taken for that of the next operation.
     program: Option<Program>,
@@ -52,6 +52,14 @@ struct Reply {
     value: Value,
     #[serde(default)]
     error: Value,
+    #[serde(default)]
+    server: Value,
+    #[serde(default)]
+    address: Value,
+    #[serde(default)]
+    role: Value,
+    #[serde(default)]
+    unsupported: Value,
 }
 
 impl<'a> Adapter<'a> {
@@ -64,17 +72,23 @@ impl<'a> Adapter<'a> {
         Self { load, settings, container, timeout, program: None }
     }
 
-    pub(super) async fn perform(&mut self, request: &Request) -> Answer {
+    pub(super) async fn perform(&mut self, request: &Request) -> Response {
         let (load, timeout) = (self.load, self.timeout);
         let performing = async {
             match &load.way {
-                Way::Commands { lines, fails_with } => self.run(&lines[&request.function], fails_with, request).await,
+                Way::Commands { lines, fails_with } => {
+                    self.run(&lines[&request.function], fails_with, request).await.map(Response::from)
+                }
                 Way::Program(_) | Way::Client(_) => {
                     self.ask(serde_json::to_string(request)?, |value| of_value(load.model, request, value)).await
                 }
             }
         };
-        Self::within(timeout, performing).await
+        let mut response = Self::within(timeout, performing).await;
+        if self.settings.is_none() && response.role.is_none() {
+            response.role = response.answer.reason().and_then(refusals::role_in).map(str::to_owned);
+        }
+        response
     }
 
     /// Starts a ready-made client unless it runs. If that took the time of an operation, then on a busy machine each time-out would
@@ -86,20 +100,16 @@ impl<'a> Adapter<'a> {
     }
 
     /// Calls a function of a ready-made client that is no operation of the history.
-    pub(super) async fn call(&mut self, function: &str) -> Result<Value, String> {
+    pub(super) async fn call(&mut self, function: &str) -> Response {
         self.warm_up().await;
-        match Self::within(self.timeout, self.ask(json!({"f": function}).to_string(), |value| Ok(value.clone()))).await
-        {
-            Answer::Done(value) => Ok(value),
-            Answer::Failed(reason) | Answer::Unknown(reason) | Answer::Silent(reason) => Err(reason),
-        }
+        Self::within(self.timeout, self.ask(json!({"f": function}).to_string(), |value| Ok(value.clone()))).await
     }
 
-    async fn within(timeout: Duration, performing: impl Future<Output = io::Result<Answer>>) -> Answer {
+    async fn within(timeout: Duration, performing: impl Future<Output = io::Result<Response>>) -> Response {
         match tokio::time::timeout(timeout, performing).await {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(error)) => Answer::Unknown(error.to_string()),
-            Err(_) => Answer::Silent(format!("no answer within {} ms", timeout.as_millis())),
+            Ok(Ok(response)) => response,
+            Ok(Err(error)) => Answer::Unknown(error.to_string()).into(),
+            Err(_) => Answer::Silent(format!("no answer within {} ms", timeout.as_millis())).into(),
         }
     }
 
@@ -130,7 +140,7 @@ impl<'a> Adapter<'a> {
     }
 
     /// Sends a line to the lasting program. `read` takes the value of an acknowledgement.
-    async fn ask(&mut self, request: String, read: impl Fn(&Value) -> Result<Value, Expected>) -> io::Result<Answer> {
+    async fn ask(&mut self, request: String, read: impl Fn(&Value) -> Result<Value, Expected>) -> io::Result<Response> {
         // A ready-made client is no process of the container, so a pause does not stop it.
         self.container.wait_while_paused().await;
         if let Some(program) = &mut self.program
@@ -142,14 +152,14 @@ impl<'a> Adapter<'a> {
             Some(program) => program,
             None => match self.start().await {
                 Ok(program) => program,
-                Err(error) => return Ok(Answer::Failed(format!("{error:#}"))),
+                Err(error) => return Ok(Answer::Failed(format!("{error:#}")).into()),
             },
         };
         let line = program.exchange(request + "\n").await?;
-        let answer = of_reply(&line, read).map_err(io::Error::other)?;
+        let response = of_reply(&line, read).map_err(io::Error::other)?;
         // After an unknown outcome the true one may follow, and would be taken for that of the next operation.
-        self.program = Some(program).filter(|_| !matches!(answer, Answer::Unknown(_)));
-        Ok(answer)
+        self.program = Some(program).filter(|_| !matches!(response.answer, Answer::Unknown(_)));
+        Ok(response)
     }
 }
 
@@ -210,7 +220,7 @@ fn of_output(model: Model, output: &Output, fails_with: &[u8]) -> Answer {
     }
 }
 
-fn of_reply(line: &str, read: impl Fn(&Value) -> Result<Value, Expected>) -> Result<Answer, String> {
+fn of_reply(line: &str, read: impl Fn(&Value) -> Result<Value, Expected>) -> Result<Response, String> {
     let wrong = |expected: &str| {
         let quoted = consistency::shorten(line.trim(), QUOTED_CHARS_MAX);
         format!("the program has printed `{quoted}`: expected {expected}")
@@ -223,10 +233,19 @@ fn of_reply(line: &str, read: impl Fn(&Value) -> Result<Value, Expected>) -> Res
             consistency::shorten(&error.as_str().map_or_else(|| error.to_string(), str::to_owned), QUOTED_CHARS_MAX)
         }
     };
-    Ok(match reply.kind {
+    let answer = match reply.kind {
         Kind::Ok => Answer::Done(read(&reply.value).map_err(wrong)?),
         Kind::Fail => Answer::Failed(reason()),
         Kind::Info | Kind::Invoke => Answer::Unknown(reason()),
+    };
+    let text =
+        |value: &Value| Some(consistency::shorten(value.as_str().filter(|text| !text.is_empty())?, QUOTED_CHARS_MAX));
+    Ok(Response {
+        answer,
+        server: text(&reply.server).or_else(|| text(&reply.address)),
+        role: text(&reply.role),
+        error: text(&reply.error),
+        is_unsupported: reply.unsupported == true,
     })
 }
 
@@ -312,7 +331,7 @@ mod tests {
             (Model::Register, "connected", Err("ok, fail or info")),
         ] {
             let read = Request { function: Function::Read, key: Value::Null, value: Value::Null, is_final: false };
-            match (of_reply(line, |value| of_value(model, &read, value)), expected) {
+            match (of_reply(line, |value| of_value(model, &read, value)).map(|response| response.answer), expected) {
                 (Err(error), Err(end)) => assert!(error.ends_with(end), "{error}"),
                 (found, expected) => assert_eq!(found.ok(), expected.ok(), "{line}"),
             }

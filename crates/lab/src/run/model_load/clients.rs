@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use client::Client;
 use consistency::Model;
 use console::error::CliError;
-use console::print;
+use console::{duration, print};
 use db_clients::Settings;
+use local_cluster::Layout;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -18,21 +20,20 @@ use trace::facts::{Change, LoadHistory, Role};
 use trace::spans::short;
 
 use super::adapter::Adapter;
-use super::final_reads::{FinalReads, QUIET_IF_SLOW, Round};
-use super::recorder::{Answer, Caller, Recorder, Request};
+use super::final_reads::{FinalReads, Round};
+use super::recorder::{Answer, Caller, Recorder, Request, Response};
 use super::servers::{self, Servers};
 use super::{client_pods, transactions};
 use crate::run::containers::{Container, Containers};
+use crate::run::recovery::ANNOUNCE_AFTER_MS;
 use crate::scenario::Load;
-use crate::scenario::model_load::{ModelLoad, Way};
+use crate::scenario::model_load::{ModelLoad, READY_MS_DEFAULT, SETTLE_MS_DEFAULT, Way};
 use crate::scenario::pods::Member;
 
 /// How often new containers are looked for.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// How long the servers may take to list the pods while there may be faults.
 const LIST_WITHIN: Duration = Duration::from_secs(1);
-/// How long the pods of a load may take to run at its beginning, unless the scenario has `ready`.
-const PODS_MS_DEFAULT: u64 = 60_000;
 /// How long a server may take to make a table, and to sync it.
 const PREPARE_WITHIN: Duration = Duration::from_secs(30);
 /// The pause before each round of final reads, in which replicas catch up.
@@ -48,6 +49,8 @@ pub(in crate::run) struct ModelClients {
     shared: Arc<Shared>,
     must_stop: watch::Sender<bool>,
     supervisor: JoinSet<Result<(), CliError>>,
+    ready_ms: u64,
+    have_all_answered: bool,
 }
 
 #[derive(Debug)]
@@ -61,6 +64,18 @@ struct Shared {
     /// Only for a ready-made client.
     settings: Option<Settings>,
     servers: Mutex<Servers>,
+    layout: Layout,
+    ended_faults: AtomicUsize,
+    /// The reason why a client cannot judge its server.
+    unsupported: OnceLock<String>,
+}
+
+/// Counts that change whenever data may have been lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Epoch {
+    started_containers: usize,
+    running_containers: usize,
+    ended_faults: usize,
 }
 
 #[derive(Debug, Default)]
@@ -69,6 +84,8 @@ struct Members {
     pods: BTreeMap<String, Member>,
     /// The first copy of each.
     first_uids: BTreeMap<String, u64>,
+    /// The running containers of the whole cluster. Any of them may be a server.
+    everybody: Vec<Container>,
 }
 
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -101,25 +118,66 @@ impl ModelClients {
             members,
             settings,
             servers: Mutex::default(),
+            layout: Layout::open(dir).map_err(anyhow::Error::from)?,
+            ended_faults: AtomicUsize::new(0),
+            unsupported: OnceLock::new(),
         });
-        let within_ms = ready_ms.unwrap_or(PODS_MS_DEFAULT);
+        let within_ms = ready_ms.unwrap_or(READY_MS_DEFAULT);
         shared.wait_for_pods(within_ms).await?;
         if shared.settings.is_some() {
             shared.prepare(within_ms).await?;
         }
         let (must_stop, mut supervisor) = (watch::Sender::new(false), JoinSet::new());
         supervisor.spawn(Arc::clone(&shared).supervise(must_stop.subscribe()));
-        Ok(Self { shared, must_stop, supervisor })
+        Ok(Self { shared, must_stop, supervisor, ready_ms: within_ms, have_all_answered: false })
     }
 
-    /// Waits until a write is acknowledged that began after the faults had ended. Without one, the verdict says so.
-    pub(in crate::run) async fn wait_for_recovery(&self, healed_ms: u64) {
-        let within = self.shared.model.settle_ms.map_or(QUIET_IF_SLOW, Duration::from_millis);
-        let is_written = || lock(&self.shared.recorder).has_write_since(healed_ms);
+    pub(in crate::run) fn name(&self) -> &str {
+        &self.shared.load.name
+    }
+
+    /// Waits up to `ready` until a write is acknowledged, and the clients in each pod have had an answer. The verdict names the rest.
+    pub(in crate::run) async fn wait_for_answers(&mut self) -> Result<(), CliError> {
+        let load = &self.shared.load;
+        // Otherwise only the first operation comes in time.
+        let within_ms = if load.every_ms < self.ready_ms { self.ready_ms } else { load.timeout_ms.min(self.ready_ms) };
         let began = Instant::now();
-        while !is_written() && began.elapsed() < within && Duration::from_millis(self.shared.load.every_ms) < within {
+        let mut is_announced = false;
+        loop {
+            if let Some(ended) = self.supervisor.try_join_next() {
+                return ended.map_err(anyhow::Error::from)?.map_err(|error| self.shared.in_load(&error));
+            }
+            let missing = self.shared.missing_answers();
+            self.have_all_answered = missing.is_none();
+            let Some(missing) = missing.filter(|_| began.elapsed() < Duration::from_millis(within_ms)) else {
+                return Ok(());
+            };
+            if !is_announced && began.elapsed() >= Duration::from_millis(ANNOUNCE_AFTER_MS) {
+                print::note(format!(
+                    "the load {} waits up to {} for {missing}",
+                    load.name,
+                    duration::format_ms(within_ms)
+                ));
+                is_announced = true;
+            }
             tokio::time::sleep(LOOK_EVERY).await;
         }
+    }
+
+    /// Whether its operations are frequent enough to wait for one.
+    fn is_frequent(&self) -> bool {
+        self.shared.load.every_ms
+            < self.shared.model.settle_ms.unwrap_or(0).max(SETTLE_MS_DEFAULT.min(self.ready_ms / 2))
+    }
+
+    pub(in crate::run) fn is_stalled(&self, since_ms: u64) -> bool {
+        self.is_frequent() && lock(&self.shared.recorder).written_ms.is_some_and(|at_ms| at_ms < since_ms)
+    }
+
+    pub(in crate::run) fn is_silent(&self, pod: &str, since_ms: u64) -> bool {
+        let answered_ms = lock(&self.shared.recorder).answered_ms.get(pod).copied();
+        // If a pod did not answer before the faults, that may be what replicas do, and this one may have become one.
+        self.have_all_answered && self.is_frequent() && answered_ms.is_some_and(|at_ms| at_ms < since_ms)
     }
 
     /// Lets no client begin another operation.
@@ -130,8 +188,8 @@ impl ModelClients {
     /// After [`Self::stop`]: waits for the present operations, and reads all the data once more.
     pub(in crate::run) async fn finish(&mut self) -> Result<(), CliError> {
         let stopped = std::mem::take(&mut self.supervisor).join_all().await.into_iter().collect::<Result<(), _>>();
-        let finished = self.shared.read_last().await.and(stopped);
-        finished.map_err(|error| CliError::refused(format!("{}: {}", self.shared.load.place, error.message)))
+        let finished = self.shared.read_last().await.and(stopped).and(self.shared.check_support());
+        finished.map_err(|error| self.shared.in_load(&error))
     }
 
     pub(in crate::run) fn primaries(&self) -> Vec<Role> {
@@ -149,6 +207,62 @@ impl ModelClients {
 }
 
 impl Shared {
+    fn in_load(&self, error: &CliError) -> CliError {
+        CliError::refused(format!("{}: {}", self.load.place, error.message))
+    }
+
+    fn note_support(&self, response: &Response) {
+        if let Some(reason) = response.answer.reason().filter(|_| response.is_unsupported) {
+            self.unsupported.get_or_init(|| reason.to_owned());
+        }
+    }
+
+    fn check_support(&self) -> Result<(), CliError> {
+        self.unsupported.get().map_or(Ok(()), |reason| Err(CliError::refused(format!("client: {reason}"))))
+    }
+
+    /// What the steps still wait for, in words.
+    fn missing_answers(&self) -> Option<String> {
+        let mut silent: Vec<String> = lock(&self.members).pods.keys().cloned().collect();
+        let recorder = lock(&self.recorder);
+        silent.retain(|pod| !recorder.answered_ms.contains_key(pod));
+        let (missing, error) = match silent.first() {
+            Some(first) => (
+                format!("an answer in {}", print::some_names(silent.iter().map(|pod| short(pod)))),
+                recorder.last_errors.get(first),
+            ),
+            None if recorder.written_ms.is_none() => {
+                ("an acknowledged write".to_owned(), recorder.last_errors.values().next())
+            }
+            None => return None,
+        };
+        Some(missing + &error.map(|error| format!("; the last error was {error:?}")).unwrap_or_default())
+    }
+
+    /// The short name of the pod that has answered a client in `container`. `said` is its address, or the name that a program gave it.
+    fn server_of(&self, said: String, container: &Container) -> Option<String> {
+        if self.settings.as_ref().is_some_and(|settings| settings.target.is_localhost()) {
+            return Some(short(&container.pod).to_owned());
+        }
+        let in_namespace = format!("{}/{said}", self.model.pods.namespace);
+        let members = lock(&self.members);
+        let found =
+            members.everybody.iter().filter(|one| one.address.as_ref() == Some(&said) || one.pod == in_namespace);
+        let pods: BTreeSet<&str> = found.map(|one| short(&one.pod)).collect();
+        // The address of a service does not tell which server is behind it.
+        let name = said.parse::<std::net::IpAddr>().is_err().then_some(said);
+        pods.first().filter(|_| pods.len() == 1).map(|pod| (*pod).to_owned()).or(name)
+    }
+
+    fn epoch(&self) -> anyhow::Result<Epoch> {
+        let all = self.containers.all()?;
+        Ok(Epoch {
+            started_containers: all.len(),
+            running_containers: all.iter().filter(|container| container.is_alive()).count(),
+            ended_faults: self.ended_faults.load(Ordering::Relaxed),
+        })
+    }
+
     async fn wait_for_pods(&self, within_ms: u64) -> Result<(), CliError> {
         let began = Instant::now();
         loop {
@@ -175,7 +289,10 @@ impl Shared {
         loop {
             for (name, container) in self.running()? {
                 let mut adapter = Adapter::new(&self.model, self.settings.as_ref(), &container, PREPARE_WITHIN);
-                let Err(reason) = adapter.call("prepare").await else { return Ok(()) };
+                let response = adapter.call("prepare").await;
+                self.note_support(&response);
+                self.check_support()?;
+                let Some(reason) = response.answer.reason() else { return Ok(()) };
                 if reasons.insert(name.clone(), format!("{name}: {reason}")).is_none() {
                     print::note(format!("the load {} cannot write from {name} yet: {reason}", self.load.name));
                 }
@@ -201,10 +318,12 @@ impl Shared {
 
     /// The containers of the load that run, each with the name of its clients.
     fn running(&self) -> Result<Vec<(String, Container)>, CliError> {
-        let (mut all, Members { pods, first_uids }) = (self.containers.all()?, &mut *lock(&self.members));
+        let (mut all, Members { pods, first_uids, everybody }) = (self.containers.all()?, &mut *lock(&self.members));
         let is_member =
             |container: &Container| pods.get(&container.pod).is_some_and(|pod| pod.container == container.name);
-        all.retain(|container| is_member(container) && container.is_alive());
+        all.retain(Container::is_alive);
+        everybody.clone_from(&all);
+        all.retain(is_member);
         let named = |container: Container| {
             let is_first = *first_uids.entry(container.pod.clone()).or_insert(container.uid) == container.uid;
             let name = match (&self.model.image, is_first) {
@@ -225,6 +344,11 @@ impl Shared {
             while let Some(ended) = clients.try_join_next() {
                 ended.map_err(anyhow::Error::from)??;
             }
+            self.check_support()?;
+            let faults = local_cluster::record::recorded_faults(&self.layout).map_err(anyhow::Error::from)?;
+            let ended =
+                faults.iter().filter(|fault| fault.until_ms.is_some_and(|until_ms| until_ms <= duration::now_ms()));
+            self.ended_faults.store(ended.count(), Ordering::Relaxed);
             for (name, container) in self.running()? {
                 if !served.insert((container.dir.clone(), container.since_ms)) {
                     continue;
@@ -249,8 +373,7 @@ impl Shared {
         clients.join_all().await.into_iter().collect()
     }
 
-    /// A container `is_new` if it has begun after the load. It may have lost a register, which a write would hide, so its clients
-    /// read each key first.
+    /// A write would hide that a register was lost. So a client reads each key first in each epoch, and if its container `is_new`.
     async fn work(
         self: Arc<Self>,
         name: String,
@@ -258,11 +381,12 @@ impl Shared {
         is_new: bool,
         mut must_stop: watch::Receiver<bool>,
     ) -> Result<(), CliError> {
-        let (mut caller, mut adapter) = (lock(&self.recorder).add_caller(name), self.adapter(&container));
+        let (mut caller, mut adapter) =
+            (lock(&self.recorder).add_caller(name, &container.pod), self.adapter(&container));
         let mut turns = tokio::time::interval(Duration::from_millis(self.load.every_ms));
         turns.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        let must_read = is_new && self.model.model == Model::Register;
-        let mut first_reads = if must_read { lock(&self.recorder).all_reads(false) } else { Vec::new() };
+        let mut epoch = if is_new { None } else { Some(self.epoch()?) };
+        let mut first_reads = Vec::new();
         loop {
             tokio::select! {
                 biased;
@@ -277,6 +401,9 @@ impl Shared {
                 return Err(CliError::refused(format!(
                     "the clients have stopped after {limit} operations: give the load a longer `every`"
                 )));
+            }
+            if self.model.model == Model::Register && epoch.replace(self.epoch()?) != epoch {
+                first_reads = lock(&self.recorder).all_reads(false);
             }
             while let Some(read) = first_reads.last()
                 && self.perform(&mut caller, &mut adapter, read.clone()).await.is_some()
@@ -298,9 +425,11 @@ impl Shared {
     async fn perform(&self, caller: &mut Caller, adapter: &mut Adapter<'_>, request: Request) -> Option<Value> {
         adapter.warm_up().await;
         let began = lock(&self.recorder).begin(caller, &request);
-        let answer = adapter.perform(&request).await;
-        let value = if let Answer::Done(value) = &answer { Some(value.clone()) } else { None };
-        lock(&self.recorder).end(caller, request, began, answer);
+        let mut response = adapter.perform(&request).await;
+        self.note_support(&response);
+        response.server = response.server.and_then(|said| self.server_of(said, adapter.container));
+        let value = if let Answer::Done(value) = &response.answer { Some(value.clone()) } else { None };
+        lock(&self.recorder).end(caller, request, began, response);
         if value.is_none() && Duration::from_millis(self.load.every_ms) < FAILURE_PAUSE {
             tokio::time::sleep(FAILURE_PAUSE).await;
         }
@@ -329,9 +458,14 @@ impl Shared {
         }
         if !has_tried {
             let mut recorder = lock(&self.recorder);
-            let mut caller = recorder.add_caller("Holdfast".to_owned());
+            let mut caller = recorder.add_caller("Holdfast".to_owned(), "");
             let began = recorder.begin(&caller, &reads[0]);
-            recorder.end(&mut caller, reads[0].clone(), began, Answer::Failed("no container of the load runs".into()));
+            recorder.end(
+                &mut caller,
+                reads[0].clone(),
+                began,
+                Answer::Failed("no container of the load runs".into()).into(),
+            );
         }
         Ok(())
     }
@@ -339,7 +473,7 @@ impl Shared {
     /// `None` unless all reads are answered. Otherwise the values of a set or of all lists; a register has none.
     async fn read_all(&self, name: String, container: &Container, reads: &[Request]) -> Option<BTreeSet<String>> {
         let name = if self.load.clients == 1 { name } else { format!("{name} #1") };
-        let mut caller = lock(&self.recorder).add_caller(name);
+        let mut caller = lock(&self.recorder).add_caller(name, &container.pod);
         // A replica that hangs while a client connects may have the missing writes. It must not seem to have refused.
         let connect_timeout_ms = self.load.timeout_ms.saturating_add(1_000);
         let settings = self.settings.clone().map(|settings| Settings { connect_timeout_ms, ..settings });

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::scenario::model_load::SETTLE_MS_DEFAULT;
+
 /// While an acknowledged value is missing, the reads go on until nothing has changed for so long.
 const QUIET: Duration = Duration::from_secs(10);
 /// The quiet time while the store looks slow: no read succeeds, the replicas differ, or the newest write is missing.
-pub(super) const QUIET_IF_SLOW: Duration = Duration::from_secs(30);
+const QUIET_IF_SLOW: Duration = Duration::from_millis(SETTLE_MS_DEFAULT);
 /// The reads end after so many of these long quiet times, even if they still change.
 const QUIET_TIMES_MAX: u32 = 10;
 /// They also end when they have brought so many values.

@@ -10,6 +10,7 @@ mod clients;
 pub mod database;
 mod final_reads;
 mod recorder;
+mod refusals;
 mod servers;
 mod transactions;
 

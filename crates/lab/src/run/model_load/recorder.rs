@@ -55,16 +55,50 @@ pub(super) enum Answer {
     Silent(String),
 }
 
+/// An outcome, with what the program has said beside it.
+#[derive(Debug)]
+pub(super) struct Response {
+    pub(super) answer: Answer,
+    /// The name or the address of the server that has answered.
+    pub(super) server: Option<String>,
+    /// The role because of which that has refused.
+    pub(super) role: Option<String>,
+    /// The error that an acknowledged read has taken for an empty result.
+    pub(super) error: Option<String>,
+    /// Whether the server is one that the client cannot judge.
+    pub(super) is_unsupported: bool,
+}
+
+impl From<Answer> for Response {
+    fn from(answer: Answer) -> Self {
+        Self { answer, server: None, role: None, error: None, is_unsupported: false }
+    }
+}
+
+impl Answer {
+    /// Why it was not acknowledged.
+    pub(super) fn reason(&self) -> Option<&str> {
+        match self {
+            Self::Done(_) => None,
+            Self::Failed(reason) | Self::Unknown(reason) | Self::Silent(reason) => Some(reason),
+        }
+    }
+}
+
 /// One client, as the history knows it.
 #[derive(Debug)]
 pub(super) struct Caller {
     name: String,
+    /// `NAMESPACE/NAME` of the pod in which it runs.
+    pod: String,
     number: u32,
     /// It changes after an unknown outcome, because that operation may never end.
     process: u64,
     read_at: Instant,
     /// A client that is slower than its reads are due still writes between them.
     has_written: bool,
+    /// The keys of a register that it must read before it writes them, because another server may have taken over.
+    unread_keys: BTreeSet<u64>,
 }
 
 #[derive(Debug)]
@@ -87,6 +121,12 @@ pub(super) struct Recorder {
     read_values: usize,
     /// The value that was last acknowledged for each key of a register.
     latest: BTreeMap<String, u64>,
+    /// When the latest operation began that got an answer, by the pod of its client.
+    pub(super) answered_ms: BTreeMap<String, u64>,
+    /// When the latest acknowledged write began.
+    pub(super) written_ms: Option<u64>,
+    /// The last reason for which an operation was not acknowledged, by the pod of its client.
+    pub(super) last_errors: BTreeMap<String, String>,
 }
 
 impl Recorder {
@@ -107,17 +147,22 @@ impl Recorder {
             values: 0,
             read_values: 0,
             latest: BTreeMap::new(),
+            answered_ms: BTreeMap::new(),
+            written_ms: None,
+            last_errors: BTreeMap::new(),
         }
     }
 
-    pub(super) fn add_caller(&mut self, name: String) -> Caller {
+    pub(super) fn add_caller(&mut self, name: String, pod: &str) -> Caller {
         self.callers += 1;
         Caller {
             name,
+            pod: pod.to_owned(),
             number: self.callers - 1,
             process: self.next_process(),
             read_at: Instant::now(),
             has_written: false,
+            unread_keys: BTreeSet::new(),
         }
     }
 
@@ -141,7 +186,8 @@ impl Recorder {
             Model::Append => (Function::Txn, Value::Null),
             Model::Register => {
                 let function = *self.chance.pick(&self.functions).expect("invariant: a register has operations");
-                (function, self.chance.between(1..=self.keys.into()).into())
+                let key = self.chance.between(1..=self.keys.into());
+                (if caller.unread_keys.contains(&key) { Function::Read } else { function }, key.into())
             }
         };
         caller.has_written = function != Function::Read;
@@ -182,29 +228,27 @@ impl Recorder {
         values
     }
 
-    /// Whether a write was acknowledged that began at this time or later.
-    pub(super) fn has_write_since(&self, since_ms: u64) -> bool {
-        self.changes.iter().rev().any(|change| change.is_done && change.at_ms >= since_ms)
-    }
-
     /// Returns the time of the beginning, for [`Self::end`].
     pub(super) fn begin(&mut self, caller: &Caller, request: &Request) -> Duration {
         self.push(caller, Kind::Invoke, request.clone(), Value::Null)
     }
 
-    pub(super) fn end(&mut self, caller: &mut Caller, mut request: Request, began: Duration, answer: Answer) {
+    pub(super) fn end(&mut self, caller: &mut Caller, mut request: Request, began: Duration, response: Response) {
         let is_read = request.is_read();
+        let at_ms = self.began_ms + began.as_millis() as u64;
+        self.note_answer(caller, &request, at_ms, &response);
+        let Response { answer, server, role, error: read_error, .. } = response;
         let (kind, error) = match answer {
             Answer::Done(steps) if request.function == Function::Txn => {
                 request.value = steps;
-                (Kind::Ok, Value::Null)
+                (Kind::Ok, read_error.filter(|_| is_read).into())
             }
             Answer::Done(value) => {
                 self.read_values += value.as_array().map_or(0, Vec::len);
                 request.value = if is_read { value } else { request.value };
                 let left = request.value.as_u64().or_else(|| request.value[1].as_u64());
                 self.latest.extend(left.map(|value| (request.key.to_string(), value)));
-                (Kind::Ok, Value::Null)
+                (Kind::Ok, read_error.filter(|_| is_read).into())
             }
             Answer::Unknown(reason) | Answer::Silent(reason) if !is_read => (Kind::Info, reason.into()),
             // A replica that hangs in the end may have what the others lack.
@@ -212,6 +256,9 @@ impl Recorder {
             Answer::Failed(reason) | Answer::Unknown(reason) | Answer::Silent(reason) => (Kind::Fail, reason.into()),
         };
         let ended = self.push(caller, kind, request, error);
+        let entry = self.entries.last_mut().expect("invariant: it was just added");
+        entry.server = server.into();
+        entry.role = role.into();
         if kind == Kind::Info {
             caller.process = self.next_process();
         }
@@ -222,11 +269,31 @@ impl Recorder {
         self.changes.push(Change {
             load: self.load.clone(),
             client: caller.number,
-            at_ms: self.began_ms + began.as_millis() as u64,
+            at_ms,
             took_ms: ended.saturating_sub(began).as_millis() as u64,
             is_done: kind == Kind::Ok,
             request: String::new(),
         });
+    }
+
+    fn note_answer(&mut self, caller: &mut Caller, request: &Request, at_ms: u64, response: &Response) {
+        let reason = response.answer.reason();
+        if reason.is_none() || response.role.is_some() {
+            let answered_ms = self.answered_ms.entry(caller.pod.clone()).or_default();
+            *answered_ms = at_ms.max(*answered_ms);
+        }
+        match reason {
+            Some(reason) => drop(self.last_errors.insert(caller.pod.clone(), reason.to_owned())),
+            None if !request.is_read() => self.written_ms = self.written_ms.max(Some(at_ms)),
+            None => {}
+        }
+        // A read that fails holds no write back: a server that is cut off may refuse reads, and yet acknowledge writes.
+        match (request.function, &response.answer) {
+            (Function::Read, Answer::Done(_)) => caller.unread_keys.retain(|key| request.key != *key),
+            (Function::Read | Function::Add | Function::Txn, _) | (_, Answer::Done(_)) => {}
+            (Function::Cas, Answer::Failed(_)) => caller.unread_keys.extend(request.key.as_u64()),
+            (Function::Write | Function::Cas, _) => caller.unread_keys.extend(1..=u64::from(self.keys)),
+        }
     }
 
     fn push(
@@ -247,6 +314,8 @@ impl Recorder {
             is_final,
             client,
             error,
+            server: Value::Null,
+            role: Value::Null,
         });
         now
     }
@@ -262,5 +331,30 @@ impl Recorder {
             entries,
         };
         (history, std::mem::take(&mut self.changes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_a_write_has_failed_each_key_is_read_before_it_is_written() {
+        let scenario =
+            crate::scenario::parse("{steps: [], load: [{name: a, model: register, in: pods, run: p}]}", "").unwrap();
+        for seed in 0..20 {
+            let mut recorder = Recorder::new("a", scenario.loads[0].model.as_ref().unwrap(), seed);
+            let mut caller = recorder.add_caller("db-0".into(), "default/db-0");
+            let write = Request { function: Function::Write, key: 1.into(), value: 0.into(), is_final: false };
+            recorder.end(&mut caller, write, Duration::ZERO, Answer::Failed("refused".into()).into());
+            assert!(recorder.answered_ms.is_empty());
+            let mut keys = BTreeSet::new();
+            for _ in 0..30 {
+                let request = recorder.choose(&mut caller);
+                assert!(!keys.insert(request.key.to_string()) || request.is_read(), "{request:?}");
+                recorder.end(&mut caller, request, Duration::ZERO, Answer::Done(Value::Null).into());
+            }
+            assert!(recorder.written_ms.is_some());
+        }
     }
 }

@@ -5,9 +5,11 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use console::duration;
+use serde_json::Value;
 
 use super::adapter::Adapter;
 use super::clients::lock;
+use super::recorder::Answer;
 use crate::run::containers::Container;
 use crate::run::roles;
 
@@ -41,7 +43,7 @@ pub(super) async fn watch(
     };
     while container.is_alive() {
         // A server that does not answer is no primary for its clients, and their operations record the error.
-        let status = adapter.call("status").await.unwrap_or_default();
+        let status = if let Answer::Done(status) = adapter.call("status").await.answer { status } else { Value::Null };
         record(status["address"].as_str().filter(|_| status["primary"] == true).map(&name_of));
         if let Some(version) = status["version"].as_str() {
             let versions = &mut lock(servers).versions;

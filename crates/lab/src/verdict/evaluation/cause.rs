@@ -64,9 +64,12 @@ impl Evaluator<'_> {
             Claim::Measure { measure, .. } => self.measure(measure, &windows).map(|_| Cause::Claim),
             Claim::Object(claim) => self.cause_of_object(claim),
             Claim::History(..) | Claim::FaultHits(_) => None,
-            Claim::State(_) | Claim::TwoAtOnce | Claim::Kept(_) | Claim::OperatorStaysUp | Claim::Checker { .. } => {
-                Some(Cause::Claim)
-            }
+            Claim::State(_)
+            | Claim::TwoAtOnce
+            | Claim::Kept(_)
+            | Claim::Recovers
+            | Claim::OperatorStaysUp
+            | Claim::Checker { .. } => Some(Cause::Claim),
         };
         cause.unwrap_or(Cause::NotObserved)
     }

@@ -10,6 +10,7 @@ use super::{Evaluator, Finding};
 use crate::scenario::condition::Condition;
 use crate::scenario::expectation::{Claim, Expectation, Measure, Mode};
 use crate::scenario::objects::Target;
+use crate::verdict::evidence::faults;
 
 const LOG_DROPPED: &str = "the servers had dropped the first events of the run";
 const NO_CHANGE: &str = "the load made no change in that time";
@@ -50,6 +51,7 @@ impl Evaluator<'_> {
             Claim::OperatorRests | Claim::OperatorStaysUp if self.requests_of_operator().next().is_none() => {
                 "its account has sent no request"
             }
+            Claim::Recovers => return self.recovery().undecided_reason,
             Claim::FaultHits(line) => return self.hit_of(*line).err(),
             Claim::State(asked) if is_met => return self.lack_of_objects(&asked.awaited.condition, is_steady),
             Claim::Kept(load) if self.kept_of_done(load).1 == 0 => "no change was acknowledged",
@@ -195,6 +197,11 @@ impl Evaluator<'_> {
                     |change: &Change| change.load == *load && change.is_done && Some(change.at_ms) >= first_ms;
                 (!facts.changes.iter().any(is_later))
                     .then(|| "no change was acknowledged from the first fault on".to_owned())
+            }
+            // The verdict on a load names each fault that has met nothing.
+            Claim::Recovers if facts.histories.is_empty() => {
+                let has_effect = faults::of(self.scenario, self.trace).iter().any(|fault| fault.effect.is_certain());
+                (!has_effect).then(|| "no fault is known to have met a pod".to_owned())
             }
             Claim::Checker { name, is_excused: false } => {
                 let is_idle = self.checked.as_ref().is_ok_and(|checks| checks.idle.contains(&name.as_str()));

@@ -5,13 +5,11 @@ use std::collections::BTreeSet;
 
 use fault_hooks::{AccountFault, ApiRequest};
 use faults::{Fault, FaultKind};
-use trace::facts::Process;
-use trace::spans::is_of_user;
 
 use super::{Cause, Evaluator};
 use crate::scenario::object_claim::{ObjectClaim, count_text, field_text, times};
 use crate::verdict::end_state::{EndState, Object, fields};
-use crate::verdict::kills::has_killed;
+use crate::verdict::kills::own_ends;
 
 impl Evaluator<'_> {
     fn end_state(&self) -> &EndState {
@@ -44,23 +42,16 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Only a container that was started again counts: others have done their work, or have ended with their pods.
     pub(super) fn decide_stays_up(&self) -> (bool, String) {
-        let facts = &self.trace.facts;
         let pods: BTreeSet<&String> = self.requests_of_operator().filter_map(|one| one.pod.as_ref()).collect();
-        let crash = |process: &Process| {
-            let at_ms = process.until_ms.filter(|at_ms| *at_ms >= facts.began_ms)?;
-            let is_successor = |next: &Process| {
-                next.uid == process.uid && next.container == process.container && next.since_ms > process.since_ms
-            };
-            let is_unexplained = facts.processes.iter().any(is_successor)
-                && !facts.faults.iter().any(|fault| has_killed(fault, process, at_ms));
-            let at = self.trace.time(at_ms);
-            is_unexplained
-                .then(|| format!("the operator's container {} has ended by itself at {at}", process.container))
+        let Some((process, at_ms)) = own_ends(&self.trace.facts).find(|(process, _)| pods.contains(&process.pod))
+        else {
+            return (true, "true".to_owned());
         };
-        let mut own = facts.processes.iter().filter(|one| pods.contains(&one.pod) && is_of_user(&one.container));
-        own.find_map(crash).map_or((true, "true".to_owned()), |seen| (false, seen))
+        (
+            false,
+            format!("the operator's container {} has ended by itself at {}", process.container, self.trace.time(at_ms)),
+        )
     }
 
     /// The request that the fault of the step in this line has hit, or the reason why there is none.

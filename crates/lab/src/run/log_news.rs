@@ -1,0 +1,67 @@
+//! Tells a log that shows progress from one that repeats itself.
+
+use std::collections::{HashSet, VecDeque};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+/// A log with so many different lines always has news.
+const LINES_MAX: usize = 10_000;
+const LAST_LINES: usize = 5;
+const LINE_CHARS_MAX: usize = 300;
+/// A longer number is a time.
+const COUNT_CHARS_MAX: usize = 9;
+
+/// The end of the log of one run of a container.
+#[derive(Debug, Default)]
+pub(super) struct LogNews {
+    seen: HashSet<u64>,
+    /// When it last had a line that it had not had before.
+    pub(super) at_ms: u64,
+    pub(super) last_lines: VecDeque<String>,
+}
+
+impl LogNews {
+    pub(super) fn add(&mut self, line: &str, now_ms: u64) {
+        let line = consistency::shorten(line, LINE_CHARS_MAX);
+        if self.seen.len() >= LINES_MAX || self.seen.insert(gist(&line)) {
+            self.at_ms = now_ms;
+        }
+        if self.last_lines.len() == LAST_LINES {
+            self.last_lines.pop_front();
+        }
+        self.last_lines.push_back(line);
+    }
+}
+
+/// A hash of the words and the counts in a line. Times, addresses and the numbers of processes are left out.
+fn gist(line: &str) -> u64 {
+    let is_count = |word: &str| {
+        let number = word.trim_end_matches(|char: char| !char.is_ascii_digit());
+        number.len() <= COUNT_CHARS_MAX && number.parse::<f64>().is_ok()
+    };
+    let words = line.split([' ', '\t', '/', '=', ',', '"']).map(|word| word.trim_start_matches(':'));
+    let mut hasher = DefaultHasher::new();
+    words.filter(|word| !word.contains(char::is_numeric) || is_count(word)).for_each(|word| word.hash(&mut hasher));
+    hasher.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_words_and_counts_are_news_but_other_times_are_not() {
+        for (first, second, is_news) in [
+            ("loading the index", "loading the data", true),
+            ("replayed 10%", "replayed 11%", true),
+            ("segment=3/90", "segment=4/90", true),
+            (r#"{"done":3}"#, r#"{"done":4}"#, true),
+            ("10:00:01.5 [71] no peer at 10.0.0.1:4001", "10:00:02.7 [72] no peer at 10.0.0.1:4002", false),
+            ("ts=1700000001.5 waiting", "ts=1700000002.5 waiting", false),
+        ] {
+            let mut news = LogNews::default();
+            news.add(first, 1);
+            news.add(second, 2);
+            assert_eq!(news.at_ms == 2, is_news, "{second}");
+        }
+    }
+}

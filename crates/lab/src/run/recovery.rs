@@ -1,0 +1,258 @@
+//! Waits after the faults until the pods are back and writes succeed, and records what is missing then.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use api::manifest::Object;
+use api::v1;
+use client::{Client, Resource, objects};
+use consistency::Conclusion;
+use console::error::CliError;
+use console::{duration, print};
+use domain::object::{CRASHING, INITIALIZING};
+use trace::recovery::{Absence, AbsentPod, Recovery};
+use trace::spans::short;
+
+use super::container_logs::Collector;
+use super::containers::{Container, Containers};
+use super::load::Clients;
+use crate::scenario::Scenario;
+use crate::verdict::recovery::judge;
+
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+const REFUTING_LOOKS: u32 = 4;
+/// A longer wait is announced.
+pub(super) const ANNOUNCE_AFTER_MS: u64 = 5_000;
+/// A program that makes progress gets so many times its patience.
+const PATIENCES_MAX: u64 = 3;
+/// Back-offs extend the wait by at most three of the longest.
+const BACK_OFFS_MS_MAX: u64 = 900_000;
+/// A new container counts when it has run for so long. Without a probe, one that ends at once is ready for a moment.
+const STEADY_MS: u64 = 1_000;
+
+/// The pods before the first step.
+#[derive(Debug, Default)]
+pub(super) struct Baseline {
+    at_ms: u64,
+    /// Those that were not ready, each with its owner.
+    unready: BTreeMap<String, String>,
+}
+
+impl Baseline {
+    pub(super) async fn take(client: &Client) -> Result<Self, CliError> {
+        let unready = lasting_pods(client).await?.into_iter().filter(|(_, pod)| !is_ready(pod));
+        Ok(Self { at_ms: duration::now_ms(), unready: unready.map(|(name, pod)| (name, owner(&pod))).collect() })
+    }
+
+    /// Drops the pods that need not be ready. In some programs only the leader is, so another pod may take the place of one.
+    fn excuse(&self, absent: &mut Vec<AbsentPod>, pods: &BTreeMap<String, v1::Pod>) {
+        let now_ready = self.unready.iter().filter(|(name, _)| pods.get(*name).is_none_or(is_ready));
+        let mut places: Vec<&String> = now_ready.map(|(_, owner)| owner).filter(|owner| !owner.is_empty()).collect();
+        absent.retain(|one| {
+            let may_swap = one.absence == Absence::NotReady && one.failed_starts == 0;
+            let place = places.iter().position(|of| may_swap && **of == owner(&pods[&one.pod]));
+            !self.unready.contains_key(&one.pod) && place.map(|index| places.remove(index)).is_none()
+        });
+    }
+}
+
+pub(super) struct Watcher<'a> {
+    pub(super) client: &'a Client,
+    pub(super) containers: &'a Containers,
+    pub(super) logs: &'a Collector,
+    pub(super) clients: &'a Clients,
+    pub(super) scenario: &'a Scenario,
+    pub(super) baseline: &'a Baseline,
+    pub(super) healed_ms: u64,
+}
+
+/// What earlier looks have seen.
+#[derive(Default)]
+struct Memory {
+    /// The pods that were back at some look, and the last time at which one more was.
+    returned: BTreeSet<String>,
+    returned_ms: Option<u64>,
+    /// The last time at which each pod waited for the cluster, a back-off or its startup probe.
+    waited_ms: BTreeMap<String, u64>,
+}
+
+impl Watcher<'_> {
+    /// With `recovers`, it waits until that is decided, and otherwise for `settle`. `None` if the servers never listed the pods.
+    pub(super) async fn wait(&self) -> Result<Option<Recovery>, CliError> {
+        let patience_ms = self.scenario.patience_ms();
+        let (limit_ms, back_offs_ms_max) = match self.scenario.expects_recovery() {
+            true => (patience_ms.saturating_mul(PATIENCES_MAX), BACK_OFFS_MS_MAX),
+            false => (self.scenario.settle_ms(), 0),
+        };
+        let began_ms = duration::now_ms();
+        let mut memory = Memory::default();
+        let (mut waited_ms, mut back_offs_ms) = (0, 0);
+        let mut refuting_looks = 0;
+        loop {
+            let seen = match lasting_pods(self.client).await {
+                Ok(pods) => Ok(self.look(&pods, &mut memory)?),
+                Err(error) => Err(error),
+            };
+            let earlier_ms = std::mem::replace(&mut waited_ms, duration::now_ms().saturating_sub(began_ms));
+            let is_over = waited_ms >= limit_ms.saturating_add(back_offs_ms_max.min(back_offs_ms));
+            match seen {
+                Ok(seen) => {
+                    let is_back = seen.absent.is_empty() && seen.stalled_loads.is_empty();
+                    let is_refuted =
+                        self.scenario.expects_recovery() && judge(&seen, patience_ms).conclusion == Conclusion::Wrong;
+                    // The exit code and the last lines of a container arrive a little after its end.
+                    refuting_looks = if is_refuted { refuting_looks + 1 } else { 0 };
+                    if is_over || is_back || refuting_looks == REFUTING_LOOKS {
+                        return Ok(Some(seen));
+                    }
+                    if seen.absent.iter().any(|pod| pod.absence == Absence::BackingOff) {
+                        back_offs_ms += waited_ms.saturating_sub(earlier_ms);
+                    }
+                    if (earlier_ms..waited_ms).contains(&ANNOUNCE_AFTER_MS) {
+                        let pods = seen.absent.iter().map(|pod| format!("{} ({})", short(&pod.pod), pod.status));
+                        let writes = seen.stalled_loads.iter().map(|load| format!("a write of {load}"));
+                        print::note(format!("waiting for {}", print::some_names(pods.chain(writes))));
+                    }
+                }
+                Err(error) if is_over => {
+                    print::note(format!("warning: the pods could not be listed after the faults: {error}"));
+                    return Ok(None);
+                }
+                // The servers may be recovering, too.
+                Err(_) => {}
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+
+    fn look(&self, pods: &BTreeMap<String, v1::Pod>, memory: &mut Memory) -> anyhow::Result<Recovery> {
+        let now_ms = duration::now_ms();
+        let mut containers = self.containers.all()?;
+        containers.sort_by_key(|container| container.since_ms);
+        let mut absent: Vec<AbsentPod> =
+            pods.iter().filter_map(|(name, pod)| self.absence(name, pod, &containers)).collect();
+        let back: BTreeSet<&String> = pods.keys().filter(|name| absent.iter().all(|one| one.pod != **name)).collect();
+        self.baseline.excuse(&mut absent, pods);
+
+        let returned_count = memory.returned.len();
+        memory.returned.extend(back.iter().copied().cloned());
+        let returned_ms = match memory.returned_ms {
+            Some(_) if memory.returned.len() > returned_count => now_ms,
+            known => known.unwrap_or(self.healed_ms),
+        };
+        memory.returned_ms = Some(returned_ms);
+        for pod in &mut absent {
+            let waited_ms = memory.waited_ms.entry(pod.pod.clone()).or_default();
+            if !matches!(pod.absence, Absence::NotReady | Absence::Silent) {
+                *waited_ms = now_ms;
+            }
+            pod.quiet_ms = pod.quiet_ms.min(now_ms.saturating_sub(*waited_ms));
+            pod.failing_ms = pod.failing_ms.saturating_sub(returned_ms.saturating_sub(self.healed_ms));
+        }
+
+        let restarted =
+            || containers.iter().filter(|one| one.since_ms >= self.baseline.at_ms && back.contains(&one.pod));
+        let stalled_loads =
+            self.clients.stalled_loads(restarted().map(|one| one.since_ms).fold(self.healed_ms, u64::max));
+        // A pod without a probe seems to be back while it is still starting.
+        let news = restarted().filter(|_| !stalled_loads.is_empty()).map(|one| self.logs.news_ms(one));
+        Ok(Recovery {
+            took_ms: now_ms.saturating_sub(self.healed_ms),
+            pods_back: back.len(),
+            quiet_ms: now_ms.saturating_sub(news.fold(returned_ms, u64::max)),
+            absent,
+            stalled_loads,
+        })
+    }
+
+    /// `None` if the pod is back. `containers` are those of all pods, the oldest first.
+    fn absence(&self, name: &str, pod: &v1::Pod, containers: &[Container]) -> Option<AbsentPod> {
+        let now_ms = duration::now_ms();
+        let status = pod.status.as_ref()?;
+        let newest = containers.iter().rfind(|one| one.pod == name);
+        let attempts = |status: &v1::ContainerStatus| -> Vec<&Container> {
+            containers
+                .iter()
+                .filter(|one| Some(one.uid) == newest.map(|one| one.uid) && one.name == status.name)
+                .collect()
+        };
+        let all = status.init_container_statuses.iter().filter(|one| exit_code(one.state.as_ref()) != Some(0));
+        let troubles =
+            all.chain(&status.container_statuses).filter_map(|one| Some((one, self.trouble(one, &attempts(one))?)));
+        let started_ms = newest.map_or(0, |one| one.since_ms).max(self.healed_ms);
+        let is_deleted = pod.metadata.as_ref().is_some_and(|meta| !meta.deletion_timestamp.is_empty());
+        let first = status.container_statuses.first();
+        let (container, absence) = match troubles.min_by_key(|(one, _)| std::cmp::Reverse(one.restart_count)) {
+            _ if is_deleted || status.hold.is_some() || first.is_none() => (None, Absence::Waiting),
+            Some((container, absence)) => (Some(container), absence),
+            None if status.phase != "Running" => (None, Absence::Waiting),
+            None if !is_ready(pod) => (first, Absence::NotReady),
+            None if self.clients.is_silent(name, started_ms) => (first, Absence::Silent),
+            None => return None,
+        };
+        let attempts = container.map(attempts).unwrap_or_default();
+        let failed: Vec<&Container> = attempts.iter().copied().filter(|one| self.has_failed(one)).collect();
+        let shown = failed.last().filter(|_| absence != Absence::Silent).or(attempts.last());
+        Some(AbsentPod {
+            pod: name.to_owned(),
+            absence,
+            status: api::status_column::pod_status(pod),
+            container: container.map(|one| one.name.clone()).unwrap_or_default(),
+            failed_starts: failed.len(),
+            failing_ms: failed.last().map_or(0, |one| one.since_ms - self.healed_ms),
+            quiet_ms: now_ms.saturating_sub(attempts.last().map_or(0, |one| self.logs.news_ms(one)).max(started_ms)),
+            exit_code: container
+                .and_then(|one| exit_code(one.state.as_ref()).or_else(|| exit_code(one.last_state.as_ref()))),
+            last_lines: shown.map(|one| self.logs.last_lines(one)).unwrap_or_default(),
+        })
+    }
+
+    fn has_failed(&self, attempt: &Container) -> bool {
+        attempt.since_ms >= self.healed_ms && !attempt.is_alive()
+    }
+
+    /// Why a container keeps its pod away. Its status may be older than its last attempt.
+    fn trouble(&self, status: &v1::ContainerStatus, attempts: &[&Container]) -> Option<Absence> {
+        let age_ms = |attempt: &Container| duration::now_ms().saturating_sub(attempt.since_ms);
+        let is_young = match attempts {
+            // It has to outlive the attempt that has failed.
+            [.., failed, last] if self.has_failed(failed) => {
+                age_ms(last) < STEADY_MS + (last.since_ms - failed.since_ms).min(self.scenario.patience_ms() / 2)
+            }
+            [.., last] => age_ms(last) < STEADY_MS,
+            [] => false,
+        };
+        match status.state.as_ref().and_then(|state| state.waiting.as_ref()).map(|waiting| waiting.reason.as_str()) {
+            Some(CRASHING) => Some(Absence::BackingOff),
+            Some(INITIALIZING) => None,
+            Some(_) => Some(Absence::Waiting),
+            None if attempts.last().is_some_and(|last| !last.is_alive()) => Some(Absence::Starting),
+            None if is_young || status.started == Some(false) => Some(Absence::Starting),
+            None => (!status.ready).then_some(Absence::NotReady),
+        }
+    }
+}
+
+/// The pods that are meant to run for good, by `NAMESPACE/NAME`.
+async fn lasting_pods(client: &Client) -> Result<BTreeMap<String, v1::Pod>, CliError> {
+    let lasting = |object| {
+        let Object::Pod(pod) = object else { return None };
+        let name = pod.metadata.as_ref().map(|meta| format!("{}/{}", meta.namespace, meta.name))?;
+        matches!(pod.spec.as_ref()?.restart_policy.as_str(), "" | "Always").then(|| (name, *pod))
+    };
+    Ok(objects::list(client, Resource::Pod, "", "").await?.1.into_iter().filter_map(lasting).collect())
+}
+
+fn is_ready(pod: &v1::Pod) -> bool {
+    pod.status.iter().flat_map(|status| &status.conditions).any(|one| one.r#type == "Ready" && one.status == "True")
+}
+
+/// The uid of its controller, or nothing.
+fn owner(pod: &v1::Pod) -> String {
+    let mut owners = pod.metadata.iter().flat_map(|meta| &meta.owner_references);
+    owners.find(|owner| owner.controller).map(|owner| owner.uid.clone()).unwrap_or_default()
+}
+
+fn exit_code(state: Option<&v1::ContainerState>) -> Option<i32> {
+    Some(state?.terminated.as_ref()?.exit_code)
+}

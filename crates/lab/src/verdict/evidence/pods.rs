@@ -1,0 +1,124 @@
+//! Which pods a load is about, and whether each has answered, has come back, and was read in the end.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use consistency::{Entry, Kind};
+use domain::State;
+use domain::object::Pod;
+use serde::Serialize;
+use trace::facts::{LoadHistory, Trace};
+use trace::spans::{is_of_user, short};
+
+use super::{FaultEvidence, time_ms};
+use crate::scenario::pods::is_stateful;
+
+/// `None` means that the question does not apply to the pod.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct PodEvidence {
+    pub(crate) pod: String,
+    /// Before the first fault. It is asked of the pods that had clients then.
+    pub(crate) has_answered: Option<bool>,
+    /// After the faults. It is asked of the pods that should run.
+    pub(crate) is_back: Option<bool>,
+    /// By final reads of all the data. It is asked of the pods that should run, and may have data.
+    pub(crate) is_read: Option<bool>,
+    /// Whether it ran at the last acknowledged write, and went down afterwards. It may then have values that no other pod has.
+    pub(super) is_last_witness: bool,
+}
+
+/// What a history says about pods, by their short names.
+#[derive(Default)]
+struct Answers<'a> {
+    first_ms: BTreeMap<&'a str, u64>,
+    servers: BTreeSet<&'a str>,
+    /// The pods whose clients were served by another pod.
+    mere_clients: BTreeSet<&'a str>,
+    /// The first key of each final read, and of those that each pod has answered.
+    final_reads: BTreeSet<Option<u64>>,
+    answered_reads: BTreeMap<&'a str, BTreeSet<Option<u64>>>,
+}
+
+impl<'a> Answers<'a> {
+    fn of(history: &'a LoadHistory, known: &BTreeSet<&str>) -> Self {
+        let first_key = |entry: &Entry| entry.key.as_u64().or_else(|| entry.value[0][1].as_u64());
+        let mut answers = Self::default();
+        for entry in history.entries.iter() {
+            answers.final_reads.extend(entry.is_final.then(|| first_key(entry)));
+            if entry.kind != Kind::Ok && entry.role.is_null() {
+                continue;
+            }
+            let client = history.pod_of(entry).map(short);
+            let server = entry.server.as_str().filter(|name| known.contains(name));
+            for pod in client.into_iter().chain(server) {
+                answers.first_ms.entry(pod).or_insert_with(|| time_ms(history, entry));
+            }
+            answers.servers.extend(server);
+            answers.mere_clients.extend(client.filter(|_| server.is_some() && server != client));
+            if let Some(pod) = server.or(client).filter(|_| entry.is_final && entry.kind == Kind::Ok) {
+                answers.answered_reads.entry(pod).or_default().insert(first_key(entry));
+            }
+        }
+        answers
+    }
+}
+
+/// The pods that have had a process, by their short names.
+fn known_pods(trace: &Trace) -> BTreeSet<&str> {
+    trace.facts.processes.iter().map(|process| short(&process.pod)).collect()
+}
+
+/// The pods that should run, by their short names.
+fn remaining_pods(state: &State) -> BTreeMap<String, &Pod> {
+    let remaining = state.pods.iter().filter(|(_, pod)| !pod.has_finished());
+    remaining.map(|(key, pod)| (short(&key.to_string()).to_owned(), &**pod)).collect()
+}
+
+/// The pods that no longer exist, so that nobody can hope for their data.
+pub(in crate::verdict) fn removed_servers(trace: &Trace) -> Vec<&str> {
+    let state = trace.state_at(trace.facts.ended_ms);
+    let remaining = remaining_pods(&state);
+    // The pods of a set wait for their predecessors, and their claims wait for them.
+    let start = trace.state_at(trace.facts.began_ms);
+    let is_awaited = |name: &str| {
+        let is_waiting = trace.facts.recovery.as_ref().is_some_and(|recovery| !recovery.absent.is_empty());
+        is_waiting && remaining_pods(&start).get(name).is_some_and(|pod| !pod.claims.is_empty())
+    };
+    known_pods(trace).into_iter().filter(|name| !remaining.contains_key(*name) && !is_awaited(name)).collect()
+}
+
+/// `first_ms` is the beginning of the first fault.
+pub(super) fn of(history: &LoadHistory, trace: &Trace, faults: &[FaultEvidence], first_ms: u64) -> Vec<PodEvidence> {
+    let facts = &trace.facts;
+    let answers = Answers::of(history, &known_pods(trace));
+    let state = trace.state_at(facts.ended_ms);
+    let remaining = remaining_pods(&state);
+    let clients: BTreeSet<&str> = history.pods.iter().map(|pod| short(pod)).collect();
+
+    let hit = faults.iter().flat_map(|fault| &fault.pods).map(String::as_str);
+    let hit = hit.filter(|name| remaining.get(*name).is_some_and(|pod| is_stateful(pod)));
+    let presumed = clients.iter().copied().chain(hit).filter(|name| !answers.mere_clients.contains(name));
+    let mut with_data: BTreeSet<&str> = presumed.chain(answers.servers.iter().copied()).collect();
+    let owner = |pod: &Pod| pod.owner.or_else(|| Some(pod.meta.controller()?.uid));
+    let owners: BTreeSet<_> = with_data.iter().filter_map(|name| owner(remaining.get(*name)?)).collect();
+    let replicas = remaining.iter().filter(|(_, pod)| owner(pod).is_some_and(|uid| owners.contains(&uid)));
+    with_data.extend(replicas.map(|(name, _)| name.as_str()));
+
+    let absent: BTreeSet<&str> = facts.recovery.iter().flat_map(|all| &all.absent).map(|one| short(&one.pod)).collect();
+    let writes = facts.changes.iter().filter(|write| write.load == history.load && write.is_done);
+    let written_ms = writes.map(|write| write.at_ms).max().unwrap_or(0);
+    let evidence = |name: &str| {
+        let processes = || facts.processes.iter().filter(|one| short(&one.pod) == name && is_of_user(&one.container));
+        let had_clients = clients.contains(name) && processes().any(|process| process.since_ms <= facts.began_ms);
+        let should_run = remaining.contains_key(name);
+        PodEvidence {
+            pod: name.to_owned(),
+            has_answered: had_clients.then(|| answers.first_ms.get(name).is_some_and(|at_ms| *at_ms <= first_ms)),
+            is_back: (should_run && facts.recovery.is_some()).then(|| !absent.contains(name)),
+            is_read: (should_run && with_data.contains(name))
+                .then(|| answers.answered_reads.get(name) == Some(&answers.final_reads)),
+            is_last_witness: processes().any(|one| one.since_ms <= written_ms && one.until_ms >= Some(written_ms)),
+        }
+    };
+    (&(&clients | &with_data) | &absent).into_iter().map(evidence).collect()
+}
