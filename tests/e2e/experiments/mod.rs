@@ -15,6 +15,7 @@ mod power_loss;
 mod runs;
 mod search;
 mod sharing;
+mod switches;
 mod verdicts;
 mod volume_faults;
 mod writers;
