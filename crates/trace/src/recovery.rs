@@ -11,6 +11,8 @@ pub struct Recovery {
     /// How many pods were back.
     pub pods_back: usize,
     pub absent: Vec<AbsentPod>,
+    /// `NAMESPACE/NAME` of the pods that were not waited for: they need not be ready, or are gone without a successor.
+    pub exempt: Vec<String>,
     /// The loads that had no write acknowledged since the faults.
     pub stalled_loads: Vec<String>,
     /// The time since a pod came back, or a restarted one showed progress while a load was stalled.

@@ -7,6 +7,8 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 const LINES_MAX: usize = 10_000;
 const LAST_LINES: usize = 5;
 const LINE_CHARS_MAX: usize = 300;
+/// The number after such a word grows without any progress.
+const WORDS_OF_TRIES: [&str; 7] = ["retry", "retries", "attempt", "attempts", "connection", "id", "port"];
 /// A longer number is a time.
 const COUNT_CHARS_MAX: usize = 9;
 
@@ -40,7 +42,16 @@ fn gist(line: &str) -> u64 {
     };
     let words = line.split([' ', '\t', '/', '=', ',', '"']).map(|word| word.trim_start_matches(':'));
     let mut hasher = DefaultHasher::new();
-    words.filter(|word| !word.contains(char::is_numeric) || is_count(word)).for_each(|word| word.hash(&mut hasher));
+    let mut counts_tries = false;
+    for word in words.filter(|word| !word.is_empty()) {
+        if !word.contains(char::is_numeric) {
+            let name = word.trim_end_matches(':').to_lowercase();
+            counts_tries = WORDS_OF_TRIES.iter().any(|end| name.ends_with(end));
+        } else if counts_tries || !is_count(word) {
+            continue;
+        }
+        word.hash(&mut hasher);
+    }
     hasher.finish()
 }
 
@@ -56,6 +67,7 @@ mod tests {
             ("segment=3/90", "segment=4/90", true),
             (r#"{"done":3}"#, r#"{"done":4}"#, true),
             ("10:00:01.5 [71] no peer at 10.0.0.1:4001", "10:00:02.7 [72] no peer at 10.0.0.1:4002", false),
+            ("Aborted connection 7, retry 1/9", "Aborted connection 8, retry 2/9", false),
             ("ts=1700000001.5 waiting", "ts=1700000002.5 waiting", false),
         ] {
             let mut news = LogNews::default();

@@ -34,14 +34,25 @@ const STEADY_MS: u64 = 1_000;
 #[derive(Debug, Default)]
 pub(super) struct Baseline {
     at_ms: u64,
-    /// Those that were not ready, each with its owner.
+    /// Each with its owner.
+    ready: BTreeMap<String, String>,
     unready: BTreeMap<String, String>,
 }
 
 impl Baseline {
     pub(super) async fn take(client: &Client) -> Result<Self, CliError> {
-        let unready = lasting_pods(client).await?.into_iter().filter(|(_, pod)| !is_ready(pod));
-        Ok(Self { at_ms: duration::now_ms(), unready: unready.map(|(name, pod)| (name, owner(&pod))).collect() })
+        let mut baseline = Self { at_ms: duration::now_ms(), ..Self::default() };
+        for (name, pod) in lasting_pods(client).await? {
+            let pods = if is_ready(&pod) { &mut baseline.ready } else { &mut baseline.unready };
+            pods.insert(name, owner(&pod));
+        }
+        Ok(baseline)
+    }
+
+    /// The pods that are gone, unless as many new ones have come. A step may have scaled down, or an operator may have failed.
+    fn vanished(&self, pods: &BTreeMap<String, v1::Pod>) -> Vec<String> {
+        let has_shrunk = pods.len() < self.ready.len() + self.unready.len();
+        self.ready.keys().filter(|name| has_shrunk && !pods.contains_key(*name)).cloned().collect()
     }
 
     /// Drops the pods that need not be ready. In some programs only the leader is, so another pod may take the place of one.
@@ -133,12 +144,17 @@ impl Watcher<'_> {
             pods.iter().filter_map(|(name, pod)| self.absence(name, pod, &containers)).collect();
         let back: BTreeSet<&String> = pods.keys().filter(|name| absent.iter().all(|one| one.pod != **name)).collect();
         self.baseline.excuse(&mut absent, pods);
+        let excused = pods.keys().filter(|name| !back.contains(name) && absent.iter().all(|one| one.pod != **name));
+        let exempt = excused.cloned().chain(self.baseline.vanished(pods)).collect();
+        let restarted =
+            || containers.iter().filter(|one| one.since_ms >= self.baseline.at_ms && back.contains(&one.pod));
+        let restarted_ms = restarted().map(|one| one.since_ms).fold(self.healed_ms, u64::max);
 
         let returned_count = memory.returned.len();
         memory.returned.extend(back.iter().copied().cloned());
         let returned_ms = match memory.returned_ms {
             Some(_) if memory.returned.len() > returned_count => now_ms,
-            known => known.unwrap_or(self.healed_ms),
+            known => known.unwrap_or(restarted_ms),
         };
         memory.returned_ms = Some(returned_ms);
         for pod in &mut absent {
@@ -150,10 +166,7 @@ impl Watcher<'_> {
             pod.failing_ms = pod.failing_ms.saturating_sub(returned_ms.saturating_sub(self.healed_ms));
         }
 
-        let restarted =
-            || containers.iter().filter(|one| one.since_ms >= self.baseline.at_ms && back.contains(&one.pod));
-        let stalled_loads =
-            self.clients.stalled_loads(restarted().map(|one| one.since_ms).fold(self.healed_ms, u64::max));
+        let stalled_loads = self.clients.stalled_loads(restarted_ms);
         // A pod without a probe seems to be back while it is still starting.
         let news = restarted().filter(|_| !stalled_loads.is_empty()).map(|one| self.logs.news_ms(one));
         Ok(Recovery {
@@ -161,6 +174,7 @@ impl Watcher<'_> {
             pods_back: back.len(),
             quiet_ms: now_ms.saturating_sub(news.fold(returned_ms, u64::max)),
             absent,
+            exempt,
             stalled_loads,
         })
     }

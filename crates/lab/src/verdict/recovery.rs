@@ -14,10 +14,13 @@ const PODS_SHOWN: usize = 3;
 
 /// `patience_ms`: how long a program may show no progress.
 pub(crate) fn judge(recovery: &Recovery, patience_ms: u64) -> Verdict {
-    let Recovery { took_ms, pods_back, absent, stalled_loads, quiet_ms } = recovery;
-    let keeps_ending = |pod: &AbsentPod| pod.failed_starts >= FAILED_STARTS_MIN && pod.failing_ms >= patience_ms / 2;
+    let Recovery { took_ms, pods_back, absent, exempt, stalled_loads, quiet_ms } = recovery;
+    let has_failed = |pod: &AbsentPod| pod.failed_starts >= FAILED_STARTS_MIN && pod.failing_ms >= patience_ms / 2;
+    // An attempt that still runs may be the one that succeeds.
+    let has_failed_again = absent.iter().any(|pod| has_failed(pod) && pod.absence == Absence::BackingOff);
+    let keeps_ending = |pod: &AbsentPod| has_failed_again && has_failed(pod);
     let mut pods: Vec<&AbsentPod> = absent.iter().collect();
-    pods.sort_by_key(|pod| (!keeps_ending(pod), pod.absence == Absence::Silent));
+    pods.sort_by_key(|pod| (!keeps_ending(pod), pod.absence != Absence::BackingOff, pod.absence == Absence::Silent));
     let may_return = |pod: &&&AbsentPod| match pod.absence {
         Absence::Waiting => true,
         _ if keeps_ending(pod) => false,
@@ -51,6 +54,10 @@ pub(crate) fn judge(recovery: &Recovery, patience_ms: u64) -> Verdict {
         (None, None) if *pods_back == 0 => Verdict::undecided("no pod runs"),
         (None, None) => Verdict::new(Conclusion::Right, format!("within {}", seconds(*took_ms))),
     };
+    if !exempt.is_empty() {
+        let names = some_names(exempt.iter().map(|pod| short(pod)));
+        verdict.not_covered.push(format!("these pods are gone, or were not required to be ready: {names}"));
+    }
     for pod in pods.into_iter().filter(|pod| pod.absence != Absence::Waiting).take(PODS_SHOWN) {
         let container = format!("container {} of {}", pod.container, short(&pod.pod));
         verdict.evidence.extend(pod.exit_code.map(|code| format!("{container} has last ended with exit code {code}")));
@@ -85,6 +92,7 @@ mod tests {
             (vec![failing(3, 30)], true, 0, Wrong, "exit code 3"),
             (vec![failing(3, 30), pod(Absence::NotReady, 60)], true, 60, Wrong, "the lock is taken"),
             (vec![failing(2, 99)], true, 99, Undecided, "still starting"),
+            (vec![AbsentPod { absence: Absence::Starting, ..failing(9, 99) }], false, 99, Undecided, "still starting"),
             (vec![failing(9, 29)], true, 99, Undecided, "still starting"),
             (vec![failing(9, 99), pod(Absence::NotReady, 5)], true, 99, Undecided, "still starting"),
             (vec![failing(9, 99), pod(Absence::Waiting, 99)], true, 99, Undecided, "waits for the cluster"),
@@ -94,7 +102,7 @@ mod tests {
             (vec![pod(Absence::Silent, 60)], false, 60, Wrong, "the clients in db-0 get no answer"),
         ] {
             let stalled_loads = is_stalled.then(|| "w".to_owned()).into_iter().collect();
-            let verdict = judge(&Recovery { took_ms: 0, pods_back: 1, absent, stalled_loads, quiet_ms }, 60);
+            let verdict = judge(&Recovery { pods_back: 1, absent, stalled_loads, quiet_ms, ..Recovery::default() }, 60);
             assert!(verdict.conclusion == conclusion && format!("{verdict:?}").contains(words), "{words}: {verdict:?}");
         }
         assert_eq!(judge(&Recovery::default(), 60).conclusion, Undecided);

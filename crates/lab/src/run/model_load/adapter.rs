@@ -1,7 +1,7 @@
 //! Carries out an operation in a container: by a command, or by a lasting program such as a ready-made client.
 
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use consistency::{Function, Kind, Model};
 use container_runtime::exec_session::ExecStreams;
@@ -16,6 +16,8 @@ use crate::scenario::model_load::{ModelLoad, Way};
 
 /// How long a ready-made client may take to start.
 const START_WITHIN: Duration = Duration::from_secs(30);
+/// A user's program that has only failed for so long is started again, because it may cling to a dead connection.
+const FAILING_MAX: Duration = Duration::from_secs(10);
 /// How much of an answer that cannot be understood is quoted.
 const QUOTED_CHARS_MAX: usize = 200;
 
@@ -41,6 +43,8 @@ struct Program {
     /// What it has printed after its last answer.
     printed: Vec<u8>,
     errors: Vec<u8>,
+    /// When it was started, or last had an answer of its server.
+    worked_at: Instant,
 }
 
 /// A line of a lasting program.
@@ -136,7 +140,7 @@ impl<'a> Adapter<'a> {
                 (process, streams)
             }
         };
-        Ok(Program { process, streams, printed: Vec::new(), errors: Vec::new() })
+        Ok(Program { process, streams, printed: Vec::new(), errors: Vec::new(), worked_at: Instant::now() })
     }
 
     /// Sends a line to the lasting program. `read` takes the value of an acknowledgement.
@@ -157,8 +161,13 @@ impl<'a> Adapter<'a> {
         };
         let line = program.exchange(request + "\n").await?;
         let response = of_reply(&line, read).map_err(io::Error::other)?;
+        if self.settings.is_some() || response.answer.reason().is_none() || response.role.is_some() {
+            program.worked_at = Instant::now();
+        }
         // After an unknown outcome the true one may follow, and would be taken for that of the next operation.
-        self.program = Some(program).filter(|_| !matches!(response.answer, Answer::Unknown(_)));
+        self.program = Some(program).filter(|program| {
+            !matches!(response.answer, Answer::Unknown(_)) && program.worked_at.elapsed() < FAILING_MAX
+        });
         Ok(response)
     }
 }
@@ -175,7 +184,7 @@ impl Program {
 
     /// Writes a line, and returns the next line of the program.
     async fn exchange(&mut self, line: String) -> io::Result<String> {
-        let Self { process, streams: ExecStreams { stdin, stdout, stderr, .. }, printed, errors } = self;
+        let Self { process, streams: ExecStreams { stdin, stdout, stderr, .. }, printed, errors, .. } = self;
         let talking = async {
             stdin.as_mut().expect("invariant: it was started with one").write_all(line.as_bytes()).await?;
             let mut searched = 0;

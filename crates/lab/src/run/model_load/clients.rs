@@ -249,8 +249,10 @@ impl Shared {
         let found =
             members.everybody.iter().filter(|one| one.address.as_ref() == Some(&said) || one.pod == in_namespace);
         let pods: BTreeSet<&str> = found.map(|one| short(&one.pod)).collect();
-        // The address of a service does not tell which server is behind it.
-        let name = said.parse::<std::net::IpAddr>().is_err().then_some(said);
+        // The address of a service does not tell which server is behind it, and a URL may have a password.
+        let is_name = said.starts_with(char::is_alphabetic)
+            && said.chars().all(|char| char.is_alphanumeric() || "-._".contains(char));
+        let name = is_name.then_some(said);
         pods.first().filter(|_| pods.len() == 1).map(|pod| (*pod).to_owned()).or(name)
     }
 
@@ -410,7 +412,7 @@ impl Shared {
             {
                 first_reads.pop();
             }
-            if first_reads.is_empty() {
+            if first_reads.is_empty() || caller.is_write_overdue() {
                 let request = lock(&self.recorder).choose(&mut caller);
                 self.perform(&mut caller, &mut adapter, request).await;
             }

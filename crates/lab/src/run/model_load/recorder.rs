@@ -19,6 +19,7 @@ const OPERATIONS_MAX: usize = 1_000_000;
 const TRANSACTIONS_MAX: usize = 250_000;
 /// How often each client reads the whole set.
 const SET_READ_EVERY: Duration = Duration::from_secs(1);
+const BLOCKED_MAX: Duration = Duration::from_secs(3);
 /// When the reads of a set have brought so many values, only the last reads follow.
 const READ_VALUES_MAX: usize = 2_000_000;
 
@@ -99,6 +100,15 @@ pub(super) struct Caller {
     has_written: bool,
     /// The keys of a register that it must read before it writes them, because another server may have taken over.
     unread_keys: BTreeSet<u64>,
+    /// Since when it has done nothing but fail to read.
+    blocked_at: Option<Instant>,
+}
+
+impl Caller {
+    /// Whether it may try one write without a read before it. A server may refuse all reads, and yet answer writes.
+    pub(super) fn is_write_overdue(&self) -> bool {
+        self.blocked_at.is_some_and(|at| at.elapsed() >= BLOCKED_MAX)
+    }
 }
 
 #[derive(Debug)]
@@ -163,6 +173,7 @@ impl Recorder {
             read_at: Instant::now(),
             has_written: false,
             unread_keys: BTreeSet::new(),
+            blocked_at: None,
         }
     }
 
@@ -187,7 +198,14 @@ impl Recorder {
             Model::Register => {
                 let function = *self.chance.pick(&self.functions).expect("invariant: a register has operations");
                 let key = self.chance.between(1..=self.keys.into());
-                (if caller.unread_keys.contains(&key) { Function::Read } else { function }, key.into())
+                (
+                    if caller.unread_keys.contains(&key) && !caller.is_write_overdue() {
+                        Function::Read
+                    } else {
+                        function
+                    },
+                    key.into(),
+                )
             }
         };
         caller.has_written = function != Function::Read;
@@ -287,7 +305,8 @@ impl Recorder {
             None if !request.is_read() => self.written_ms = self.written_ms.max(Some(at_ms)),
             None => {}
         }
-        // A read that fails holds no write back: a server that is cut off may refuse reads, and yet acknowledge writes.
+        caller.blocked_at =
+            (request.is_read() && reason.is_some()).then(|| caller.blocked_at.unwrap_or_else(Instant::now));
         match (request.function, &response.answer) {
             (Function::Read, Answer::Done(_)) => caller.unread_keys.retain(|key| request.key != *key),
             (Function::Read | Function::Add | Function::Txn, _) | (_, Answer::Done(_)) => {}

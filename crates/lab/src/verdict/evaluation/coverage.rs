@@ -165,6 +165,9 @@ impl Evaluator<'_> {
         if facts.steps.iter().any(|step| Some(step.index) == expectation.after && step.error.is_some()) {
             parts.push("its step has failed".to_owned());
         }
+        if matches!(expectation.claim, Claim::Recovers) {
+            parts.extend(self.recovery().not_covered);
+        }
         if let Claim::State(asked) = &expectation.claim {
             let condition = &asked.awaited.condition;
             parts.extend(match expectation.mode {

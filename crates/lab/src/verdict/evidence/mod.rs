@@ -14,6 +14,7 @@ pub(crate) use self::faults::{Effect, FaultEvidence};
 pub(crate) use self::pods::PodEvidence;
 pub(super) use self::pods::removed_servers;
 use crate::scenario::Scenario;
+use crate::scenario::model_load::Way;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -47,7 +48,10 @@ impl Evidence {
         let periods = || faults.iter().filter_map(|fault| fault.period.clone());
         let first_ms = periods().map(|period| period.start).min().unwrap_or(u64::MAX);
         let healed_ms = periods().map(|period| period.end).max().unwrap_or(u64::MAX);
-        let timeout_ms = scenario.loads.iter().find(|load| load.name == history.load).map_or(0, |load| load.timeout_ms);
+        let load = scenario.loads.iter().find(|load| load.name == history.load);
+        let timeout_ms = load.map_or(0, |load| load.timeout_ms);
+        let way = load.and_then(|load| load.model.as_ref()).map(|model| &model.way);
+        let is_remote = matches!(way, Some(Way::Client(database)) if !database.target.is_localhost());
         let mut writes = Writes::default();
         for write in trace.facts.changes.iter().filter(|write| write.load == history.load) {
             match write.at_ms {
@@ -58,7 +62,7 @@ impl Evidence {
             }
         }
         let before_final_reads = history.entries.iter().take_while(|entry| !entry.is_final);
-        let pods = pods::of(history, trace, &faults, first_ms);
+        let pods = pods::of(history, trace, &faults, first_ms, is_remote);
         Self {
             load: history.load.clone(),
             writes,

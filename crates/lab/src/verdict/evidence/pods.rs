@@ -40,7 +40,7 @@ struct Answers<'a> {
 }
 
 impl<'a> Answers<'a> {
-    fn of(history: &'a LoadHistory, known: &BTreeSet<&str>) -> Self {
+    fn of(history: &'a LoadHistory, known: &BTreeSet<&str>, is_remote: bool) -> Self {
         let first_key = |entry: &Entry| entry.key.as_u64().or_else(|| entry.value[0][1].as_u64());
         let mut answers = Self::default();
         for entry in history.entries.iter() {
@@ -48,19 +48,26 @@ impl<'a> Answers<'a> {
             if entry.kind != Kind::Ok && entry.role.is_null() {
                 continue;
             }
-            let client = history.pod_of(entry).map(short);
+            let client = client_of(history, entry);
             let server = entry.server.as_str().filter(|name| known.contains(name));
             for pod in client.into_iter().chain(server) {
                 answers.first_ms.entry(pod).or_insert_with(|| time_ms(history, entry));
             }
             answers.servers.extend(server);
             answers.mere_clients.extend(client.filter(|_| server.is_some() && server != client));
-            if let Some(pod) = server.or(client).filter(|_| entry.is_final && entry.kind == Kind::Ok) {
+            if let Some(pod) =
+                server.or(client.filter(|_| !is_remote)).filter(|_| entry.is_final && entry.kind == Kind::Ok)
+            {
                 answers.answered_reads.entry(pod).or_default().insert(first_key(entry));
             }
         }
         answers
     }
+}
+
+/// The short name of the pod in which an operation ran. A pod that was made for the load has a name such as `client on n1`.
+fn client_of<'a>(history: &'a LoadHistory, entry: &'a Entry) -> Option<&'a str> {
+    if history.pods.is_empty() { entry.client.as_str()?.split(" #").next() } else { history.pod_of(entry).map(short) }
 }
 
 /// The pods that have had a process, by their short names.
@@ -87,10 +94,16 @@ pub(in crate::verdict) fn removed_servers(trace: &Trace) -> Vec<&str> {
     known_pods(trace).into_iter().filter(|name| !remaining.contains_key(*name) && !is_awaited(name)).collect()
 }
 
-/// `first_ms` is the beginning of the first fault.
-pub(super) fn of(history: &LoadHistory, trace: &Trace, faults: &[FaultEvidence], first_ms: u64) -> Vec<PodEvidence> {
+/// `first_ms` is the beginning of the first fault. A load `is_remote` if its clients are known to leave their pods.
+pub(super) fn of(
+    history: &LoadHistory,
+    trace: &Trace,
+    faults: &[FaultEvidence],
+    first_ms: u64,
+    is_remote: bool,
+) -> Vec<PodEvidence> {
     let facts = &trace.facts;
-    let answers = Answers::of(history, &known_pods(trace));
+    let answers = Answers::of(history, &known_pods(trace), is_remote);
     let state = trace.state_at(facts.ended_ms);
     let remaining = remaining_pods(&state);
     let clients: BTreeSet<&str> = history.pods.iter().map(|pod| short(pod)).collect();
@@ -107,18 +120,27 @@ pub(super) fn of(history: &LoadHistory, trace: &Trace, faults: &[FaultEvidence],
     let absent: BTreeSet<&str> = facts.recovery.iter().flat_map(|all| &all.absent).map(|one| short(&one.pod)).collect();
     let writes = facts.changes.iter().filter(|write| write.load == history.load && write.is_done);
     let written_ms = writes.map(|write| write.at_ms).max().unwrap_or(0);
+    let exempt: BTreeSet<&str> = facts.recovery.iter().flat_map(|all| &all.exempt).map(|pod| short(pod)).collect();
+    let early = history.entries.iter().take_while(|entry| time_ms(history, entry) <= facts.began_ms);
+    let early_clients: BTreeSet<&str> = early.filter_map(|entry| client_of(history, entry)).collect();
     let evidence = |name: &str| {
         let processes = || facts.processes.iter().filter(|one| short(&one.pod) == name && is_of_user(&one.container));
-        let had_clients = clients.contains(name) && processes().any(|process| process.since_ms <= facts.began_ms);
+        let had_clients = early_clients.contains(name)
+            || clients.contains(name) && processes().any(|process| process.since_ms <= facts.began_ms);
         let should_run = remaining.contains_key(name);
         PodEvidence {
             pod: name.to_owned(),
             has_answered: had_clients.then(|| answers.first_ms.get(name).is_some_and(|at_ms| *at_ms <= first_ms)),
-            is_back: (should_run && facts.recovery.is_some()).then(|| !absent.contains(name)),
+            is_back: if exempt.contains(name) {
+                Some(false)
+            } else {
+                (should_run && facts.recovery.is_some()).then(|| !absent.contains(name))
+            },
             is_read: (should_run && with_data.contains(name))
                 .then(|| answers.answered_reads.get(name) == Some(&answers.final_reads)),
             is_last_witness: processes().any(|one| one.since_ms <= written_ms && one.until_ms >= Some(written_ms)),
         }
     };
-    (&(&clients | &with_data) | &absent).into_iter().map(evidence).collect()
+    let all: BTreeSet<&str> = [&clients, &early_clients, &with_data, &absent].into_iter().flatten().copied().collect();
+    all.into_iter().map(evidence).collect()
 }
