@@ -80,14 +80,15 @@ impl Run {
 
     #[track_caller]
     fn has_pod(&self, name: &str, field: &str, expected: bool) {
-        let pods = self.result["evidence"][0]["pods"].as_array().unwrap();
-        let is_match = |pod: &Value| pod["pod"].as_str().unwrap().ends_with(name) && pod[field] == expected;
+        let pods = self.result["evidence"][0]["pods"].as_array().expect("the result has it");
+        let is_match =
+            |pod: &Value| pod["pod"].as_str().expect("the result has it").ends_with(name) && pod[field] == expected;
         assert!(pods.iter().any(is_match), "{field} of {name}: {pods:#?} {:#?}", self.said);
     }
 
     #[track_caller]
     fn has_fault(&self, verb: &str, effect: &str) {
-        let faults = self.result["evidence"][0]["faults"].as_array().unwrap();
+        let faults = self.result["evidence"][0]["faults"].as_array().expect("the result has it");
         let is_match = |fault: &Value| fault["verb"] == verb && fault["effect"] == effect;
         assert!(faults.iter().any(is_match), "{verb}, {effect}: {faults:#?} {:#?}", self.said);
     }
