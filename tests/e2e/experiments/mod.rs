@@ -2,6 +2,7 @@
 
 mod accounts;
 mod built_in;
+mod events;
 mod faults;
 mod histories;
 mod kept;

@@ -70,7 +70,7 @@ fn named_paths(source: &Source, scenario: &Scenario) -> BTreeSet<(String, PathBu
         let relative = words.iter().filter(|word| Path::new(word).is_relative());
         paths.extend(relative.map(|word| beside(word, Keep::Manifests)).filter(|(_, path, _)| path.is_file()));
     }
-    for step in scenario.setup.iter().chain(&scenario.steps) {
+    for step in scenario.setup.iter().chain(&scenario.steps).chain(&scenario.actions) {
         // Only kubectl and Helm run in the directory of the scenario.
         let dir = if step.command.is_tool() { source.dir() } else { Path::new(".") };
         let given = flagged_paths(step).chain(copied_path(step).map(|named| (named, Keep::All)));

@@ -20,13 +20,15 @@ use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
-use trace::facts::{Change, LoadHistory, Role};
+use trace::facts::{Change, Facts, LoadHistory, Role};
 use trace::source::Source;
 
 use super::beside;
 use super::containers::Containers;
-use super::model_load::{ModelClients, remove_client_pods};
+use super::model_load::writes::Write;
+use super::model_load::{ModelClients, Pace, remove_client_pods};
 use super::process_group::ProcessGroup;
+use super::sightings::Sightings;
 use crate::scenario::Load;
 
 /// When so many changes are recorded, the clients stop.
@@ -46,6 +48,7 @@ pub(super) struct Clients {
     with_pods: Vec<String>,
     /// The name and the text of the token for programs beside a node.
     token: Option<(String, String)>,
+    sightings: Arc<Sightings>,
 }
 
 /// What one client does each time.
@@ -65,6 +68,11 @@ struct Program {
 }
 
 impl Clients {
+    /// The holders of the roles of the loads are noted in `sightings`.
+    pub(super) fn new(sightings: Arc<Sightings>) -> Self {
+        Self { sightings, ..Self::default() }
+    }
+
     /// Starts the clients of one load.
     pub(super) async fn start(
         &mut self,
@@ -78,8 +86,10 @@ impl Clients {
         let client = Client::new(&ClusterAddress::Directory(dir.to_owned()));
         if let Some(model) = &load.model {
             self.with_pods.extend(model.image.as_ref().map(|_| load.name.clone()));
-            self.with_models
-                .push(ModelClients::start((load, model), (client, dir), Arc::clone(containers), seed, ready_ms).await?);
+            let sightings = Arc::clone(&self.sightings);
+            let starting =
+                ModelClients::start((load, model), (client, dir), Arc::clone(containers), sightings, seed, ready_ms);
+            self.with_models.push(starting.await?);
             return Ok(());
         }
         let status = Control::connect(dir).await?.status().await?;
@@ -161,8 +171,55 @@ impl Clients {
     /// Ends all loads with a model, and reads their data for the last time.
     pub(super) async fn read_last(&mut self) -> Result<(), CliError> {
         self.must_stop.send_replace(true);
+        self.finish_models(Pace::Calm).await
+    }
+
+    async fn finish_models(&mut self, pace: Pace) -> Result<(), CliError> {
         self.with_models.iter().for_each(ModelClients::stop);
-        join_all(self.with_models.iter_mut().map(ModelClients::finish)).await.into_iter().collect()
+        join_all(self.with_models.iter_mut().map(|load| load.finish(pace))).await.into_iter().collect()
+    }
+
+    /// Stops the loads with a model, reads their data, and copies the results so far to `facts`. The other loads go on.
+    pub(super) async fn end_episode(&mut self, facts: &mut Facts) -> Result<(), CliError> {
+        let finished = self.finish_models(Pace::Quick).await;
+        facts.roles = self.primaries();
+        facts.changes = self.changes.lock().unwrap_or_else(PoisonError::into_inner).to_vec();
+        for (history, changes) in self.with_models.iter().map(ModelClients::next_episode) {
+            facts.histories.push(history);
+            facts.changes.extend(changes);
+        }
+        facts.changes.sort_by_key(|change| change.at_ms);
+        while let Some(ended) = self.tasks.try_join_next() {
+            ended.map_err(anyhow::Error::from)??;
+        }
+        finished
+    }
+
+    /// Starts the loads with a model again after [`Self::end_episode`].
+    pub(super) fn resume(&mut self) {
+        self.with_models.iter_mut().for_each(ModelClients::resume);
+    }
+
+    /// Gives these pods a further reader of each load that has clients there, until the episode ends.
+    pub(super) fn add_readers(&self, pods: &[String]) {
+        for load in &self.with_models {
+            load.add_readers(pods);
+        }
+    }
+
+    /// Whether each load with a model has had a write acknowledged since this time, and its clients an answer.
+    pub(super) fn have_answers(&self, since_ms: u64) -> bool {
+        self.with_models.iter().all(|load| load.has_answers(since_ms))
+    }
+
+    pub(super) fn writes_since(&self, at_ms: u64) -> Vec<Write> {
+        let mut writes: Vec<Write> = self.with_models.iter().flat_map(|load| load.writes_since(at_ms)).collect();
+        writes.sort_by_key(|write| write.began_ms);
+        writes
+    }
+
+    pub(super) fn operations(&self) -> usize {
+        self.with_models.iter().map(ModelClients::operations).sum()
     }
 
     /// The periods in which servers have told ready-made clients that they are primaries.

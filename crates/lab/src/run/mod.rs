@@ -1,10 +1,12 @@
 //! Runs a scenario on a local cluster. `rounds.rs` repeats it, `one_run.rs` has the phases of a run, and `steps.rs` executes its steps.
+//! `stage.rs` runs many episodes in one cluster.
 
 pub mod beside;
 mod container_logs;
 mod containers;
 pub mod copy_volume;
 pub mod enter;
+mod events;
 mod explanation;
 pub(crate) mod inputs;
 mod kept_volumes;
@@ -23,6 +25,8 @@ mod recovery;
 mod requirements;
 mod roles;
 pub(crate) mod rounds;
+mod sightings;
+pub(crate) mod stage;
 mod steps;
 pub(crate) mod tools;
 mod waiting;

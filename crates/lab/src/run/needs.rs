@@ -35,8 +35,12 @@ pub(crate) fn check(scenario: &Scenario) -> Result<(), String> {
     if let Some(step) = scenario.steps.iter().find(sets_clock).filter(|_| agent::fake_clock::find_library().is_none()) {
         return Err(format!("{}: do: this fault needs libfaketime, which this machine lacks", step.place));
     }
-    let mut steps = scenario.setup.iter().chain(&scenario.steps);
-    match steps.find(|step| step.command.is_tool() && !is_installed(&step.words[0])) {
+    check_tools(&scenario.setup)?;
+    check_tools(&scenario.steps)
+}
+
+pub(super) fn check_tools(steps: &[Step]) -> Result<(), String> {
+    match steps.iter().find(|step| step.command.is_tool() && !is_installed(&step.words[0])) {
         Some(step) => Err(format!("{}: do: {} is not in PATH", step.place, step.words[0])),
         None => Ok(()),
     }

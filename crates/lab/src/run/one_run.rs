@@ -38,8 +38,8 @@ use crate::report::{self, Outcome, secrets};
 use crate::scenario::condition::TIMEOUT_MS_DEFAULT;
 use crate::scenario::expectation::{Expectation, Mode};
 use crate::scenario::manifests::Applied;
-use crate::scenario::{Scenario, WARM_UP_MS};
-use crate::verdict::checks::{Checked, Checks};
+use crate::scenario::{Scenario, Step, WARM_UP_MS};
+use crate::verdict::checks::Checks;
 
 /// Ends when a signal asks this process to end. It must not be polled after that.
 pub(super) type Interrupt<'a> = Pin<&'a mut dyn Future<Output = u8>>;
@@ -52,6 +52,8 @@ pub(super) struct Experiment<'a> {
     pub(super) inputs: &'a Inputs,
     pub(super) seed: u64,
     pub(super) results: &'a Results,
+    /// Whether its steps come from a stage, and so are not known beforehand.
+    pub(super) is_staged: bool,
 }
 
 /// A run that is kept.
@@ -65,24 +67,95 @@ pub(super) struct Ended {
 
 /// What is known of a run without the files of its cluster.
 #[derive(Default)]
-struct Course {
-    picked: BTreeMap<String, String>,
+pub(super) struct Course {
+    pub(super) picked: BTreeMap<String, String>,
     /// The beginning of the setup.
     setup_ms: u64,
     /// The beginning of the time that is kept.
-    since_ms: u64,
+    pub(super) since_ms: u64,
     /// The state at that time, once the setup is over.
-    known: Option<Arc<State>>,
+    pub(super) known: Option<Arc<State>>,
     /// The last revision before the first step; `None` if the run has not got so far.
-    began_after: Option<Revision>,
-    facts: Facts,
+    pub(super) began_after: Option<Revision>,
+    pub(super) facts: Facts,
     /// A step or a load has failed.
-    failure: Option<CliError>,
+    pub(super) failure: Option<CliError>,
     /// The run could not be carried out.
-    abort: Option<CliError>,
+    pub(super) abort: Option<CliError>,
 }
 
-async fn unless_interrupted<T>(
+impl Course {
+    /// A course that begins now.
+    pub(super) fn new() -> Self {
+        let now_ms = duration::now_ms();
+        Self {
+            setup_ms: now_ms,
+            since_ms: now_ms,
+            facts: Facts { began_ms: now_ms, ..Facts::default() },
+            ..Self::default()
+        }
+    }
+}
+
+/// The parts of a run that exist from its setup on.
+pub(super) struct Prepared {
+    pub(super) steps: Steps,
+    pub(super) logs: Collector,
+}
+
+impl Prepared {
+    /// Notes the end of the run, and the logs of its containers.
+    pub(super) async fn finish(self, facts: &mut Facts) -> Result<(), CliError> {
+        facts.ended_ms = duration::now_ms();
+        facts.container_logs = self.logs.finish().await?;
+        Ok(())
+    }
+}
+
+/// The parts of a run that exist once its picks are known.
+pub(super) struct Live {
+    pub(super) scenario: Box<Scenario>,
+    pub(super) clients: Clients,
+    pub(super) roles: RoleWatcher,
+    /// `None` unless the run waits for a recovery.
+    pub(super) baseline: Option<Baseline>,
+    client: Client,
+    containers: Arc<Containers>,
+}
+
+impl Live {
+    /// The watcher of a recovery from faults that have ended now.
+    pub(super) fn watcher<'a>(&'a self, logs: &'a Collector) -> Option<Watcher<'a>> {
+        let Self { client, containers, clients, scenario, baseline, .. } = self;
+        Some(Watcher {
+            client,
+            containers,
+            logs,
+            clients,
+            scenario,
+            baseline: baseline.as_ref()?,
+            healed_ms: duration::now_ms(),
+        })
+    }
+
+    /// Stops the loads and the questions about roles, and notes their results. The error is that of a load.
+    pub(super) async fn stop(&mut self, facts: &mut Facts) -> Result<(), CliError> {
+        facts.roles = self.clients.primaries();
+        let (changes, histories, failure) = self.clients.stop().await;
+        facts.changes = changes;
+        facts.histories = histories;
+        facts.roles.extend(self.roles.finish().await);
+        failure.map_or(Ok(()), Err)
+    }
+}
+
+pub(super) struct Recorded {
+    pub(super) run: kept::Run,
+    /// The whole log of each server, and the revision after which the run began. `None` if they cannot be read.
+    logs: Option<(Vec<(u64, Recording)>, Revision)>,
+}
+
+pub(super) async fn unless_interrupted<T>(
     interrupt: &mut Interrupt<'_>,
     work: impl Future<Output = Result<T, CliError>>,
 ) -> Result<T, CliError> {
@@ -96,16 +169,37 @@ async fn unless_interrupted<T>(
 impl Experiment<'_> {
     /// An error means that the scenario is refused, and nothing was changed.
     pub(super) async fn run(&self, plan: &Scenario, interrupt: &mut Interrupt<'_>) -> Result<Ended, CliError> {
+        let mut course = Course::new();
+        let Some(mut prepared) = Box::pin(self.prepare(plan, &mut course, interrupt)).await? else {
+            return self.conclude(course, None).await;
+        };
+        if course.abort.is_none() {
+            let played = Box::pin(self.play(&mut prepared, &mut course, interrupt)).await;
+            course.abort = played.err();
+        }
+        let containers = Arc::clone(&prepared.steps.containers);
+        prepared.finish(&mut course.facts).await?;
+        if course.abort.is_some() {
+            container_logs::print_ends(&course.facts.container_logs);
+        }
+        self.conclude(course, Some(&containers)).await
+    }
+
+    /// Starts the cluster, runs the setup, and resolves the picks. A failure is noted in `course`, and gives `None` if it came before
+    /// the setup. An error means that the scenario is refused.
+    pub(super) async fn prepare(
+        &self,
+        plan: &Scenario,
+        course: &mut Course,
+        interrupt: &mut Interrupt<'_>,
+    ) -> Result<Option<Prepared>, CliError> {
         // From here on, signals are caught. A cluster is not left half started, so they are noticed afterwards.
         unless_interrupted(interrupt, async { Ok(()) }).await?;
-        let mut course = Course { since_ms: duration::now_ms(), ..Course::default() };
-        course.setup_ms = course.since_ms;
-        course.facts.began_ms = course.since_ms;
         if let Some(own) = self.own
             && let Err(error) = own.start(plan).await
         {
             course.abort = Some(error);
-            return self.conclude(course, None).await;
+            return Ok(None);
         }
         let client = Client::new(&ClusterAddress::Directory(self.dir.clone()));
         let containers = Arc::new(Containers::of(&self.dir)?);
@@ -118,27 +212,34 @@ impl Experiment<'_> {
             has_picked_again: false,
             seed: self.seed,
             began: Instant::now(),
+            previous_ms: 0,
+            sightings: Arc::default(),
+            event_pod: None,
+            before: Before::default(),
+            is_shown: !self.is_staged,
             operator: None,
             done: Arc::default(),
         };
         let preparation = Preparation { experiment: self, plan, steps: &steps };
         let before = match unless_interrupted(interrupt, async { Ok(preparation.check().await) }).await {
             Ok(checked) => checked?,
-            Err(interrupted) => return self.conclude(Course { abort: Some(interrupted), ..course }, None).await,
+            Err(interrupted) => {
+                course.abort = Some(interrupted);
+                return Ok(None);
+            }
         };
-        let collector = Collector::start(Arc::clone(&containers), duration::now_ms());
-        let prepared = unless_interrupted(interrupt, preparation.run(&mut course.picked)).await;
+        let sightings = self.has_events(plan).then(|| Arc::clone(&steps.sightings));
+        let logs = Collector::start(containers, duration::now_ms(), sightings);
+        let outcome = unless_interrupted(interrupt, preparation.run(&mut course.picked)).await;
+        course.abort = outcome.err();
         course.facts.setup = steps.take_done();
-        course.abort = match prepared {
-            Ok(()) => self.play(&mut steps, &collector, &before, &mut course, interrupt).await.err(),
-            Err(error) => Some(error),
-        };
-        course.facts.ended_ms = duration::now_ms();
-        course.facts.container_logs = collector.finish().await?;
-        if course.abort.is_some() {
-            container_logs::print_ends(&course.facts.container_logs);
-        }
-        self.conclude(course, Some(&containers)).await
+        steps.before = before;
+        Ok(Some(Prepared { steps, logs }))
+    }
+
+    /// Whether a step may wait for an event.
+    fn has_events(&self, scenario: &Scenario) -> bool {
+        self.is_staged || scenario.steps.iter().any(|step| step.events().next().is_some())
     }
 
     pub(super) fn parse(&self, picked: &BTreeMap<String, String>) -> Result<Scenario, CliError> {
@@ -157,50 +258,31 @@ impl Experiment<'_> {
     /// Runs the load and the steps, ends the faults, and reads the data for the last time.
     async fn play(
         &self,
-        steps: &mut Steps,
-        logs: &Collector,
-        before: &Before,
+        prepared: &mut Prepared,
         course: &mut Course,
         interrupt: &mut Interrupt<'_>,
     ) -> Result<(), CliError> {
-        let client = steps.client.clone();
-        let containers = &Arc::clone(&steps.containers);
-        steps.picked.clone_from(&course.picked);
-        let scenario = self.parse(&course.picked)?;
-        steps.operator = scenario.operator.clone().map(|operator| Arc::new(Waiter::new(operator, &self.dir)));
-        course.known = Some(block_in_place(|| newest_state(&self.dir))?);
-        let prepared_ms = duration::now_ms();
-        let mut clients = Clients::default();
-        let mut baseline = None;
-        let roles = RoleWatcher::start(&scenario.picks.pods, &client, containers);
+        let Prepared { steps, logs } = prepared;
+        let mut live = self.watch(steps, course)?;
         let outcome = unless_interrupted(interrupt, async {
-            let steady = self.begin(&client, containers, &scenario, &mut clients).await?;
-            if steady.is_ok() && (scenario.expects_recovery() || scenario.loads.iter().any(|load| load.model.is_some()))
-            {
-                baseline = Some(Baseline::take(&client).await?);
-            }
-            course.began_after = Some(block_in_place(|| newest_state(&self.dir))?.revision);
-            course.since_ms = prepared_ms;
-            course.facts.began_ms = duration::now_ms();
-            steps.began = Instant::now();
-            local_cluster::record::note(&self.layout()?, &Observation::RunBegan { at_ms: course.facts.began_ms });
-            let done = if steady.is_ok() { steps.run(self.parse(&course.picked)?.steps).await } else { steady };
+            let done = match Box::pin(self.begin(steps, &mut live, course)).await? {
+                Ok(()) => steps.run(self.parse(&course.picked)?.steps, live.watcher(logs)).await,
+                unsteady => unsteady,
+            };
             if done.is_ok() {
-                before.wait_for_ends(&self.dir).await?;
+                steps.before.wait_for_ends(&self.dir).await?;
                 // The write for which a crash waits may still come.
                 steps.let_operator_rest().await?;
             }
             Ok(done)
         })
         .await;
-        let outcome = match before.end_others(&self.dir).await.and(outcome) {
+        let outcome = match steps.before.end_others(&self.dir).await.and(outcome) {
             Ok(Ok(())) => {
                 let resting = async {
-                    let healed_ms = duration::now_ms();
-                    rest(&client, &scenario).await;
-                    if let Some(baseline) = &baseline {
-                        let (client, clients, scenario) = (&client, &clients, &scenario);
-                        let watcher = Watcher { client, containers, logs, clients, scenario, baseline, healed_ms };
+                    let watcher = live.watcher(logs);
+                    rest(&steps.client, &live.scenario).await;
+                    if let Some(watcher) = watcher {
                         course.facts.recovery = watcher.wait().await?;
                     }
                     course.facts.operator_unrest = steps.let_operator_rest().await?;
@@ -212,20 +294,16 @@ impl Experiment<'_> {
         };
         course.facts.loads_ended_ms = Some(duration::now_ms());
         let outcome = match outcome {
-            Ok(done) => unless_interrupted(interrupt, async { Ok(done.and(clients.read_last().await)) }).await,
+            Ok(done) => unless_interrupted(interrupt, async { Ok(done.and(live.clients.read_last().await)) }).await,
             Err(error) => Err(error),
         };
         if outcome.is_err() {
-            clients.abort().await;
+            live.clients.abort().await;
         }
-        course.facts.roles = clients.primaries();
-        let (changes, histories, load_failure) = clients.stop().await;
-        course.facts.changes = changes;
-        course.facts.histories = histories;
-        course.facts.roles.extend(roles.finish().await);
+        let load_failure = live.stop(&mut course.facts).await.err();
         course.facts.steps = steps.take_done();
         if self.own.is_none()
-            && let Err(error) = clients.clean_up(&client).await
+            && let Err(error) = live.clients.clean_up(&steps.client).await
         {
             print::note(format!("warning: removing the load: {error}"));
         }
@@ -233,14 +311,61 @@ impl Experiment<'_> {
         Ok(())
     }
 
-    /// Waits for the steady state, and starts the load. The inner error means that the cluster is not steady.
-    async fn begin(
+    /// Fills in the picks, and begins to watch their roles.
+    pub(super) fn watch(&self, steps: &mut Steps, course: &mut Course) -> Result<Live, CliError> {
+        steps.picked.clone_from(&course.picked);
+        let scenario = Box::new(self.parse(&course.picked)?);
+        steps.operator = scenario.operator.clone().map(|operator| Arc::new(Waiter::new(operator, &self.dir)));
+        course.known = Some(block_in_place(|| newest_state(&self.dir))?);
+        let sightings = self.has_events(&scenario).then_some(&steps.sightings);
+        Ok(Live {
+            roles: RoleWatcher::start(&scenario, &steps.client, &steps.containers, sightings),
+            clients: Clients::new(Arc::clone(&steps.sightings)),
+            scenario,
+            baseline: None,
+            client: steps.client.clone(),
+            containers: Arc::clone(&steps.containers),
+        })
+    }
+
+    /// Does the work between the setup and the first step. The inner error means that the cluster is not steady.
+    pub(super) async fn begin(
         &self,
-        client: &Client,
-        containers: &Arc<Containers>,
-        scenario: &Scenario,
-        clients: &mut Clients,
+        steps: &mut Steps,
+        live: &mut Live,
+        course: &mut Course,
     ) -> Result<Result<(), CliError>, CliError> {
+        let prepared_ms = duration::now_ms();
+        let steady = self.start_loads(live).await?;
+        let scenario = &live.scenario;
+        if self.has_events(scenario) {
+            live.roles.wait_for_answers().await;
+        }
+        let awaits_recovery = self.is_staged
+            || scenario.expects_recovery()
+            || scenario.steps.iter().any(Step::awaits_recovery)
+            || scenario.loads.iter().any(|load| load.model.is_some());
+        if steady.is_ok() && awaits_recovery {
+            live.baseline = Some(Baseline::take(&live.client).await?);
+        }
+        course.began_after = Some(block_in_place(|| newest_state(&self.dir))?.revision);
+        course.since_ms = prepared_ms;
+        course.facts.began_ms = self.begin_steps(steps)?;
+        Ok(steady)
+    }
+
+    /// Lets the times and the events of the steps count from now, and returns that time.
+    pub(super) fn begin_steps(&self, steps: &mut Steps) -> Result<u64, CliError> {
+        let at_ms = duration::now_ms();
+        steps.began = Instant::now();
+        steps.previous_ms = at_ms;
+        local_cluster::record::note(&self.layout()?, &Observation::RunBegan { at_ms });
+        Ok(at_ms)
+    }
+
+    /// Waits for the steady state, and starts the loads. The inner error means that the cluster is not steady.
+    async fn start_loads(&self, live: &mut Live) -> Result<Result<(), CliError>, CliError> {
+        let Live { client, containers, scenario, clients, .. } = live;
         if let Err(error) = wait_for(client, scenario, &[Mode::SteadyBefore], scenario.ready_ms).await {
             return Ok(Err(CliError::refused(format!(
                 "the cluster is not steady, so no step was carried out: {error}"
@@ -257,7 +382,7 @@ impl Experiment<'_> {
     }
 
     /// Adds the files of the cluster to what is known of a run. Without them, the run is aborted.
-    fn record(&self, course: &mut Course, excused: &[String]) -> (kept::Run, Checked) {
+    pub(super) fn record(&self, course: &mut Course) -> Recorded {
         let mut run = kept::Run {
             source: self.source.clone(),
             picked: course.picked.clone(),
@@ -272,8 +397,7 @@ impl Experiment<'_> {
         let read = read_logs(&self.dir, course.known.as_ref())
             .inspect(|logs| print::warnings(&logs.warnings))
             .map(|logs| logs.servers);
-        let checked = match read
-            .and_then(|logs| Ok((Trace::of_cluster(&self.dir, &logs)?, logs, requests_of(&self.dir)?)))
+        let logs = match read.and_then(|logs| Ok((Trace::of_cluster(&self.dir, &logs)?, logs, requests_of(&self.dir)?)))
         {
             Ok((mut trace, logs, requests)) => {
                 run.facts.requests = requests.into_iter().filter(|request| request.at_ms >= course.setup_ms).collect();
@@ -290,20 +414,16 @@ impl Experiment<'_> {
                     course.abort.get_or_insert(error.into());
                 }
                 run.logs = logs_after(&logs, log.start.revision);
-                Checks::of_logs(
-                    &logs,
-                    excused,
-                    course.known.as_ref().map_or(log.start.revision, |known| known.revision),
-                )
+                Some((logs, course.known.as_ref().map_or(log.start.revision, |known| known.revision)))
             }
             Err(error) => {
                 course.abort.get_or_insert(error.into());
-                Ok(Checks::default())
+                None
             }
         };
         let failure = course.abort.as_ref().or(course.failure.as_ref());
         run.failure = failure.map(|error| [std::slice::from_ref(&error.message), &error.details].concat().join("; "));
-        (run, checked)
+        Recorded { run, logs }
     }
 
     fn read_hits(&self, facts: &mut Facts) -> anyhow::Result<()> {
@@ -315,7 +435,12 @@ impl Experiment<'_> {
     /// Judges a run, and keeps it. It has no containers if it has not got past the checks of its cluster.
     async fn conclude(&self, mut course: Course, containers: Option<&Containers>) -> Result<Ended, CliError> {
         let scenario = self.parse(&course.picked)?;
-        let (run, checked) = block_in_place(|| self.record(&mut course, &Expectation::excused(&scenario.expectations)));
+        let Recorded { run, logs } = block_in_place(|| self.record(&mut course));
+        let excused = Expectation::excused(&scenario.expectations);
+        let checked = match logs {
+            Some((logs, began)) => block_in_place(|| Checks::of_logs(&logs, &excused, began)),
+            None => Ok(Checks::default()),
+        };
         let cluster = if self.own.is_some() { String::new() } else { cli::local::cluster_flag(&self.dir, "--cluster") };
         let outcome = Outcome::of(&run, &scenario, &checked, &cluster);
         outcome.print_findings();
@@ -342,8 +467,12 @@ async fn rest(client: &Client, scenario: &Scenario) {
     let rest = duration::format_ms(scenario.rest_ms);
     print::note(format!("the faults of the scenario are ended; waiting {rest} before the check"));
     tokio::time::sleep(Duration::from_millis(scenario.rest_ms)).await;
-    // A condition that stays false is reported with the other expectations.
-    let _ = wait_for(client, scenario, &[Mode::SteadyAfter, Mode::End], None).await;
+    wait_for_end_conditions(client, scenario).await;
+}
+
+/// Returns whether they are met. One that stays false is reported with the other expectations.
+pub(super) async fn wait_for_end_conditions(client: &Client, scenario: &Scenario) -> bool {
+    wait_for(client, scenario, &[Mode::SteadyAfter, Mode::End], None).await.is_ok()
 }
 
 /// The part of each server's log that follows a revision, if the server has reached it.

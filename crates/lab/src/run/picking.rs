@@ -46,20 +46,23 @@ impl Candidate {
 }
 
 impl PodPick {
-    /// The name of a running pod that fits. The seed decides between several.
+    /// The name of a running pod that fits. The seed decides between several. `picked` has the picks of `except`.
     pub(super) async fn resolve(
         &self,
         client: &Client,
         containers: &Containers,
+        picked: &BTreeMap<String, String>,
         seed: u64,
         within_ms: Option<u64>,
     ) -> Result<String, CliError> {
         let within_ms = within_ms.unwrap_or(PICK_MS_DEFAULT);
+        let excepted: Vec<&str> = self.except.iter().filter_map(|name| picked.get(name)).map(String::as_str).collect();
         let began = Instant::now();
         loop {
             let mut fitting = Vec::new();
             let mut reasons = Vec::new();
-            let candidates = self.candidates(&self.list(client).await?, containers)?;
+            let mut candidates = self.candidates(&self.list(client).await?, containers)?;
+            candidates.retain(|candidate| !excepted.contains(&candidate.name()));
             let ask = async |candidate: &Candidate| {
                 let is_paused = self.command.is_some() && candidate.asker.as_ref().is_some_and(Container::is_paused);
                 anyhow::ensure!(!is_paused, "the pod in which the command runs is paused");
@@ -79,7 +82,8 @@ impl PodPick {
             }
             if began.elapsed() >= Duration::from_millis(within_ms) {
                 let message = match reasons.is_empty() {
-                    true => format!("no {} runs", self.pods),
+                    true if excepted.is_empty() => format!("no {} runs", self.pods),
+                    true => format!("no {} runs, other than {}", self.pods, excepted.join(" and ")),
                     false => format!("`where` has succeeded for no pod within {}", duration::format_ms(within_ms)),
                 };
                 return Err(CliError { details: reasons, ..CliError::refused(message) });

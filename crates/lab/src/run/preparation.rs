@@ -60,13 +60,13 @@ impl Preparation<'_> {
         // A pick may depend on the setup, so it is resolved as late as possible.
         let early = plan.setup.iter().take_while(|step| !plan.picks.are_in(&step.template)).count();
         let first = experiment.parse(picked)?.setup.drain(..early).collect();
-        steps.run(first).await.map_err(|error| experiment.in_file(error))?;
+        steps.run(first, None).await.map_err(|error| experiment.in_file(error))?;
         let names: Vec<String> = plan.picks.names().cloned().collect();
         let found = steps.pick(&names, BTreeMap::new(), experiment.seed, plan.ready_ms).await;
         let found = found.map_err(|error| experiment.in_file(error))?;
         let last = experiment.parse(&found)?.setup.split_off(early);
         *picked = found;
-        steps.run(last).await.map_err(|error| experiment.in_file(error))?;
+        steps.run(last, None).await.map_err(|error| experiment.in_file(error))?;
         until_all_pulled(&steps.client).await
     }
 

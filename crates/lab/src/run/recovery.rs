@@ -10,6 +10,7 @@ use consistency::Conclusion;
 use console::error::CliError;
 use console::{duration, print};
 use domain::object::{CRASHING, INITIALIZING};
+use tokio::time::Instant;
 use trace::recovery::{Absence, AbsentPod, Recovery};
 use trace::spans::short;
 
@@ -33,7 +34,7 @@ const STEADY_MS: u64 = 1_000;
 /// The pods before the first step.
 #[derive(Debug, Default)]
 pub(super) struct Baseline {
-    at_ms: u64,
+    pub(super) at_ms: u64,
     /// Each with its owner.
     ready: BTreeMap<String, String>,
     unready: BTreeMap<String, String>,
@@ -67,6 +68,7 @@ impl Baseline {
     }
 }
 
+#[derive(Clone, Copy)]
 pub(super) struct Watcher<'a> {
     pub(super) client: &'a Client,
     pub(super) containers: &'a Containers,
@@ -108,21 +110,19 @@ impl Watcher<'_> {
             let is_over = waited_ms >= limit_ms.saturating_add(back_offs_ms_max.min(back_offs_ms));
             match seen {
                 Ok(seen) => {
-                    let is_back = seen.absent.is_empty() && seen.stalled_loads.is_empty();
+                    let missing = missing(&seen);
                     let is_refuted =
                         self.scenario.expects_recovery() && judge(&seen, patience_ms).conclusion == Conclusion::Wrong;
                     // The exit code and the last lines of a container arrive a little after its end.
                     refuting_looks = if is_refuted { refuting_looks + 1 } else { 0 };
-                    if is_over || is_back || refuting_looks == REFUTING_LOOKS {
+                    if is_over || missing.is_empty() || refuting_looks == REFUTING_LOOKS {
                         return Ok(Some(seen));
                     }
                     if seen.absent.iter().any(|pod| pod.absence == Absence::BackingOff) {
                         back_offs_ms += waited_ms.saturating_sub(earlier_ms);
                     }
                     if (earlier_ms..waited_ms).contains(&ANNOUNCE_AFTER_MS) {
-                        let pods = seen.absent.iter().map(|pod| format!("{} ({})", short(&pod.pod), pod.status));
-                        let writes = seen.stalled_loads.iter().map(|load| format!("a write of {load}"));
-                        print::note(format!("waiting for {}", print::some_names(pods.chain(writes))));
+                        print::note(format!("waiting for {}", print::some_names(missing)));
                     }
                 }
                 Err(error) if is_over => {
@@ -134,6 +134,23 @@ impl Watcher<'_> {
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }
+    }
+
+    /// Waits until the pods are back and writes succeed. The error names those that are missing in the end.
+    pub(super) async fn wait_until_back(&self, until: Instant) -> Result<(), CliError> {
+        let mut memory = Memory::default();
+        let mut awaited = vec!["the servers".to_owned()];
+        while Instant::now() < until {
+            // The servers may be recovering, too.
+            if let Ok(Ok(pods)) = tokio::time::timeout_at(until, lasting_pods(self.client)).await {
+                awaited = missing(&self.look(&pods, &mut memory)?);
+            }
+            if awaited.is_empty() {
+                return Ok(());
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+        Err(CliError::refused(format!("timed out: recovers (waiting for {})", print::some_names(awaited))))
     }
 
     fn look(&self, pods: &BTreeMap<String, v1::Pod>, memory: &mut Memory) -> anyhow::Result<Recovery> {
@@ -245,6 +262,12 @@ impl Watcher<'_> {
             None => (!status.ready).then_some(Absence::NotReady),
         }
     }
+}
+
+/// The pods and the writes that a recovery lacks, in words.
+fn missing(seen: &Recovery) -> Vec<String> {
+    let pods = seen.absent.iter().map(|pod| format!("{} ({})", short(&pod.pod), pod.status));
+    pods.chain(seen.stalled_loads.iter().map(|load| format!("a write of {load}"))).collect()
 }
 
 /// The pods that are meant to run for good, by `NAMESPACE/NAME`.

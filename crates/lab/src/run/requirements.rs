@@ -12,8 +12,8 @@ use domain::{ObjectKind, Reason, State};
 use faults::ProcessName;
 use local_cluster::Status;
 
-use crate::scenario::Scenario;
 use crate::scenario::names::{self, Inventory, set_of};
+use crate::scenario::{Scenario, Step};
 
 /// Refuses a scenario that needs servers, nodes, sets or pods that the cluster does not have.
 pub(super) async fn check_requirements(
@@ -67,19 +67,18 @@ async fn take_inventory(client: &Client, status: &Status, scenario: &Scenario) -
     let mut inventory = Inventory { processes, ..Inventory::default() };
     let mut wanted = BTreeSet::new();
     let steps = scenario.setup.iter().chain(&scenario.steps).filter(|step| !step.may_fail);
-    let steps = steps.flat_map(|step| step.when.iter().map(|asked| &asked.command).chain([&step.command]));
+    let of_events = steps.clone().flat_map(Step::pods_of_events).map(|pod| (Resource::Pod, pod));
+    let steps = steps.flat_map(|step| step.conditions().map(|asked| &asked.command).chain([&step.command]));
     let expected =
         scenario.expectations.iter().filter_map(|one| one.awaited_in(&[one.mode])).map(|asked| &asked.command);
-    for command in steps.chain(expected) {
-        for (resource, name) in names::objects(command) {
-            if resource == Resource::Pod
-                && let Some((set, _)) = set_of(&name)
-            {
-                wanted.insert((Resource::StatefulSet, set));
-            }
-            if matches!(resource, Resource::Pod | Resource::StatefulSet | Resource::Node) {
-                wanted.insert((resource, name));
-            }
+    for (resource, name) in steps.chain(expected).flat_map(names::objects).chain(of_events) {
+        if resource == Resource::Pod
+            && let Some((set, _)) = set_of(&name)
+        {
+            wanted.insert((Resource::StatefulSet, set));
+        }
+        if matches!(resource, Resource::Pod | Resource::StatefulSet | Resource::Node) {
+            wanted.insert((resource, name));
         }
     }
     for (resource, (namespace, name)) in wanted {

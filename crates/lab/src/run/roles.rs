@@ -6,17 +6,22 @@ use std::time::Duration;
 
 use client::Client;
 use console::{duration, print};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use trace::facts::Role;
 
 use super::containers::Containers;
 use super::picking::Listed;
+use super::sightings::Sightings;
+use crate::scenario::Scenario;
 use crate::scenario::pod_pick::PodPick;
 
 /// The pause between two questions about one pod. A slow command gets a pause as long as it took, up to the second value.
 const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(3);
+/// While steps may wait for events, the pause after a quick command is only so many times as long as it took.
+const EAGER_PAUSE_FACTOR: u32 = 10;
 /// How often new pods and finished questions are looked for.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// How long the servers may take to list the pods while there may be faults.
@@ -25,9 +30,11 @@ const LIST_WITHIN: Duration = Duration::from_secs(1);
 const ROLES_MAX: usize = 10_000;
 
 /// Asks until it is finished or dropped.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct RoleWatcher {
     tasks: JoinSet<()>,
+    /// It closes when each pod has been asked once.
+    first_round: mpsc::Receiver<()>,
     record: Arc<Mutex<Record>>,
 }
 
@@ -40,9 +47,16 @@ pub(super) struct Record {
 }
 
 impl RoleWatcher {
-    pub(super) fn start(picks: &[(String, PodPick)], client: &Client, containers: &Arc<Containers>) -> Self {
-        let mut watcher = Self::default();
-        for (name, pick) in picks {
+    /// The holders of the roles are noted in `sightings`.
+    pub(super) fn start(
+        scenario: &Scenario,
+        client: &Client,
+        containers: &Arc<Containers>,
+        sightings: Option<&Arc<Sightings>>,
+    ) -> Self {
+        let (asking, first_round) = mpsc::channel(1);
+        let mut watcher = Self { tasks: JoinSet::new(), first_round, record: Arc::default() };
+        for (name, pick) in scenario.picks.roles() {
             let record = Arc::clone(&watcher.record);
             watcher.tasks.spawn(watch(
                 name.clone(),
@@ -50,12 +64,25 @@ impl RoleWatcher {
                 client.clone(),
                 Arc::clone(containers),
                 record,
+                sightings.cloned(),
+                Some(asking.clone()),
             ));
         }
         watcher
     }
 
-    pub(super) async fn finish(mut self) -> Vec<Role> {
+    /// Waits until each pod has been asked once, so that the first holder of a role is not taken for a new one.
+    pub(super) async fn wait_for_answers(&mut self) {
+        self.first_round.recv().await;
+    }
+
+    /// The periods that may have lasted until this time or longer.
+    pub(super) fn since(&self, at_ms: u64) -> Vec<Role> {
+        let record = self.record.lock().unwrap_or_else(PoisonError::into_inner);
+        record.roles.iter().filter(|role| role.until_ms + PAUSE_MAX.as_millis() as u64 >= at_ms).cloned().collect()
+    }
+
+    pub(super) async fn finish(&mut self) -> Vec<Role> {
         self.tasks.shutdown().await;
         std::mem::take(&mut self.record.lock().unwrap_or_else(PoisonError::into_inner).roles)
     }
@@ -68,6 +95,8 @@ async fn watch(
     client: Client,
     containers: Arc<Containers>,
     record: Arc<Mutex<Record>>,
+    sightings: Option<Arc<Sightings>>,
+    mut first_round: Option<mpsc::Sender<()>>,
 ) {
     let mut listed = Listed::default();
     let mut questions = JoinSet::new();
@@ -84,23 +113,37 @@ async fn watch(
         while let Some(Ok(pod)) = questions.try_join_next() {
             asked.remove(&pod);
         }
-        let is_open = |(pick, pod): &(String, String)| *pick != name || candidates.iter().any(|one| one.pod == *pod);
-        record.lock().unwrap_or_else(PoisonError::into_inner).open.retain(|key, _| is_open(key));
+        record.lock().unwrap_or_else(PoisonError::into_inner).open.retain(|(pick, pod), _| {
+            let is_open = *pick != name || candidates.iter().any(|one| one.pod == *pod);
+            if !is_open && let Some(sightings) = &sightings {
+                sightings.set_holder(pick, pod, None);
+            }
+            is_open
+        });
         for candidate in candidates.into_iter().filter(|candidate| asked.insert(candidate.pod.clone())) {
             let (name, pick, record) = (name.clone(), Arc::clone(&pick), Arc::clone(&record));
+            let sightings = sightings.clone();
+            let asking = first_round.clone();
             questions.spawn(async move {
                 let began = Instant::now();
                 let fits = pick.ask(&candidate).await.is_ok();
+                let mut pause = began.elapsed().clamp(PAUSE, PAUSE_MAX);
+                if let Some(sightings) = sightings {
+                    sightings.set_holder(&name, &candidate.pod, fits.then_some(candidate.pod.as_str()));
+                    pause = pause.min(began.elapsed() * EAGER_PAUSE_FACTOR);
+                }
                 record.lock().unwrap_or_else(PoisonError::into_inner).add(
                     name,
                     &candidate.pod,
                     fits,
                     duration::now_ms(),
                 );
-                tokio::time::sleep(began.elapsed().clamp(PAUSE, PAUSE_MAX)).await;
+                drop(asking);
+                tokio::time::sleep(pause).await;
                 candidate.pod
             });
         }
+        first_round = None;
         tokio::time::sleep(LOOK_EVERY).await;
     }
 }

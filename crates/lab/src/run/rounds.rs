@@ -80,6 +80,15 @@ pub(crate) fn write_junit(results: &Results, suites: &[Suite]) -> Result<(), Cli
     written.map_err(|error| CliError::refused(format!("writing {}: {error}", path.display())))
 }
 
+/// Refuses a scenario whose own cluster needs privileged pods, unless the user allows them.
+pub(super) fn check_privileged(source: &Source, scenario: &Scenario, is_allowed: bool) -> Result<(), CliError> {
+    if !is_allowed && scenario.own_cluster.as_ref().is_some_and(OwnOptions::needs_privileged) {
+        let reason = "its pods can change this machine; if you trust it, run it as root with --allow-privileged";
+        return Err(CliError::in_file(&source.path, format!("cluster: allow-privileged: {reason}")));
+    }
+    Ok(())
+}
+
 /// Adds the results of each run to `suites`.
 async fn run_rounds(
     address: &ClusterAddress,
@@ -109,9 +118,8 @@ async fn run_rounds(
         print::note("warning: --allow-privileged has no effect on a cluster that runs already");
     }
     let allows_privileged = is_own && options.privileged.consent()?;
-    if is_own && !allows_privileged && scenario.own_cluster.as_ref().is_some_and(OwnOptions::needs_privileged) {
-        let reason = "its pods can change this machine; if you trust it, run it as root with --allow-privileged";
-        return Err(CliError::in_file(&source.path, format!("cluster: allow-privileged: {reason}")));
+    if is_own {
+        check_privileged(source, &scenario, allows_privileged)?;
     }
     let applied = Applied::read(source, &scenario, is_own).inspect_err(note_unreadable)?;
     let inputs = inputs::gather(source, &scenario, &applied)?;
@@ -132,6 +140,7 @@ async fn run_rounds(
             inputs: &inputs,
             seed: first_seed.wrapping_add(round.into()),
             results: options.results,
+            is_staged: false,
         };
         let ended = Box::pin(experiment.run(&scenario, &mut interrupt)).await;
         if let Some(own) = own

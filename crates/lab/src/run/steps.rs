@@ -1,11 +1,10 @@
 //! Executes the steps of a scenario on a local cluster, and ends their faults.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use clap::CommandFactory as _;
 use cli::commands::fault::{Injector, cluster_view, end_request};
 use client::Client;
 use console::error::CliError;
@@ -20,8 +19,11 @@ use trace::source::Source;
 use super::containers::Containers;
 use super::explanation::Explained;
 use super::operator::Waiter;
+use super::recovery::Watcher;
+use super::sightings::Sightings;
 use crate::scenario::command::StepCommand;
 use crate::scenario::step::SETUP;
+use crate::scenario::when::{EVENT_POD, Trigger, When};
 use crate::scenario::{Place, Scenario, Step};
 use crate::verdict::step_writes;
 
@@ -48,6 +50,14 @@ pub(super) struct Steps {
     pub(super) has_picked_again: bool,
     pub(super) seed: u64,
     pub(super) began: Instant,
+    /// The beginning of the previous step, from which events count.
+    pub(super) previous_ms: u64,
+    pub(super) sightings: Arc<Sightings>,
+    /// The name of the pod of the present step's last event.
+    pub(super) event_pod: Option<String>,
+    pub(super) before: Before,
+    /// Whether the output of the steps is printed.
+    pub(super) is_shown: bool,
     pub(super) operator: Option<Arc<Waiter>>,
     pub(super) done: Arc<Mutex<Vec<StepDone>>>,
 }
@@ -59,13 +69,13 @@ impl Steps {
     }
 
     /// Runs each step when it is due. Ends with the first that fails, unless it may fail.
-    pub(super) async fn run(&self, steps: Vec<Step>) -> Result<(), CliError> {
-        self.clone().run_in_turn(steps.into()).await
+    pub(super) async fn run(&self, steps: Vec<Step>, watcher: Option<Watcher<'_>>) -> Result<(), CliError> {
+        self.clone().run_in_turn(steps, watcher).await
     }
 
-    async fn run_in_turn(mut self, mut steps: VecDeque<Step>) -> Result<(), CliError> {
-        let mut repetitions = JoinSet::new();
-        while let Some(mut step) = steps.pop_front() {
+    async fn run_in_turn(mut self, steps: Vec<Step>, watcher: Option<Watcher<'_>>) -> Result<(), CliError> {
+        let mut repetitions = JoinSet::<Result<(), CliError>>::new();
+        for step in steps {
             while let Some(outcome) = repetitions.try_join_next() {
                 outcome.map_err(anyhow::Error::from)??;
             }
@@ -75,26 +85,63 @@ impl Steps {
                 after(after(self.began, waited_ms), step.at_ms.unwrap_or(0)).max(after(Instant::now(), step.after_ms)),
             )
             .await;
-            if !step.picks.is_empty() {
-                self.let_operator_recover().await?;
-                if !self.pick_again(&step).await? {
-                    continue;
-                }
-                steps = self.parse(&self.picked)?.steps.split_off(step.place.index).into();
-                step = steps.pop_front().expect("invariant: picks do not change the number of steps");
-            }
-            if self.wait_for_conditions(&step).await? {
-                // It may wait for a state that is over when the operator is at rest.
-                if !step.has_verb("wait") && !step.has_verb("get") {
-                    self.let_operator_recover().await?;
-                }
-                if step.command.injection().is_some_and(changes_a_view) {
-                    self.let_operator_rest().await?;
-                }
-                self.run_one(step, &mut repetitions).await?;
-            }
+            Box::pin(self.execute(step, watcher, &mut repetitions)).await?;
         }
         repetitions.join_all().await.into_iter().collect()
+    }
+
+    /// Executes a step that is due. One with `when: recovers` needs a `watcher`.
+    pub(super) async fn execute(
+        &mut self,
+        step: Step,
+        watcher: Option<Watcher<'_>>,
+        repetitions: &mut JoinSet<Result<(), CliError>>,
+    ) -> Result<(), CliError> {
+        self.event_pod = None;
+        let step = Box::pin(self.prepare(step, watcher)).await?;
+        self.previous_ms = duration::now_ms();
+        match step {
+            Some(step) => Box::pin(self.run_one(step, repetitions)).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Resolves the picks of a step, waits for its `when`, and fills in the results. `None` if it has failed, and may.
+    async fn prepare(&mut self, mut step: Step, watcher: Option<Watcher<'_>>) -> Result<Option<Step>, CliError> {
+        // During a recovery, roles still move.
+        let picks_late = step.awaits_recovery();
+        if !picks_late && !self.pick_again(&step).await? {
+            return Ok(None);
+        }
+        if self.has_picked_again {
+            step = step.refill(&self.cluster(), &self.picked).map_err(CliError::refused)?;
+        }
+        if !self.wait_for_all(&step, watcher).await? || (picks_late && !self.pick_again(&step).await?) {
+            return Ok(None);
+        }
+        if picks_late || self.event_pod.is_some() {
+            step = step.refill_command(&self.cluster(), &self.values()).map_err(CliError::refused)?;
+        }
+        // It may wait for a state that is over when the operator is at rest, or aim at the moment of an event.
+        if !step.has_verb("wait") && !step.has_verb("get") && self.event_pod.is_none() {
+            self.let_operator_recover().await?;
+        }
+        if step.command.injection().is_some_and(changes_a_view) {
+            self.let_operator_rest().await?;
+        }
+        Ok(Some(step))
+    }
+
+    /// The value of `--cluster` for the command lines.
+    pub(super) fn cluster(&self) -> String {
+        self.dir.display().to_string()
+    }
+
+    /// The values of the picks, and the pod of the present step's event.
+    fn values(&self) -> BTreeMap<String, String> {
+        let mut values = self.picked.clone();
+        values.extend(self.event_pod.clone().map(|pod| (EVENT_POD.to_owned(), pod)));
+        values
     }
 
     /// Waits for the operator of the scenario, if a fault has just disturbed it. Returns whether one has.
@@ -109,7 +156,7 @@ impl Steps {
         operator.rest(self.last_done(|_| true).map_or_else(duration::now_ms, |step| step.at_ms + step.took_ms)).await
     }
 
-    fn last_done(&self, fits: impl Fn(&&StepDone) -> bool) -> Option<StepDone> {
+    pub(super) fn last_done(&self, fits: impl Fn(&&StepDone) -> bool) -> Option<StepDone> {
         self.done.lock().unwrap_or_else(PoisonError::into_inner).iter().rfind(fits).cloned()
     }
 
@@ -125,7 +172,7 @@ impl Steps {
     }
 
     fn parse(&self, picked: &BTreeMap<String, String>) -> Result<Scenario, CliError> {
-        Scenario::parse(&self.source, &self.dir.display().to_string(), picked).map_err(CliError::refused)
+        Scenario::parse(&self.source, &self.cluster(), picked).map_err(CliError::refused)
     }
 
     /// Resolves the picks with these names, and returns `picked` with their values.
@@ -138,7 +185,7 @@ impl Steps {
     ) -> Result<BTreeMap<String, String>, CliError> {
         for (name, pick) in self.parse(&picked)?.picks.only(names).pods {
             let refusal = |error: CliError| CliError { message: format!("pick: {name}: {}", error.message), ..error };
-            let pod = pick.resolve(&self.client, &self.containers, seed, within_ms).await.map_err(refusal)?;
+            let pod = pick.resolve(&self.client, &self.containers, &picked, seed, within_ms).await.map_err(refusal)?;
             picked.insert(name, pod);
         }
         // A selector may name a picked pod.
@@ -154,6 +201,10 @@ impl Steps {
 
     /// Returns whether the step is to be executed.
     async fn pick_again(&mut self, step: &Step) -> Result<bool, CliError> {
+        if step.picks.is_empty() {
+            return Ok(true);
+        }
+        self.let_operator_recover().await?;
         let seed = Step::seed(step.place.index, 0, self.seed);
         match Box::pin(self.pick(&step.picks, self.picked.clone(), seed, Some(step.within_ms))).await {
             Ok(picked) => {
@@ -169,23 +220,43 @@ impl Steps {
     }
 
     /// Returns whether the step is to be executed.
-    async fn wait_for_conditions(&self, step: &Step) -> Result<bool, CliError> {
+    async fn wait_for_all(&mut self, step: &Step, watcher: Option<Watcher<'_>>) -> Result<bool, CliError> {
         let mut until = after(Instant::now(), step.within_ms);
-        for asked in &step.when {
-            let mut waited = asked.wait(&self.client, until).await;
+        for when in &step.when {
+            if matches!(when.trigger, Trigger::Recovery) {
+                self.before.wait_for_ends(&self.dir).await?;
+                until = after(Instant::now(), step.within_ms);
+            }
+            let mut waited = self.wait_for(when, watcher, until).await;
             if waited.is_err() && self.let_operator_recover().await? {
                 until = after(Instant::now(), step.within_ms);
-                waited = asked.wait(&self.client, until).await;
+                waited = self.wait_for(when, watcher, until).await;
             }
             if let Err(error) = waited {
                 self.note(step.place, duration::now_ms(), Vec::new(), String::new(), Some(&error));
-                return self
-                    .fail(step.place, step.may_fail, error, Some(Explained::of(&asked.command)))
-                    .await
-                    .map(|()| false);
+                let explained = when.condition().map(|asked| Explained::of(&asked.command));
+                return self.fail(step.place, step.may_fail, error, explained).await.map(|()| false);
             }
         }
         Ok(true)
+    }
+
+    async fn wait_for(&mut self, when: &When, watcher: Option<Watcher<'_>>, until: Instant) -> Result<(), CliError> {
+        match &when.trigger {
+            Trigger::Condition(asked) => asked.wait(&self.client, until).await,
+            Trigger::Event(event) => {
+                let waiting = event.wait(&self.sightings, self.previous_ms, &self.client, &self.dir);
+                let waited = tokio::time::timeout_at(until, waiting).await;
+                let pod = waited.map_err(|_| CliError::refused(format!("timed out: {}", when.text)))??;
+                self.event_pod = pod.rsplit('/').next().map(str::to_owned);
+                Ok(())
+            }
+            Trigger::Recovery => {
+                let mut watcher = watcher.expect("invariant: a run with such a step has a baseline");
+                watcher.healed_ms = duration::now_ms();
+                Box::pin(watcher.wait_until_back(until)).await
+            }
+        }
     }
 
     async fn run_one(&self, step: Step, repetitions: &mut JoinSet<Result<(), CliError>>) -> Result<(), CliError> {
@@ -211,7 +282,7 @@ impl Steps {
             let (steps, repeated, first, timing) =
                 (self.clone(), injection.clone(), Instant::now(), injection.repetition());
             let outcome = self.inject(injection, &namespace, place, 0).await;
-            repetitions.spawn(async move {
+            let repeating = Box::pin(async move {
                 for round in 1..timing.times.unwrap_or(1) {
                     tokio::time::sleep(repeated.pause_before(round, first.elapsed())).await;
                     steps.announce(&format!("{text} (time {})", round + 1));
@@ -219,8 +290,10 @@ impl Steps {
                         steps.fail(place, may_fail, error, None).await?;
                     }
                 }
-                Ok(())
+                Ok::<(), CliError>(())
             });
+            let is_shown = self.is_shown;
+            repetitions.spawn(async move { print::recording(repeating, 0, is_shown).await.0 });
             outcome
         } else {
             self.run_command(step).await
@@ -238,7 +311,8 @@ impl Steps {
         loop {
             let running = Box::pin(command.run(&step.words, (&self.dir, self.source.dir())));
             let running = within(step.timeout_ms.or(step.retry_ms), running);
-            let (code, output) = print::recording(running, OUTPUT_BYTES_MAX, step.retry_ms.is_none()).await;
+            let (code, output) =
+                print::recording(running, OUTPUT_BYTES_MAX, self.is_shown && step.retry_ms.is_none()).await;
             let outcome = code.and_then(|code| match (code, &step.prints) {
                 (1.., _) => Err(CliError::refused(format!("the command ended with exit code {code}"))),
                 (0, Some(text)) if !output.contains(text) => {
@@ -258,7 +332,7 @@ impl Steps {
                 return outcome;
             }
             tokio::time::sleep(RETRY_PAUSE).await;
-            let again = StepCommand::of(&step.words, &self.dir.display().to_string(), &mut StepCommand::command());
+            let again = StepCommand::of(&step.words, &self.cluster());
             command = again.map_err(CliError::refused)?;
         }
     }
@@ -299,7 +373,7 @@ impl Steps {
 
     fn note(&self, place: Place, at_ms: u64, resolved: Vec<String>, output: String, error: Option<&CliError>) {
         let (took_ms, error) = (duration::now_ms().saturating_sub(at_ms), error.map(ToString::to_string));
-        let picked = if self.has_picked_again { self.picked.clone() } else { BTreeMap::new() };
+        let picked = if self.has_picked_again || self.event_pod.is_some() { self.values() } else { BTreeMap::new() };
         let done = StepDone { index: place.index, at_ms, took_ms, resolved, error, output, picked };
         self.done.lock().unwrap_or_else(PoisonError::into_inner).push(done);
     }
@@ -325,6 +399,7 @@ async fn within(limit_ms: Option<u64>, command: impl Future<Output = Result<u8, 
 }
 
 /// The faults from before the run. All others belong to the scenario.
+#[derive(Clone, Debug, Default)]
 pub(super) struct Before {
     pub(super) faults: BTreeSet<u64>,
 }

@@ -1,10 +1,11 @@
 //! The command line of a step or of a condition. It has to name every verb, so this file alone imports the folders above `scenario`.
 
 use std::path::{Path, PathBuf};
+use std::sync::{LazyLock, Mutex, PoisonError};
 
 use anyhow::Context as _;
 use clap::error::ErrorKind;
-use clap::{FromArgMatches as _, Parser, Subcommand};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use clap_complete::Shell;
 use cli::commands::agent::Agent;
 use cli::commands::backup::Backup;
@@ -21,6 +22,9 @@ use faults::{Injection, join_words};
 use crate::experiment::{self, Experiment, FaultVerb, LabVerb};
 use crate::run::tools;
 use crate::sim::Sim;
+
+/// Built once, because that is most of the work for a command line, and a step may have to follow an event at once.
+static PARSER: LazyLock<Mutex<clap::Command>> = LazyLock::new(|| Mutex::new(StepCommand::command()));
 
 /// The command line of a step or of a condition.
 #[derive(Debug, Parser)]
@@ -65,15 +69,16 @@ pub(crate) enum StepVerb {
 }
 
 impl StepCommand {
-    /// Parses the words of a step, for this value of `--cluster`. `parser` is [`Self::command`], which takes long to build.
-    pub(crate) fn of(words: &[String], cluster: &str, parser: &mut clap::Command) -> Result<Self, String> {
+    /// Parses the words of a step, for this value of `--cluster`.
+    pub(crate) fn of(words: &[String], cluster: &str) -> Result<Self, String> {
         let words = match words.first().filter(|first| tools::NAMES.contains(&first.as_str())) {
             // Their flags are not ours.
             Some(tool) => vec![tool.clone()],
             None => join_words(words.to_vec()),
         };
         let all = ["holdfast", "--cluster", cluster].into_iter().chain(words.iter().map(String::as_str));
-        let command = parser.try_get_matches_from_mut(all).and_then(|mut found| Self::from_arg_matches_mut(&mut found));
+        let found = PARSER.lock().unwrap_or_else(PoisonError::into_inner).try_get_matches_from_mut(all);
+        let command = found.and_then(|mut found| Self::from_arg_matches_mut(&mut found));
         let command = match command.map_err(|error| reason(&error))? {
             Self { globals, verb: StepVerb::Lab(verb) } => Self { globals, verb: StepVerb::Lab(verb.canonical()) },
             other => other,

@@ -12,18 +12,17 @@ pub(crate) struct Document {
     fields: Fields,
     /// The user's steps.
     pub(crate) steps: Vec<PlannedStep>,
+    pub(crate) actions: Vec<PlannedStep>,
 }
 
 impl Document {
     /// The file for a single run of a parsed scenario: it has the values of `--with`, and no `repeat`.
     pub(crate) fn of(source: &Source, scenario: &Scenario) -> Result<Self, String> {
         let fields = Yaml::parse(&source.text)?.into_fields();
-        let mut document = Self { text: source.text.clone(), fields, steps: Vec::new() };
-        document.steps = document
-            .items("steps")
-            .iter()
-            .map(|step| PlannedStep::read(step, &scenario.parameters, &scenario.values))
-            .collect();
+        let mut document = Self { text: source.text.clone(), fields, steps: Vec::new(), actions: Vec::new() };
+        let read = |step: &Yaml| PlannedStep::read(step, &scenario.parameters, &scenario.values);
+        document.steps = document.items("steps").iter().map(read).collect();
+        document.actions = document.items("actions").iter().map(read).collect();
         if !source.with.is_empty() {
             let mut with = document.fields.get("with").cloned().map(Yaml::into_fields).unwrap_or_default();
             with.extend(source.with.iter().map(|(name, value)| (name.clone(), value.clone().into())));
@@ -33,8 +32,12 @@ impl Document {
         Ok(document)
     }
 
+    pub(crate) fn field(&self, name: &str) -> Option<&Yaml> {
+        self.fields.get(name)
+    }
+
     pub(crate) fn items(&self, field: &str) -> &[Yaml] {
-        self.fields.get(field).map_or(&[], Yaml::items)
+        self.field(field).map_or(&[], Yaml::items)
     }
 
     /// The text with other steps, a seed, and new values in further fields.
@@ -113,7 +116,12 @@ mod tests {
     use super::*;
 
     fn document(text: &str) -> Document {
-        Document { text: text.to_owned(), fields: Yaml::parse(text).unwrap().into_fields(), steps: Vec::new() }
+        Document {
+            text: text.to_owned(),
+            fields: Yaml::parse(text).unwrap().into_fields(),
+            steps: Vec::new(),
+            actions: Vec::new(),
+        }
     }
 
     #[test]
@@ -161,6 +169,18 @@ mod tests {
             let read = crate::scenario::parse(&saved, "").unwrap().steps.remove(0);
             assert_eq!([&read.words[4], &read.prints.unwrap()], [word.trim_matches('"'); 2]);
         }
+    }
+
+    #[test]
+    fn an_action_can_be_read_as_a_step() {
+        let text =
+            "{steps: [], with: {a: b}, pick: {p: {pod: {}}}, actions: [{name: c, do: 'exec {p} -- {a}', retry: 1s}]}";
+        let scenario = crate::scenario::parse(text, "data").unwrap();
+        let document = Document::of(&Source { text: text.to_owned(), ..Source::default() }, &scenario).unwrap();
+        let picked = [("p".to_owned(), "db-1".to_owned())].into();
+        let step = scenario.read_step(&document.actions[0], scenario.actions[0].place, "data", &picked).unwrap();
+        assert_eq!(step.words, ["exec", "db-1", "--", "b"]);
+        assert_eq!(step.retry_ms, Some(1_000));
     }
 
     #[test]

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use clap::CommandFactory as _;
 use console::duration;
 use serde::Deserialize;
 use serde_json::Value;
@@ -19,8 +18,11 @@ use super::model_load::{READY_MS_DEFAULT, SETTLE_MS_DEFAULT};
 use super::operator::{FileOperator, Operator};
 use super::own_options::OwnOptions;
 use super::picks::{FilePick, Picks};
+use super::planned::PlannedStep;
 use super::source::{FILE_BYTES_MAX, Values};
-use super::step::{FileStep, SETUP, Step, read_steps};
+use super::step::{ACTIONS, FileStep, Place, SETUP, STEPS, Step, read_steps};
+use super::when::{EVENT_POD, Event};
+use super::writing;
 
 const SERVERS_DEFAULT: u64 = 3;
 const NODES_DEFAULT: u64 = 3;
@@ -59,6 +61,8 @@ pub(crate) struct Scenario {
     pub(crate) operator: Option<Operator>,
     /// In the order in which they are executed.
     pub(crate) steps: Vec<Step>,
+    /// The steps that a search may draw. A run ignores them.
+    pub(crate) actions: Vec<Step>,
     /// With those of the steady state.
     pub(crate) expectations: Vec<Expectation>,
     /// The pause between the end of all faults and the check.
@@ -100,6 +104,8 @@ struct File {
     steady: Vec<Spanned<String>>,
     steps: Option<Vec<Spanned<FileStep>>>,
     #[serde(default)]
+    actions: Vec<Spanned<FileStep>>,
+    #[serde(default)]
     expect: Vec<Spanned<FileExpectation>>,
     ready: Option<String>,
     rest: Option<String>,
@@ -116,14 +122,20 @@ struct FileRepeat {
 
 /// Reads the texts in the fields of a scenario.
 pub(super) struct Reader<'a> {
-    values: Values,
+    pub(super) values: Values,
     /// The value of `--cluster` for all command lines.
     cluster: &'a str,
-    /// Built once: it is most of the work for a command line.
-    command: clap::Command,
 }
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
+    /// The values of `picked` replace those with the same names.
+    pub(super) fn new(mut values: Values, cluster: &'a str, picked: &BTreeMap<String, String>) -> Self {
+        for (name, value) in picked {
+            values.set(name, value);
+        }
+        Self { values, cluster }
+    }
+
     pub(super) fn fill(&self, text: &str) -> String {
         self.values.fill(text)
     }
@@ -137,8 +149,8 @@ impl Reader<'_> {
         shlex::split(&self.fill(text)).ok_or_else(|| format!("a quote or a backslash is left open in {text:?}"))
     }
 
-    pub(super) fn command_line(&mut self, words: &[String]) -> Result<StepCommand, String> {
-        StepCommand::of(words, self.cluster, &mut self.command)
+    pub(super) fn command_line(&self, words: &[String]) -> Result<StepCommand, String> {
+        StepCommand::of(words, self.cluster)
     }
 
     /// Fills in the parameters in each text of a value.
@@ -202,9 +214,23 @@ impl Scenario {
     /// The conditions of its steps and expectations, each with its place.
     pub(crate) fn conditions(&self) -> impl Iterator<Item = (String, &Asked)> {
         let steps = self.setup.iter().chain(&self.steps);
-        let of_steps = steps.flat_map(|step| step.when.iter().map(|asked| (format!("{}: when", step.place), asked)));
+        let of_steps = steps.flat_map(|step| step.conditions().map(|asked| (format!("{}: when", step.place), asked)));
         of_steps
             .chain(self.expectations.iter().filter_map(|one| Some((one.place.clone(), one.awaited_in(&[one.mode])?))))
+    }
+
+    /// Reads one further step, which is much quicker than parsing the scenario with it.
+    pub(crate) fn read_step(
+        &self,
+        planned: &PlannedStep,
+        place: Place,
+        cluster: &str,
+        picked: &BTreeMap<String, String>,
+    ) -> Result<Step, String> {
+        let given: FileStep = api::manifest::settings::parse_as(&writing::step_text(planned))?;
+        let step = given.read(place, &mut Reader::new(self.parameters.clone(), cluster, picked))?;
+        check_names(std::slice::from_ref(&step), &self.picks, &self.loads)?;
+        Ok(step)
     }
 
     fn parse_all(source: &Source, cluster: &str, picked: &BTreeMap<String, String>) -> Result<Self, String> {
@@ -213,8 +239,7 @@ impl Scenario {
         }
         let file: File = api::manifest::settings::parse_as(&source.text)?;
         file.check_counts()?;
-        let mut reader =
-            Reader { values: Values::new(file.with, &source.with)?, cluster, command: StepCommand::command() };
+        let mut reader = Reader { values: Values::new(file.with, &source.with)?, cluster };
         // These come before the picks, and so cannot use them.
         let own_cluster =
             file.cluster.map(|given| OwnOptions::read(given, |value| reader.fill_all(value), source.dir()));
@@ -230,8 +255,13 @@ impl Scenario {
             loads.push(load.value.read(&place, &reader, &loads).map_err(|error| format!("{place}: {error}"))?);
         }
         let has_field_steps = file.steps.is_some();
-        let steps = read_steps("steps", file.steps.unwrap_or_default(), &mut reader)?;
-        picks.check_named(&steps)?;
+        let actions = read_steps(ACTIONS, file.actions, &mut reader)?;
+        check_names(&actions, &picks, &loads)?;
+        if let Some(pod) = picked.get(EVENT_POD) {
+            reader.values.set(EVENT_POD, pod);
+        }
+        let steps = read_steps(STEPS, file.steps.unwrap_or_default(), &mut reader)?;
+        check_names(&steps, &picks, &loads)?;
         let mut expectations = Vec::new();
         for (index, line) in file.steady.into_iter().enumerate() {
             let place = placed("steady", index, line.referenced.line());
@@ -266,6 +296,7 @@ impl Scenario {
             loads,
             operator,
             steps,
+            actions,
             expectations,
             rest_ms: reader.time("rest", file.rest.as_ref())?.unwrap_or(REST_MS_DEFAULT),
             seeds: file.repeat.seeds.map(|text| read_seeds(&reader.fill(&text))).transpose()?,
@@ -282,6 +313,7 @@ impl File {
         for (field, what, count, most) in [
             ("steps", "steps", self.steps.as_ref().map_or(0, Vec::len), STEPS_MAX),
             ("setup", "steps", self.setup.len(), STEPS_MAX),
+            ("actions", "actions", self.actions.len(), STEPS_MAX),
             ("expect", "expectations", self.expect.len() + self.steady.len(), EXPECTATIONS_MAX),
             ("load", "loads", self.load.len(), LOADS_MAX),
         ] {
@@ -294,6 +326,24 @@ impl File {
         }
         Ok(())
     }
+}
+
+/// Refuses a step that names a pick or a role which does not exist.
+fn check_names(steps: &[Step], picks: &Picks, loads: &[Load]) -> Result<(), String> {
+    picks.check_named(steps)?;
+    let of_loads = loads.iter().filter(|load| load.model.is_some()).map(|load| &load.name);
+    let roles: Vec<&String> = picks.roles().map(|(name, _)| name).chain(of_loads).collect();
+    for step in steps {
+        for event in step.events() {
+            if let Event::Moves(role) = event
+                && roles.iter().filter(|name| **name == role).count() != 1
+            {
+                let expected = "either a pick of a pod without `except`, or a load with a model";
+                return Err(format!("{}: when: moves: {role:?} must name {expected}", step.place));
+            }
+        }
+    }
+    Ok(())
 }
 
 fn read_seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
@@ -378,6 +428,14 @@ rest: 3s
             ("{steps: [], load: [{name: a}], expect: [{always: a, is: linearizable}]}", "with `model: register`"),
             ("{steps: [], pick: {a: {pod: {in: pods}}}}", "pick: a: `in` needs `where`"),
             ("steps: [{pick: a, do: fault clear}]", "steps[0]: pick: the scenario has no pick \"a\""),
+            ("{steps: [], pick: {a: {pod: {except: [b]}}, b: leader}}", "pick: a: except: \"b\" is no pick of a pod"),
+            ("{steps: [], pick: {a: {pod: {except: [b]}}, b: {pod: {except: [a]}}}}", "in a circle"),
+            ("steps: [{when: recovers, do: 'get pod {event-pod}'}]", "needs an event"),
+            ("{steps: [], setup: [{when: starts a, do: get pods}]}", "belong into `steps`"),
+            ("{steps: [], actions: [{do: get pods}]}", "actions[0]: missing field `name`"),
+            ("{steps: [], actions: [{name: a, at: 1s, do: get pods}]}", "an action has only"),
+            ("{steps: [], actions: [{name: a, pick: b, do: get pods}]}", "actions[0]: pick: "),
+            ("{steps: [], actions: [{name: a, do: get pods}, {name: a, do: get pods}]}", "actions[1]: name: "),
             ("{steps: [], ready: soon}", "ready: invalid duration"),
             ("{steps: [], steady: [rollout status job/a]}", "a deployment or a daemonset, not \"job\""),
             ("{steps: [], steady: [wait --for=delete events --all]}", "events are none"),
@@ -439,6 +497,14 @@ rest: 3s
                 assert!(!names.iter().any(|name| error.contains(name)), "{text}: {error}");
             }
         }
+    }
+
+    #[test]
+    fn a_pick_follows_those_that_it_excepts() {
+        let text = "{steps: [], pick: {a: {pod: {except: [b, c]}}, b: {pod: {except: [c]}}, c: {pod: {}}}}";
+        let picks = parse(text, "data").unwrap().picks;
+        assert_eq!(picks.names().collect::<Vec<_>>(), ["c", "b", "a"]);
+        assert_eq!(picks.roles().count(), 1);
     }
 
     #[test]

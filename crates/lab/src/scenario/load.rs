@@ -11,7 +11,7 @@ use super::file::Reader;
 use super::model_load::ModelLoad;
 
 pub(super) const LOADS_MAX: usize = 16;
-const CLIENTS_MAX: u32 = 64;
+pub(super) const CLIENTS_MAX: u32 = 64;
 /// Transactions must meet, also if only the clients of one pod reach a primary.
 const APPEND_CLIENTS_DEFAULT: u32 = 4;
 const APPEND_EVERY_MS_DEFAULT: u64 = 20;
@@ -56,7 +56,11 @@ impl Load {
         };
         let [every, timeout] = [self.every_ms, self.timeout_ms].map(super::writing::time);
         let each = if self.model.is_some() { " in each pod" } else { "" };
-        format!("{what}; clients{each}: {}, every {every}, with a timeout of {timeout}", self.clients)
+        let readers = match &self.model {
+            Some(model) if model.readers > 0 => format!(", and {} only for reads", model.readers),
+            _ => String::new(),
+        };
+        format!("{what}; clients{each}: {}{readers}, every {every}, with a timeout of {timeout}", self.clients)
     }
 
     /// Its command lines, each with the name of its field.
@@ -73,6 +77,7 @@ impl Load {
 pub(super) struct FileLoad {
     pub(super) name: String,
     clients: Option<String>,
+    pub(super) readers: Option<String>,
     every: Option<String>,
     pub(super) at: Option<String>,
     run: Option<String>,

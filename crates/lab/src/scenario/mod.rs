@@ -21,6 +21,7 @@ pub(crate) mod pod_pick;
 pub(crate) mod pods;
 mod source;
 pub(crate) mod step;
+pub(crate) mod when;
 pub(crate) mod words;
 pub(crate) mod writing;
 pub(crate) mod yaml;

@@ -7,7 +7,7 @@ use consistency::{Function, Model};
 
 use super::database::Database;
 use super::file::Reader;
-use super::load::FileLoad;
+use super::load::{CLIENTS_MAX, FileLoad};
 use super::pods::Pods;
 
 /// The label and the namespace of the pods that are made for a load with an image.
@@ -30,6 +30,8 @@ pub(crate) struct ModelLoad {
     pub(crate) way: Way,
     pub(crate) functions: Vec<Function>,
     pub(crate) keys: u32,
+    /// The number of further clients in each pod that only read.
+    pub(crate) readers: u32,
     /// How long the program may take to recover, and to show a write, if the file says so.
     pub(crate) settle_ms: Option<u64>,
 }
@@ -66,9 +68,10 @@ impl ModelLoad {
         let Some(model) = &given.model else {
             let has_place = given.within.is_some() || given.image.is_some() || given.client.is_some();
             let has_others = given.keys.is_some() || given.fails_with.is_some() || given.operations.is_some();
-            if has_place || has_others || given.settle.is_some() || !lines.is_empty() {
+            if has_place || has_others || given.settle.is_some() || given.readers.is_some() || !lines.is_empty() {
                 return Err(
-                    "`in`, `image`, `client`, `keys`, `settle` and the fields for operations need `model`".to_owned()
+                    "`in`, `image`, `client`, `keys`, `readers`, `settle` and the fields for operations need `model`"
+                        .to_owned(),
                 );
             }
             return Ok(None);
@@ -86,6 +89,9 @@ impl ModelLoad {
         };
         let keys =
             keys.filter(|keys| (1..=KEYS_MAX).contains(keys)).ok_or(format!("keys: expected 1 to {KEYS_MAX}"))?;
+        let readers = given.readers.as_ref().map_or(Some(0), |text| reader.fill(text).parse::<u32>().ok());
+        let readers =
+            readers.filter(|count| *count <= CLIENTS_MAX).ok_or(format!("readers: expected 0 to {CLIENTS_MAX}"))?;
         let pods = match (&given.within, &given.image) {
             (Some(text), None) => Pods::parse(reader.words(text).map_err(|error| format!("in: {error}"))?)?,
             (None, Some(_)) => Pods {
@@ -102,6 +108,7 @@ impl ModelLoad {
             way,
             functions,
             keys,
+            readers,
             settle_ms: reader.time("settle", given.settle.as_ref())?,
         }))
     }
@@ -199,6 +206,8 @@ mod tests {
     fn a_load_that_cannot_be_judged_is_refused() {
         for (fields, reason) in [
             ("add: a", "need `model`"),
+            ("readers: 1", "need `model`"),
+            ("model: set, in: pods, run: p, readers: 65", "readers: expected 0 to 64"),
             ("model: queue", "there is no model `queue`"),
             ("model: append, in: pods, read: r", "transactions need `client` or `run`"),
             ("model: append, in: pods, run: p", "needs an expectation with a level"),

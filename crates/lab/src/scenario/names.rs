@@ -51,8 +51,14 @@ impl Inventory {
             if !step.may_fail {
                 self.check_step(&step.command).map_err(|reason| format!("{}: do: {reason}", step.place))?;
             }
-            for asked in step.when.iter().filter(|_| !step.may_fail) {
+            for asked in step.conditions().filter(|_| !step.may_fail) {
                 self.check_step(&asked.command).map_err(|reason| format!("{}: when: {reason}", step.place))?;
+            }
+            if !step.may_fail
+                && !self.is_open
+                && let Some((_, name)) = step.pods_of_events().find(|pod| !self.has_pod(pod))
+            {
+                return Err(format!("{}: when: there is no pod {name:?}", step.place));
             }
             self.note_changes(&step.command);
         }
@@ -305,6 +311,12 @@ mod tests {
             assert!(error.contains(expected), "{error}");
             assert_eq!(check_all(&[step], true), Ok(()));
         }
+    }
+
+    #[test]
+    fn the_pod_of_an_event_must_exist() {
+        let scenario = scenario::parse("steps: [{when: [starts web-1, starts web-2], do: get pods}]", "data").unwrap();
+        assert_eq!(inventory().check(&scenario).unwrap_err(), r#"line 1: steps[0]: when: there is no pod "web-2""#);
     }
 
     #[test]

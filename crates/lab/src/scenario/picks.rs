@@ -1,6 +1,6 @@
 //! The parameters of a scenario that are resolved before the first step, and again at each step that asks for it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use faults::{ClusterView, Selector, Sort};
@@ -16,6 +16,7 @@ use super::source::Values;
 #[derive(Debug, Default)]
 pub(crate) struct Picks {
     selectors: Vec<(String, Selector)>,
+    /// Each comes after the picks of its `except`.
     pub(crate) pods: Vec<(String, PodPick)>,
 }
 
@@ -81,7 +82,13 @@ impl Picks {
             };
             values.add(name.clone(), picked.get(&name).cloned().unwrap_or(example))?;
         }
+        picks.pods = in_order(picks.pods)?;
         Ok(picks)
+    }
+
+    /// The picks that are watched as roles.
+    pub(crate) fn roles(&self) -> impl Iterator<Item = &(String, PodPick)> {
+        self.pods.iter().filter(|(_, pick)| pick.except.is_empty())
     }
 
     /// Whether a text has one of them as a parameter.
@@ -121,6 +128,26 @@ impl Picks {
         };
         self.selectors.iter().map(resolve).collect()
     }
+}
+
+/// Puts each pick after those of its `except`.
+fn in_order(mut left: Vec<(String, PodPick)>) -> Result<Vec<(String, PodPick)>, String> {
+    for (name, pick) in &left {
+        for excepted in &pick.except {
+            if !left.iter().any(|(known, other)| known == excepted && other.pods.namespace == pick.pods.namespace) {
+                return Err(format!("pick: {name}: except: {excepted:?} is no pick of a pod in the same namespace"));
+            }
+        }
+    }
+    let mut ordered = Vec::new();
+    let mut names = BTreeSet::<String>::new();
+    while !left.is_empty() {
+        let next = left.iter().position(|(_, pick)| pick.except.iter().all(|name| names.contains(name)));
+        let next = next.ok_or_else(|| format!("pick: {}: except: the picks name each other in a circle", left[0].0))?;
+        names.insert(left[next].0.clone());
+        ordered.push(left.remove(next));
+    }
+    Ok(ordered)
 }
 
 fn example_of(selector: &Selector) -> String {

@@ -4,8 +4,10 @@ use api::duration;
 use faults::{FaultLine, Injection, join_words};
 use serde_json::Value;
 
+use super::pods::UNKNOWN_POD;
 use super::source::Values;
 use super::step::has_verb;
+use super::when::EVENT_POD_IN_BRACES;
 use super::yaml::{Fields, Yaml};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,7 +90,8 @@ impl PlannedStep {
         let mut fields = step.clone().into_fields();
         fields.retain(|_, value| !value.is_null());
         let command = fields.remove("do").expect("invariant: a valid step has a command");
-        let fault_of = |words: &[String]| FaultLine::of_template(words.to_vec(), |word| values.fill(word)).ok();
+        let fill = |word: &str| values.fill(word).replace(EVENT_POD_IN_BRACES, UNKNOWN_POD);
+        let fault_of = |words: &[String]| FaultLine::of_template(words.to_vec(), fill).ok();
         let template = words_of(&command, &Values::default());
         let filled = words_of(&command, parameters);
         // A parameter that stands for a verb, a flag or several arguments has no place in a fault.

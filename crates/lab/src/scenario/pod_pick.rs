@@ -14,6 +14,8 @@ pub(crate) struct PodPick {
     pub(crate) command: Option<Words>,
     /// The pods in one of which the command runs. `None`: it runs in each candidate.
     pub(crate) askers: Option<Pods>,
+    /// The picks whose pods it must not be.
+    pub(crate) except: Vec<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -27,6 +29,7 @@ pub(super) struct FilePodPick {
     command: Option<Words>,
     #[serde(rename = "in")]
     askers: Option<String>,
+    except: Option<Words>,
 }
 
 impl PodPick {
@@ -46,13 +49,17 @@ impl PodPick {
         };
         let askers =
             given.askers.map(|text| Pods::parse(shlex::split(&fill(&text)).unwrap_or_default())).transpose()?;
-        Ok(Self { pods, command, askers })
+        let except = given.except.iter().flat_map(Words::texts).cloned().collect();
+        Ok(Self { pods, command, askers, except })
     }
 }
 
 impl fmt::Display for PodPick {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "a {}", self.pods)?;
+        if !self.except.is_empty() {
+            write!(f, ", other than {}", self.except.join(" and "))?;
+        }
         match &self.command {
             Some(Words::Text(line)) => write!(f, ", for which `{}` succeeds", line.trim())?,
             Some(Words::List(words)) => write!(f, ", for which `{}` succeeds", words.join(" "))?,

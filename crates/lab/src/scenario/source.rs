@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
 
 use api::manifest::settings;
 use clap::Args;
@@ -45,7 +46,7 @@ pub(crate) fn open_source(path: &Path, parameters: &Parameters) -> Result<Source
 
 /// The values for `{NAME}` in the texts of a scenario.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Values(BTreeMap<String, String>);
+pub(super) struct Values(Arc<BTreeMap<String, String>>);
 
 impl Values {
     pub(super) fn new(
@@ -71,10 +72,15 @@ impl Values {
         if VALUE_BYTES_MAX < value.len() {
             return Err(format!("the value of the parameter {name} has more than {VALUE_BYTES_MAX} bytes"));
         }
-        match self.0.insert(name.clone(), value) {
+        match Arc::make_mut(&mut self.0).insert(name.clone(), value) {
             Some(_) => Err(format!("{name} is both in `with` and in `pick`")),
             None => Ok(()),
         }
+    }
+
+    /// Adds or replaces a value that a run has found.
+    pub(super) fn set(&mut self, name: &str, value: &str) {
+        Arc::make_mut(&mut self.0).insert(name.to_owned(), value.to_owned());
     }
 
     /// Replaces each `{NAME}` of a parameter. Other braces stay, such as those of a JSONPath.

@@ -1,5 +1,6 @@
 //! A step of a scenario, and its fields in a file.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 
@@ -13,10 +14,16 @@ use trace::source::Source;
 use super::command::StepCommand;
 use super::condition::Asked;
 use super::file::Reader;
+use super::names::ObjectName;
+use super::pods::UNKNOWN_POD;
+use super::source::Values;
+use super::when::{EVENT_POD_IN_BRACES, Event, Trigger, When};
 use super::words::Words;
 
 /// The field with the steps that come before the load.
 pub(crate) const SETUP: &str = "setup";
+pub(crate) const STEPS: &str = "steps";
+pub(super) const ACTIONS: &str = "actions";
 /// How long a step waits for its `when`, unless it says otherwise.
 const WITHIN_MS_DEFAULT: u64 = 30_000;
 
@@ -33,8 +40,8 @@ pub(crate) struct Step {
     pub(crate) after_ms: u64,
     /// The picks that are resolved again when it is due, each within `within_ms`.
     pub(crate) picks: Vec<String>,
-    /// Conditions that are waited for one after another, all within `within_ms`.
-    pub(crate) when: Vec<Asked>,
+    /// Conditions and events that are waited for one after another, all within `within_ms`.
+    pub(crate) when: Vec<When>,
     pub(crate) within_ms: u64,
     /// The words of the command line, without the name of the program.
     pub(crate) words: Vec<String>,
@@ -51,9 +58,42 @@ pub(crate) struct Step {
     pub(crate) template: String,
     /// Whether the scenario continues if the command fails.
     pub(crate) may_fail: bool,
+    /// Its fields and their parameters, to read it again with other picks.
+    given: Box<FileStep>,
+    values: Values,
 }
 
 impl Step {
+    pub(crate) fn conditions(&self) -> impl Iterator<Item = &Asked> {
+        self.when.iter().filter_map(When::condition)
+    }
+
+    pub(crate) fn events(&self) -> impl Iterator<Item = &Event> {
+        self.when.iter().filter_map(When::event)
+    }
+
+    /// The pods that its events give by name.
+    pub(crate) fn pods_of_events(&self) -> impl Iterator<Item = ObjectName> {
+        self.events().filter_map(Event::pods).filter_map(|pods| Some((pods.namespace.clone(), pods.name.clone()?)))
+    }
+
+    pub(crate) fn awaits_recovery(&self) -> bool {
+        self.when.iter().any(|when| matches!(when.trigger, Trigger::Recovery))
+    }
+
+    /// The step with other values of the picks.
+    pub(crate) fn refill(self, cluster: &str, picked: &BTreeMap<String, String>) -> Result<Self, String> {
+        let step = self.given.read(self.place, &mut Reader::new(self.values, cluster, picked))?;
+        Ok(Self { stale_at: self.stale_at, may_fail: self.may_fail, ..step })
+    }
+
+    /// Like [`Self::refill`] for a step whose wait is over. It spends no time on the regular expressions of `when`.
+    pub(crate) fn refill_command(mut self, cluster: &str, picked: &BTreeMap<String, String>) -> Result<Self, String> {
+        let when = std::mem::take(&mut self.when);
+        self.given.when = Some(Words::List(Vec::new()));
+        Ok(Self { when, ..self.refill(cluster, picked)? })
+    }
+
     /// The command line as it would be typed into a shell.
     pub(crate) fn text(&self) -> String {
         self.words.iter().map(|word| shell_word(Path::new(word))).collect::<Vec<_>>().join(" ")
@@ -77,7 +117,7 @@ pub(super) fn has_verb(words: &[String], verb: &str) -> bool {
 /// The position of a step in its file, for errors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
-    /// `steps` or `setup`.
+    /// `steps`, `setup` or `actions`.
     pub(crate) field: &'static str,
     pub(crate) index: usize,
     /// Counts from 1.
@@ -97,7 +137,7 @@ impl fmt::Display for Place {
     }
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct FileStep {
     name: Option<String>,
@@ -105,7 +145,7 @@ pub(super) struct FileStep {
     after: Option<String>,
     /// The name of a pick, or a list of them.
     pick: Option<Words>,
-    /// One condition, or a list of them.
+    /// One condition or event, or a list of them.
     when: Option<Words>,
     within: Option<String>,
     /// A command line without the binary's name.
@@ -127,7 +167,7 @@ pub(super) fn read_steps(
     for (index, step) in steps.into_iter().enumerate() {
         let place = Place { field, index, line: step.referenced.line() };
         let at = step.value.at.clone().unwrap_or_default();
-        let mut next = step.value.read(place, reader).map_err(|error| format!("{place}: {error}"))?;
+        let mut next = step.value.read(place, reader)?;
         if next.at_ms.is_some_and(|at_ms| at_ms < std::mem::replace(&mut latest_ms, at_ms)) {
             return Err(format!("{place}: at: {at} is earlier than the previous step"));
         }
@@ -146,7 +186,25 @@ pub(super) fn read_steps(
 }
 
 impl FileStep {
-    fn read(self, place: Place, reader: &mut Reader<'_>) -> Result<Step, String> {
+    pub(super) fn read(self, place: Place, reader: &mut Reader<'_>) -> Result<Step, String> {
+        self.read_fields(place, reader).map_err(|error| format!("{place}: {error}"))
+    }
+
+    fn check_action(&self) -> Result<(), String> {
+        if self.name.is_none() {
+            return Err("missing field `name`".to_owned());
+        }
+        if self.at.is_some() || self.after.is_some() || self.when.is_some() || self.within.is_some() || self.may_fail {
+            return Err("an action has only `name`, `do`, `pick`, `prints`, `retry` and `timeout`".to_owned());
+        }
+        Ok(())
+    }
+
+    fn read_fields(self, place: Place, reader: &mut Reader<'_>) -> Result<Step, String> {
+        if place.field == ACTIONS {
+            self.check_action()?;
+        }
+        let given = Box::new(self.clone());
         let at_ms = reader.time("at", self.at.as_ref())?;
         let after_ms = reader.time("after", self.after.as_ref())?.unwrap_or(0);
         let within_ms = reader.time("within", self.within.as_ref())?.unwrap_or(WITHIN_MS_DEFAULT);
@@ -160,12 +218,18 @@ impl FileStep {
             Some(Words::Text(line)) => vec![line],
             Some(Words::List(lines)) => lines,
         };
-        let when = when.iter().map(|line| reader.condition(line)).collect::<Result<_, _>>();
+        let when = when.iter().map(|line| When::read(line, reader)).collect::<Result<Vec<_>, _>>();
         let when = when.map_err(|error| format!("when: {error}"))?;
-        let words = match self.words {
+        let mut words: Vec<String> = match self.words {
             Words::Text(text) => reader.words(&text).map_err(|error| format!("do: {error}"))?,
             Words::List(words) => words.iter().map(|word| reader.fill(word)).collect(),
         };
+        for word in words.iter_mut().filter(|word| word.contains(EVENT_POD_IN_BRACES)) {
+            if when.iter().all(|when| when.event().is_none()) {
+                return Err(format!("do: {EVENT_POD_IN_BRACES} needs an event in `when`"));
+            }
+            *word = word.replace(EVENT_POD_IN_BRACES, UNKNOWN_POD);
+        }
         let command = reader.command_line(&words).map_err(|error| format!("do: {error}"))?;
         if !command.can_be_step() {
             return Err(format!("do: {:?} cannot be a step: it does not work on a running cluster", words.join(" ")));
@@ -188,6 +252,9 @@ impl FileStep {
         if place.field == SETUP && self.pick.is_some() {
             return Err("`pick` belongs into `steps`".to_owned());
         }
+        if place.field == SETUP && when.iter().any(|when| when.condition().is_none()) {
+            return Err("when: events and `recovers` belong into `steps`".to_owned());
+        }
         Ok(Step {
             picks: self.pick.iter().flat_map(Words::texts).cloned().collect(),
             stale_at: None,
@@ -204,6 +271,8 @@ impl FileStep {
             words,
             command,
             may_fail: self.may_fail,
+            given,
+            values: reader.values.clone(),
         })
     }
 }

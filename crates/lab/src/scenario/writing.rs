@@ -11,7 +11,7 @@ use super::planned::{Action, PlannedStep, Time};
 use super::yaml::{Fields, Yaml, is_plain};
 
 /// The order of the fields that scenarios have. Others follow by name.
-const ORDER: [&str; 33] = [
+const ORDER: [&str; 34] = [
     "apiVersion",
     "kind",
     "metadata",
@@ -27,6 +27,7 @@ const ORDER: [&str; 33] = [
     "load",
     "operator",
     "steady",
+    "actions",
     "steps",
     "expect",
     "rest",
@@ -77,6 +78,11 @@ pub(crate) fn new_scenario(comment: &[String], others: Value, planned: &[Planned
 /// The value of the field `steps`.
 pub(crate) fn steps(planned: &[PlannedStep]) -> Yaml {
     Yaml::List(planned.iter().map(step).collect())
+}
+
+/// One step as a document of its own.
+pub(super) fn step_text(planned: &PlannedStep) -> String {
+    flow(&step(planned))
 }
 
 fn step(step: &PlannedStep) -> Yaml {

@@ -124,7 +124,7 @@ impl Player {
             self.advance((self.began_ms + step.at_ms.unwrap_or(0)).max(self.stage.now_ms + step.after_ms))?;
             let until_ms = self.stage.now_ms + step.within_ms.min(TIME_MS_MAX);
             let waited =
-                step.when.iter().try_for_each(|asked| self.wait(&asked.awaited.condition, until_ms, None, true));
+                step.conditions().try_for_each(|asked| self.wait(&asked.awaited.condition, until_ms, None, true));
             let at_ms = self.stage.now_ms;
             let outcome = waited.and_then(|()| self.execute(step, action, awaited.as_ref()));
             self.conclude(step, at_ms, outcome)?;

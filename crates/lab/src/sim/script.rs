@@ -129,6 +129,9 @@ impl Plan {
         {
             return Err(format!("{}: the simulator has no `prints`, `retry` or `timeout`", step.place));
         }
+        if let Some(step) = scenario.steps.iter().find(|step| step.when.iter().any(|when| when.condition().is_none())) {
+            return Err(format!("{}: when: the simulator waits only for conditions", step.place));
+        }
         for (place, asked) in scenario.conditions() {
             let checked = asked.awaited.condition.objects().map_or(Ok(()), Objects::check_simulated);
             checked.map_err(|reason| format!("{place}: {reason}"))?;
@@ -393,6 +396,8 @@ pub(super) mod tests {
             ("sets: {web: 4000000000}\nsteps: []", "sets: web: expected at most 20000 pods"),
             ("{steps: [], load: [{name: own, run: ./put.sh}]}", "line 1: load[0]: run: the simulator has no programs"),
             ("{steps: [], expect: [{never: wait --for=condition=Held pod/a-0}]}", "expect[0]: there is no pod"),
+            ("steps: [{when: starts a, do: fault clear}]", "only for conditions"),
+            ("steps: [{when: recovers, do: fault clear}]", "only for conditions"),
             ("steps: [{at: 25h, do: fault clear}]", "24 hours at most"),
         ] {
             let error = script(text).unwrap_err();

@@ -11,6 +11,7 @@ use consistency::Model;
 use console::error::CliError;
 use console::{duration, print};
 use db_clients::Settings;
+use futures_util::future::join_all;
 use local_cluster::Layout;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -23,9 +24,12 @@ use super::adapter::Adapter;
 use super::final_reads::{FinalReads, Round};
 use super::recorder::{Answer, Caller, Recorder, Request, Response};
 use super::servers::{self, Servers};
+use super::writes::{Write, WriteOutcome, Writes};
 use super::{client_pods, transactions};
 use crate::run::containers::{Container, Containers};
 use crate::run::recovery::ANNOUNCE_AFTER_MS;
+use crate::run::roles;
+use crate::run::sightings::Sightings;
 use crate::scenario::Load;
 use crate::scenario::model_load::{ModelLoad, READY_MS_DEFAULT, SETTLE_MS_DEFAULT, Way};
 use crate::scenario::pods::Member;
@@ -38,10 +42,29 @@ const LIST_WITHIN: Duration = Duration::from_secs(1);
 const PREPARE_WITHIN: Duration = Duration::from_secs(30);
 /// The pause before each round of final reads, in which replicas catch up.
 const LAST_READS_PAUSE: Duration = Duration::from_secs(1);
+/// The pause before the first round at the end of an episode.
+const QUICK_READS_PAUSE: Duration = Duration::from_millis(200);
 /// The least time from an operation that was not acknowledged to the next one. A server that is down refuses very quickly.
 const FAILURE_PAUSE: Duration = Duration::from_millis(10);
 /// A load with more clients at a time is refused.
 const CLIENTS_MAX: usize = 256;
+
+/// How the final reads are made.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::run) enum Pace {
+    /// In one pod after another.
+    Calm,
+    /// Sooner, and in all pods side by side.
+    Quick,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Duty {
+    AllOperations,
+    Reads,
+    /// Reads until the end of the episode.
+    EpisodeReads,
+}
 
 /// The clients of one load.
 #[derive(Debug)]
@@ -68,6 +91,10 @@ struct Shared {
     ended_faults: AtomicUsize,
     /// The reason why a client cannot judge its server.
     unsupported: OnceLock<String>,
+    sightings: Arc<Sightings>,
+    writes: Mutex<Writes>,
+    /// The pods with a further reader in this episode, and whether that has had an answer.
+    episode_readers: Mutex<BTreeMap<String, bool>>,
 }
 
 /// Counts that change whenever data may have been lost.
@@ -98,6 +125,7 @@ impl ModelClients {
         (load, model): (&Load, &ModelLoad),
         (client, dir): (Client, &Path),
         containers: Arc<Containers>,
+        sightings: Arc<Sightings>,
         seed: u64,
         ready_ms: Option<u64>,
     ) -> Result<Self, CliError> {
@@ -121,15 +149,59 @@ impl ModelClients {
             layout: Layout::open(dir).map_err(anyhow::Error::from)?,
             ended_faults: AtomicUsize::new(0),
             unsupported: OnceLock::new(),
+            sightings,
+            writes: Mutex::default(),
+            episode_readers: Mutex::default(),
         });
         let within_ms = ready_ms.unwrap_or(READY_MS_DEFAULT);
         shared.wait_for_pods(within_ms).await?;
         if shared.settings.is_some() {
             shared.prepare(within_ms).await?;
         }
-        let (must_stop, mut supervisor) = (watch::Sender::new(false), JoinSet::new());
-        supervisor.spawn(Arc::clone(&shared).supervise(must_stop.subscribe()));
-        Ok(Self { shared, must_stop, supervisor, ready_ms: within_ms, have_all_answered: false })
+        let mut clients = Self {
+            shared,
+            must_stop: watch::Sender::new(false),
+            supervisor: JoinSet::new(),
+            ready_ms: within_ms,
+            have_all_answered: false,
+        };
+        clients.resume();
+        Ok(clients)
+    }
+
+    /// Starts clients in all containers. Earlier ones must have finished.
+    pub(in crate::run) fn resume(&mut self) {
+        self.must_stop.send_replace(false);
+        self.supervisor.spawn(Arc::clone(&self.shared).supervise(self.must_stop.subscribe()));
+    }
+
+    pub(in crate::run) fn add_readers(&self, pods: &[String]) {
+        lock(&self.shared.episode_readers).extend(pods.iter().map(|pod| (pod.clone(), false)));
+    }
+
+    /// Whether a write was acknowledged since this time, and the clients in each running pod have had an answer.
+    pub(in crate::run) fn has_answers(&self, since_ms: u64) -> bool {
+        let running: Vec<String> = {
+            let members = lock(&self.shared.members);
+            members
+                .everybody
+                .iter()
+                .map(|one| &one.pod)
+                .filter(|pod| members.pods.contains_key(*pod))
+                .cloned()
+                .collect()
+        };
+        let readers = lock(&self.shared.episode_readers).clone();
+        let has_answered = |pod: &String| !self.is_silent(pod, since_ms) && readers.get(pod) != Some(&false);
+        !self.is_stalled(since_ms) && running.iter().all(has_answered)
+    }
+
+    pub(in crate::run) fn writes_since(&self, at_ms: u64) -> Vec<Write> {
+        lock(&self.shared.writes).since(at_ms)
+    }
+
+    pub(in crate::run) fn operations(&self) -> usize {
+        lock(&self.shared.recorder).operations()
     }
 
     pub(in crate::run) fn name(&self) -> &str {
@@ -186,9 +258,9 @@ impl ModelClients {
     }
 
     /// After [`Self::stop`]: waits for the present operations, and reads all the data once more.
-    pub(in crate::run) async fn finish(&mut self) -> Result<(), CliError> {
+    pub(in crate::run) async fn finish(&mut self, pace: Pace) -> Result<(), CliError> {
         let stopped = std::mem::take(&mut self.supervisor).join_all().await.into_iter().collect::<Result<(), _>>();
-        let finished = self.shared.read_last().await.and(stopped).and(self.shared.check_support());
+        let finished = self.shared.read_last(pace).await.and(stopped).and(self.shared.check_support());
         finished.map_err(|error| self.shared.in_load(&error))
     }
 
@@ -197,16 +269,30 @@ impl ModelClients {
     }
 
     pub(in crate::run) fn into_history(self) -> (LoadHistory, Vec<Change>) {
-        let pods = match self.shared.model.image {
-            Some(_) => BTreeSet::new(),
-            None => lock(&self.shared.members).first_uids.keys().cloned().collect(),
-        };
+        let pods = self.shared.host_pods();
         let versions = lock(&self.shared.servers).versions.clone();
         lock(&self.shared.recorder).take(pods, versions)
+    }
+
+    /// After [`Self::finish`]: returns the history so far, and forgets the readers and the primaries of the episode.
+    pub(in crate::run) fn next_episode(&self) -> (LoadHistory, Vec<Change>) {
+        lock(&self.shared.episode_readers).clear();
+        lock(&self.shared.servers).primaries = roles::Record::default();
+        let pods = self.shared.host_pods();
+        let versions = lock(&self.shared.servers).versions.clone();
+        lock(&self.shared.recorder).next_episode(pods, versions)
     }
 }
 
 impl Shared {
+    /// The pods in which clients have run, unless they have pods of their own.
+    fn host_pods(&self) -> BTreeSet<String> {
+        match self.model.image {
+            Some(_) => BTreeSet::new(),
+            None => lock(&self.members).first_uids.keys().cloned().collect(),
+        }
+    }
+
     fn in_load(&self, error: &CliError) -> CliError {
         CliError::refused(format!("{}: {}", self.load.place, error.message))
     }
@@ -254,6 +340,25 @@ impl Shared {
             && said.chars().all(|char| char.is_alphanumeric() || "-._".contains(char));
         let name = is_name.then_some(said);
         pods.first().filter(|_| pods.len() == 1).map(|pod| (*pod).to_owned()).or(name)
+    }
+
+    /// `NAMESPACE/NAME` of the running pod with this short name.
+    fn pod_named(&self, name: &str) -> Option<String> {
+        lock(&self.members).everybody.iter().find(|one| short(&one.pod) == name).map(|one| one.pod.clone())
+    }
+
+    /// Notes the outcome of a write of a client in `pod`. The pod that acknowledges writes has the role of the load.
+    fn end_write(&self, index: usize, pod: &str, request: &Request, response: &Response) {
+        let outcome = WriteOutcome::from_response(request.function, response);
+        let server = response.server.as_deref().and_then(|name| self.pod_named(name));
+        if outcome == WriteOutcome::Acknowledged {
+            // A ready-made client that talks to its own pod names it.
+            let may_serve = self.settings.is_none() && self.model.image.is_none();
+            self.sightings.set_holder(&self.load.name, pod, server.as_deref().or(may_serve.then_some(pod)));
+        } else if outcome == WriteOutcome::Troubled || response.role.is_some() {
+            self.sightings.set_holder(&self.load.name, pod, None);
+        }
+        lock(&self.writes).end(index, server, outcome);
     }
 
     fn epoch(&self) -> anyhow::Result<Epoch> {
@@ -315,7 +420,13 @@ impl Shared {
             Some((pod, _)) => pod.clone(),
             None => format!("{} at {address}", target.host()),
         };
-        servers::watch(&self.servers, &self.load.name, server, &container, self.adapter(&container)).await;
+        let witness = format!("status in {}", container.pod);
+        let note_primary = |address: Option<&str>| {
+            let pod = address.and_then(|address| self.pod_named(&self.server_of(address.to_owned(), &container)?));
+            self.sightings.set_holder(&self.load.name, &witness, pod.as_deref());
+        };
+        servers::watch(&self.servers, &self.load.name, server, note_primary, &container, self.adapter(&container))
+            .await;
     }
 
     /// The containers of the load that run, each with the name of its clients.
@@ -338,9 +449,10 @@ impl Shared {
         Ok(all.into_iter().map(named).collect())
     }
 
-    async fn supervise(self: Arc<Self>, must_stop: watch::Receiver<bool>) -> Result<(), CliError> {
-        let (mut clients, mut served) = (JoinSet::new(), BTreeSet::<(PathBuf, u64)>::new());
+    async fn supervise(self: Arc<Self>, mut must_stop: watch::Receiver<bool>) -> Result<(), CliError> {
+        let (mut clients, mut served) = (JoinSet::<Result<(), CliError>>::new(), BTreeSet::<(PathBuf, u64)>::new());
         let mut watchers = JoinSet::new();
+        let mut with_reader = BTreeSet::new();
         let mut are_new = false;
         while !*must_stop.borrow() {
             while let Some(ended) = clients.try_join_next() {
@@ -352,21 +464,31 @@ impl Shared {
                 faults.iter().filter(|fault| fault.until_ms.is_some_and(|until_ms| until_ms <= duration::now_ms()));
             self.ended_faults.store(ended.count(), Ordering::Relaxed);
             for (name, container) in self.running()? {
-                if !served.insert((container.dir.clone(), container.since_ms)) {
-                    continue;
+                let key = (container.dir.clone(), container.since_ms);
+                let mut new = Vec::new();
+                if served.insert(key.clone()) {
+                    watchers.spawn(Arc::clone(&self).watch_server(name.clone(), container.clone()));
+                    let count = self.load.clients;
+                    let numbered = |number: u32| if count == 1 { name.clone() } else { format!("{name} #{number}") };
+                    new.extend((1..=count).map(|number| (numbered(number), Duty::AllOperations)));
+                    new.extend(
+                        (1..=self.model.readers).map(|number| (format!("{name} reader #{number}"), Duty::Reads)),
+                    );
                 }
-                watchers.spawn(Arc::clone(&self).watch_server(name.clone(), container.clone()));
-                let count = self.load.clients;
-                for number in 0..count {
-                    let name = if count == 1 { name.clone() } else { format!("{name} #{}", number + 1) };
-                    clients.spawn(Arc::clone(&self).work(name, container.clone(), are_new, must_stop.clone()));
+                if lock(&self.episode_readers).contains_key(&container.pod) && with_reader.insert(key) {
+                    new.push((format!("{name} reader #{}", self.model.readers + 1), Duty::EpisodeReads));
+                }
+                for (name, duty) in new {
+                    clients.spawn(Arc::clone(&self).work(name, duty, container.clone(), are_new, must_stop.clone()));
                 }
                 if CLIENTS_MAX < clients.len() {
                     return Err(CliError::refused(format!("a load has at most {CLIENTS_MAX} clients in all its pods")));
                 }
             }
             are_new = true;
-            tokio::time::sleep(LOOK_EVERY).await;
+            if tokio::time::timeout(LOOK_EVERY, must_stop.changed()).await.is_ok() {
+                break;
+            }
             // A fault may have taken the servers away. New pods get their clients when they are back.
             if let Ok(Ok(pods)) = tokio::time::timeout(LIST_WITHIN, self.model.pods.list(&self.client)).await {
                 lock(&self.members).pods.extend(pods);
@@ -379,6 +501,7 @@ impl Shared {
     async fn work(
         self: Arc<Self>,
         name: String,
+        duty: Duty,
         container: Container,
         is_new: bool,
         mut must_stop: watch::Receiver<bool>,
@@ -396,6 +519,7 @@ impl Shared {
                 _ = turns.tick() => {}
             }
             if !container.is_alive() {
+                self.sightings.set_holder(&self.load.name, &container.pod, None);
                 return Ok(());
             }
             let reached_limit = lock(&self.recorder).reached_limit();
@@ -403,6 +527,16 @@ impl Shared {
                 return Err(CliError::refused(format!(
                     "the clients have stopped after {limit} operations: give the load a longer `every`"
                 )));
+            }
+            if duty != Duty::AllOperations {
+                let request = lock(&self.recorder).choose_read(&caller);
+                if let Some(request) = request {
+                    self.perform(&mut caller, &mut adapter, request).await;
+                }
+                if duty == Duty::EpisodeReads {
+                    lock(&self.episode_readers).insert(container.pod.clone(), caller.has_had_answer);
+                }
+                continue;
             }
             if self.model.model == Model::Register && epoch.replace(self.epoch()?) != epoch {
                 first_reads = lock(&self.recorder).all_reads(false);
@@ -427,9 +561,13 @@ impl Shared {
     async fn perform(&self, caller: &mut Caller, adapter: &mut Adapter<'_>, request: Request) -> Option<Value> {
         adapter.warm_up().await;
         let began = lock(&self.recorder).begin(caller, &request);
+        let write = (!request.is_read()).then(|| lock(&self.writes).begin(&adapter.container.pod));
         let mut response = adapter.perform(&request).await;
         self.note_support(&response);
         response.server = response.server.and_then(|said| self.server_of(said, adapter.container));
+        if let Some(index) = write {
+            self.end_write(index, &adapter.container.pod, &request, &response);
+        }
         let value = if let Answer::Done(value) = &response.answer { Some(value.clone()) } else { None };
         lock(&self.recorder).end(caller, request, began, response);
         if value.is_none() && Duration::from_millis(self.load.every_ms) < FAILURE_PAUSE {
@@ -439,20 +577,25 @@ impl Shared {
     }
 
     /// Reads in each container, in rounds, until the data is complete or has come to rest.
-    async fn read_last(&self) -> Result<(), CliError> {
+    async fn read_last(&self, pace: Pace) -> Result<(), CliError> {
         let reads = lock(&self.recorder).all_reads(true);
         let acknowledged = lock(&self.recorder).added_values();
         let mut rounds = FinalReads::new(acknowledged, self.model.settle_ms.map(Duration::from_millis));
         let began = Instant::now();
         let mut has_tried = false;
+        let (mut pause, side_by_side) = match pace {
+            Pace::Calm => (LAST_READS_PAUSE, 1),
+            Pace::Quick => (QUICK_READS_PAUSE, CLIENTS_MAX),
+        };
         loop {
-            tokio::time::sleep(LAST_READS_PAUSE).await;
+            tokio::time::sleep(pause).await;
+            pause = LAST_READS_PAUSE;
             let mut round = Round::new();
-            for (name, container) in self.running()? {
+            for group in self.running()?.chunks(side_by_side) {
                 has_tried = true;
-                if let Some(values) = self.read_all(name.clone(), &container, &reads).await {
-                    round.insert(name, values);
-                }
+                let reading = group.iter().map(|(name, container)| self.read_all(name.clone(), container, &reads));
+                let answers = group.iter().zip(join_all(reading).await);
+                round.extend(answers.filter_map(|((name, _), values)| Some((name.clone(), values?))));
             }
             if rounds.is_last(round, began.elapsed()) {
                 break;

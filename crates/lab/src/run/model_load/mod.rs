@@ -13,6 +13,7 @@ mod recorder;
 mod refusals;
 mod servers;
 mod transactions;
+pub(super) mod writes;
 
 pub(super) use self::client_pods::remove as remove_client_pods;
-pub(super) use self::clients::ModelClients;
+pub(super) use self::clients::{ModelClients, Pace};

@@ -37,7 +37,7 @@ pub(super) struct Request {
 }
 
 impl Request {
-    fn is_read(&self) -> bool {
+    pub(super) fn is_read(&self) -> bool {
         match self.function {
             Function::Txn => transactions::appended(&self.value).next().is_none(),
             function => function == Function::Read,
@@ -98,6 +98,7 @@ pub(super) struct Caller {
     read_at: Instant,
     /// A client that is slower than its reads are due still writes between them.
     has_written: bool,
+    pub(super) has_had_answer: bool,
     /// The keys of a register that it must read before it writes them, because another server may have taken over.
     unread_keys: BTreeSet<u64>,
     /// Since when it has done nothing but fail to read.
@@ -172,6 +173,7 @@ impl Recorder {
             process: self.next_process(),
             read_at: Instant::now(),
             has_written: false,
+            has_had_answer: false,
             unread_keys: BTreeSet::new(),
             blocked_at: None,
         }
@@ -182,10 +184,14 @@ impl Recorder {
         self.processes - 1
     }
 
+    pub(super) fn operations(&self) -> usize {
+        self.entries.len() / 2
+    }
+
     /// The limit for the number of operations, if it is reached.
     pub(super) fn reached_limit(&self) -> Option<usize> {
         let limit = if self.model == Model::Append { TRANSACTIONS_MAX } else { OPERATIONS_MAX };
-        (self.entries.len() / 2 >= limit).then_some(limit)
+        (self.operations() >= limit).then_some(limit)
     }
 
     /// Each value is written once, so that a read shows which write it has seen.
@@ -218,6 +224,18 @@ impl Recorder {
             (Function::Add | Function::Write, _) => (function, json!(self.values)),
         };
         Request { function, key, value, is_final: false }
+    }
+
+    /// The next operation of a client that only reads. `None` if the read of a whole set is not due.
+    pub(super) fn choose_read(&mut self, caller: &Caller) -> Option<Request> {
+        let is_due = !caller.has_had_answer || caller.read_at.elapsed() >= SET_READ_EVERY;
+        let (function, key, value) = match self.model {
+            Model::Set if is_due && self.read_values < READ_VALUES_MAX => (Function::Read, Value::Null, Value::Null),
+            Model::Set => return None,
+            Model::Register => (Function::Read, self.chance.between(1..=self.keys.into()).into(), Value::Null),
+            Model::Append => (Function::Txn, Value::Null, self.transactions.draw_reads(&mut self.chance)),
+        };
+        Some(Request { function, key, value, is_final: false })
     }
 
     /// The reads that see all the data.
@@ -297,6 +315,7 @@ impl Recorder {
     fn note_answer(&mut self, caller: &mut Caller, request: &Request, at_ms: u64, response: &Response) {
         let reason = response.answer.reason();
         if reason.is_none() || response.role.is_some() {
+            caller.has_had_answer = true;
             let answered_ms = self.answered_ms.entry(caller.pod.clone()).or_default();
             *answered_ms = at_ms.max(*answered_ms);
         }
@@ -339,6 +358,21 @@ impl Recorder {
         now
     }
 
+    /// Like [`Self::take`], but the history goes on. Its final reads become ordinary ones, and the large reads of a set are dropped.
+    pub(super) fn next_episode(
+        &mut self,
+        pods: BTreeSet<String>,
+        versions: BTreeSet<String>,
+    ) -> (LoadHistory, Vec<Change>) {
+        let (history, changes) = self.take(pods, versions);
+        let kept =
+            history.entries.iter().filter(|entry| history.model != Model::Set || entry.function != Function::Read);
+        self.entries = kept.map(|entry| Entry { is_final: false, ..entry.clone() }).collect();
+        self.changes.clone_from(&changes);
+        self.read_values = 0;
+        (history, changes)
+    }
+
     pub(super) fn take(&mut self, pods: BTreeSet<String>, versions: BTreeSet<String>) -> (LoadHistory, Vec<Change>) {
         let entries = std::mem::take(&mut self.entries).into();
         let history = LoadHistory {
@@ -356,6 +390,40 @@ impl Recorder {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn recorder(model: Model) -> Recorder {
+        let text = "{steps: [], load: [{name: a, model: register, in: pods, run: p}]}";
+        let load = crate::scenario::parse(text, "").unwrap().loads.remove(0).model.unwrap();
+        Recorder::new("a", &ModelLoad { model, ..load }, 1)
+    }
+
+    #[test]
+    fn a_reader_never_writes() {
+        for model in [Model::Set, Model::Register, Model::Append] {
+            let mut recorder = recorder(model);
+            let caller = recorder.add_caller("db-0".into(), "default/db-0");
+            assert!((0..50).all(|_| recorder.choose_read(&caller).unwrap().is_read()));
+        }
+    }
+
+    #[test]
+    fn the_next_episode_has_the_old_writes_but_no_final_read() {
+        for (model, function, kept_count) in [(Model::Set, Function::Add, 2), (Model::Register, Function::Write, 4)] {
+            let mut recorder = recorder(model);
+            let mut caller = recorder.add_caller("db-0".into(), "default/db-0");
+            let write = Request { function, key: 1.into(), value: 1.into(), is_final: false };
+            let read = recorder.all_reads(true).remove(0);
+            for request in [write, read] {
+                let began = recorder.begin(&caller, &request);
+                recorder.end(&mut caller, request, began, Answer::Done(Value::Null).into());
+            }
+            let (first, _) = recorder.next_episode(BTreeSet::new(), BTreeSet::new());
+            assert!(first.entries[2].is_final);
+            let (second, changes) = recorder.next_episode(BTreeSet::new(), BTreeSet::new());
+            assert_eq!((second.entries.len(), changes.len()), (kept_count, 1));
+            assert!(second.entries.iter().all(|entry| !entry.is_final));
+        }
+    }
 
     #[test]
     fn after_a_write_has_failed_each_key_is_read_before_it_is_written() {

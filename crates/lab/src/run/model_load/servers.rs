@@ -25,11 +25,13 @@ pub(super) struct Servers {
     pub(super) primaries: roles::Record,
 }
 
-/// Asks as long as the container runs. `name_of` gives the name of the server at an address.
+/// Asks as long as the container runs. `name_of` gives the name of the server at an address. `note_primary` gets the
+/// address of the primary after each question.
 pub(super) async fn watch(
     servers: &Mutex<Servers>,
     load: &str,
     name_of: impl Fn(&str) -> String,
+    note_primary: impl Fn(Option<&str>),
     container: &Container,
     mut adapter: Adapter<'_>,
 ) {
@@ -44,7 +46,9 @@ pub(super) async fn watch(
     while container.is_alive() {
         // A server that does not answer is no primary for its clients, and their operations record the error.
         let status = if let Answer::Done(status) = adapter.call("status").await.answer { status } else { Value::Null };
-        record(status["address"].as_str().filter(|_| status["primary"] == true).map(&name_of));
+        let primary = status["address"].as_str().filter(|_| status["primary"] == true);
+        note_primary(primary);
+        record(primary.map(&name_of));
         if let Some(version) = status["version"].as_str() {
             let versions = &mut lock(servers).versions;
             if versions.len() < VERSIONS_MAX {
@@ -53,5 +57,6 @@ pub(super) async fn watch(
         }
         tokio::time::sleep(PAUSE).await;
     }
+    note_primary(None);
     record(None);
 }

@@ -35,6 +35,13 @@ impl Transactions {
         (0..chance.between(1..=STEPS_MAX)).map(|_| self.step(chance)).collect()
     }
 
+    /// The steps of a transaction that only reads.
+    pub(super) fn draw_reads(&self, chance: &mut Chance) -> Value {
+        let count = chance.between(1..=STEPS_MAX);
+        let keys = (0..count).map(|_| self.active[chance.below(self.active.len() as u64) as usize].key);
+        keys.map(|key| json!(["r", key, null])).collect()
+    }
+
     fn step(&mut self, chance: &mut Chance) -> Value {
         let index = chance.between(0..=self.active.len() as u64 - 1) as usize;
         let active = &mut self.active[index];

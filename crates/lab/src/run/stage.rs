@@ -1,0 +1,296 @@
+//! One cluster and its loads, which serve many short episodes. Each episode is recorded like a run.
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use api::manifest::Object;
+use client::{Resource, objects};
+use console::error::CliError;
+use console::{duration, print};
+use tokio::task::{JoinSet, block_in_place};
+use trace::facts::ContainerLog;
+use trace::kept;
+use trace::logs::newest_state;
+use trace::source::Source;
+
+pub(crate) use super::model_load::writes::{Write, WriteOutcome};
+use super::needs;
+use super::one_run::{Course, Experiment, Interrupt, Live, Prepared, unless_interrupted, wait_for_end_conditions};
+use super::own_cluster::{LeftBehind, OwnCluster};
+use super::rounds::{Results, check_privileged};
+pub(crate) use super::sightings::{Seen, Sighting};
+use crate::scenario::expectation::{Expectation, Mode};
+use crate::scenario::manifests::Applied;
+use crate::scenario::planned::PlannedStep;
+use crate::scenario::step::STEPS;
+use crate::scenario::{Place, Scenario, WARM_UP_MS};
+
+/// An episode begins after this time even if some clients have had no answer.
+const ANSWERS_MS_MAX: u64 = 5_000;
+const LOOK_EVERY: Duration = Duration::from_millis(20);
+
+/// The result of a stage whose cluster is gone.
+#[derive(Debug)]
+pub(crate) struct Closed {
+    pub(crate) outcome: Result<(), CliError>,
+    /// The run, if it has failed before the first episode. A scenario that is refused or stopped has none.
+    pub(crate) not_started: Option<kept::Run>,
+    pub(crate) container_logs: Vec<ContainerLog>,
+    pub(crate) left_behind: Option<LeftBehind>,
+}
+
+/// Pods are named `NAMESPACE/NAME`, and times are those of [`duration::now_ms`].
+pub(crate) struct Stage<'a> {
+    experiment: &'a Experiment<'a>,
+    prepared: &'a mut Prepared,
+    live: &'a mut Live,
+    /// The first values of the picks, which loads and expectations keep.
+    picked: &'a BTreeMap<String, String>,
+    /// When the loads with a model were last started.
+    resumed_ms: u64,
+    episode: Course,
+    step_count: usize,
+    repetitions: JoinSet<Result<(), CliError>>,
+}
+
+/// Starts a cluster and the loads of a scenario without steps, calls `play`, and removes the cluster. `stop` cancels everything but
+/// the start of the cluster's processes.
+///
+/// All output is dropped, also that of `play`. Within [`print::silently`], the `prints` of a step would find no output.
+pub(crate) async fn open(
+    source: &Source,
+    seed: u64,
+    allows_privileged: bool,
+    stop: impl Future<Output = u8>,
+    play: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
+) -> Closed {
+    let mut closed = Closed { outcome: Ok(()), not_started: None, container_logs: Vec::new(), left_behind: None };
+    let running = Box::pin(run_in_own_cluster(source, seed, allows_privileged, stop, play, &mut closed));
+    let (outcome, _) = print::recording(running, 0, false).await;
+    Closed { outcome: outcome.map_err(CliError::without_cluster), ..closed }
+}
+
+async fn run_in_own_cluster(
+    source: &Source,
+    seed: u64,
+    allows_privileged: bool,
+    stop: impl Future<Output = u8>,
+    play: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
+    closed: &mut Closed,
+) -> Result<(), CliError> {
+    let in_file = |error: String| CliError::in_file(&source.path, error);
+    let plan = Scenario::parse(source, "", &BTreeMap::new()).map_err(in_file)?;
+    if plan.own_cluster.is_none() {
+        return Err(in_file("missing field `cluster`".to_owned()));
+    }
+    needs::check(&plan).and_then(|()| needs::check_tools(&plan.actions)).map_err(in_file)?;
+    check_privileged(source, &plan, allows_privileged)?;
+    let applied = Applied::read(source, &plan, true)?;
+    let inputs = super::inputs::gather(source, &plan, &applied)?;
+    let is_stopped = Cell::new(false);
+    let mut interrupt: Interrupt<'_> = std::pin::pin!(async {
+        let code = stop.await;
+        is_stopped.set(true);
+        code
+    });
+    let results = Results::default();
+    let own = OwnCluster::reserve(allows_privileged)?;
+    let experiment = Experiment {
+        source,
+        dir: own.dir().to_owned(),
+        own: Some(&own),
+        applied: &applied,
+        inputs: &inputs,
+        seed,
+        results: &results,
+        is_staged: true,
+    };
+    let mut course = Course::new();
+    let outcome = Box::pin(run_episodes(&experiment, &plan, &mut course, &mut interrupt, play)).await;
+    closed.container_logs.clone_from(&course.facts.container_logs);
+    let early_error = course.abort.clone().or_else(|| Some(experiment.in_file(course.failure.clone()?)));
+    if early_error.is_some() && !is_stopped.get() {
+        closed.not_started = Some(block_in_place(|| experiment.record(&mut course)).run);
+    }
+    closed.left_behind = Box::pin(own.remove()).await.err();
+    early_error.map_or(outcome, Err)
+}
+
+/// A failure before the first episode is noted in `course`, and not returned.
+async fn run_episodes(
+    experiment: &Experiment<'_>,
+    plan: &Scenario,
+    course: &mut Course,
+    interrupt: &mut Interrupt<'_>,
+    play: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
+) -> Result<(), CliError> {
+    let Some(mut prepared) = Box::pin(experiment.prepare(plan, course, interrupt)).await? else { return Ok(()) };
+    let mut outcome = Ok(());
+    if course.abort.is_none() {
+        let mut live = experiment.watch(&mut prepared.steps, course)?;
+        let beginning = Box::pin(experiment.begin(&mut prepared.steps, &mut live, course));
+        let begun = unless_interrupted(interrupt, beginning).await;
+        match begun {
+            Ok(Ok(())) => {
+                let mut stage = Stage {
+                    experiment,
+                    prepared: &mut prepared,
+                    live: &mut live,
+                    picked: &course.picked,
+                    resumed_ms: course.since_ms,
+                    episode: Course::new(),
+                    step_count: 0,
+                    repetitions: JoinSet::new(),
+                };
+                outcome = unless_interrupted(interrupt, Box::pin(play(&mut stage))).await;
+            }
+            Ok(Err(unsteady)) => course.failure = Some(unsteady),
+            Err(error) => course.abort = Some(error),
+        }
+        live.clients.abort().await;
+        outcome = outcome.and(live.stop(&mut course.facts).await);
+    }
+    outcome.and(prepared.finish(&mut course.facts).await)
+}
+
+/// The place of a step until the text of its episode is known.
+const fn provisional_place(index: usize) -> Place {
+    Place { field: STEPS, index, line: index as u64 + 1 }
+}
+
+impl Stage<'_> {
+    /// Begins an episode, once the loads have warmed up. Each load with clients in one of these pods gets a further reader there.
+    pub(crate) async fn begin(&mut self, reader_pods: &[String]) -> Result<(), CliError> {
+        let mut episode = Course::new();
+        episode.picked.clone_from(self.picked);
+        self.live.clients.add_readers(reader_pods);
+        let state = block_in_place(|| newest_state(&self.experiment.dir))?;
+        episode.began_after = Some(state.revision);
+        episode.known = Some(state);
+        loop {
+            let now_ms = duration::now_ms();
+            let is_warm = now_ms >= self.resumed_ms + WARM_UP_MS && self.live.clients.have_answers(self.resumed_ms);
+            if is_warm || now_ms >= episode.since_ms + ANSWERS_MS_MAX {
+                break;
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+        episode.facts.began_ms = self.experiment.begin_steps(&mut self.prepared.steps)?;
+        if let Some(baseline) = &mut self.live.baseline {
+            baseline.at_ms = episode.facts.began_ms;
+        }
+        self.prepared.steps.take_done();
+        self.step_count = 0;
+        self.episode = episode;
+        Ok(())
+    }
+
+    /// Executes the next step of the episode, without regard to its `at` and `after`. Returns whether it has succeeded.
+    pub(crate) async fn execute(&mut self, step: &PlannedStep) -> Result<bool, CliError> {
+        let Prepared { steps, logs } = &mut *self.prepared;
+        let place = provisional_place(self.step_count);
+        let read = self.live.scenario.read_step(step, place, &steps.cluster(), &steps.picked);
+        let mut step = read.map_err(CliError::refused)?;
+        step.may_fail = true;
+        self.step_count += 1;
+        Box::pin(steps.execute(step, self.live.watcher(logs), &mut self.repetitions)).await?;
+        Ok(steps.last_done(|done| done.index == place.index).is_some_and(|done| done.error.is_none()))
+    }
+
+    /// Ends all faults, and their repetitions.
+    pub(crate) async fn end_faults(&mut self) -> Result<(), CliError> {
+        self.repetitions.shutdown().await;
+        self.prepared.steps.before.end_others(&self.experiment.dir).await
+    }
+
+    /// Ends the episode, and returns it as a run of `source`, which has the executed steps in their order. The histories and changes
+    /// of the run reach back to the start of the cluster, so that the loss of an old write is seen.
+    pub(crate) async fn finish(&mut self, source: Source) -> Result<kept::Run, CliError> {
+        self.end_faults().await?;
+        Box::pin(self.recover()).await?;
+        let mut episode = std::mem::take(&mut self.episode);
+        episode.facts.loads_ended_ms = Some(duration::now_ms());
+        episode.failure = Box::pin(self.live.clients.end_episode(&mut episode.facts)).await.err();
+        episode.facts.roles.extend(self.live.roles.since(episode.since_ms));
+        episode.facts.steps = self.prepared.steps.take_done();
+        self.resumed_ms = duration::now_ms();
+        episode.facts.ended_ms = self.resumed_ms;
+        // The loads warm up while this episode is recorded and judged.
+        self.live.clients.resume();
+        let run = block_in_place(|| self.experiment.record(&mut episode)).run;
+        match episode.abort {
+            Some(error) => Err(error),
+            None => self.with_source(run, source),
+        }
+    }
+
+    async fn recover(&mut self) -> Result<(), CliError> {
+        let Prepared { steps, logs } = &*self.prepared;
+        let scenario = &self.live.scenario;
+        let watcher = self.live.watcher(logs).expect("invariant: a stage has a baseline");
+        let were_met = wait_for_end_conditions(&steps.client, scenario).await;
+        self.episode.facts.recovery = watcher.wait().await?;
+        // Right after a fault, the servers may not have known of it.
+        if were_met {
+            wait_for_end_conditions(&steps.client, scenario).await;
+        }
+        self.episode.facts.operator_unrest = steps.let_operator_rest().await?;
+        let measures_last_second =
+            |one: &Expectation| one.mode == Mode::SteadyAfter && one.awaited_in(&[one.mode]).is_none();
+        if scenario.expectations.iter().any(measures_last_second) {
+            tokio::time::sleep(Duration::from_millis(WARM_UP_MS)).await;
+        }
+        Ok(())
+    }
+
+    /// Gives a run its text, and each fault the line that its step has there.
+    fn with_source(&self, mut run: kept::Run, source: Source) -> Result<kept::Run, CliError> {
+        let in_file = |error: String| CliError::in_file(&source.path, error);
+        let steps = Scenario::parse(&source, "", &run.picked).map_err(in_file)?.steps;
+        if steps.len() != self.step_count {
+            return Err(in_file(format!("steps: the episode had {}, not {}", self.step_count, steps.len())));
+        }
+        for fault in &mut run.facts.faults {
+            let author =
+                steps.iter().find(|step| provisional_place(step.place.index).as_caller(&run.source) == fault.by);
+            if let Some(step) = author {
+                fault.by = step.place.as_caller(&source);
+            }
+        }
+        Ok(kept::Run { source, ..run })
+    }
+
+    /// The node of each pod that has one, and is neither finished nor being deleted. These names have no namespace.
+    pub(crate) async fn pods(&self, namespace: &str, labels: &str) -> Result<BTreeMap<String, String>, CliError> {
+        let placed = |object: &Object| {
+            let Object::Pod(pod) = object else { return None };
+            let node = &pod.spec.as_ref()?.node_name;
+            let has_finished = matches!(pod.status.as_ref()?.phase.as_str(), "Succeeded" | "Failed");
+            let stays = !has_finished && pod.metadata.as_ref()?.deletion_timestamp.is_empty();
+            (stays && !node.is_empty()).then(|| (object.name().to_owned(), node.clone()))
+        };
+        let (_, found) = objects::list(&self.prepared.steps.client, Resource::Pod, namespace, labels).await?;
+        Ok(found.iter().filter_map(placed).collect())
+    }
+
+    /// The events that were seen at this time or later, in order.
+    pub(crate) fn sightings_since(&self, at_ms: u64) -> Vec<Sighting> {
+        self.prepared.steps.sightings.seen_since(at_ms)
+    }
+
+    /// The pods of each role, or its last ones while no pod has it.
+    pub(crate) fn holders(&self) -> BTreeMap<String, BTreeSet<String>> {
+        self.prepared.steps.sightings.holders()
+    }
+
+    /// The writes of all loads with a model that began at this time or later, in order.
+    pub(crate) fn writes_since(&self, at_ms: u64) -> Vec<Write> {
+        self.live.clients.writes_since(at_ms)
+    }
+
+    /// The number of operations in all histories.
+    pub(crate) fn operations(&self) -> usize {
+        self.live.clients.operations()
+    }
+}
