@@ -315,7 +315,7 @@ impl ContainerRun {
         }
     }
 
-    pub(crate) fn on_exited(&mut self, now_ms: u64, exit: Exit, message: &str) {
+    pub(crate) fn on_exited(&mut self, now_ms: u64, exit: Exit, message: &str, no_backoff: bool) {
         let code = exit.code;
         let since_ms = match self.state {
             State::Running { since_ms } | State::PreStop { since_ms, .. } | State::Stopping { since_ms, .. } => {
@@ -327,10 +327,12 @@ impl ContainerRun {
         if since_ms + STEADY_AFTER_MS <= now_ms + self.ran_before_ms {
             self.back_off_ms = 0;
         }
-        let delay_ms = self.back_off_ms;
-        self.back_off_ms = doubled(delay_ms);
-        if self.restart == RestartPolicy::OnFailure {
-            self.back_off_ms = self.back_off_ms.max(BACK_OFF_MS_FIRST_ON_FAILURE);
+        let delay_ms = if no_backoff { 0 } else { self.back_off_ms };
+        if !no_backoff {
+            self.back_off_ms = doubled(delay_ms);
+            if self.restart == RestartPolicy::OnFailure {
+                self.back_off_ms = self.back_off_ms.max(BACK_OFF_MS_FIRST_ON_FAILURE);
+            }
         }
         self.attempt += 1;
         self.pid = 0;

@@ -216,8 +216,9 @@ pub enum Input {
     PullReported { uid: Uid, container: Name, state: Failure },
     /// The image for which a container waits is there now.
     ImageArrived { uid: Uid, container: Name },
-    /// A started container has ended completely. The message, if there is one, explains the exit code.
-    ContainerExited { uid: Uid, container: Name, code: i32, message: String, is_out_of_memory: bool },
+    /// A started container has ended completely. The message, if there is one, explains the exit code. With
+    /// `no_backoff`, a restart is immediate, and does not lengthen the back-off.
+    ContainerExited { uid: Uid, container: Name, code: i32, message: String, is_out_of_memory: bool, no_backoff: bool },
     /// A check of a probe has ended.
     ProbeDone { uid: Uid, container: Name, attempt: u32, kind: ProbeKind, result: ProbeResult },
     /// A hook has ended; the error is a sentence.

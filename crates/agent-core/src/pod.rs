@@ -299,9 +299,9 @@ impl Pod {
                     run.on_image_arrived(now_ms);
                 }
             }
-            Input::ContainerExited { container, code, message, is_out_of_memory, .. } => {
+            Input::ContainerExited { container, code, message, is_out_of_memory, no_backoff, .. } => {
                 if let Some(run) = find(runs_of_pod, &container) {
-                    run.on_exited(now_ms, Exit { code, is_out_of_memory }, &message);
+                    run.on_exited(now_ms, Exit { code, is_out_of_memory }, &message, no_backoff);
                 }
             }
             Input::ProbeDone { container, attempt, kind, result, .. } => {

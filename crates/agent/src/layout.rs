@@ -136,6 +136,11 @@ pub fn attempts(pod_dir: &Path, container: &str) -> Vec<u32> {
     attempts
 }
 
+/// The file that the launcher creates before `fault crash --no-backoff` kills an attempt. Sandboxes hide its directory.
+pub fn no_backoff_file(attempt_dir: &Path) -> PathBuf {
+    attempt_dir.join("no-backoff")
+}
+
 /// The names in a directory, in no order; none if the directory does not exist.
 pub(crate) fn names(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();

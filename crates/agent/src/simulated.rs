@@ -187,6 +187,7 @@ impl Runtime for NullRuntime {
                         code: 0,
                         message: String::new(),
                         is_out_of_memory: false,
+                        no_backoff: false,
                     });
                 }
             }

@@ -161,8 +161,8 @@ impl Injection {
             Self::Memory { ref target, bytes, .. } => {
                 names.each_pod(target, |target| FaultKind::Memory { target, bytes })
             }
-            Self::Crash { ref target, ref container, .. } => {
-                names.each_pod(target, |target| FaultKind::Crash { target, container: container.clone() })
+            Self::Crash { ref target, ref container, no_backoff, .. } => {
+                names.each_pod(target, |target| FaultKind::Crash { target, container: container.clone(), no_backoff })
             }
             _ => Ok(Vec::new()),
         }

@@ -160,6 +160,9 @@ pub enum Injection {
         /// Kill only this container.
         #[arg(short, long, value_name = "NAME")]
         container: Option<String>,
+        /// Restart the containers at once, and do not lengthen the back-off of later restarts.
+        #[arg(long, conflicts_with_all = ["after", "nth"])]
+        no_backoff: bool,
         #[command(flatten)]
         repetition: Repetition,
     },

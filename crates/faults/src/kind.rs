@@ -236,6 +236,9 @@ pub enum FaultKind {
         target: Endpoint,
         /// Only this one.
         container: Option<String>,
+        /// They restart at once, and their back-off does not grow.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        no_backoff: bool,
     },
     /// A process is started again. This takes no time.
     Restart {
@@ -585,8 +588,8 @@ impl FaultKind {
             Self::OfPort { port, fault } => {
                 return fault.describe(f, is).and_then(|()| write!(f, " (only port {port})"));
             }
-            Self::Crash { target, container: None } => return write!(f, "the containers of {target} are killed"),
-            Self::Crash { target, container: Some(name) } => {
+            Self::Crash { target, container: None, .. } => return write!(f, "the containers of {target} are killed"),
+            Self::Crash { target, container: Some(name), .. } => {
                 return write!(f, "container {name} of {target} {is} killed");
             }
             Self::Restart { target, new_boot: false } => return write!(f, "{target} {is} started again"),

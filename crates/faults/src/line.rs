@@ -149,8 +149,9 @@ impl Injection {
             Self::Clock { ahead_ms, .. } => ("clock", first.value(offset_text(*ahead_ms))),
             Self::Cpu { percent, .. } => ("cpu", first.value(format!("{percent}%"))),
             Self::Memory { bytes, .. } => ("memory", first.value(format_bytes(*bytes))),
-            Self::Crash { after, nth, container, .. } => {
-                ("crash", first.flag("after", after.as_ref()).flag("nth", *nth).flag("container", container.as_ref()))
+            Self::Crash { after, nth, container, no_backoff, .. } => {
+                let flags = first.flag("after", after.as_ref()).flag("nth", *nth).flag("container", container.as_ref());
+                ("crash", flags.switch("no-backoff", *no_backoff))
             }
             Self::Stale { view, at } => ("stale", first.value(&view.kind).flag("at", Some(at))),
             Self::Lag(view) => ("lag", first.value(&view.kind)),

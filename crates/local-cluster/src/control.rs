@@ -103,6 +103,13 @@ pub enum Request {
         /// It ends by itself after this time.
         for_ms: Option<u64>,
     },
+    /// Kills containers, which restart at once. In [`Request::Begin`], an earlier launcher would ignore the option.
+    CrashWithoutBackoff {
+        /// The pod.
+        target: Endpoint,
+        /// Only this container.
+        container: Option<String>,
+    },
     /// Lets nodes lose power, all at the same moment.
     PowerLoss {
         /// The nodes.
@@ -218,6 +225,9 @@ impl Request {
             (FaultKind::Kill { target }, None) => Self::Kill { target },
             (FaultKind::Shutdown { target }, None) => Self::Shutdown { target },
             (FaultKind::Restart { target, new_boot }, _) => Self::Restart { target, new_boot },
+            (FaultKind::Crash { target, container, no_backoff: true }, _) => {
+                Self::CrashWithoutBackoff { target, container }
+            }
             (fault, _) => Self::Begin { fault, for_ms },
         }
     }
@@ -235,6 +245,9 @@ impl Request {
                 (FaultKind::Loss { target, from, direction, permille }, for_ms)
             }
             Self::Begin { fault, for_ms } => (fault, for_ms),
+            Self::CrashWithoutBackoff { target, container } => {
+                (FaultKind::Crash { target, container, no_backoff: true }, None)
+            }
             Self::Pause { target, for_ms } => (FaultKind::Pause { target }, for_ms),
             Self::Kill { target } => (FaultKind::Kill { target }, None),
             Self::Shutdown { target } => (FaultKind::Shutdown { target }, None),
@@ -620,6 +633,17 @@ async fn answer_all(stream: UnixStream, asked: mpsc::Sender<Asked>) -> io::Resul
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_crash_without_backoff_needs_a_new_launcher() {
+        let crash = |no_backoff| FaultKind::Crash { target: Endpoint::of_pod("a/b"), container: None, no_backoff };
+        for (no_backoff, ask) in [(false, "begin"), (true, "crash_without_backoff")] {
+            let sent = serde_json::to_value(Request::begin(crash(no_backoff), None)).unwrap();
+            assert_eq!(sent["ask"], ask);
+            assert!(!sent.to_string().contains("no_backoff"), "{sent}");
+            assert_eq!(serde_json::from_value::<Request>(sent).unwrap().fault(), Some((crash(no_backoff), None)));
+        }
+    }
 
     #[tokio::test]
     async fn the_launcher_sees_that_a_request_has_timed_out() {

@@ -94,6 +94,8 @@ pub(crate) struct Launcher {
     slots: BTreeMap<ProcessName, Slot>,
     /// The processes of version 0.1.0.
     without_token: BTreeSet<ProcessName>,
+    /// The processes that were started after the launcher's program was replaced, and so may be of any release.
+    of_other_program: BTreeSet<ProcessName>,
     faults: Faults,
     record: FaultRecord,
     /// The faults that each process was last told of.
@@ -187,6 +189,7 @@ impl Launcher {
             port_note,
             slots,
             without_token: BTreeSet::new(),
+            of_other_program: BTreeSet::new(),
             faults,
             clock,
             exits,
@@ -248,6 +251,11 @@ impl Launcher {
             self.without_token.insert(name);
         } else {
             self.without_token.remove(&name);
+        }
+        if process::is_this_program(executable) {
+            self.of_other_program.remove(&name);
+        } else {
+            self.of_other_program.insert(name);
         }
         for ((from, _), link) in &self.links {
             link.set_lacks_token(self.without_token.contains(from));
@@ -390,6 +398,7 @@ impl Launcher {
             | Request::Delay { .. }
             | Request::Loss { .. }
             | Request::Begin { .. }
+            | Request::CrashWithoutBackoff { .. }
             | Request::Kill { .. }
             | Request::Shutdown { .. }
             | Request::Restart { .. }

@@ -165,11 +165,16 @@ pub fn launcher_arguments(layout: &Layout, options: &UpOptions) -> Vec<OsString>
     arguments.0
 }
 
+/// Whether this process runs the file that is at this path now.
+pub(crate) fn is_this_program(executable: &Path) -> bool {
+    let identity = |path: &Path| fs::metadata(path).map(|metadata| (metadata.dev(), metadata.ino())).ok();
+    identity(executable) == identity(Path::new("/proc/self/exe"))
+}
+
 /// Whether a program is version 0.1.0, which somebody put in the place of this program to go back to it. It cannot listen on a
 /// port that its launcher [holds](crate::HeldPort), and knows no tokens.
 pub(crate) fn is_first_release(executable: &Path) -> bool {
-    let identity = |path: &Path| fs::metadata(path).map(|metadata| (metadata.dev(), metadata.ino())).ok();
-    if identity(executable) == identity(Path::new("/proc/self/exe")) {
+    if is_this_program(executable) {
         return false;
     }
     let version = StdCommand::new(executable).arg("--version").stdin(Stdio::null()).output();

@@ -112,6 +112,15 @@ fn a_pod_can_be_throttled_and_killed() {
     );
     ok(&cluster, "fault crash pod/ledger-1");
     cluster.wait("it was killed", || last_end(&cluster, "ledger-1")["exitCode"] == 137);
+
+    // With a back-off, the last of these restarts would take five minutes.
+    for restarts in 1..=11 {
+        ok(&cluster, "fault crash pod/ledger-0 --no-backoff");
+        ok(
+            &cluster,
+            &format!("wait --for=jsonpath={{.status.containerStatuses[0].restartCount}}={restarts} pod/ledger-0"),
+        );
+    }
 }
 
 #[test]

@@ -237,7 +237,14 @@ impl World {
                 } else {
                     let (uid, container, code) = (*uid, container.clone(), 0);
                     let (message, is_out_of_memory) = (String::new(), false);
-                    self.pending.push(Input::ContainerExited { uid, container, code, message, is_out_of_memory });
+                    self.pending.push(Input::ContainerExited {
+                        uid,
+                        container,
+                        code,
+                        message,
+                        is_out_of_memory,
+                        no_backoff: false,
+                    });
                 }
             }
             Input::ContainerExited { code, .. } => *code = i32::from(!is_good),

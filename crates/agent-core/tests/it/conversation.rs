@@ -194,6 +194,7 @@ impl Agent {
             code,
             message,
             is_out_of_memory: false,
+            no_backoff: false,
         })
     }
 
@@ -817,6 +818,7 @@ fn waiting_inputs_share_a_report_unless_they_are_about_one_pod() {
         code: 1,
         message: String::new(),
         is_out_of_memory: false,
+        no_backoff: false,
     };
     let mut reported = |input, next: Option<&Input>| -> Vec<u64> {
         let pods = agent.core.step_before(agent.now_ms, input, next).into_iter().flat_map(|output| match output {

@@ -134,6 +134,7 @@ impl Agent {
             code,
             message,
             is_out_of_memory: false,
+            no_backoff: false,
         })
     }
 }
@@ -396,6 +397,31 @@ fn init_containers_run_one_after_another_each_until_it_succeeds() {
     assert_eq!(agent.status.phase, Phase::Running);
     assert!(agent.status.is_ready && agent.status.init_containers.iter().all(|status| status.is_ready));
     assert_eq!(agent.exited("main", 1), [start(&pod, "main", 1)], "what has run to its end does not come back");
+}
+
+#[test]
+fn an_exit_without_backoff_leaves_the_backoff_unchanged() {
+    let pod = pod_of(Template { containers: vec![named("main")], ..Template::default() });
+    let mut agent = Agent::new();
+    agent.assign(&pod, &[]);
+    agent.started("main");
+    assert_eq!(agent.exited("main", 1), [start(&pod, "main", 1)]);
+    for attempt in 2..5 {
+        agent.started("main");
+        let killed = Input::ContainerExited {
+            uid: UID,
+            container: Name::new("main"),
+            code: 137,
+            message: String::new(),
+            is_out_of_memory: false,
+            no_backoff: true,
+        };
+        assert_eq!(agent.step(killed), [start(&pod, "main", attempt)]);
+    }
+    agent.started("main");
+    assert_eq!(agent.status.containers[0].restart_count, 4);
+    assert_eq!(agent.exited("main", 1), []);
+    assert_eq!(agent.after(BACK_OFF_MS_FIRST), [start(&pod, "main", 5)]);
 }
 
 #[test]

@@ -103,7 +103,7 @@ impl Node {
         self.found.last_exit = Some(exit);
         self.found.milestones = Some(Milestones::default());
         let (container, message, Exit { code, is_out_of_memory }) = (Name::new("main"), String::new(), exit);
-        self.step(Input::ContainerExited { uid: UID, container, code, message, is_out_of_memory })
+        self.step(Input::ContainerExited { uid: UID, container, code, message, is_out_of_memory, no_backoff: false })
     }
 
     fn probed(&mut self, kind: ProbeKind, is_ok: bool) -> Vec<Output> {

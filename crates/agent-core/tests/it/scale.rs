@@ -48,7 +48,14 @@ impl Agent {
                 }
                 Output::StopContainer { uid, container, .. } => {
                     let (message, is_out_of_memory) = (String::new(), false);
-                    self.happens(Input::ContainerExited { uid, container, code: 0, message, is_out_of_memory });
+                    self.happens(Input::ContainerExited {
+                        uid,
+                        container,
+                        code: 0,
+                        message,
+                        is_out_of_memory,
+                        no_backoff: false,
+                    });
                 }
                 Output::CleanPod { uid } => self.happens(Input::PodCleaned { uid }),
                 Output::Send(FromAgent::Report { number, .. }) => self.hears(ToAgent::ReportAcked { number }),

@@ -153,7 +153,14 @@ pub(crate) async fn start(
                 let message = status.message.map_or_else(|| cause.clone(), |message| format!("{message}: {cause}"));
                 let (uid, container, code) = (pod.uid, name.clone(), status.code);
                 let is_out_of_memory = status.is_out_of_memory;
-                return Err(Input::ContainerExited { uid, container, code, message, is_out_of_memory });
+                return Err(Input::ContainerExited {
+                    uid,
+                    container,
+                    code,
+                    message,
+                    is_out_of_memory,
+                    no_backoff: false,
+                });
             }
             Ok(Adoption::Absent) | Err(_) => return Err(failed(failure("StartFailed", with_causes(&error)))),
         },
@@ -397,11 +404,12 @@ async fn watch_until_exit(
         conflict = port_conflict(&context, uid, find).await;
     }
     let ExitStatus { code, is_out_of_memory, .. } = status;
+    let no_backoff = layout::no_backoff_file(&handle.dir).exists();
     // This may read a long log.
     let reading = tokio::task::spawn_blocking(move || exit_message(&handle.dir, &status, conflict));
     let message = reading.await.unwrap_or_else(|error| format!("reading the termination message: {error}"));
     tracing::info!(pod = %uid, %container, code, reason = message, "ended");
-    context.send_input(Input::ContainerExited { uid, container, code, message, is_out_of_memory }).await;
+    context.send_input(Input::ContainerExited { uid, container, code, message, is_out_of_memory, no_backoff }).await;
 }
 
 async fn wait_or_stop(

@@ -84,6 +84,9 @@ spec:
                   description: The moment of a stale view, such as a resource version or -30s.
                   type: string
                   maxLength: 64
+                noBackoff:
+                  description: Whether crashed containers restart at once, without lengthening their back-off.
+                  type: boolean
                 newBoot:
                   description: Whether a restart reboots the node, which kills its pods.
                   type: boolean

@@ -23,6 +23,7 @@ pub(super) struct FaultSpec {
     nth: Option<u32>,
     at: String,
     new_boot: bool,
+    no_backoff: bool,
     duration: String,
 }
 
@@ -62,6 +63,9 @@ impl FaultSpec {
         }
         words.extend(self.port.map(|port| format!("--port={port}")));
         words.extend(self.nth.map(|nth| format!("--nth={nth}")));
+        if self.no_backoff {
+            words.push("--no-backoff".to_owned());
+        }
         if self.new_boot {
             words.push("--new-boot".to_owned());
         }
@@ -107,6 +111,8 @@ mod tests {
             ("{action: partition, target: majority of pods with app=db, port: 80}", "port: Some(80)"),
             ("{action: crash, target: account/a, after: create secrets/b, nth: 2}", "nth: Some(2)"),
             ("{action: stale, target: account/a, value: pods, at: -5s}", "at: \"-5s\""),
+            ("{action: crash, target: pod/a, noBackoff: true}", "no_backoff: true"),
+            ("{action: crash, target: account/a, after: create secrets, noBackoff: true}", "cannot be used with"),
             ("{action: lag, target: account/a, value: pods}", "Lag"),
             ("{action: ring, target: pods}", "Ring"),
             ("{action: bridge, target: servers}", "needs a duration"),

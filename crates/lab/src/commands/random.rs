@@ -233,7 +233,9 @@ impl Kind {
             },
             Self::Reset => Injection::Reset { target, repetition },
             Self::Reboot => Injection::Restart { target, new_boot: true, repetition },
-            Self::Crash => Injection::Crash { target, after: None, nth: None, container: None, repetition },
+            Self::Crash => {
+                Injection::Crash { target, after: None, nth: None, container: None, no_backoff: false, repetition }
+            }
         }
     }
 }

@@ -200,7 +200,7 @@ pub(crate) mod tests {
             ..Operator::default()
         };
         let target = Endpoint::Pod { namespace: "default".into(), name: "operator".into() };
-        let kind = FaultKind::Crash { target, container: None };
+        let kind = FaultKind::Crash { target, container: None, no_backoff: false };
         let crash = Fault { id: 1, kind, since_ms: 10_000, until_ms: Some(10_000), by: String::new() };
         for (text, has_crashed, now_s, expected) in [
             ("2 create pods", false, 6, "Busy"),

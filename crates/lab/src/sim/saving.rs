@@ -114,6 +114,7 @@ fn crash(pod: &str) -> Injection {
         after: None,
         nth: None,
         container: None,
+        no_backoff: false,
         repetition: Repetition::default(),
     }
 }

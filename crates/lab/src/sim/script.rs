@@ -294,6 +294,7 @@ fn check_fault(fault: &Injection) -> Result<(), String> {
             FaultKind::Delay { delay_ms: ms, .. }
             | FaultKind::Disk { fault: fault_hooks::DiskFault::Slow { sync_ms: ms }, .. } => ms,
             FaultKind::Crash { container: Some(_), .. } => return Err("simulated pods have one container".to_owned()),
+            FaultKind::Crash { no_backoff: true, .. } => return Err("simulated pods always back off".to_owned()),
             FaultKind::PodPause { .. } | FaultKind::PodClock { .. } => return Err(NO_PROGRAMS.to_owned()),
             FaultKind::Volume { .. } | FaultKind::Damage { .. } => {
                 return Err("simulated volumes have no files".to_owned());
@@ -380,6 +381,7 @@ pub(super) mod tests {
             ("fault bandwidth leader 1Ki", "no sizes of messages"),
             ("fault cpu s1 5%", "no processors"),
             ("fault power-loss nodes", "no data to lose"),
+            ("fault crash pod/web-0 --no-backoff", "always back off"),
             ("fault pause pod/web-0", "no programs"),
             ("fault resume pod/web-0", "no programs"),
             ("fault clock pod/web-0 +1h", "no programs"),

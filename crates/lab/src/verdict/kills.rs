@@ -32,7 +32,7 @@ pub(crate) fn has_killed(fault: &Fault, process: &Process, at_ms: u64) -> bool {
     };
     let until_ms = fault.until_ms.unwrap_or(u64::MAX);
     match &fault.kind {
-        FaultKind::Crash { target, container } => {
+        FaultKind::Crash { target, container, .. } => {
             is_its_pod(target)
                 && container.as_ref().is_none_or(|name| *name == process.container)
                 && is_within(APART_MS_MAX, until_ms)

@@ -73,8 +73,8 @@ impl Launcher {
     }
 
     fn crash_and_record(&mut self, target: Endpoint, container: Option<String>) -> anyhow::Result<String> {
-        self.crash(&target, container.as_deref())?;
-        self.add_fault(FaultKind::Crash { target, container }, self.clock.now_ms(), None)
+        self.crash(&target, container.as_deref(), false)?;
+        self.add_fault(FaultKind::Crash { target, container, no_backoff: false }, self.clock.now_ms(), None)
     }
 
     /// Carries out and ends the crashes whose writes have come.

@@ -29,7 +29,9 @@ impl Launcher {
                 target.process().into_iter().try_for_each(|name| self.slot(name).map(drop))?
             }
             FaultKind::Memory { target, .. } => self.check_has_groups(target)?,
-            FaultKind::Crash { target, container } => self.crash(target, container.as_deref())?,
+            FaultKind::Crash { target, container, no_backoff } => {
+                self.crash(target, container.as_deref(), *no_backoff)?
+            }
             FaultKind::Reset { target } => self.slot(*target).map(|_| self.reset_links(*target))?,
             FaultKind::PodReset { target } => {
                 let since_ms = self.clock.now_ms();

@@ -169,6 +169,7 @@ impl<'a> Planner<'a> {
                 after: Some(pattern),
                 nth,
                 container: None,
+                no_backoff: false,
                 repetition: Repetition::default(),
             };
             FaultPlan::new(Kind::Crash, title, [&[PlannedStep::fault(crash)], self.steps].concat())

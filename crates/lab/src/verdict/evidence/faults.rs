@@ -360,7 +360,7 @@ mod tests {
             (FaultKind::Kill { target: N1 }, nothing, Effect::NoPod),
             (FaultKind::PowerLoss { target: N1 }, ended, Effect::EndedProcess),
             (FaultKind::PowerLoss { target: ProcessName::Node(2) }, ended, Effect::NoPod),
-            (FaultKind::Crash { target: db(), container: None }, ended, Effect::EndedProcess),
+            (FaultKind::Crash { target: db(), container: None, no_backoff: false }, ended, Effect::EndedProcess),
             (FaultKind::Memory { target: db(), bytes: 1 }, nothing, Effect::NoEnd),
             (FaultKind::Memory { target: db(), bytes: 1 }, ended, Effect::EndedProcess),
             (FaultKind::PodPause { target: db() }, nothing, Effect::RanProcess),
