@@ -68,7 +68,7 @@ fn a_search_without_a_finding_says_what_it_has_covered_and_keeps_nothing() {
     let place = place_with(STORE);
     let said = alone(
         &place,
-        "experiment search mine.yaml --with repair=true --for 1s --faults 1 --longest 2s --limit crash=0,reset=0,partition=0 --seed 1",
+        "experiment search mine.yaml --with repair=true --for 1s --faults 1 --longest 2s --limit crash=0,reset=0,partition=0,delete=0 --seed 1",
     );
     assert_eq!(said.code, Some(0), "{said:#?}");
     for part in [
@@ -76,7 +76,7 @@ fn a_search_without_a_finding_says_what_it_has_covered_and_keeps_nothing() {
         "left out: bridge, ring (too few",
         "1 judged, 0 undecided",
         "FIRST   OTHER PODS",
-        "not covered: split, delay (not tried",
+        "not covered: split, delay, rollout, drain, restart (not tried",
     ] {
         assert!(said.stdout.contains(part), "{part}: {said:#?}");
     }
@@ -116,6 +116,17 @@ fn is_undecided(scenario: &str, reason: &str) {
     let said = alone(&place, "experiment search mine.yaml --for 1s --kinds crash --faults 1");
     assert!(said.code == Some(3) && said.stderr.contains(reason), "{said:#?}");
     assert_eq!(kept_runs(&place), ["mine-found-1"]);
+}
+
+#[test]
+#[ignore = "needs user namespaces and flock"]
+fn a_search_finds_data_that_goes_with_its_pod() {
+    let store = STORE.replace("hostPath: {path: /store, type: DirectoryOrCreate}", "emptyDir: {}");
+    let place = place_with(&store.replace("replicas: 2", "replicas: 1").replace("settle: 6s", "settle: 2s"));
+    let said = alone(&place, "experiment search mine.yaml --repeats 0");
+    assert!(said.code == Some(1) && said.stdout.contains("crash store-0. Passed"), "{said:#?}");
+    assert!(said.stdout.contains("(confirming") && !said.stdout.contains("(repeating"), "{said:#?}");
+    assert!(read(&place, "mine-found.yaml").contains("steps:\n- {at: 2s, do: delete pod store-0}\nseed"));
 }
 
 #[test]

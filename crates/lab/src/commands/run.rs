@@ -31,7 +31,7 @@ pub struct Run {
     results: Results,
     #[command(flatten)]
     privileged: PrivilegedFlag,
-    /// If it fails, look for a shorter scenario that fails in the same way, and run that five times.
+    /// If it fails, look for a shorter scenario that fails in the same way, and repeat that.
     #[arg(long, conflicts_with_all = ["times", "junit", "keep_volumes"])]
     shrink: bool,
     #[command(flatten)]
@@ -55,7 +55,7 @@ pub(crate) async fn run(address: &ClusterAddress, args: &Run, is_named: bool) ->
         left_behind: args.left_behind.as_deref(),
     };
     if !args.shrink && args.shrinking != Shrinking::default() {
-        return Err(CliError::usage("--save, --shrink-for and --jobs need --shrink"));
+        return Err(CliError::usage("--save, --shrink-for, --repeats and --jobs need --shrink"));
     }
     let source = open_source(&args.file, &args.parameters);
     if args.shrink {

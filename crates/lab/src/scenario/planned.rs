@@ -120,6 +120,10 @@ impl PlannedStep {
         Self { at: Some(Time::of_ms(ms)), ..self }
     }
 
+    pub(crate) fn unnamed(self) -> Self {
+        Self { name: None, ..self }
+    }
+
     pub(crate) fn allow_failure(&mut self) {
         self.checks.insert("mayFail".to_owned(), Value::Bool(true).into());
     }

@@ -15,9 +15,9 @@ use crate::scenario::planned::PlannedStep;
 use crate::scenario::yaml::Yaml;
 use crate::scenario::{Scenario, manifests};
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Draft {
-    document: Document,
+    pub(super) document: Document,
     /// The path under which the next finding is saved.
     path: PathBuf,
     pub(super) original: PathBuf,

@@ -12,6 +12,7 @@ use console::print;
 use trace::kept;
 use trace::source::Source;
 
+use super::Shrinking;
 use super::runner::{Plan, Runner};
 use super::shrinker::{Origin, Shrinker};
 use super::trial::{FailureKey, Trial};
@@ -20,7 +21,7 @@ use crate::scenario::writing;
 use crate::verdict::checks::check_run;
 
 const SHRINK_MS_DEFAULT: u64 = 600_000;
-const REPEATS: usize = 5;
+const REPEATS_DEFAULT: u8 = 5;
 
 /// The shortest scenario so far. Its file is written at once, so that no end of this process can lose it.
 struct Finding<'a> {
@@ -42,15 +43,17 @@ pub(super) async fn report(
     runner: &mut Runner,
     first: Trial,
     origin: Origin,
-    shrink_ms: Option<u64>,
+    flags: &Shrinking,
 ) -> Result<(), CliError> {
     let failure = first.failures.first().cloned().expect("invariant: a wrong run has a finding");
     let mut finding =
         Finding { runner, best: first, first: None, failure, other_failures: BTreeSet::new(), repeats: 0, failed: 0 };
     let improving = async {
         finding.save()?;
-        finding.shrink(origin, shrink_ms.unwrap_or(SHRINK_MS_DEFAULT)).await?;
-        finding.repeat().await
+        finding.best.outcome()?.print_findings();
+        finding.print_steps();
+        finding.shrink(origin, flags.shrink_ms.unwrap_or(SHRINK_MS_DEFAULT)).await?;
+        finding.choose(flags.repeats.unwrap_or(REPEATS_DEFAULT).into()).await
     };
     if let Err(error) = improving.await {
         print::error(&error);
@@ -100,7 +103,6 @@ impl Finding<'_> {
     }
 
     async fn shrink(&mut self, origin: Origin, for_ms: u64) -> Result<(), CliError> {
-        print::sentence(&self.runner.best);
         self.runner.cancel().await?;
         self.runner.begin("shrinking", Some(for_ms));
         if origin == Origin::Written && self.fails_without_steps().await? {
@@ -114,7 +116,8 @@ impl Finding<'_> {
                 && let Some((cut, steps)) = shrinker.propose()
             {
                 // The choice of `any` depends on the position of its step, so each further try gets another seed.
-                let plan = Plan::new(steps, self.best.plan.seed.wrapping_add(u64::from(shrinker.tries(&cut) - 1)));
+                let seed = self.best.plan.seed.wrapping_add(u64::from(shrinker.tries(&cut) - 1));
+                let plan = Plan { steps, seed, fields: self.best.plan.fields.clone() };
                 // An expectation may name a step that the cut has removed.
                 if self.runner.draft.parse(&plan).is_ok() {
                     cuts.insert(self.runner.start(plan)?, cut);
@@ -147,11 +150,36 @@ impl Finding<'_> {
         Ok(())
     }
 
-    async fn repeat(&mut self) -> Result<(), CliError> {
+    /// Repeats the shortest scenario. If that fails in less than four of five runs, the first one is repeated, too, and the one
+    /// that fails more often stays.
+    async fn choose(&mut self, count: usize) -> Result<(), CliError> {
+        let first = self.first.take();
+        self.repeat(count).await?;
+        let Some(first) = first.filter(|_| self.repeats == count && self.failed * 5 < count * 4) else { return Ok(()) };
+        print::note(format!(
+            "note: the shorter scenario has failed in {} of {count} runs, so the first one is repeated",
+            self.failed
+        ));
+        let (shorter, failed) = (std::mem::replace(&mut self.best, first), self.failed);
+        self.save()?;
+        self.repeat(count).await?;
+        if failed > 0 && self.failed <= failed {
+            (self.best, self.failed, self.repeats) = (shorter, failed, count);
+        }
+        self.save()
+    }
+
+    fn print_steps(&self) {
+        print::line(format!("{}:", self.runner.best));
+        writing::steps(&self.best.plan.steps).items().iter().for_each(|step| print::lines(&writing::item_line(step)));
+    }
+
+    async fn repeat(&mut self, count: usize) -> Result<(), CliError> {
+        (self.repeats, self.failed) = (0, 0);
         self.runner.keeps_volumes = true;
-        let mut plans = std::iter::repeat_n(self.best.plan.clone(), REPEATS);
+        let mut plans = std::iter::repeat_n(self.best.plan.clone(), count);
         loop {
-            self.runner.begin(&format!("repeating, {} of {REPEATS}", self.repeats + 1), None);
+            self.runner.begin(&format!("repeating, {} of {count}", self.repeats + 1), None);
             while self.runner.can_start()
                 && let Some(plan) = plans.next()
             {
@@ -164,23 +192,14 @@ impl Finding<'_> {
     }
 
     /// Adds the count of the repeats to the report, keeps the run, and prints the result.
-    fn keep(mut self) -> Result<(), CliError> {
-        if let Some(first) = self.first.take().filter(|_| self.repeats == REPEATS && self.failed == 0) {
-            print::note(format!(
-                "note: the shorter scenario has failed in 0 of {REPEATS} further runs, so the first one is kept"
-            ));
-            self.best = first;
-            self.repeats = 0;
-            self.save()?;
-        }
-        let Self { runner, best, repeats, failed, .. } = self;
+    fn keep(self) -> Result<(), CliError> {
+        let Self { repeats, failed, .. } = self;
         let note = match repeats {
             0 => "this scenario has failed once, and was not run again".to_owned(),
             _ => format!("this scenario was run again, and has failed in this way in {failed} of {repeats} runs"),
         };
-        let dir = publish(runner, &best, &note)?;
-        print::line(format!("{}:", runner.best));
-        writing::steps(&best.plan.steps).items().iter().for_each(|step| print::lines(&writing::item_line(step)));
+        let dir = publish(self.runner, &self.best, &note)?;
+        self.print_steps();
         print_sharing(&dir);
         Ok(())
     }

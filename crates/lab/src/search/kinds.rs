@@ -9,7 +9,7 @@ use console::{duration, print};
 
 use super::targets::Targets;
 
-/// Each is named like its verb of `holdfast fault`.
+/// Most are named like their verbs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(super) enum Kind {
     Crash,
@@ -23,6 +23,13 @@ pub(super) enum Kind {
     PowerLoss,
     Clock,
     Damage,
+    Delete,
+    Rollout,
+    Drain,
+    Restart,
+    Action,
+    Scale,
+    VolumeLoss,
     Stale,
     Lag,
 }
@@ -35,7 +42,26 @@ impl Kind {
 
     /// The others are over at once.
     pub(super) const fn lasts(self) -> bool {
-        !matches!(self, Self::Crash | Self::Reset | Self::PowerLoss | Self::Damage)
+        self.cuts_off() || matches!(self, Self::Bridge | Self::Ring | Self::Delay | Self::Clock)
+    }
+
+    /// Whether the other pods have to go on without its pods.
+    pub(super) const fn cuts_off(self) -> bool {
+        matches!(self, Self::Pause | Self::Partition | Self::Split)
+    }
+
+    /// The others take a workload or an action.
+    pub(super) const fn takes_pods(self) -> bool {
+        !matches!(self, Self::Rollout | Self::Scale | Self::Action)
+    }
+
+    pub(super) const fn begins_pairs(self) -> bool {
+        !matches!(self, Self::Drain | Self::Scale | Self::VolumeLoss)
+    }
+
+    /// A correct program may lose data by these.
+    const fn needs_request(self) -> bool {
+        matches!(self, Self::Damage | Self::Scale | Self::VolumeLoss)
     }
 
     /// Whether it takes all pods, in some order.
@@ -50,21 +76,21 @@ impl fmt::Display for Kind {
     }
 }
 
-/// The kinds of a search, each with the number of pods that it may hit in one schedule.
+/// The kinds of a search, each with the number of pods that it may hit in one episode.
 pub(super) type Kinds = BTreeMap<Kind, usize>;
 
 #[derive(Debug, Args)]
 pub(super) struct Choice {
-    /// Draw only these kinds of faults [default: all that can work, except for damage]. With --account: crash, stale and lag.
+    /// Draw only these kinds of faults [default: all that can work, except for damage, scale and volume-loss]. With --account: crash, stale and lag.
     #[arg(long, value_name = "KINDS", value_enum, value_delimiter = ',')]
     kinds: Vec<Kind>,
-    /// Let a kind hit at most so many pods in one schedule: power-loss=1. With 0 it is left out.
+    /// Let a kind hit at most so many pods in one episode: power-loss=1. With 0 it is left out.
     #[arg(long, value_name = "KIND=COUNT", value_delimiter = ',', value_parser = parse_limit)]
     limit: Vec<(Kind, usize)>,
-    /// The most faults in one schedule.
+    /// The most faults in one episode, which never has more than two.
     #[arg(long, value_name = "COUNT", default_value_t = 6, value_parser = clap::value_parser!(u64).range(1..=50))]
     pub(super) faults: u64,
-    /// The longest time of one fault. It should be well above the time that a fail-over takes.
+    /// The longest time for which a fault waits for a reaction. It should be well above the time that a fail-over takes.
     #[arg(long = "longest", value_name = "TIME", default_value = "45s", value_parser = parse_longest)]
     pub(super) longest_s: u64,
 }
@@ -90,9 +116,9 @@ impl Choice {
             if !kind.is_of_pods() && !is_named {
                 continue;
             }
-            let is_wanted = limit > 0 && (is_named || self.kinds.is_empty() && kind != Kind::Damage);
+            let is_wanted = limit > 0 && (is_named || self.kinds.is_empty() && !kind.needs_request());
             let unwanted = if limit == 0 { "--limit is 0" } else { "not named in --kinds" };
-            match if is_wanted { targets.obstacle(kind) } else { Some(unwanted) } {
+            match if is_wanted { targets.obstacle(kind, limit) } else { Some(unwanted) } {
                 Some(reason) if is_named && is_wanted => {
                     return Err(CliError::usage(format!("--kinds {kind}: {reason}")));
                 }

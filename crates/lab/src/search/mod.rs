@@ -1,17 +1,26 @@
-//! `experiment search` draws schedules of faults until one makes a scenario fail, and `experiment run --shrink` shortens a scenario
-//! that fails. docs/reference/search.md has the rules.
+//! `experiment search` tries faults until one makes a scenario fail, and `experiment run --shrink` shortens a scenario that fails.
+//! docs/reference/search.md has the rules.
 //!
-//! `draft.rs` puts steps into the user's file, `runner.rs` runs such files, and `trial.rs` reads their results. `targets.rs` learns
-//! from a run without faults which pods and `kinds.rs` there are, `schedule.rs` draws faults for them, and `tally.rs` counts what
-//! they have hit. `finding.rs` keeps a failure, and tries the shorter scenarios that `shrinker.rs` proposes.
-//! `account/` is the search for the bugs of an operator.
+//! `hunt.rs` is the main loop. It gives the `cards.rs` to each `cluster.rs`, which plays them as `episode.rs` says. `targets.rs`, `roles.rs`
+//! and `lines.rs` learn from a quiet cluster what there is to hit, and `pace.rs` and `reaction.rs` how long to wait. After a failure,
+//! `replay.rs` writes the `acts.rs` into the user's file (`draft.rs`), and `runner.rs` runs that. `finding.rs` keeps it, and tries the
+//! shorter scenarios that `shrinker.rs` proposes. `account/` is the search for the bugs of an operator.
 
 mod account;
+mod acts;
+mod cards;
+mod cluster;
 mod draft;
+mod episode;
 mod finding;
+mod hunt;
 mod kinds;
+mod lines;
+mod pace;
+mod reaction;
+mod replay;
+mod roles;
 mod runner;
-mod schedule;
 mod shrinker;
 mod tally;
 mod targets;
@@ -30,16 +39,11 @@ use trace::source::Source;
 use self::draft::Draft;
 use self::kinds::Choice;
 use self::runner::{Plan, Runner};
-use self::schedule::Schedules;
 use self::shrinker::{Origin, TRIES};
-use self::tally::Tally;
 use self::targets::Targets;
 use crate::report::{Conclusion, Out};
-use crate::scenario::planned::PlannedStep;
 use crate::scenario::{Parameters, open_source};
 
-/// How long the load runs without faults, beside the scenario's own `rest`.
-const CONTROL_MS: u64 = 5_000;
 /// So many undecided runs are kept.
 const UNDECIDED_KEPT: usize = 3;
 
@@ -52,12 +56,12 @@ pub struct Search {
     #[command(flatten)]
     parameters: Parameters,
     /// Look for the bugs of the operator that has this service account.
-    #[arg(long, value_name = "NAMESPACE/NAME", conflicts_with_all = ["selector", "limit", "faults", "longest_s", "shrink_ms"])]
+    #[arg(long, value_name = "NAMESPACE/NAME", conflicts_with_all = ["selector", "limit", "faults", "longest_s", "shrink_ms", "repeats"])]
     account: Option<String>,
     /// Begin runs with faults for this time; with --account, the default is 30m.
     #[arg(long = "for", value_name = "TIME", default_value = "10m", default_value_if("account", ArgPredicate::IsPresent, "30m"), value_parser = duration::parse_ms)]
     for_ms: u64,
-    /// Seed of the schedules [default: a random one].
+    /// Seed of the episodes [default: a random one].
     #[arg(long)]
     seed: Option<u64>,
     /// Labels of the pods that get the faults, in the namespace of -n [default: the pods of the load].
@@ -74,7 +78,7 @@ pub struct Search {
 }
 
 /// The flags that `experiment search` and `experiment run --shrink` share.
-#[derive(Debug, Default, PartialEq, Eq, Args)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 pub(crate) struct Shrinking {
     /// Write the shortest scenario that fails to this file [default: NAME-found.yaml, beside the scenario].
     #[arg(long, value_name = "FILE")]
@@ -82,6 +86,9 @@ pub(crate) struct Shrinking {
     /// Try no shorter scenario after shrinking for this time [default: 10m].
     #[arg(long = "shrink-for", value_name = "TIME", value_parser = duration::parse_ms)]
     shrink_ms: Option<u64>,
+    /// Run the shortest scenario that fails this many times more, to see how often it does [default: 5].
+    #[arg(long, value_name = "COUNT")]
+    repeats: Option<u8>,
     /// Number of clusters that run side by side [default: 1].
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=32))]
     jobs: Option<u8>,
@@ -113,7 +120,7 @@ pub(crate) async fn run(args: &Search, namespace: &str, is_named: bool) -> Resul
     }
     let prepare = || {
         let scenario = draft.without_steps()?;
-        let targets = Targets::new(&scenario, args.selector.as_deref(), namespace)?;
+        let targets = Targets::new(&scenario, &draft.document, args.selector.as_deref(), namespace)?;
         if !scenario.expects_recovery() {
             draft.expect_recovery();
         }
@@ -122,65 +129,10 @@ pub(crate) async fn run(args: &Search, namespace: &str, is_named: bool) -> Resul
         }
         Ok((runner_for(draft)?, targets))
     };
+    let seed = args.seed.map_or_else(draw_seed, Ok).map_err(with_code(Failure::Unreachable))?;
     let (mut runner, targets) = prepare().map_err(with_code(Failure::Usage))?;
-    let has_found = search(args, &mut runner, targets).await;
+    let has_found = Box::pin(hunt::run(args, &mut runner, targets, seed)).await;
     conclude(runner, has_found).await
-}
-
-async fn search(args: &Search, runner: &mut Runner, mut targets: Targets) -> Result<bool, CliError> {
-    let seed = args.seed.map_or_else(draw_seed, Ok)?;
-    runner.begin("checking the load", None);
-    runner.start(Plan::new(vec![PlannedStep::idle().at_ms(CONTROL_MS)], seed))?;
-    let control = runner.next().await?.ok_or_else(|| CliError::refused("interrupted"))?;
-    if control.is_grave {
-        print::sentence("the scenario fails without any fault");
-        return finding::report(runner, control, Origin::Drawn, Some(0)).await.map(|()| true);
-    }
-    if !control.has_judged_loads || control.conclusion == Conclusion::Wrong {
-        runner.keep(&control)?;
-        return Err(control.refusal("the run without faults must pass first"));
-    }
-    if let Some(error) = control.silence() {
-        runner.keep(&control)?;
-        return Err(error);
-    }
-    targets.learn(&control.run.trace(), args.selector.is_some())?;
-    control.remove()?;
-    let kinds = args.choice.kinds(&targets)?;
-    print::sentence(&format!("pods: {}; seed: {seed}", print::some_names(&targets.names)));
-    let mut tally = Tally::new(kinds.keys().copied());
-    let mut schedules = Schedules::new(&args.choice, kinds, &targets, seed);
-    runner.begin("searching", Some(args.for_ms));
-    loop {
-        while runner.can_start() {
-            runner.start(schedules.draw())?;
-        }
-        let trial = match runner.next().await {
-            Ok(Some(trial)) => trial,
-            Ok(None) => break,
-            Err(error) => {
-                tally.print();
-                return Err(error);
-            }
-        };
-        if trial.conclusion == Conclusion::Wrong {
-            return finding::report(runner, trial, Origin::Drawn, args.shrinking.shrink_ms).await.map(|()| true);
-        }
-        if let Some(error) = trial.silence() {
-            runner.keep(&trial)?;
-            return Err(error);
-        }
-        tally.add(&trial);
-        if trial.conclusion != Conclusion::Passed && tally.undecided <= UNDECIDED_KEPT {
-            runner.keep(&trial)?;
-        }
-        trial.remove()?;
-    }
-    tally.print();
-    if runner.is_interrupted {
-        return Err(CliError::refused("interrupted"));
-    }
-    tally.doubt().map_or(Ok(false), Err)
 }
 
 /// `experiment run --shrink`.
@@ -214,7 +166,7 @@ async fn reproduce(runner: &mut Runner, plan: &Plan, shrinking: &Shrinking) -> R
         let trial = runner.next().await?.ok_or_else(|| CliError::refused("interrupted"))?;
         match trial.conclusion {
             Conclusion::Wrong => {
-                return finding::report(runner, trial, Origin::Written, shrinking.shrink_ms).await.map(|()| true);
+                return finding::report(runner, trial, Origin::Written, shrinking).await.map(|()| true);
             }
             Conclusion::Passed => trial.remove()?,
             _ => {

@@ -20,7 +20,7 @@ use trace::kept;
 use super::Shrinking;
 use super::draft::Draft;
 use super::trial::{OUTPUT_FILE, Trial};
-use crate::report::PAGE_FILE;
+use crate::report::{self, PAGE_FILE};
 use crate::run::own_cluster::LeftBehind;
 use crate::scenario::planned::PlannedStep;
 use crate::scenario::yaml::Fields;
@@ -57,11 +57,11 @@ pub(super) struct Runner {
     pub(super) keeps_volumes: bool,
     pub(super) is_interrupted: bool,
     program: PathBuf,
-    allows_privileged: bool,
+    pub(super) allows_privileged: bool,
     out: Option<PathBuf>,
     /// Has the runs that are not kept. It lies beside the kept ones, so that a run can be moved there.
     scratch: PathBuf,
-    jobs: usize,
+    pub(super) jobs: usize,
     started: usize,
     running: Vec<Running>,
     phase: String,
@@ -100,6 +100,33 @@ impl Runner {
     pub(super) fn begin(&mut self, phase: &str, for_ms: Option<u64>) {
         phase.clone_into(&mut self.phase);
         self.until = for_ms.and_then(|ms| Instant::now().checked_add(Duration::from_millis(ms)));
+    }
+
+    /// Gives the phase another name, and leaves its time as it is.
+    pub(super) fn rename_phase(&mut self, phase: &str) {
+        phase.clone_into(&mut self.phase);
+    }
+
+    /// The number for an episode.
+    pub(super) const fn take_number(&mut self) -> usize {
+        self.started += 1;
+        self.started
+    }
+
+    /// Shows the progress while it waits. `None` after a signal.
+    pub(super) async fn unless_interrupted<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
+        let mut work = std::pin::pin!(work);
+        let mut done = None;
+        while !self.is_interrupted && done.is_none() {
+            show_status(&format!("{}; so far: {}", self.progress(), self.best));
+            tokio::select! {
+                biased;
+                _ = &mut self.signal => self.is_interrupted = true,
+                result = tokio::time::timeout(LOOK_EVERY, &mut work) => done = result.ok(),
+            }
+        }
+        show_status("");
+        done
     }
 
     /// Whether a further run may start, however late it is.
@@ -195,7 +222,11 @@ impl Runner {
     /// Moves a run to the kept ones, and returns its directory.
     pub(super) fn keep(&self, trial: &Trial) -> Result<PathBuf, CliError> {
         let dir = kept::create_dir(self.out.as_deref(), &trial.run.source.name()).context("keeping a run")?;
-        fs::rename(&trial.run_dir, &dir).context("keeping a run")?;
+        match &trial.run_dir {
+            Some(run_dir) => fs::rename(run_dir, &dir),
+            None => report::write(&trial.outcome()?, &dir).and_then(|()| trial.run.write(&dir, None)),
+        }
+        .context("keeping a run")?;
         print::command(format!("report: {}", dir.join(PAGE_FILE).display()));
         Ok(dir)
     }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use faults::{FaultLine, Injection};
 
+use crate::scenario::expectation::RECOVERS;
 use crate::scenario::planned::{PlannedStep, Time};
 
 /// A failure depends on chance, so a step or a target counts as needed only after so many runs without it.
@@ -77,18 +78,18 @@ impl Shrinker {
     /// The next cut with its steps. It counts as tried.
     pub(super) fn propose(&mut self) -> Option<(Cut, Vec<PlannedStep>)> {
         let mut open = self.cuts();
-        open.retain(|cut| self.tries(cut) < cut.stage_and_tries().1);
+        open.retain(|cut| self.tries(cut) < if self.origin == Origin::Drawn { 1 } else { cut.stage_and_tries().1 });
         open.sort_by_key(|cut| (cut.stage_and_tries().0, self.tries(cut)));
         let (steps, cut) = open.into_iter().find_map(|cut| Some((self.after(&cut)?, cut)))?;
         *self.tries.entry(cut.clone()).or_default() += 1;
         Some((cut, steps.into_values().collect()))
     }
 
-    /// Notes that the steps of a cut have failed, and returns whether that is enough. A shorter time is proposed once more,
-    /// because one that fails only now and then would spoil the result.
+    /// Notes that the steps of a cut have failed, and returns whether that is enough. A shorter time, and each cut of a
+    /// search, is proposed once more, because one that fails only now and then would spoil the result.
     pub(super) fn is_confirmed_by_failure(&mut self, cut: &Cut) -> bool {
         let is_of_time = matches!(cut, Cut::Length(_) | Cut::Pause(_) | Cut::Earlier(_));
-        let is_first = is_of_time && self.unconfirmed.insert(cut.clone());
+        let is_first = (is_of_time || self.origin == Origin::Drawn) && self.unconfirmed.insert(cut.clone());
         if is_first {
             self.tries.remove(cut);
         }
@@ -179,9 +180,15 @@ impl Shrinker {
         if self.origin == Origin::Drawn {
             // Without any step, it has passed already.
             let first = steps.values_mut().next()?;
+            // The event of a second fault comes from the first.
+            if first.when.take().is_some_and(|when| when.as_str() != Some(RECOVERS)) {
+                return None;
+            }
             let at = first.at.take();
-            *first = PlannedStep::new(first.action.clone());
-            first.at = at;
+            if first.fault_line().is_some() {
+                *first = PlannedStep::new(first.action.clone());
+            }
+            (first.at, first.after, first.pick, first.within) = (at, None, None, None);
         }
         Some(steps)
     }

@@ -5,22 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use console::error::CliError;
 use console::print::{self, Table};
 
+use super::acts::Act;
+use super::episode::Episode;
 use super::kinds::Kind;
+use super::roles::Roles;
 use super::trial::Trial;
 use crate::report::Conclusion;
-use crate::verdict::evidence::Effect;
 
 pub(super) struct Tally {
     judged: usize,
     pub(super) undecided: usize,
-    /// The acknowledged writes of the judged runs.
+    /// The episodes that have failed, but not again in a new cluster.
+    pub(super) unconfirmed: usize,
+    /// The acknowledged writes of the judged episodes.
     writes: usize,
-    /// With their verbs.
-    kinds: Vec<(String, Coverage)>,
-    /// All that a pod has had, also those that no fault has hit.
-    roles: BTreeSet<String>,
-    /// By verb and role, in the judged runs.
-    hits: BTreeMap<(String, Option<String>), usize>,
+    kinds: BTreeMap<Kind, Coverage>,
+    roles: Roles,
+    /// In the judged episodes. `None` stands for pods without a role.
+    hits: BTreeMap<(Kind, Option<String>), usize>,
 }
 
 /// The best that any run has shown for a kind of fault.
@@ -33,51 +35,60 @@ enum Coverage {
 }
 
 impl Tally {
-    pub(super) fn new(kinds: impl Iterator<Item = Kind>) -> Self {
-        Self {
-            judged: 0,
-            undecided: 0,
-            writes: 0,
-            kinds: kinds.map(|kind| (kind.to_string(), Coverage::NotTried)).collect(),
-            roles: BTreeSet::new(),
-            hits: BTreeMap::new(),
-        }
+    pub(super) fn new(kinds: impl Iterator<Item = Kind>, roles: Roles) -> Self {
+        let kinds = kinds.map(|kind| (kind, Coverage::NotTried)).collect();
+        Self { judged: 0, undecided: 0, unconfirmed: 0, writes: 0, kinds, roles, hits: BTreeMap::new() }
     }
 
-    pub(super) fn add(&mut self, trial: &Trial) {
-        self.roles.extend(trial.run.facts.roles.iter().map(|role| role.pick.clone()));
-        self.count(trial.conclusion == Conclusion::Passed, trial.faults.iter().map(|fault| (fault.verb, fault.effect)));
+    /// Returns how many of its acts have met something, if it was judged.
+    pub(super) fn add(&mut self, trial: &Trial, episode: &Episode) -> usize {
+        let mut faults = trial.faults.iter();
+        let has_met = |act: &Act| match act.kind {
+            Kind::Action | Kind::Scale | Kind::VolumeLoss => act.is_done,
+            kind => faults.find(|fault| fault.verb == kind.to_string()).is_some_and(|fault| fault.effect.is_possible()),
+        };
+        let acts: Vec<(&Act, bool)> = episode.acts.iter().zip(episode.acts.iter().map(has_met)).collect();
+        self.count(trial.conclusion == Conclusion::Passed, acts.iter().map(|(act, has_met)| (act.kind, *has_met)));
         if trial.conclusion != Conclusion::Passed {
-            return;
+            return 0;
         }
-        self.writes += trial.run.facts.changes.iter().filter(|write| write.is_done).count();
-        for fault in &trial.faults {
-            for role in trial.roles_under(fault) {
-                *self.hits.entry((fault.verb.to_owned(), role)).or_default() += 1;
-            }
+        self.writes +=
+            trial.run.facts.changes.iter().filter(|write| write.is_done && write.at_ms >= episode.began_ms).count();
+        let effective = || acts.iter().filter(|(_, has_met)| *has_met);
+        for (act, _) in effective() {
+            let roles: BTreeSet<_> = act.pods.iter().map(|pod| episode.cast.roles_of(pod).next().cloned()).collect();
+            roles.into_iter().for_each(|role| *self.hits.entry((act.kind, role)).or_default() += 1);
         }
+        effective().count()
     }
 
-    fn count(&mut self, is_judged: bool, faults: impl Iterator<Item = (&'static str, Effect)>) {
+    /// Each kind comes with whether it has met something.
+    fn count(&mut self, is_judged: bool, faults: impl Iterator<Item = (Kind, bool)>) {
         *(if is_judged { &mut self.judged } else { &mut self.undecided }) += 1;
-        for (verb, effect) in faults {
-            let shown = match (effect.is_possible(), is_judged) {
+        for (kind, has_met) in faults {
+            let shown = match (has_met, is_judged) {
                 (true, true) => Coverage::Judged,
                 (true, false) => Coverage::Undecided,
                 (false, _) => Coverage::MetNothing,
             };
-            self.kinds.iter_mut().filter(|(kind, _)| kind == verb).for_each(|(_, best)| *best = shown.max(*best));
+            self.kinds.entry(kind).and_modify(|best| *best = shown.max(*best));
         }
     }
 
     fn kinds_with(&self, coverage: Coverage) -> Option<String> {
-        let kinds: Vec<&str> =
-            self.kinds.iter().filter(|(_, best)| *best == coverage).map(|(kind, _)| &**kind).collect();
+        let kinds: Vec<String> =
+            self.kinds.iter().filter(|(_, best)| **best == coverage).map(|(kind, _)| kind.to_string()).collect();
         (!kinds.is_empty()).then(|| kinds.join(", "))
     }
 
     /// The error if the search proves too little. Runs with harmless faults do not make up for those with another kind.
     pub(super) fn doubt(&self) -> Option<CliError> {
+        if self.unconfirmed > 0 {
+            return Some(refusal(&format!(
+                "{} of its runs failed, but not again in a new cluster; they are kept",
+                self.unconfirmed
+            )));
+        }
         let of_kinds = || match (self.kinds_with(Coverage::Undecided), self.kinds_with(Coverage::Judged)) {
             (Some(kinds), _) => Some(refusal(&format!("all runs with these faults were undecided: {kinds}"))),
             (None, None) => Some(refusal("none of its faults has met anything")),
@@ -86,22 +97,25 @@ impl Tally {
         doubt(self.judged, self.undecided).or_else(of_kinds)
     }
 
-    pub(super) fn print(&self) {
+    pub(super) fn print(&self, (covered, pairs): (usize, usize)) {
         let Self { judged, undecided, writes, .. } = self;
         print::sentence(&format!(
             "nothing found. Runs with faults: {judged} judged, {undecided} undecided. The judged ones had {writes} \
              acknowledged writes, and their faults have hit:"
         ));
-        let roles: Vec<Option<String>> = self.roles.iter().cloned().map(Some).chain([None]).collect();
-        let rest = if self.roles.is_empty() { "pods" } else { "other pods" };
-        let columns = std::iter::once("fault").chain(roles.iter().map(|role| role.as_deref().unwrap_or(rest)));
-        let mut table = Table::new(columns.map(str::to_uppercase));
-        for (kind, _) in &self.kinds {
-            let counts =
-                roles.iter().map(|role| self.hits.get(&(kind.clone(), role.clone())).unwrap_or(&0).to_string());
-            table.row(std::iter::once(kind.clone()).chain(counts).collect());
+        let roles: Vec<Option<String>> = self.roles.initial.keys().cloned().map(Some).chain([None]).collect();
+        let rest = if roles.len() == 1 { "pods" } else { "other pods" };
+        let titles =
+            roles.iter().map(|role| role.as_ref().map_or_else(|| rest.to_owned(), |role| self.roles.title(role)));
+        let mut table = Table::new(std::iter::once("fault".to_owned()).chain(titles).map(|title| title.to_uppercase()));
+        for kind in self.kinds.keys() {
+            let counts = roles.iter().map(|role| self.hits.get(&(*kind, role.clone())).unwrap_or(&0).to_string());
+            table.row(std::iter::once(kind.to_string()).chain(counts).collect());
         }
         table.print();
+        if let Some(percent) = (covered * 100).checked_div(pairs) {
+            print::sentence(&format!("pairs of faults: {covered} of the {pairs} known ones were covered ({percent}%)"));
+        }
         for (coverage, reason) in
             [(Coverage::MetNothing, "met nothing"), (Coverage::NotTried, "not tried in this time")]
         {
@@ -132,18 +146,18 @@ mod tests {
 
     #[test]
     fn harmless_kinds_do_not_outvote_a_fatal_one() {
-        let crash = |is_judged| (is_judged, "crash", Effect::EndedProcess);
-        let pause = (true, "pause", Effect::RanProcess);
-        let idle = (true, "partition", Effect::NoPacket);
+        let crash = |is_judged| (is_judged, Kind::Crash, true);
+        let pause = (true, Kind::Pause, true);
+        let idle = (true, Kind::Partition, false);
         for (runs, doubt, met_nothing) in [
             (&[crash(false), pause, pause, pause][..], Some("undecided: crash"), None),
-            (&[crash(false), (true, "crash", Effect::Refused), pause], Some("undecided: crash"), None),
+            (&[crash(false), (true, Kind::Crash, false), pause], Some("undecided: crash"), None),
             (&[crash(false), crash(true), pause], None, None),
             (&[idle, pause], None, Some("partition")),
             (&[idle, idle], Some("has met anything"), Some("partition")),
         ] {
-            let mut tally = Tally::new([Kind::Crash, Kind::Pause, Kind::Partition].into_iter());
-            runs.iter().for_each(|&(is_judged, verb, effect)| tally.count(is_judged, [(verb, effect)].into_iter()));
+            let mut tally = Tally::new([Kind::Crash, Kind::Pause, Kind::Partition].into_iter(), Roles::default());
+            runs.iter().for_each(|&(is_judged, kind, has_met)| tally.count(is_judged, [(kind, has_met)].into_iter()));
             assert_eq!(
                 tally.doubt().map(|error| error.message.ends_with(doubt.unwrap())),
                 doubt.map(|_| true),

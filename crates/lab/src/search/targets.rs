@@ -3,24 +3,42 @@
 use std::collections::BTreeSet;
 
 use api::selector::Selector;
-use consistency::Function;
+use consistency::Model;
 use console::error::CliError;
 use console::print;
+use domain::State;
 use domain::driver::DRIVER_LOOP;
+use domain::id::Key;
+use domain::object::Pod;
+use domain::spec::UpdateStrategy;
 use faults::PodLinks;
 use pod_network::netlink::sockets;
-use trace::facts::{Facts, Trace};
+use trace::facts::Trace;
 
+use super::acts::Act;
 use super::kinds::Kind;
+use super::lines::Usual;
+use super::roles::{Holders, Roles};
+use crate::run::stage::{Seen, Sighting};
 use crate::scenario::Scenario;
+use crate::scenario::document::Document;
+use crate::scenario::planned::PlannedStep;
 use crate::scenario::pods::{OF_SETS, is_stateful};
+use crate::scenario::yaml::Yaml;
 
-/// How long the load writes before the first fault.
-const WRITING_S: u64 = 2;
-
+/// A pod may take so much longer to go than its grace period.
+const REMOVAL_MS: u64 = 5_000;
 const NAMING: &str = "-l and -n name the pods that get the faults";
 
-#[derive(Debug, Default)]
+/// A set or a Deployment that replaces its pods by itself.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Workload {
+    /// `KIND/NAME`.
+    pub(super) name: String,
+    pub(super) replicas: u32,
+}
+
+#[derive(Clone, Debug, Default)]
 pub(super) struct Targets {
     pub(super) namespace: String,
     pub(super) labels: String,
@@ -28,12 +46,23 @@ pub(super) struct Targets {
     pub(super) names: Vec<String>,
     /// Whether they have these names in every run.
     pub(super) have_fixed_names: bool,
-    /// The picks that have stood for one of them.
-    pub(super) picks: Vec<String>,
-    /// The only one whose clients have had writes acknowledged. It stands in for a pick.
-    pub(super) writer: Option<String>,
-    /// The load has written something by then.
-    pub(super) first_at_s: u64,
+    pub(super) roles: Roles,
+    pub(super) usual: Usual,
+    pub(super) workloads: Vec<Workload>,
+    pub(super) actions: Vec<PlannedStep>,
+    /// With the name of a pod, they give the names of its claims.
+    pub(super) claim_prefixes: Vec<String>,
+    /// How long a deleted pod may take to go.
+    pub(super) grace_ms: u64,
+    pub(super) patience_ms: u64,
+    /// Whether a stale read can make a history wrong.
+    pub(super) judges_reads: bool,
+    picks: Vec<String>,
+    /// The names of the other pods in their namespace.
+    spared: Vec<String>,
+    /// Whether one of them has no controller, and whether any pod of the cluster has none.
+    are_bare: bool,
+    has_bare_pod: bool,
     have_networks: bool,
     has_any_node_network: bool,
     /// Whether the cluster has more than one pod.
@@ -46,15 +75,32 @@ pub(super) struct Targets {
 
 impl Targets {
     /// `labels` are those that the user has given, for pods of `namespace`.
-    pub(super) fn new(scenario: &Scenario, labels: Option<&str>, namespace: &str) -> Result<Self, CliError> {
+    pub(super) fn new(
+        scenario: &Scenario,
+        document: &Document,
+        labels: Option<&str>,
+        namespace: &str,
+    ) -> Result<Self, CliError> {
         let load = scenario.loads.iter().find_map(|load| load.model.as_ref());
         let load =
             load.ok_or_else(|| CliError::usage("a search needs a load with a `model`, whose history it judges"))?;
         let (namespace, labels) =
             labels.map(|labels| (namespace, labels)).or(load.host_pods()).unwrap_or((namespace, OF_SETS));
         Selector::parse(labels).map_err(CliError::usage)?;
-        let picks = scenario.picks.pods.iter().map(|(name, _)| name.clone()).collect();
-        Ok(Self { namespace: namespace.to_owned(), labels: labels.to_owned(), picks, ..Self::default() })
+        let picks = scenario.picks.roles().map(|(name, _)| name.clone()).collect();
+        Ok(Self {
+            namespace: namespace.to_owned(),
+            labels: labels.to_owned(),
+            picks,
+            actions: document.actions.clone(),
+            patience_ms: scenario.patience_ms(),
+            judges_reads: scenario
+                .loads
+                .iter()
+                .filter_map(|load| load.model.as_ref())
+                .any(|load| load.model != Model::Set && load.image.is_none()),
+            ..Self::default()
+        })
     }
 
     /// Finds the pods in a run without faults. `are_named`: whether the user has given their labels.
@@ -70,15 +116,9 @@ impl Targets {
             let reason = format!("no pod in the namespace {namespace} has the labels {labels}");
             return Err(CliError::usage(reason).hint(NAMING));
         }
-        let of_targets = || trace.facts.roles.iter().filter(|role| keys.iter().any(|key| key.to_string() == role.pod));
-        self.picks.retain(|pick| of_targets().any(|role| role.pick == *pick));
         self.names = keys.iter().map(|key| key.name.to_string()).collect();
         self.have_fixed_names = pods.iter().all(|pod| pod.meta.labels.get(&OF_SETS.into()).is_some());
-        let writer = only_writer(&trace.facts).filter(|_| self.have_fixed_names);
-        self.writer = keys.iter().find(|key| Some(key.to_string()) == writer).map(|key| key.name.to_string());
-        let acknowledged = trace.facts.changes.iter().filter(|change| change.is_done);
-        let first_ms = acknowledged.map(|change| change.at_ms + change.took_ms).min().unwrap_or(0);
-        self.first_at_s = first_ms.saturating_sub(trace.facts.began_ms) / 1_000 + WRITING_S;
+        self.learn_owners(&state, &keys);
         let spared: Vec<_> = running().filter(|(key, _)| !keys.contains(key)).collect();
         let names = print::some_names(spared.iter().map(|(key, _)| key.name.as_str()));
         // The pods of the load may only be those of its clients.
@@ -89,6 +129,11 @@ impl Targets {
         if !spared.is_empty() {
             print::sentence(&format!("pods that get no faults: {names}"));
         }
+        self.spared = spared
+            .iter()
+            .filter(|(key, _)| key.namespace.as_str() == self.namespace)
+            .map(|(key, _)| key.name.to_string())
+            .collect();
         self.have_networks = trace.facts.pod_links == PodLinks::All;
         self.has_any_node_network = pods.iter().any(|pod| pod.template.has_node_network);
         self.have_peers = running().count() > 1;
@@ -100,8 +145,80 @@ impl Targets {
         Ok(())
     }
 
+    fn learn_owners(&mut self, state: &State, keys: &[&Key]) {
+        let pods = || state.pods.iter().filter(|(key, _)| keys.contains(key));
+        let is_bare = |pod: &Pod| !pod.has_finished() && pod.owner.is_none() && pod.meta.controller().is_none();
+        self.are_bare = pods().any(|(_, pod)| is_bare(pod));
+        self.has_bare_pod = state.pods.values().any(|pod| is_bare(pod));
+        self.grace_ms = pods().map(|(_, pod)| pod.template.grace_ms).max().unwrap_or(0) + REMOVAL_MS;
+        let workloads: BTreeSet<Workload> = pods().filter_map(|(key, pod)| workload_of(state, key, pod)).collect();
+        self.workloads = workloads.into_iter().collect();
+        let prefixes = |key: &Key, pod: &Pod| -> Vec<String> {
+            pod.claims
+                .iter()
+                .filter_map(|one| Some(one.claim.name.as_str().strip_suffix(key.name.as_str())?.to_owned()))
+                .collect()
+        };
+        let mut of_all: BTreeSet<_> = pods().map(|(key, pod)| prefixes(key, pod)).collect();
+        self.claim_prefixes =
+            of_all.pop_first().filter(|_| of_all.is_empty() && self.have_fixed_names).unwrap_or_default();
+    }
+
+    /// Learns from a new cluster, whose load ran from `quiet_ms` on.
+    pub(super) fn learn_roles(&mut self, holders: Holders, sightings: Vec<Sighting>, quiet_ms: u64) {
+        let sightings = self.own_sightings(sightings);
+        self.usual = Usual::of(&sightings, quiet_ms);
+        self.roles = Roles::learn(self.own_holders(holders), &self.picks, &sightings, self.names.len());
+    }
+
+    /// The name of the pod `NAMESPACE/NAME`, if it is a target. Without fixed names, any new pod may be one.
+    pub(super) fn bare_name<'a>(&self, pod: &'a str) -> Option<&'a str> {
+        let name = pod.strip_prefix(&self.namespace)?.strip_prefix('/')?;
+        let is_in = |names: &[String]| names.iter().any(|known| known == name);
+        (is_in(&self.names) || !self.have_fixed_names && !is_in(&self.spared)).then_some(name)
+    }
+
+    /// Those of the targets, with their bare names.
+    pub(super) fn own_sightings(&self, all: Vec<Sighting>) -> Vec<Sighting> {
+        // If all pods take writes, that is no role.
+        let counts = |one: &Sighting| !matches!(&one.what, Seen::Role(role) if !self.roles.initial.contains_key(role));
+        all.into_iter()
+            .filter(counts)
+            .filter_map(|one| Some(Sighting { pod: self.bare_name(&one.pod)?.to_owned(), ..one }))
+            .collect()
+    }
+
+    pub(super) fn own_holders(&self, all: Holders) -> Holders {
+        let own =
+            |pods: BTreeSet<String>| pods.iter().filter_map(|pod| self.bare_name(pod)).map(str::to_owned).collect();
+        all.into_iter().map(|(role, pods)| (role, own(pods))).collect()
+    }
+
+    /// Their namespace, unless it is the default.
+    pub(super) fn other_namespace(&self) -> Option<&str> {
+        Some(self.namespace.as_str()).filter(|name| *name != "default")
+    }
+
+    /// A command in their namespace.
+    pub(super) fn command(&self, line: &str) -> PlannedStep {
+        PlannedStep::command(
+            &self.other_namespace().map_or_else(|| line.to_owned(), |name| format!("{line} -n {name}")),
+        )
+    }
+
+    /// Such as `crash db-0`.
+    pub(super) fn describe(&self, act: &Act) -> String {
+        let object = match act.kind {
+            Kind::Action => self.actions[act.index].name.as_ref().and_then(Yaml::as_str).unwrap_or_default().to_owned(),
+            Kind::Rollout | Kind::Scale => self.workloads[act.index].name.clone(),
+            Kind::Drain | Kind::Restart => act.node.clone(),
+            _ => print::some_names(&act.pods),
+        };
+        format!("{} {object}", act.kind)
+    }
+
     /// The reason why a kind of fault cannot work, or could have no effect.
-    pub(super) fn obstacle(&self, kind: Kind) -> Option<&'static str> {
+    pub(super) fn obstacle(&self, kind: Kind, limit: usize) -> Option<&'static str> {
         let is_of_network =
             matches!(kind, Kind::Partition | Kind::Split | Kind::Bridge | Kind::Ring | Kind::Delay | Kind::Reset);
         Some(match kind {
@@ -116,6 +233,12 @@ impl Targets {
                 "needs root, and only volumes of the class loop"
             }
             Kind::Clock if !self.have_fake_clocks => "needs libfaketime, and the annotation holdfast.dev/fake-clock",
+            Kind::Delete if self.are_bare => "nothing would replace a bare pod",
+            Kind::Drain | Kind::Restart if self.has_bare_pod => "nothing would replace a bare pod",
+            Kind::Rollout | Kind::Scale if self.workloads.is_empty() => "needs a Deployment, or a set without OnDelete",
+            Kind::Rollout if limit < self.names.len() => "it hits more pods than --limit allows",
+            Kind::Action if self.actions.is_empty() => "the scenario has no `actions`",
+            Kind::VolumeLoss if self.claim_prefixes.is_empty() => "needs the claims of a set",
             Kind::Stale | Kind::Lag => "needs --account",
             Kind::Damage if self.claims != [1].into() => "needs one claim in each pod",
             _ => return None,
@@ -123,38 +246,12 @@ impl Targets {
     }
 }
 
-/// `NAMESPACE/NAME` of the pod in which all writes of the first load were acknowledged, if there is one.
-fn only_writer(facts: &Facts) -> Option<String> {
-    let history = facts.histories.first()?;
-    let writes =
-        history.entries.iter().filter(|entry| entry.kind == consistency::Kind::Ok && entry.function != Function::Read);
-    let pods: BTreeSet<Option<&str>> = writes.map(|entry| history.pod_of(entry)).collect();
-    pods.first().filter(|_| pods.len() == 1)?.map(str::to_owned)
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::{from_value, json};
-    use trace::facts::LoadHistory;
-
-    use super::*;
-
-    #[test]
-    fn the_only_writer_is_found_in_any_namespace() {
-        for (clients, expected) in [
-            (["a #1", "new a on n2 #2"], Some("default/a")),
-            (["shop/a", "shop/a"], Some("shop/a")),
-            (["a", "shop/a"], None),
-            (["client on n1", "client on n1"], None),
-        ] {
-            let mut history: LoadHistory =
-                from_value(json!({"load": "w", "model": "set", "beganMs": 0, "pods": ["default/a", "shop/a"]}))
-                    .unwrap();
-            let write = |client| {
-                from_value(json!({"process": 0, "type": "ok", "f": "add", "value": 1, "client": client})).unwrap()
-            };
-            history.entries = clients.map(write).into();
-            assert_eq!(only_writer(&Facts { histories: vec![history], ..Facts::default() }).as_deref(), expected);
-        }
+fn workload_of(state: &State, key: &Key, pod: &Pod) -> Option<Workload> {
+    if let Some(set) = state.sets.get(&Key { namespace: key.namespace.clone(), name: pod.set.clone() }) {
+        let is_rolling = !matches!(set.spec.update, UpdateStrategy::OnDelete);
+        return is_rolling.then(|| Workload { name: format!("sts/{}", pod.set), replicas: set.spec.replicas });
     }
+    let (key, replica_set) = state.replica_set_of(key, pod)?;
+    let (key, deployment) = state.deployment_of(key, replica_set)?;
+    Some(Workload { name: format!("deployment/{}", key.name), replicas: deployment.spec.replicas })
 }

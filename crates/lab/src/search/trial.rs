@@ -9,7 +9,6 @@ use anyhow::Context as _;
 use console::error::CliError;
 use console::print::some_names;
 use trace::kept;
-use trace::spans::short;
 
 use super::runner::Plan;
 use crate::report::{self, Conclusion, Outcome};
@@ -19,8 +18,6 @@ use crate::verdict::evidence::{Evidence, FaultEvidence, faults};
 
 /// Has the standard error of the run.
 pub(super) const OUTPUT_FILE: &str = "output";
-/// Pods are asked for their roles every few seconds, so an answer counts for so long.
-const ROLE_LASTS_MS: u64 = 5_000;
 const HEADLINE_CHARS_MAX: usize = 200;
 const OUTPUT_LINES_MAX: usize = 5;
 
@@ -28,8 +25,9 @@ pub(super) struct Trial {
     pub(super) number: usize,
     pub(super) plan: Plan,
     pub(super) run: kept::Run,
-    pub(super) run_dir: PathBuf,
-    dir: PathBuf,
+    /// `None` for an episode, which has no files.
+    pub(super) run_dir: Option<PathBuf>,
+    dir: Option<PathBuf>,
     pub(super) conclusion: Conclusion,
     /// The lines `not covered:` of its findings.
     pub(super) not_covered: Vec<String>,
@@ -71,30 +69,34 @@ impl Trial {
         let output = String::from_utf8_lossy(&fs::read(dir.join(OUTPUT_FILE)).with_context(failed)?).into_owned();
         let mut entries = fs::read_dir(&dir).with_context(failed)?.flatten().map(|entry| entry.path());
         let run_dir = entries.find(|path| path.is_dir()).unwrap_or_else(|| dir.clone());
-        let Some(mut run) = kept::read(&run_dir)? else {
+        let Some(run) = kept::read(&run_dir)? else {
             let details = output.lines().map(str::to_owned).collect();
             return Err(CliError { details, ..CliError::refused(format!("run {number} has left no result")) });
         };
+        let mut trial = Self { number, run_dir: Some(run_dir), dir: Some(dir), ..Self::of(plan, run, original)? };
+        // The run has also checked the log of its setup, which is not kept.
+        if trial.conclusion == Conclusion::Passed && !status.success() {
+            trial.conclusion = Conclusion::Undecided;
+            "Undecided: the run has ended with an error".clone_into(&mut trial.headline);
+        }
+        Ok(trial)
+    }
+
+    /// Judges a run or an episode. It has no number yet.
+    pub(super) fn of(plan: Plan, mut run: kept::Run, original: &Path) -> Result<Self, CliError> {
         name_original_file(&mut run, original);
         let (scenario, checked) = check_run(&run)?;
         let trace = run.trace();
         let outcome = Outcome::of(&run, &scenario, &checked, "");
         let mut wrong: Vec<_> = outcome.findings().filter(|one| !one.is_met && !one.is_undecided).collect();
         wrong.sort_by_key(|one| one.history.is_none());
-        let (conclusion, headline) = match outcome.conclusion {
-            // The run has also checked the log of its setup, which is not kept.
-            Conclusion::Passed if !status.success() => {
-                (Conclusion::Undecided, "Undecided: the run has ended with an error".to_owned())
-            }
-            _ => (outcome.conclusion, consistency::shorten(&outcome.headline, HEADLINE_CHARS_MAX)),
-        };
         Ok(Self {
             is_grave: checked.is_err() || wrong.iter().any(|one| one.history.is_some()),
-            number,
+            number: 0,
             plan,
-            run_dir,
-            dir,
-            conclusion,
+            run_dir: None,
+            dir: None,
+            conclusion: outcome.conclusion,
             not_covered: outcome.findings().flat_map(Finding::parts_not_covered).collect(),
             restarts: report::restarts(&trace),
             silent_pods: outcome.evidence.iter().flat_map(Evidence::silent_pods).map(str::to_owned).collect(),
@@ -106,11 +108,16 @@ impl Trial {
                 .into_iter()
                 .map(|one| FailureKey { expectation: one.text.clone(), cause: one.cause.clone() })
                 .collect(),
-            headline,
+            headline: consistency::shorten(&outcome.headline, HEADLINE_CHARS_MAX),
             output_of_failed_step: outcome.output_of_failed_step().to_owned(),
             faults: faults::of(&scenario, &trace),
             run,
         })
+    }
+
+    pub(super) fn outcome(&self) -> Result<Outcome, CliError> {
+        let (scenario, checked) = check_run(&self.run)?;
+        Ok(Outcome::of(&self.run, &scenario, &checked, ""))
     }
 
     /// Its faults and its result in one line.
@@ -118,21 +125,6 @@ impl Trial {
         let verbs: Vec<&str> =
             self.faults.iter().filter(|fault| fault.period.is_some()).map(|fault| fault.verb).collect();
         format!("{}. {}", if verbs.is_empty() { "no fault".to_owned() } else { verbs.join(", ") }, self.headline)
-    }
-
-    /// The roles that the pods of a fault had at its beginning. `None` stands for pods without one.
-    pub(super) fn roles_under(&self, fault: &FaultEvidence) -> BTreeSet<Option<String>> {
-        let at_ms = fault.period.as_ref().map_or(0, |period| period.start);
-        let present = || {
-            self.run.facts.roles.iter().filter(|role| (role.since_ms..=role.until_ms + ROLE_LASTS_MS).contains(&at_ms))
-        };
-        let mut roles = BTreeSet::new();
-        for pod in &fault.pods {
-            let own: Vec<_> =
-                present().filter(|role| short(&role.pod) == pod).map(|role| Some(role.pick.clone())).collect();
-            roles.extend(if own.is_empty() { vec![None] } else { own });
-        }
-        roles
     }
 
     /// The error that ends a search if some pods took no part in this run. Its user would believe that they were tested.
@@ -152,7 +144,9 @@ impl Trial {
 
     /// Removes its files, unless they have been moved to the kept runs.
     pub(super) fn remove(self) -> anyhow::Result<()> {
-        fs::remove_dir_all(&self.dir).with_context(|| format!("removing {}", self.dir.display()))
+        self.dir
+            .iter()
+            .try_for_each(|dir| fs::remove_dir_all(dir).with_context(|| format!("removing {}", dir.display())))
     }
 }
 

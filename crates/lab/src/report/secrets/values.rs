@@ -194,6 +194,7 @@ pub(crate) fn secret_values(run: &Run, trace: &Trace, scenario: &Scenario) -> BT
         .setup
         .iter()
         .chain(&scenario.steps)
+        .chain(&scenario.actions)
         .flat_map(|step| [values_in_step(step, run), values_for_helm(step, run)].concat());
     let generated = run.inputs.files.iter().flat_map(values_of_generators);
     values.extend(of_steps.chain(generated).filter(|value| known.insert(value.bytes.clone())));
@@ -217,7 +218,7 @@ pub(crate) fn config_values(trace: &Trace, scenario: &Scenario) -> Vec<Vec<u8>> 
     let maps = versions(trace, ConfigKind::ConfigMap).filter(|(key, spec)| !is_of_load(key, spec));
     let in_log =
         maps.flat_map(|(_, spec)| spec.data.values().chain(spec.binary_data.values())).map(|blob| blob.0.to_vec());
-    let steps = scenario.steps.iter().chain(&scenario.setup);
+    let steps = scenario.steps.iter().chain(&scenario.setup).chain(&scenario.actions);
     in_log
         .chain(steps.flat_map(|step| (0..step.words.len()).filter_map(|index| Some(assigned(step, index)?.1.into()))))
         .collect()

@@ -67,7 +67,11 @@ impl<'a> Answers<'a> {
 
 /// The short name of the pod in which an operation ran. A pod that was made for the load has a name such as `client on n1`.
 fn client_of<'a>(history: &'a LoadHistory, entry: &'a Entry) -> Option<&'a str> {
-    if history.pods.is_empty() { entry.client.as_str()?.split(" #").next() } else { history.pod_of(entry).map(short) }
+    if history.pods.is_empty() {
+        entry.client.as_str()?.split(" #").next()?.split(" reader").next()
+    } else {
+        history.pod_of(entry).map(short)
+    }
 }
 
 /// The pods that have had a process, by their short names.

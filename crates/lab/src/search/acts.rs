@@ -1,0 +1,174 @@
+//! One fault or operation of an episode, and its steps.
+
+use faults::arguments::{DamageKind, Group, Links, OneWay, ProcessOrPod, ShortTime, Timing};
+use faults::{FaultLine, Injection, Selector, Share, SomePods, Target};
+use local_cluster::shell_word;
+
+use super::cards::Event;
+use super::kinds::Kind;
+use super::targets::Targets;
+use crate::scenario::planned::{PlannedStep, Time};
+use crate::scenario::writing;
+
+#[derive(Clone, Debug)]
+pub(super) struct Act {
+    pub(super) kind: Kind,
+    /// Which action or workload.
+    pub(super) index: usize,
+    /// Names, or parameters such as `{leader}`.
+    pub(super) pods: Vec<String>,
+    /// The node of the first of them.
+    pub(super) node: String,
+    /// Chooses the further arguments; 0 gives the plainest.
+    pub(super) variant: u64,
+    pub(super) cue: Cue,
+    /// Known when its fault has ended.
+    pub(super) for_ms: Option<u64>,
+    /// Whether its steps have succeeded.
+    pub(super) is_done: bool,
+}
+
+/// When an act begins, seen from the one before it.
+#[derive(Clone, Debug)]
+pub(super) enum Cue {
+    After(u64),
+    When { event: Event, within_ms: u64, hits_its_pod: bool },
+}
+
+impl Act {
+    /// The steps that begin it.
+    pub(super) fn steps(&self, targets: &Targets) -> Vec<PlannedStep> {
+        let command = |line: String| targets.command(&line);
+        let delete = || command(format!("delete pod {}", self.pods.join(" ")));
+        let mut steps = match self.kind {
+            Kind::Delete => vec![delete()],
+            Kind::VolumeLoss => {
+                let claims = targets.claim_prefixes.iter().map(|prefix| format!("delete pvc {prefix}{}", self.pods[0]));
+                claims.map(command).chain([delete()]).collect()
+            }
+            Kind::Rollout => vec![command(format!("rollout restart {}", targets.workloads[self.index].name))],
+            Kind::Scale => vec![self.scaling(targets, 1)],
+            // A budget may refuse the eviction.
+            Kind::Drain => vec![optional(PlannedStep::command(&format!(
+                "drain {} --timeout {}",
+                self.node,
+                writing::time(targets.grace_ms)
+            )))],
+            Kind::Action => vec![optional(targets.actions[self.index].clone().unnamed())],
+            _ => {
+                let mut line = FaultLine::from(self.injection(targets));
+                line.namespace = targets.other_namespace().map(str::to_owned);
+                vec![PlannedStep::fault(line)]
+            }
+        };
+        match &self.cue {
+            Cue::After(0) => {}
+            Cue::After(ms) => steps[0].after = Some(Time::of_ms(*ms)),
+            Cue::When { event, within_ms, .. } => {
+                steps[0].when = Some(condition(event, targets).into());
+                steps[0].within = Some(Time::of_ms(*within_ms));
+            }
+        }
+        steps
+    }
+
+    /// The steps that complete it, before the recovery is judged.
+    pub(super) fn closing_steps(&self, targets: &Targets) -> Vec<PlannedStep> {
+        let rollout = || {
+            let timeout = writing::time(targets.grace_ms * targets.names.len() as u64 + targets.patience_ms);
+            optional(
+                targets.command(&format!("rollout status {} --timeout {timeout}", targets.workloads[self.index].name)),
+            )
+        };
+        match self.kind {
+            Kind::Rollout => vec![rollout()],
+            Kind::Scale => vec![rollout(), self.scaling(targets, 0), rollout()],
+            Kind::Drain => vec![PlannedStep::command(&format!("uncordon {}", self.node))],
+            _ => Vec::new(),
+        }
+    }
+
+    fn scaling(&self, targets: &Targets, fewer: u32) -> PlannedStep {
+        let workload = &targets.workloads[self.index];
+        targets.command(&format!("scale {} --replicas {}", workload.name, workload.replicas.saturating_sub(fewer)))
+    }
+
+    fn one_of<T: Copy>(&self, choices: &[T]) -> T {
+        choices[(self.variant % choices.len() as u64) as usize]
+    }
+
+    fn injection(&self, targets: &Targets) -> Injection {
+        let each = |prefix: &str| {
+            faults::Targets(self.pods.iter().map(|pod| Target::from(&*format!("{prefix}pod/{pod}"))).collect())
+        };
+        let target = each("");
+        let timing = Timing::once(self.for_ms);
+        let repetition = timing.repetition;
+        match self.kind {
+            Kind::Crash => {
+                Injection::Crash { target, after: None, nth: None, container: None, no_backoff: true, repetition }
+            }
+            Kind::Pause => Injection::Pause(ProcessOrPod { target, timing }),
+            Kind::Partition => {
+                let one_way = self.one_of(&[None, Some(OneWay::In), Some(OneWay::Out)]);
+                Injection::Partition(Links { one_way, ..Links::of(target, timing) })
+            }
+            Kind::Split => {
+                let all = SomePods { share: Share::All, namespace: String::new(), labels: targets.labels.clone() };
+                Injection::Split { side: target, from: vec![Target::Selector(Selector::Pods(all))], timing }
+            }
+            Kind::Bridge => Injection::Bridge(Group { members: target, timing }),
+            Kind::Ring => Injection::Ring(Group { members: target, timing }),
+            Kind::Delay => {
+                let (by_ms, jitter_ms) = self.one_of(&[(200, Some(100)), (50, None), (1_000, None)]);
+                Injection::Delay {
+                    links: Links::of(target, timing),
+                    by: ShortTime::of_ms(by_ms),
+                    jitter: jitter_ms.map(ShortTime::of_ms),
+                }
+            }
+            Kind::Reset => Injection::Reset { target, repetition },
+            Kind::PowerLoss => Injection::PowerLoss { targets: vec![each("node of ")], timing },
+            Kind::Restart => Injection::Restart { target: each("node of "), new_boot: true, repetition },
+            Kind::Clock => Injection::Clock {
+                process: ProcessOrPod { target, timing },
+                ahead_ms: self.one_of(&[300_000, -300_000, 2_000, -2_000]),
+            },
+            Kind::Damage => {
+                let damage = self.one_of(&[DamageKind::Bit, DamageKind::End]);
+                Injection::Damage {
+                    target,
+                    path: ".".into(),
+                    damage,
+                    volume: None,
+                    seed: Some(self.variant),
+                    repetition,
+                }
+            }
+            other => unreachable!("invariant: {other} is no fault of pods"),
+        }
+    }
+}
+
+/// The steps of an episode. The first act may have made the second impossible.
+pub(super) fn steps_of(acts: &[Act], targets: &Targets) -> Vec<PlannedStep> {
+    let Some((first, later)) = acts.split_first() else { return Vec::new() };
+    let later = later.iter().flat_map(|act| act.steps(targets)).map(optional);
+    first.steps(targets).into_iter().chain(later).chain(first.closing_steps(targets)).collect()
+}
+
+fn optional(mut step: PlannedStep) -> PlannedStep {
+    step.allow_failure();
+    step
+}
+
+fn condition(event: &Event, targets: &Targets) -> String {
+    let quoted = |text: &str| shell_word(text.as_ref());
+    let namespace = targets.other_namespace().map(|name| format!(" -n {name}")).unwrap_or_default();
+    let pods = format!("-l {}{namespace}", quoted(&targets.labels));
+    match event {
+        Event::Start => format!("starts {pods}"),
+        Event::Role(role) => format!("moves {role}"),
+        Event::Line(pattern) => format!("logs {pods} matches {}", quoted(pattern)),
+    }
+}

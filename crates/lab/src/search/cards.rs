@@ -1,0 +1,361 @@
+//! Deals the episodes of a search like cards, so that none comes twice before all have come. It knows no pod, and runs nothing.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt;
+
+use sim::chance::{Chance, Stream};
+
+use super::kinds::{Kind, Kinds};
+
+/// Single faults come in this order. Most published findings need only one of the first four.
+const ORDER: [Kind; 9] = [
+    Kind::Partition,
+    Kind::PowerLoss,
+    Kind::Crash,
+    Kind::Delete,
+    Kind::Pause,
+    Kind::Rollout,
+    Kind::Action,
+    Kind::Restart,
+    Kind::Drain,
+];
+const OPENING_CARDS: usize = 4;
+const SECOND_KINDS: [Kind; 6] = [Kind::Crash, Kind::Reset, Kind::PowerLoss, Kind::Pause, Kind::Partition, Kind::Delete];
+/// So many events of one first fault become anchors.
+const EVENTS_MAX: usize = 8;
+
+/// The pods that a fault hits.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Role {
+    Named(String),
+    /// One pod without a role. For a second fault, one that the first has spared.
+    Other,
+    All,
+    /// The pods of the first fault.
+    Same,
+    /// All that the first fault has spared.
+    Rest,
+    /// The pod of the anchor's event.
+    OfEvent,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Move {
+    pub(super) kind: Kind,
+    pub(super) role: Role,
+    /// Which action or workload, for the kinds that take one.
+    pub(super) index: usize,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Event {
+    /// A container starts.
+    Start,
+    /// Another pod gets this role.
+    Role(String),
+    /// A pod prints a line that matches this pattern.
+    Line(String),
+}
+
+/// The moment of a second fault.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Anchor {
+    Beginning,
+    /// Just before the first fault ends.
+    End,
+    /// Just after that.
+    Heal,
+    Event(Event),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Card {
+    pub(super) first: Move,
+    pub(super) second: Option<(Anchor, Move)>,
+}
+
+/// What there is to deal.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Table {
+    pub(super) kinds: Kinds,
+    pub(super) pods: usize,
+    /// The named roles, and `Other` if a pod has none.
+    pub(super) roles: Vec<Role>,
+    pub(super) actions: usize,
+    pub(super) workloads: usize,
+    pub(super) has_pairs: bool,
+}
+
+pub(super) struct Dealer {
+    table: Table,
+    chance: Chance,
+    dealt: usize,
+    singles: VecDeque<Move>,
+    /// The events that have followed each single fault, the most promising first.
+    events: BTreeMap<Move, Vec<Event>>,
+    /// The pairs of this round through the deck.
+    dealt_pairs: BTreeSet<Card>,
+    covered: BTreeSet<Card>,
+}
+
+impl Dealer {
+    pub(super) fn new(table: Table, seed: u64) -> Self {
+        Self {
+            table,
+            chance: Chance::new(seed, Stream::Faults),
+            dealt: 0,
+            singles: VecDeque::new(),
+            events: BTreeMap::new(),
+            dealt_pairs: BTreeSet::new(),
+            covered: BTreeSet::new(),
+        }
+    }
+
+    /// The next card, with a seed for its further choices. After the opening, pairs and single faults take turns.
+    pub(super) fn deal(&mut self) -> (Card, u64) {
+        let is_pair = self.dealt >= OPENING_CARDS && self.dealt.is_multiple_of(2);
+        self.dealt += 1;
+        let pair = if is_pair { self.next_pair() } else { None };
+        let card = pair.unwrap_or_else(|| {
+            if self.singles.is_empty() {
+                self.singles = self.table.singles().into();
+            }
+            Card { first: self.singles.pop_front().expect("invariant: a search has a kind"), second: None }
+        });
+        (card, self.chance.draw())
+    }
+
+    /// Adds anchors for the pairs that begin with this fault.
+    pub(super) fn learn(&mut self, first: &Move, events: impl IntoIterator<Item = Event>) {
+        let known = self.events.entry(first.clone()).or_default();
+        for event in events {
+            if known.len() < EVENTS_MAX && !known.contains(&event) {
+                known.push(event);
+            }
+        }
+    }
+
+    /// Notes that both faults of a pair have met something, and that its episode was judged.
+    pub(super) fn cover(&mut self, card: &Card) {
+        self.covered.extend(card.second.as_ref().map(|_| card.clone()));
+    }
+
+    /// How many pairs are covered, and how many are known.
+    pub(super) fn coverage(&self) -> (usize, usize) {
+        (self.covered.len(), self.pairs().len())
+    }
+
+    fn pairs(&self) -> Vec<Card> {
+        let mut cards = Vec::new();
+        for first in self.table.singles().into_iter().filter(|first| self.table.has_pairs && first.kind.begins_pairs())
+        {
+            let of_end = [Anchor::End, Anchor::Heal].into_iter().filter(|_| first.kind.lasts());
+            let events = self.events.get(&first).into_iter().flatten().cloned().map(Anchor::Event);
+            for anchor in std::iter::once(Anchor::Beginning).chain(of_end).chain(events) {
+                let card = |second| Card { first: first.clone(), second: Some((anchor.clone(), second)) };
+                cards.extend(self.table.seconds(&first, &anchor).into_iter().map(card));
+            }
+        }
+        cards
+    }
+
+    /// There are far more pairs than time. So the likely ones come first, and those that differ most from the earlier ones.
+    fn next_pair(&mut self) -> Option<Card> {
+        let mut cards = self.pairs();
+        if cards.len() == self.dealt_pairs.len() {
+            self.dealt_pairs.clear();
+        }
+        cards.retain(|card| !self.dealt_pairs.contains(card));
+        let card = cards.into_iter().min_by_key(|card| {
+            let likeness: u64 = self.dealt_pairs.iter().map(|earlier| likeness(card, earlier)).sum();
+            (6 * self.table.unlikelihood(card) + likeness, self.chance.draw())
+        })?;
+        self.dealt_pairs.insert(card.clone());
+        Some(card)
+    }
+}
+
+/// How much two pairs have in common.
+fn likeness(card: &Card, other: &Card) -> u64 {
+    let Some(((anchor, second), (other_anchor, other_second))) = card.second.as_ref().zip(other.second.as_ref()) else {
+        return 0;
+    };
+    let traits = [
+        (card.first == other.first, 1),
+        (second.kind == other_second.kind, 1),
+        (std::mem::discriminant(anchor) == std::mem::discriminant(other_anchor), 1),
+        (anchor == other_anchor && second.kind == other_second.kind, 20),
+    ];
+    traits.into_iter().filter(|(is_shared, _)| *is_shared).map(|(_, weight)| weight).sum()
+}
+
+impl Table {
+    /// Each kind for each role. The opening has four kinds, and the other roles follow soon.
+    fn singles(&self) -> Vec<Move> {
+        let mut kinds: Vec<Kind> = self.kinds.keys().copied().collect();
+        kinds.sort_by_key(|kind| ORDER.iter().position(|known| known == kind).unwrap_or(ORDER.len()));
+        let mut ranked = Vec::new();
+        for (rank, kind) in kinds.into_iter().enumerate() {
+            let of_role = |role| Move { kind, role, index: 0 };
+            let indexed = |count| (0..count).map(|index| Move { kind, role: Role::All, index }).collect();
+            let moves: Vec<Move> = match kind {
+                Kind::Action => indexed(self.actions),
+                Kind::Rollout | Kind::Scale => indexed(self.workloads),
+                Kind::Bridge | Kind::Ring => indexed(1),
+                Kind::Crash | Kind::PowerLoss if self.pods.min(self.kinds[&kind]) > 1 => {
+                    std::iter::once(Role::All).chain(self.roles.clone()).map(of_role).collect()
+                }
+                _ => self.roles.iter().cloned().map(of_role).collect(),
+            };
+            ranked.extend(moves.into_iter().enumerate().map(|(turn, one)| (rank + turn * OPENING_CARDS, one)));
+        }
+        ranked.sort_by_key(|(rank, _)| *rank);
+        ranked.into_iter().map(|(_, one)| one).collect()
+    }
+
+    /// The second faults that can have an effect at this moment.
+    fn seconds(&self, first: &Move, anchor: &Anchor) -> Vec<Move> {
+        let is_event = matches!(anchor, Anchor::Event(_));
+        let has_ended_pods = matches!(first.kind, Kind::Crash | Kind::PowerLoss | Kind::Restart);
+        let is_possible = |kind: Kind, role: &Role| match role {
+            Role::OfEvent => is_event,
+            _ if first.role == Role::All => self.roles.contains(role) && !has_ended_pods,
+            Role::Same => {
+                (is_event || !has_ended_pods)
+                    && (kind != first.kind || *anchor == Anchor::Heal)
+                    && (self.pods > 1 || !is_event)
+            }
+            Role::Rest => self.pods > 2 && matches!(kind, Kind::Crash | Kind::Reset),
+            Role::Named(_) => *role != first.role,
+            Role::Other | Role::All => self.pods > 1,
+        };
+        let roles: BTreeSet<Role> =
+            self.roles.iter().cloned().chain([Role::Other, Role::Same, Role::Rest, Role::OfEvent]).collect();
+        let mut moves = Vec::new();
+        for kind in SECOND_KINDS {
+            let count = |role: &Role| match role {
+                Role::All => self.pods,
+                Role::Rest => self.pods - 1,
+                _ => 1,
+            };
+            let used = if kind == first.kind { count(&first.role) } else { 0 };
+            let fits = |role: &&Role| {
+                is_possible(kind, role) && self.kinds.get(&kind).is_some_and(|limit| used + count(role) <= *limit)
+            };
+            moves.extend(roles.iter().filter(fits).map(|role| Move { kind, role: role.clone(), index: 0 }));
+        }
+        moves
+    }
+
+    /// Most published failures begin with one isolated leader, and keep a quorum.
+    fn unlikelihood(&self, card: &Card) -> u64 {
+        let Some((anchor, second)) = &card.second else { return 0 };
+        let of_first = match card.first.kind {
+            Kind::Partition => 0,
+            Kind::Pause | Kind::Crash | Kind::Delete | Kind::PowerLoss | Kind::Action => 1,
+            _ => 3,
+        };
+        let of_second = match second.kind {
+            Kind::Crash => 0,
+            Kind::Reset | Kind::PowerLoss => 1,
+            _ => 2,
+        };
+        let of_role = match (anchor, second.kind, &second.role) {
+            (Anchor::Event(_), Kind::Reset, _) => 2,
+            (_, _, Role::OfEvent) => 0,
+            (Anchor::Event(_), ..) => 2,
+            (_, Kind::Reset, Role::Rest) => 0,
+            (_, Kind::Reset, _) | (_, _, Role::Same | Role::Rest) => 1,
+            _ => 0,
+        };
+        of_first + of_second + of_role + u64::from(card.first.role == Role::Other && self.roles.len() > 1)
+    }
+}
+
+impl fmt::Display for Anchor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Beginning => "at its beginning",
+            Self::End => "before its end",
+            Self::Heal => "after its end",
+            Self::Event(Event::Start) => "at a restart",
+            Self::Event(Event::Role(_)) => "at a change of role",
+            Self::Event(Event::Line(_)) => "at a log line",
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn table(kinds: &[Kind]) -> Table {
+        let kinds = kinds.iter().map(|kind| (*kind, usize::MAX)).collect();
+        Table {
+            kinds,
+            pods: 3,
+            roles: vec![Role::Named("leader".into()), Role::Other],
+            actions: 2,
+            workloads: 1,
+            has_pairs: true,
+        }
+    }
+
+    fn deal(dealer: &mut Dealer, count: usize) -> Vec<Card> {
+        (0..count).map(|_| dealer.deal().0).collect()
+    }
+
+    #[test]
+    fn after_four_single_faults_pairs_take_turns_and_each_kind_comes_to_each_role() {
+        let table = table(&ORDER);
+        let cards = deal(&mut Dealer::new(table.clone(), 1), 40);
+        assert_eq!(cards[..4].iter().map(|card| card.first.kind).collect::<Vec<_>>(), ORDER[..4]);
+        assert!(cards.iter().enumerate().all(|(index, card)| card.second.is_some() == (index >= 4 && index % 2 == 0)));
+        for (kind, role) in ORDER[..5].iter().flat_map(|kind| table.roles.iter().map(|role| (*kind, role.clone()))) {
+            assert!(cards.contains(&Card { first: Move { kind, role, index: 0 }, second: None }), "{kind}");
+        }
+        assert_eq!(cards, deal(&mut Dealer::new(table.clone(), 1), 40));
+        assert_ne!(cards, deal(&mut Dealer::new(table, 2), 40));
+    }
+
+    #[test]
+    fn no_pair_comes_twice_before_all_have_come() {
+        let mut dealer = Dealer::new(table(&[Kind::Crash, Kind::Pause]), 1);
+        let (_, total) = dealer.coverage();
+        deal(&mut dealer, 4 + 2 * total).iter().for_each(|card| dealer.cover(card));
+        assert!(total > 20 && dealer.coverage() == (total, total), "{:?}", dealer.coverage());
+        assert!(dealer.deal().0.second.is_some());
+    }
+
+    #[test]
+    fn each_anchor_comes_within_ten_pairs() {
+        for seed in 0..10 {
+            let mut dealer = Dealer::new(table(&[&ORDER[..], &[Kind::Reset]].concat()), seed);
+            let first = dealer.deal().0.first;
+            let events = [Event::Line("a".into()), Event::Line("b".into()), Event::Role("leader".into())];
+            dealer.learn(&first, events);
+            let anchors: BTreeSet<_> =
+                deal(&mut dealer, 23).into_iter().filter_map(|card| Some(card.second?.0)).collect();
+            assert_eq!(anchors.len(), 6, "{anchors:?}");
+        }
+    }
+
+    #[test]
+    fn the_limits_of_faults_and_of_pods_hold() {
+        let mut limited = table(&[Kind::Pause]);
+        limited.kinds.insert(Kind::Crash, 1);
+        for card in deal(&mut Dealer::new(limited.clone(), 1), 200) {
+            let moves = std::iter::once(&card.first).chain(card.second.as_ref().map(|(_, second)| second));
+            let crashes: Vec<_> = moves.filter(|one| one.kind == Kind::Crash).collect();
+            assert!(
+                crashes.len() <= 1 && crashes.iter().all(|one| !matches!(one.role, Role::All | Role::Rest)),
+                "{card:?}"
+            );
+        }
+        assert!(
+            deal(&mut Dealer::new(Table { has_pairs: false, ..limited }, 1), 20)
+                .iter()
+                .all(|card| card.second.is_none())
+        );
+    }
+}

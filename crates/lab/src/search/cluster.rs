@@ -1,0 +1,165 @@
+//! One cluster of a search, on a thread of its own. It plays episodes until one does not pass, or until it is old.
+
+use std::sync::Arc;
+
+use console::duration::now_ms;
+use console::error::CliError;
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, oneshot, watch};
+use trace::kept;
+
+use super::acts::steps_of;
+use super::cards::Event;
+use super::draft::Draft;
+use super::episode::{self, Episode, Order};
+use super::kinds::Kind;
+use super::roles::{Cast, Holders};
+use super::runner::Plan;
+use super::targets::Targets;
+use super::trial::Trial;
+use crate::report::Conclusion;
+use crate::run::stage::{self, Sighting, Stage};
+use crate::scenario::planned::PlannedStep;
+
+/// How long the load runs without faults in a new cluster.
+const QUIET_MS: u64 = 3_000;
+/// A cluster is renewed after so long, or so many operations: its history has to be checked after each episode, and replayed after a
+/// suspicion.
+const AGE_MS_MAX: u64 = 180_000;
+const OPERATIONS_MAX: usize = 50_000;
+
+pub(super) enum Message {
+    /// A new cluster has passed its episode without faults.
+    Quiet {
+        trial: Trial,
+        began_ms: u64,
+        holders: Holders,
+        sightings: Vec<Sighting>,
+        reply: oneshot::Sender<Arc<Targets>>,
+    },
+    /// Asks for the next episode. Without a reply, the cluster ends.
+    Next(oneshot::Sender<Order>),
+    /// An episode has passed.
+    Passed(Played),
+    /// The cluster is removed.
+    Ended(Result<Ending, CliError>),
+}
+
+pub(super) struct Played {
+    pub(super) order: Order,
+    pub(super) episode: Episode,
+    pub(super) trial: Trial,
+    /// Possible anchors, each with its time.
+    pub(super) events: Vec<(Event, u64)>,
+}
+
+pub(super) enum Ending {
+    Plain,
+    /// It has not got through its episode without faults.
+    Unfit(Box<Trial>),
+    /// The last of these episodes has not passed.
+    Failed(Box<Played>, Vec<Episode>),
+}
+
+#[derive(Clone)]
+pub(super) struct Cluster {
+    pub(super) draft: Draft,
+    pub(super) seed: u64,
+    pub(super) allows_privileged: bool,
+    pub(super) messages: mpsc::Sender<Box<Message>>,
+    /// The cluster is removed at once when its sender is dropped.
+    pub(super) lifeline: watch::Receiver<()>,
+}
+
+impl Cluster {
+    /// Blocks until the cluster is removed.
+    pub(super) fn run(self) {
+        Handle::current().block_on(async {
+            let mut lifeline = self.lifeline.clone();
+            let stop = async move { lifeline.changed().await.map_or(1, |()| 0) };
+            let mut ending = Ending::Plain;
+            let play = async |stage: &mut Stage<'_>| Box::pin(self.play(stage)).await.map(|last| ending = last);
+            let source = self.draft.source_for(&self.plan(Vec::new()));
+            let closed = Box::pin(stage::open(&source, self.seed, self.allows_privileged, stop, play)).await;
+            closed.left_behind.iter().for_each(|cluster| cluster.warn());
+            match &mut ending {
+                Ending::Plain => {}
+                Ending::Unfit(trial) => trial.run.facts.container_logs = closed.container_logs,
+                Ending::Failed(played, _) => played.trial.run.facts.container_logs = closed.container_logs,
+            }
+            let ending = match closed.not_started {
+                Some(run) => self.judge(self.plan(Vec::new()), run).map(|trial| Ending::Unfit(Box::new(trial))),
+                None => closed.outcome.map(|()| ending),
+            };
+            self.send(Message::Ended(ending)).await;
+        });
+    }
+
+    fn plan(&self, steps: Vec<PlannedStep>) -> Plan {
+        Plan::new(steps, self.seed)
+    }
+
+    fn judge(&self, plan: Plan, run: kept::Run) -> Result<Trial, CliError> {
+        Trial::of(plan, run, &self.draft.original)
+    }
+
+    async fn send(&self, message: Message) {
+        // When the search is over, nobody listens, and nobody replies.
+        let _ = self.messages.send(Box::new(message)).await;
+    }
+
+    async fn ask<T>(&self, message: impl FnOnce(oneshot::Sender<T>) -> Message) -> Option<T> {
+        let (reply, answer) = oneshot::channel();
+        self.send(message(reply)).await;
+        answer.await.ok()
+    }
+
+    async fn finish(&self, stage: &mut Stage<'_>, steps: Vec<PlannedStep>) -> Result<Trial, CliError> {
+        let plan = self.plan(steps);
+        let run = stage.finish(self.draft.source_for(&plan)).await?;
+        self.judge(plan, run)
+    }
+
+    async fn play(&self, stage: &mut Stage<'_>) -> Result<Ending, CliError> {
+        stage.begin(&[]).await?;
+        let began_ms = now_ms();
+        tokio::time::sleep(std::time::Duration::from_millis(QUIET_MS)).await;
+        stage.execute(&PlannedStep::idle()).await?;
+        let trial = self.finish(stage, vec![PlannedStep::idle().at_ms(QUIET_MS)]).await?;
+        if !trial.has_judged_loads || trial.conclusion == Conclusion::Wrong || trial.silence().is_some() {
+            return Ok(Ending::Unfit(Box::new(trial)));
+        }
+        let (holders, sightings) = (stage.holders(), stage.sightings_since(0));
+        let Some(targets) = self.ask(|reply| Message::Quiet { trial, began_ms, holders, sightings, reply }).await
+        else {
+            return Ok(Ending::Plain);
+        };
+        let mut holders = targets.roles.initial.clone();
+        let mut sightings = targets.own_sightings(stage.sightings_since(0));
+        let mut episodes = Vec::new();
+        while (episodes.is_empty() || now_ms() < began_ms + AGE_MS_MAX && stage.operations() < OPERATIONS_MAX)
+            && let Some(order) = self.ask(Message::Next).await
+        {
+            targets.roles.update(&mut holders, targets.own_holders(stage.holders()), &sightings);
+            let cast = Cast { pods: stage.pods(&targets.namespace, &targets.labels).await?, holders: holders.clone() };
+            if cast.pods.is_empty() {
+                return Err(CliError::refused(format!("no pod with the labels {} is left", targets.labels)));
+            }
+            let episode = episode::play(stage, &targets, &order, cast).await?;
+            let trial = self.finish(stage, steps_of(&episode.acts, &targets)).await?;
+            sightings = targets.own_sightings(stage.sightings_since(episode.began_ms));
+            episodes.push(episode.clone());
+            // The limit of damage is for one episode, but the damage stays.
+            let is_spoilt = episode.acts.iter().any(|act| act.kind == Kind::Damage);
+            let played = Played { order, episode, trial, events: targets.usual.anchors(&sightings) };
+            if played.trial.conclusion != Conclusion::Passed {
+                return Ok(Ending::Failed(Box::new(played), episodes));
+            }
+            self.send(Message::Passed(played)).await;
+            if is_spoilt {
+                break;
+            }
+        }
+        Ok(Ending::Plain)
+    }
+}

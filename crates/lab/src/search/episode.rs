@@ -1,0 +1,250 @@
+//! Plays one card on a running cluster.
+
+use std::time::Duration;
+
+use console::duration::now_ms;
+use console::error::CliError;
+use regex_lite::Regex;
+use sim::chance::{Chance, Stream};
+
+use super::acts::{Act, Cue};
+use super::cards::{Anchor, Card, Event, Move, Role};
+use super::kinds::Kind;
+use super::reaction::has_reacted;
+use super::roles::Cast;
+use super::targets::Targets;
+use crate::run::stage::{Seen, Stage};
+
+const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// Writes are looked at less often than events.
+const JUDGE_EVERY_MS: u64 = 250;
+/// A first fault outlasts a second one by so long at least, unless that came at its end.
+const OVERLAP_MS: u64 = 4_000;
+/// In a new cluster, an event may come so much later.
+const EVENT_SLACK_MS: u64 = 15_000;
+const VARIANTS: u64 = 1_000_000;
+
+/// A card, with what earlier episodes have taught about it.
+#[derive(Clone, Debug)]
+pub(super) struct Order {
+    pub(super) card: Card,
+    pub(super) seed: u64,
+    /// Whether its faults get their plainest arguments.
+    pub(super) is_plain: bool,
+    /// The most pods that its first fault may hit.
+    pub(super) pods_max: usize,
+    /// A lasting fault ends after this time without a reaction, and in any case after the second.
+    pub(super) limit_ms: u64,
+    pub(super) longest_ms: u64,
+    /// How long an event is waited for after the end of the first fault.
+    pub(super) afterwards_ms: u64,
+}
+
+/// What has happened.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Episode {
+    /// The second is missing if its anchor has not come.
+    pub(super) acts: Vec<Act>,
+    pub(super) cast: Cast,
+    pub(super) has_readers: bool,
+    pub(super) began_ms: u64,
+    /// The end of its faults.
+    pub(super) healed_ms: u64,
+    pub(super) has_reacted: bool,
+}
+
+pub(super) struct Player<'a, 'b> {
+    stage: &'a mut Stage<'b>,
+    targets: &'a Targets,
+    order: &'a Order,
+    chance: Chance,
+    episode: Episode,
+    /// The beginning of each act.
+    times_ms: Vec<u64>,
+}
+
+pub(super) async fn play(
+    stage: &mut Stage<'_>,
+    targets: &Targets,
+    order: &Order,
+    cast: Cast,
+) -> Result<Episode, CliError> {
+    let Card { first, second } = &order.card;
+    let mut chance = Chance::new(order.seed, Stream::Faults);
+    let mut victims = cast.victims(&first.role, &[], &mut chance);
+    if !first.kind.is_of_group() {
+        victims.truncate(order.pods_max);
+    }
+    // A client that also writes hangs in its first write, and so sees no stale read.
+    let has_readers = targets.judges_reads && first.kind.cuts_off();
+    let readers: Vec<String> =
+        victims.iter().filter(|_| has_readers).map(|pod| format!("{}/{pod}", targets.namespace)).collect();
+    stage.begin(&readers).await?;
+    let episode = Episode { cast, has_readers, began_ms: now_ms(), ..Episode::default() };
+    let mut player = Player { stage, targets, order, chance, episode, times_ms: Vec::new() };
+    player.act(first, victims, Cue::After(0)).await?;
+    match second {
+        _ if !player.episode.acts[0].is_done => {}
+        Some((anchor, second)) => player.follow(anchor, second).await?,
+        None => drop(player.wait(None, 0).await),
+    }
+    player.heal().await?;
+    for step in player.episode.acts[0].closing_steps(targets) {
+        player.stage.execute(&step).await?;
+    }
+    Ok(player.episode)
+}
+
+impl Player<'_, '_> {
+    async fn act(&mut self, chosen: &Move, mut pods: Vec<String>, cue: Cue) -> Result<(), CliError> {
+        if !chosen.kind.is_of_group() {
+            pods.sort();
+        }
+        let node = pods.first().and_then(|pod| self.episode.cast.pods.get(pod)).cloned().unwrap_or_default();
+        let variant = if self.order.is_plain && chosen.kind != Kind::Damage { 0 } else { self.chance.below(VARIANTS) };
+        let mut act = Act {
+            kind: chosen.kind,
+            index: chosen.index,
+            pods,
+            node,
+            variant,
+            cue: Cue::After(0),
+            for_ms: None,
+            is_done: true,
+        };
+        self.times_ms.push(now_ms());
+        for step in act.steps(self.targets) {
+            act.is_done &= self.stage.execute(&step).await?;
+        }
+        self.episode.acts.push(Act { cue, ..act });
+        Ok(())
+    }
+
+    /// Waits for the anchor, and adds the second fault.
+    async fn follow(&mut self, anchor: &Anchor, second: &Move) -> Result<(), CliError> {
+        let mut victims = self.episode.cast.victims(&second.role, &self.episode.acts[0].pods, &mut self.chance);
+        let cue = match anchor {
+            Anchor::Beginning => Cue::After(0),
+            Anchor::End => {
+                self.wait(None, 0).await;
+                Cue::After(self.saved_ms(self.times_ms[0]).saturating_sub(1_000))
+            }
+            Anchor::Heal => {
+                self.wait(None, 0).await;
+                self.heal().await?;
+                Cue::After(self.episode.acts[0].for_ms.unwrap_or(0))
+            }
+            Anchor::Event(event) => {
+                let Some(pod) = self.wait_for(event).await? else { return Ok(()) };
+                let hits_its_pod = second.role == Role::OfEvent;
+                if hits_its_pod {
+                    victims = vec![pod];
+                }
+                let within_ms =
+                    (now_ms().saturating_sub(self.times_ms[0]) * 2 + EVENT_SLACK_MS).next_multiple_of(1_000);
+                Cue::When { event: event.clone(), within_ms, hits_its_pod }
+            }
+        };
+        let first_ms = self.saved_ms(self.times_ms[0]);
+        self.act(second, victims, cue).await?;
+        if *anchor == Anchor::End && !second.kind.lasts() {
+            self.episode.acts[0].for_ms = Some(first_ms);
+            return Ok(());
+        }
+        self.wait(None, OVERLAP_MS).await;
+        Ok(())
+    }
+
+    /// Returns the pod of an event that comes under the first fault, or soon after it.
+    async fn wait_for(&mut self, event: &Event) -> Result<Option<String>, CliError> {
+        let mut lookout = Lookout::new(event, self.episode.began_ms)?;
+        let mut pod = self.wait(Some(&mut lookout), 0).await;
+        if pod.is_none() {
+            self.heal().await?;
+        }
+        while pod.is_none() && now_ms() < self.episode.healed_ms + self.order.afterwards_ms {
+            tokio::time::sleep(LOOK_EVERY).await;
+            pod = lookout.look(self.stage, self.targets);
+        }
+        Ok(pod)
+    }
+
+    /// Waits until the program has reacted to the faults that last. Returns early with the pod of an event.
+    async fn wait(&mut self, mut lookout: Option<&mut Lookout<'_>>, least_ms: u64) -> Option<String> {
+        let lasting = || {
+            self.episode
+                .acts
+                .iter()
+                .zip(&self.times_ms)
+                .filter(|(act, _)| act.kind.lasts() && act.is_done && act.for_ms.is_none())
+        };
+        let first_ms = *lasting().next()?.1;
+        let victims: Vec<String> =
+            lasting().filter(|(act, _)| act.kind.cuts_off()).flat_map(|(act, _)| act.pods.clone()).collect();
+        let is_spared =
+            |pod: &str| self.targets.bare_name(pod).is_none_or(|name| victims.iter().all(|victim| victim != name));
+        let began_ms = now_ms();
+        let until_ms = (first_ms + self.order.limit_ms).max(began_ms + least_ms).min(first_ms + self.order.longest_ms);
+        let (mut judged_ms, mut news_ms) = (began_ms, None);
+        while now_ms() < until_ms {
+            if let Some(pod) = lookout.as_mut().and_then(|lookout| lookout.look(self.stage, self.targets)) {
+                return Some(pod);
+            }
+            if now_ms() >= judged_ms + JUDGE_EVERY_MS {
+                let seen = self.stage.sightings_since(std::mem::replace(&mut judged_ms, now_ms()));
+                let mut of_others =
+                    seen.iter().filter(|one| is_spared(&one.pod) && self.targets.bare_name(&one.pod).is_some());
+                news_ms = news_ms.or_else(|| Some(of_others.find(|one| self.targets.usual.is_news(one))?.at_ms));
+                let mut writes = self.stage.writes_since(began_ms);
+                writes.retain(|write| is_spared(&write.pod) && write.server.as_deref().is_none_or(is_spared));
+                if judged_ms >= began_ms + least_ms && has_reacted(&writes, news_ms, began_ms, judged_ms) {
+                    self.episode.has_reacted = true;
+                    break;
+                }
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+        None
+    }
+
+    /// The length that a scenario gives to a fault which ends now. In a new cluster, the reaction may take longer.
+    fn saved_ms(&self, began_ms: u64) -> u64 {
+        (now_ms().saturating_sub(began_ms) * 5 / 4 + 1).next_multiple_of(1_000).min(self.order.longest_ms)
+    }
+
+    async fn heal(&mut self) -> Result<(), CliError> {
+        let lengths: Vec<u64> = self.times_ms.iter().map(|at_ms| self.saved_ms(*at_ms)).collect();
+        for (act, for_ms) in self.episode.acts.iter_mut().zip(lengths).filter(|(act, _)| act.kind.lasts()) {
+            act.for_ms.get_or_insert(for_ms);
+        }
+        self.stage.end_faults().await?;
+        self.episode.healed_ms = now_ms();
+        Ok(())
+    }
+}
+
+/// Looks for an event as a step with `when` does.
+struct Lookout<'a> {
+    event: &'a Event,
+    pattern: Option<Regex>,
+    since_ms: u64,
+}
+
+impl<'a> Lookout<'a> {
+    fn new(event: &'a Event, since_ms: u64) -> anyhow::Result<Self> {
+        let pattern = if let Event::Line(pattern) = event { Some(Regex::new(pattern)?) } else { None };
+        Ok(Self { event, pattern, since_ms })
+    }
+
+    fn look(&mut self, stage: &Stage<'_>, targets: &Targets) -> Option<String> {
+        let sightings = targets.own_sightings(stage.sightings_since(self.since_ms));
+        self.since_ms = sightings.last().map_or(self.since_ms, |last| last.at_ms);
+        let is_event = |what: &Seen| match (self.event, what) {
+            (Event::Start, Seen::Start) => true,
+            (Event::Role(wanted), Seen::Role(role)) => wanted == role,
+            (_, Seen::Line(line)) => self.pattern.as_ref().is_some_and(|pattern| pattern.is_match(line)),
+            _ => false,
+        };
+        sightings.into_iter().find(|one| is_event(&one.what)).map(|one| one.pod)
+    }
+}

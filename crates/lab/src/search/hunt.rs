@@ -1,0 +1,228 @@
+//! The main loop of a search: it keeps clusters busy with episodes, and confirms a suspicion in a new cluster.
+
+use std::sync::Arc;
+
+use console::error::CliError;
+use console::print;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+
+use super::cards::{Dealer, Table};
+use super::cluster::{Cluster, Ending, Message, Played};
+use super::episode::Episode;
+use super::pace::Pace;
+use super::runner::Runner;
+use super::shrinker::Origin;
+use super::tally::Tally;
+use super::targets::Targets;
+use super::trial::Trial;
+use super::{Search, Shrinking, UNDECIDED_KEPT, finding, replay};
+use crate::report::Conclusion;
+
+const SEARCHING: &str = "searching";
+
+struct Hunt<'a> {
+    args: &'a Search,
+    runner: &'a mut Runner,
+    targets: Arc<Targets>,
+    seed: u64,
+    /// `None` until the first cluster has shown its pods.
+    game: Option<Game>,
+}
+
+struct Game {
+    dealer: Dealer,
+    pace: Pace,
+    tally: Tally,
+}
+
+/// Returns whether something was found.
+pub(super) async fn run(args: &Search, runner: &mut Runner, targets: Targets, seed: u64) -> Result<bool, CliError> {
+    runner.begin("checking the load", None);
+    let mut hunt = Hunt { args, runner, targets: Arc::new(targets), seed, game: None };
+    let mut threads = JoinSet::new();
+    let found = hunt.find(&mut threads).await;
+    threads.join_all().await;
+    let Hunt { runner, game, .. } = hunt;
+    match (found, game) {
+        (Ok(Some(trial)), game) => {
+            let shrink_ms = if game.is_some() { args.shrinking.shrink_ms } else { Some(0) };
+            finding::report(runner, trial, Origin::Drawn, &Shrinking { shrink_ms, ..args.shrinking.clone() })
+                .await
+                .map(|()| true)
+        }
+        (nothing, Some(Game { dealer, tally, .. })) => {
+            tally.print(dealer.coverage());
+            nothing.and_then(|_| tally.doubt().map_or(Ok(false), Err))
+        }
+        (nothing, None) => nothing.and(Err(interrupted())),
+    }
+}
+
+fn interrupted() -> CliError {
+    CliError::refused("interrupted")
+}
+
+impl Hunt<'_> {
+    /// Returns a run that has failed in a new cluster. Its return stops all clusters in `threads`.
+    async fn find(&mut self, threads: &mut JoinSet<()>) -> Result<Option<Trial>, CliError> {
+        let (_alive, lifeline) = watch::channel(());
+        let (messages, mut inbox) = mpsc::channel(1);
+        let allows_privileged = self.runner.allows_privileged;
+        let cluster =
+            Cluster { draft: self.runner.draft.clone(), seed: self.seed, allows_privileged, messages, lifeline };
+        let mut running = 0;
+        loop {
+            while running < if self.game.is_some() { self.runner.jobs } else { 1 } && self.runner.can_start() {
+                let cluster = cluster.clone();
+                threads.spawn_blocking(move || cluster.run());
+                running += 1;
+            }
+            if running == 0 {
+                return Ok(None);
+            }
+            let next = async {
+                loop {
+                    tokio::select! {
+                        Some(message) = inbox.recv() => return Ok(message),
+                        Some(ended) = threads.join_next() => ended.map_err(anyhow::Error::from)?,
+                    }
+                }
+            };
+            let message: anyhow::Result<Box<Message>> =
+                self.runner.unless_interrupted(next).await.ok_or_else(interrupted)?;
+            match *message? {
+                Message::Quiet { mut trial, began_ms, holders, sightings, reply } => {
+                    if self.game.is_none() {
+                        self.print(&mut trial, "no fault");
+                        let targets = Arc::make_mut(&mut self.targets);
+                        targets.learn(&trial.run.trace(), self.args.selector.is_some())?;
+                        targets.learn_roles(holders, sightings, began_ms);
+                        self.game = Some(self.new_game()?);
+                    }
+                    // A cluster that has ended meanwhile says so itself.
+                    let _ = reply.send(Arc::clone(&self.targets));
+                }
+                Message::Next(reply) if self.runner.can_start() => {
+                    let Game { dealer, pace, .. } = self.game();
+                    let (card, seed) = dealer.deal();
+                    let _ = reply.send(pace.order(card, seed));
+                }
+                Message::Next(_) => {}
+                Message::Passed(mut played) => self.count(&mut played),
+                Message::Ended(ending) => {
+                    running -= 1;
+                    if let Some(found) = self.on_end(ending?).await? {
+                        return Ok(Some(found));
+                    }
+                }
+            }
+        }
+    }
+
+    fn new_game(&mut self) -> Result<Game, CliError> {
+        let Targets { names, roles, actions, workloads, .. } = &*self.targets;
+        let kinds = self.args.choice.kinds(&self.targets)?;
+        print::sentence(&format!("pods: {}; seed: {}", print::some_names(names), self.seed));
+        for (role, pods) in &roles.initial {
+            print::sentence(&format!("{}: {}", roles.title(role), print::some_names(pods)));
+        }
+        self.runner.begin(SEARCHING, Some(self.args.for_ms));
+        let table = Table {
+            kinds: kinds.clone(),
+            pods: names.len(),
+            roles: roles.to_deal(names.len()),
+            actions: actions.len(),
+            workloads: workloads.len(),
+            has_pairs: self.args.choice.faults > 1,
+        };
+        Ok(Game {
+            dealer: Dealer::new(table, self.seed),
+            tally: Tally::new(kinds.keys().copied(), roles.clone()),
+            pace: Pace::new(kinds, self.args.choice.longest_s * 1_000, names.len()),
+        })
+    }
+
+    const fn game(&mut self) -> &mut Game {
+        self.game.as_mut().expect("invariant: episodes begin after the first quiet cluster")
+    }
+
+    fn print(&mut self, trial: &mut Trial, faults: &str) {
+        trial.number = self.runner.take_number();
+        self.runner.print_run(trial, &format!("{faults}. {}", trial.headline));
+    }
+
+    fn count(&mut self, Played { order, episode, trial, events }: &mut Played) {
+        let acts: Vec<String> = episode.acts.iter().map(|act| self.targets.describe(act)).collect();
+        let faults = match (&order.card.second, acts.get(1)) {
+            (Some((anchor, _)), Some(second)) => format!("{}, and {anchor} {second}", acts[0]),
+            _ => acts.concat(),
+        };
+        self.print(trial, &faults);
+        let Game { dealer, pace, tally } = self.game();
+        let effective = tally.add(trial, episode);
+        if effective == 2 {
+            dealer.cover(&order.card);
+        } else if episode.acts.len() == 1 && episode.acts[0].is_done {
+            pace.learn(&order.card.first, episode, events);
+            dealer.learn(&order.card.first, events.drain(..).map(|(event, _)| event));
+        }
+    }
+
+    async fn on_end(&mut self, ending: Ending) -> Result<Option<Trial>, CliError> {
+        match ending {
+            Ending::Plain => Ok(None),
+            Ending::Unfit(mut trial) => {
+                self.print(&mut trial, "no fault");
+                if trial.is_grave {
+                    print::sentence("the scenario fails without any fault");
+                    return Ok(Some(*trial));
+                }
+                self.runner.keep(&trial)?;
+                let silence = trial.silence().filter(|_| trial.has_judged_loads);
+                Err(silence.unwrap_or_else(|| trial.refusal("the run without faults must pass first")))
+            }
+            Ending::Failed(mut played, episodes) => {
+                self.count(&mut played);
+                if played.trial.conclusion != Conclusion::Wrong {
+                    if self.game().tally.undecided <= UNDECIDED_KEPT {
+                        self.runner.keep(&played.trial)?;
+                    }
+                    return Ok(None);
+                }
+                let found = self.confirm(&episodes).await;
+                if !matches!(found, Ok(Some(_))) {
+                    print::note(format!(
+                        "note: the failure of run {} has not come again in a new cluster",
+                        played.trial.number
+                    ));
+                    self.game().tally.unconfirmed += 1;
+                    self.runner.keep(&played.trial)?;
+                }
+                found
+            }
+        }
+    }
+
+    /// Runs the last episode alone, twice, then with the one before it, and then with all earlier ones.
+    async fn confirm(&mut self, episodes: &[Episode]) -> Result<Option<Trial>, CliError> {
+        self.runner.rename_phase("confirming");
+        let longer = (2..=episodes.len()).filter(|count| [2, episodes.len()].contains(count));
+        for (count, attempt) in [1, 1].into_iter().chain(longer).zip(0..) {
+            let last = &episodes[episodes.len() - count..];
+            self.runner.start(replay::plan(
+                last,
+                &self.targets,
+                &self.runner.draft.document,
+                self.seed.wrapping_add(attempt),
+            ))?;
+            let trial = self.runner.next().await?.ok_or_else(interrupted)?;
+            if trial.conclusion == Conclusion::Wrong {
+                return Ok(Some(trial));
+            }
+            trial.remove()?;
+        }
+        self.runner.rename_phase(SEARCHING);
+        Ok(None)
+    }
+}

@@ -1,0 +1,216 @@
+//! Writes episodes as a scenario for a new cluster, in which other pods may have their roles.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::json;
+
+use super::acts::{Act, Cue, steps_of};
+use super::episode::Episode;
+use super::kinds::Kind;
+use super::roles::Cast;
+use super::runner::Plan;
+use super::targets::Targets;
+use crate::scenario::document::Document;
+use crate::scenario::expectation::RECOVERS;
+use crate::scenario::planned::Time;
+use crate::scenario::when::EVENT_POD;
+use crate::scenario::yaml::{Fields, Yaml};
+
+/// How long the load writes before the first fault of an episode.
+const WRITING_MS: u64 = 2_000;
+
+pub(super) fn plan(episodes: &[Episode], targets: &Targets, document: &Document, seed: u64) -> Plan {
+    let own_picks = document.field("pick").cloned().map(Yaml::into_fields).unwrap_or_default();
+    let mut picks = own_picks.clone();
+    let mut plan = Plan::new(Vec::new(), seed);
+    for episode in episodes {
+        let mut namer = Namer {
+            targets,
+            cast: &episode.cast,
+            first_cast: &episodes[0].cast,
+            picks: &mut picks,
+            named: BTreeMap::new(),
+        };
+        let acts: Vec<Act> = episode.acts.iter().map(|act| namer.rename(act)).collect();
+        let mut steps = steps_of(&acts, targets);
+        let Some(first) = steps.first_mut() else { continue };
+        if plan.steps.is_empty() {
+            first.at = Some(Time::of_ms(WRITING_MS));
+        } else {
+            first.after = Some(Time::of_ms(WRITING_MS));
+            first.when = Some(RECOVERS.to_owned().into());
+            first.within = Some(Time::of_ms(targets.patience_ms * 3));
+            let roles = episode.cast.holders.keys().filter(|_| targets.roles.are_picks);
+            let again: BTreeSet<&String> = namer.named.values().chain(roles).collect();
+            if !namer.named.is_empty() {
+                first.pick = Some(json!(again).into());
+            }
+        }
+        plan.steps.extend(steps);
+    }
+    if picks != own_picks {
+        plan.fields.insert("pick".to_owned(), Yaml::Map(picks));
+    }
+    if episodes.iter().any(|episode| episode.has_readers) {
+        plan.fields.insert("load".to_owned(), Yaml::List(document.items("load").iter().map(with_reader).collect()));
+    }
+    plan
+}
+
+fn with_reader(load: &Yaml) -> Yaml {
+    let mut fields = load.clone().into_fields();
+    if load.has("model") && !load.has("readers") {
+        fields.insert("readers".to_owned(), json!(1).into());
+    }
+    Yaml::Map(fields)
+}
+
+/// Finds the names for the pods and nodes of one episode.
+struct Namer<'a> {
+    targets: &'a Targets,
+    cast: &'a Cast,
+    /// That of the episode with which the new cluster begins.
+    first_cast: &'a Cast,
+    picks: &'a mut Fields,
+    /// The pick of each pod and node that has got one.
+    named: BTreeMap<String, String>,
+}
+
+impl Namer<'_> {
+    fn rename(&mut self, act: &Act) -> Act {
+        let is_everybody =
+            act.pods.len() == self.cast.pods.len() && !act.kind.is_of_group() && self.targets.have_fixed_names;
+        let pods = match act.cue {
+            Cue::When { hits_its_pod: true, .. } => vec![format!("{{{EVENT_POD}}}")],
+            _ if is_everybody || !act.kind.takes_pods() => act.pods.clone(),
+            _ => act.pods.iter().map(|pod| self.pod(pod)).collect(),
+        };
+        let node = match act.kind {
+            Kind::Drain => {
+                self.pick(&act.node, "node", format!("node of pod/{}/{}", self.targets.namespace, pods[0]).into())
+            }
+            _ => act.node.clone(),
+        };
+        Act { pods, node, ..act.clone() }
+    }
+
+    fn pod(&mut self, pod: &str) -> String {
+        let Targets { roles, labels, have_fixed_names, .. } = self.targets;
+        if *have_fixed_names && !roles.are_picks {
+            return self.counterpart(pod);
+        }
+        let mut free_roles =
+            self.cast.roles_of(pod).filter(|role| roles.are_picks && self.named.values().all(|taken| taken != *role));
+        if let Some(pick) = self.named.get(pod).or_else(|| free_roles.next()).cloned() {
+            self.named.insert(pod.to_owned(), pick.clone());
+            return format!("{{{pick}}}");
+        }
+        let except: BTreeSet<_> =
+            self.named.values().chain(self.cast.holders.keys().filter(|_| roles.are_picks)).collect();
+        let mut fields = json!({"selector": labels});
+        if !except.is_empty() {
+            fields["except"] = json!(except);
+        }
+        if let Some(namespace) = self.targets.other_namespace() {
+            fields["namespace"] = json!(namespace);
+        }
+        self.pick(pod, "other", json!({"pod": fields}).into())
+    }
+
+    /// The pod that has its role in a new cluster.
+    fn counterpart(&self, pod: &str) -> String {
+        for (now, initial) in self.first_cast.holders.values().zip(self.targets.roles.initial.values()) {
+            let mut swaps =
+                now.difference(initial).zip(initial.difference(now)).flat_map(|(new, old)| [(new, old), (old, new)]);
+            if let Some((_, other)) = swaps.find(|(one, _)| *one == pod) {
+                return other.clone();
+            }
+        }
+        pod.to_owned()
+    }
+
+    /// Adds a pick for a pod or a node, unless the scenario has the same, and returns its parameter.
+    fn pick(&mut self, subject: &str, stem: &str, value: Yaml) -> String {
+        let mut names = (1_u64..).map(|number| format!("{stem}-{number}"));
+        let name = names.find(|name| self.picks.get(name).is_none_or(|known| *known == value));
+        let name = name.expect("invariant: the numbers do not end");
+        self.picks.insert(name.clone(), value);
+        self.named.insert(subject.to_owned(), name.clone());
+        format!("{{{name}}}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::ValueEnum as _;
+    use trace::source::Source;
+
+    use super::*;
+    use crate::scenario::parse;
+    use crate::scenario::planned::tests::assert_steps;
+    use crate::search::cards::Event;
+    use crate::search::roles::Roles;
+    use crate::search::roles::tests::{cast, holders};
+    use crate::search::targets::Workload;
+
+    const SCENARIO: &str = "pick: {leader: {pod: {namespace: default}}}
+load: [{name: w, model: register, in: pods, run: p}]
+actions: [{name: compact, do: 'exec {leader} -- compact'}]
+steps: []";
+
+    fn act(kind: Kind, pods: &str, cue: Cue) -> Act {
+        let pods = pods.chars().map(String::from).collect();
+        Act {
+            kind,
+            index: 0,
+            pods,
+            node: "n1".into(),
+            variant: 0,
+            cue,
+            for_ms: kind.lasts().then_some(9_000),
+            is_done: true,
+        }
+    }
+
+    /// The role has moved from `a` to `b`.
+    fn replay(role: &str, namespace: &str, episodes: Vec<Vec<Act>>) -> Plan {
+        let text = SCENARIO.replace("default", namespace);
+        let scenario = parse(&text, "").unwrap();
+        let document = Document::of(&Source { text, ..Source::default() }, &scenario).unwrap();
+        let mut targets = Targets::new(&scenario, &document, Some("app=db,tier in (a,b)"), namespace).unwrap();
+        targets.have_fixed_names = true;
+        targets.grace_ms = 1_000;
+        targets.workloads = vec![Workload { name: "sts/db".into(), replicas: 3 }];
+        targets.roles = Roles::learn(holders(&[(role, "a")]), &["leader".into()], &[], 3);
+        let episode = |acts| Episode { acts, cast: cast(&[(role, "b")]), has_readers: true, ..Episode::default() };
+        let plan = plan(&episodes.into_iter().map(episode).collect::<Vec<_>>(), &targets, &document, 1);
+        let text = document.text_with(&plan.steps, 1, &plan.fields);
+        assert!(parse(&text, "").is_ok() && text.contains("readers: 1"), "{:?} {text}", parse(&text, "").err());
+        plan
+    }
+
+    #[test]
+    fn a_pod_is_named_by_its_role_in_the_new_cluster() {
+        for (role, first, rest) in [("leader", "{leader}", "{other-1},pod/{other-2}"), ("w", "a", "b,pod/c")] {
+            let acts = vec![act(Kind::Partition, "b", Cue::After(0)), act(Kind::Reset, "ac", Cue::After(8_000))];
+            let expected = format!(
+                "[{{at: 2s, do: 'fault partition pod/{first} --for 9s'}}, {{after: 8s, do: 'fault reset pod/{rest}', mayFail: true}}]"
+            );
+            assert_steps(&replay(role, "default", vec![acts]).steps, &expected);
+        }
+    }
+
+    #[test]
+    fn every_kind_and_every_anchor_gives_a_valid_scenario() {
+        let events = [Event::Start, Event::Role("leader".into()), Event::Line(r"it's \{a\}.*away".into())];
+        let kinds = Kind::value_variants().iter().filter(|kind| kind.is_of_pods());
+        let episodes = kinds.chain([&Kind::Action]).zip(events.into_iter().cycle()).map(|(kind, event)| {
+            vec![
+                act(*kind, "a", Cue::After(0)),
+                act(Kind::Crash, "c", Cue::When { event, within_ms: 5_000, hits_its_pod: true }),
+            ]
+        });
+        let steps = replay("leader", "shop", episodes.collect()).steps;
+        assert!(steps.iter().any(|step| step.has_verb("uncordon")));
+    }
+}
