@@ -246,6 +246,10 @@ impl Outcome {
         self.steps.last().filter(|step| step.error.is_some()).map_or("", |step| &step.output)
     }
 
+    pub(crate) fn step_errors(&self) -> impl Iterator<Item = &str> {
+        self.steps.iter().filter_map(|step| step.error.as_deref())
+    }
+
     /// Whether the run has got as far as its steady state.
     fn has_begun(&self) -> bool {
         self.conclusion != Conclusion::NotStarted

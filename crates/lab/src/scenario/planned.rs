@@ -120,8 +120,16 @@ impl PlannedStep {
         Self { at: Some(Time::of_ms(ms)), ..self }
     }
 
-    pub(crate) fn unnamed(self) -> Self {
-        Self { name: None, ..self }
+    /// An action as a step. It has a time limit, and follows those of the `picks` that it names.
+    pub(crate) fn for_episode(&self, picks: &[String], timeout_ms: u64) -> Self {
+        let mut step = Self { name: None, ..self.clone() };
+        let is_named = |pick: &&String| matches!(&self.action, Action::Other(words) if words.iter().any(|word| word.contains(&format!("{{{pick}}}"))));
+        let named: Vec<Yaml> = picks.iter().filter(is_named).cloned().map(Yaml::from).collect();
+        if !named.is_empty() {
+            step.pick.get_or_insert(Yaml::List(named));
+        }
+        step.checks.entry("timeout".to_owned()).or_insert_with(|| Time::of_ms(timeout_ms).0);
+        step
     }
 
     pub(crate) fn allow_failure(&mut self) {

@@ -10,6 +10,9 @@ use super::targets::Targets;
 use crate::scenario::planned::{PlannedStep, Time};
 use crate::scenario::writing;
 
+/// An action without a `timeout` may take so many times `ready`.
+const ACTION_PATIENCES: u64 = 5;
+
 #[derive(Clone, Debug)]
 pub(super) struct Act {
     pub(super) kind: Kind,
@@ -54,7 +57,9 @@ impl Act {
                 self.node,
                 writing::time(targets.grace_ms)
             )))],
-            Kind::Action => vec![optional(targets.actions[self.index].clone().unnamed())],
+            Kind::Action => vec![optional(
+                targets.actions[self.index].for_episode(&targets.picks, targets.patience_ms * ACTION_PATIENCES),
+            )],
             _ => {
                 let mut line = FaultLine::from(self.injection(targets));
                 line.namespace = targets.other_namespace().map(str::to_owned);
@@ -154,7 +159,8 @@ impl Act {
 pub(super) fn steps_of(acts: &[Act], targets: &Targets) -> Vec<PlannedStep> {
     let Some((first, later)) = acts.split_first() else { return Vec::new() };
     let later = later.iter().flat_map(|act| act.steps(targets)).map(optional);
-    first.steps(targets).into_iter().chain(later).chain(first.closing_steps(targets)).collect()
+    let opening = first.steps(targets).into_iter().map(|step| if first.is_done { step } else { optional(step) });
+    opening.chain(later).chain(first.closing_steps(targets)).collect()
 }
 
 fn optional(mut step: PlannedStep) -> PlannedStep {

@@ -268,7 +268,9 @@ impl Table {
             (_, Kind::Reset, _) | (_, _, Role::Same | Role::Rest) => 1,
             _ => 0,
         };
-        of_first + of_second + of_role + u64::from(card.first.role == Role::Other && self.roles.len() > 1)
+        // A fault just before the end shows most of what one just after it shows, and repeats better.
+        let of_anchor = u64::from(*anchor == Anchor::Heal);
+        of_first + of_anchor + of_second + of_role + u64::from(card.first.role == Role::Other && self.roles.len() > 1)
     }
 }
 

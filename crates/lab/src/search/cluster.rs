@@ -18,6 +18,7 @@ use super::runner::Plan;
 use super::targets::Targets;
 use super::trial::Trial;
 use crate::report::Conclusion;
+use crate::report::secrets::Secrets;
 use crate::run::stage::{self, Sighting, Stage};
 use crate::scenario::planned::PlannedStep;
 
@@ -151,7 +152,8 @@ impl Cluster {
             episodes.push(episode.clone());
             // The limit of damage is for one episode, but the damage stays.
             let is_spoilt = episode.acts.iter().any(|act| act.kind == Kind::Damage);
-            let played = Played { order, episode, trial, events: targets.usual.anchors(&sightings) };
+            let secrets = Secrets::of(trial.secret_values.iter().map(|value| value.bytes.as_slice()));
+            let played = Played { order, episode, trial, events: targets.usual.anchors(&sightings, &secrets) };
             if played.trial.conclusion != Conclusion::Passed {
                 return Ok(Ending::Failed(Box::new(played), episodes));
             }

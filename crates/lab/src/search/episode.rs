@@ -126,7 +126,12 @@ impl Player<'_, '_> {
         let cue = match anchor {
             Anchor::Beginning => Cue::After(0),
             Anchor::End => {
-                self.wait(None, 0).await;
+                // Both faults end together, so a second one that lasts needs a part of the time.
+                let spared_ms = if second.kind.lasts() { OVERLAP_MS.min(self.order.longest_ms / 2) } else { 0 };
+                tokio::select! {
+                    () = tokio::time::sleep(Duration::from_millis(self.order.longest_ms - spared_ms)) => {}
+                    _ = self.wait(None, 0) => {}
+                }
                 Cue::After(self.saved_ms(self.times_ms[0]).saturating_sub(1_000))
             }
             Anchor::Heal => {

@@ -10,8 +10,9 @@ use tokio::task::JoinSet;
 use super::cards::{Dealer, Table};
 use super::cluster::{Cluster, Ending, Message, Played};
 use super::episode::Episode;
+use super::kinds::Kind;
 use super::pace::Pace;
-use super::runner::Runner;
+use super::runner::{Plan, Runner};
 use super::shrinker::Origin;
 use super::tally::Tally;
 use super::targets::Targets;
@@ -19,6 +20,8 @@ use super::trial::Trial;
 use super::{Search, Shrinking, UNDECIDED_KEPT, finding, replay};
 use crate::report::Conclusion;
 
+/// The search ends when so many clusters in a row have not passed without faults.
+const UNFIT_MAX: usize = 3;
 const SEARCHING: &str = "searching";
 
 struct Hunt<'a> {
@@ -28,6 +31,7 @@ struct Hunt<'a> {
     seed: u64,
     /// `None` until the first cluster has shown its pods.
     game: Option<Game>,
+    unfit_in_a_row: usize,
 }
 
 struct Game {
@@ -39,7 +43,7 @@ struct Game {
 /// Returns whether something was found.
 pub(super) async fn run(args: &Search, runner: &mut Runner, targets: Targets, seed: u64) -> Result<bool, CliError> {
     runner.begin("checking the load", None);
-    let mut hunt = Hunt { args, runner, targets: Arc::new(targets), seed, game: None };
+    let mut hunt = Hunt { args, runner, targets: Arc::new(targets), seed, game: None, unfit_in_a_row: 0 };
     let mut threads = JoinSet::new();
     let found = hunt.find(&mut threads).await;
     threads.join_all().await;
@@ -93,6 +97,7 @@ impl Hunt<'_> {
                 self.runner.unless_interrupted(next).await.ok_or_else(interrupted)?;
             match *message? {
                 Message::Quiet { mut trial, began_ms, holders, sightings, reply } => {
+                    self.unfit_in_a_row = 0;
                     if self.game.is_none() {
                         self.print(&mut trial, "no fault");
                         let targets = Arc::make_mut(&mut self.targets);
@@ -160,6 +165,10 @@ impl Hunt<'_> {
         };
         self.print(trial, &faults);
         let Game { dealer, pace, tally } = self.game();
+        if episode.acts[0].kind == Kind::Action {
+            *tally.actions.entry(acts[0].clone()).or_default() |= episode.acts[0].is_done;
+        }
+        trial.step_errors.iter().for_each(|error| print::note(format!("note: a step has failed: {error}")));
         let effective = tally.add(trial, episode);
         if effective == 2 {
             dealer.cover(&order.card);
@@ -175,54 +184,66 @@ impl Hunt<'_> {
             Ending::Unfit(mut trial) => {
                 self.print(&mut trial, "no fault");
                 if trial.is_grave {
-                    print::sentence("the scenario fails without any fault");
-                    return Ok(Some(*trial));
+                    if let Some(found) = self.confirm(&trial, vec![trial.plan.clone(); 2]).await? {
+                        print::sentence("the scenario fails without any fault");
+                        return Ok(Some(found));
+                    }
+                } else {
+                    self.runner.keep(&trial)?;
                 }
-                self.runner.keep(&trial)?;
-                let silence = trial.silence().filter(|_| trial.has_judged_loads);
-                Err(silence.unwrap_or_else(|| trial.refusal("the run without faults must pass first")))
+                self.unfit_in_a_row += 1;
+                match (trial.silence().filter(|_| trial.has_judged_loads), &mut self.game) {
+                    (Some(silence), _) => return Err(silence),
+                    (None, Some(game)) if self.unfit_in_a_row < UNFIT_MAX => game.tally.undecided += 1,
+                    (None, _) => return Err(trial.refusal("the run without faults must pass first")),
+                }
+                Ok(None)
             }
             Ending::Failed(mut played, episodes) => {
                 self.count(&mut played);
-                if played.trial.conclusion != Conclusion::Wrong {
-                    if self.game().tally.undecided <= UNDECIDED_KEPT {
-                        self.runner.keep(&played.trial)?;
-                    }
-                    return Ok(None);
+                if played.trial.conclusion == Conclusion::Wrong {
+                    return self.confirm(&played.trial, self.replays(&episodes)).await;
                 }
-                let found = self.confirm(&episodes).await;
-                if !matches!(found, Ok(Some(_))) {
-                    print::note(format!(
-                        "note: the failure of run {} has not come again in a new cluster",
-                        played.trial.number
-                    ));
-                    self.game().tally.unconfirmed += 1;
+                if self.game().tally.undecided <= UNDECIDED_KEPT {
                     self.runner.keep(&played.trial)?;
                 }
-                found
+                Ok(None)
             }
         }
     }
 
-    /// Runs the last episode alone, twice, then with the one before it, and then with all earlier ones.
-    async fn confirm(&mut self, episodes: &[Episode]) -> Result<Option<Trial>, CliError> {
-        self.runner.rename_phase("confirming");
+    /// The last episode alone, twice, then with the one before it, and then with all earlier ones.
+    fn replays(&self, episodes: &[Episode]) -> Vec<Plan> {
         let longer = (2..=episodes.len()).filter(|count| [2, episodes.len()].contains(count));
-        for (count, attempt) in [1, 1].into_iter().chain(longer).zip(0..) {
+        let plan = |(count, attempt): (usize, u64)| {
             let last = &episodes[episodes.len() - count..];
-            self.runner.start(replay::plan(
-                last,
-                &self.targets,
-                &self.runner.draft.document,
-                self.seed.wrapping_add(attempt),
-            ))?;
+            replay::plan(last, &self.targets, &self.runner.draft.document, self.seed.wrapping_add(attempt))
+        };
+        [1, 1].into_iter().chain(longer).zip(0..).map(plan).collect()
+    }
+
+    /// Returns the first of these runs that fails. The suspect episode is kept unless that has refuted the same expectation.
+    async fn confirm(&mut self, suspect: &Trial, plans: Vec<Plan>) -> Result<Option<Trial>, CliError> {
+        self.runner.rename_phase("confirming");
+        let found = self.first_failure(plans).await;
+        self.runner.rename_phase(SEARCHING);
+        if !matches!(&found, Ok(Some(trial)) if trial.refuted.contains(&suspect.refuted[0])) {
+            print::note(format!("note: no new cluster has confirmed the failure of run {}", suspect.number));
+            self.game.iter_mut().for_each(|game| game.tally.unconfirmed += 1);
+            self.runner.keep(suspect)?;
+        }
+        found
+    }
+
+    async fn first_failure(&mut self, plans: Vec<Plan>) -> Result<Option<Trial>, CliError> {
+        for plan in plans {
+            self.runner.start(plan)?;
             let trial = self.runner.next().await?.ok_or_else(interrupted)?;
             if trial.conclusion == Conclusion::Wrong {
                 return Ok(Some(trial));
             }
             trial.remove()?;
         }
-        self.runner.rename_phase(SEARCHING);
         Ok(None)
     }
 }

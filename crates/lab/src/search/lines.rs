@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cards::Event;
+use crate::report::secrets::Secrets;
 use crate::run::stage::{Seen, Sighting};
 
 /// A shorter piece between two numbers is a month, a unit or the name of a pod.
@@ -69,7 +70,7 @@ impl Usual {
 
     /// The events of an episode, each with its first time. Restarts and changes of role come first, then the lines that follow such a
     /// change, and last those that every start prints.
-    pub(super) fn anchors(&self, sightings: &[Sighting]) -> Vec<(Event, u64)> {
+    pub(super) fn anchors(&self, sightings: &[Sighting], secrets: &Secrets) -> Vec<(Event, u64)> {
         let events: Vec<(Event, &Sighting)> = sightings.iter().filter_map(|one| Some((event_of(one)?, one))).collect();
         let mut counts = BTreeMap::<(&Event, &str), usize>::new();
         events.iter().for_each(|(event, one)| *counts.entry((event, &one.pod)).or_default() += 1);
@@ -78,7 +79,11 @@ impl Usual {
         let moved_ms = events.iter().find(|(event, _)| matches!(event, Event::Role(_))).map_or(0, |(_, one)| one.at_ms);
         let mut last_ms = BTreeMap::new();
         let mut ranked = Vec::new();
-        for (event, Sighting { at_ms, pod, .. }) in events.iter().filter(|(event, _)| known.insert(event)) {
+        for (event, Sighting { at_ms, pod, what }) in events.iter().filter(|(event, _)| known.insert(event)) {
+            // An anchor is printed and shared.
+            if matches!(what, Seen::Line(line) if secrets.hide(line) != *line) {
+                continue;
+            }
             let is_line = matches!(event, Event::Line(_));
             if is_line && last_ms.get(pod).is_some_and(|last_ms| *at_ms < last_ms + BURST_MS) {
                 continue;
@@ -125,7 +130,14 @@ pub(super) mod tests {
         let mut seen = vec![line(0, "a", "listening"), line(1_000, "a", "served 2"), line(2_000, "a", "peer lost")];
         seen.extend(vec![line(3_000, "a", "request refused"); 5]);
         seen.push(Sighting { what: Seen::Role("leader".into()), ..line(4_000, "b", "") });
-        seen.extend([line(5_000, "b", "truncating"), line(5_010, "b", "truncated")]);
-        assert_eq!(usual.anchors(&seen).iter().map(|(_, at_ms)| *at_ms).collect::<Vec<_>>(), [4_000, 5_000, 2_000, 0]);
+        seen.extend([
+            line(5_000, "b", "truncating"),
+            line(5_010, "b", "truncated"),
+            line(9_000, "b", "login with sword-7"),
+        ]);
+        assert_eq!(
+            usual.anchors(&seen, &Secrets::of([&b"sword-7"[..]])).iter().map(|(_, at_ms)| *at_ms).collect::<Vec<_>>(),
+            [4_000, 5_000, 2_000, 0]
+        );
     }
 }

@@ -130,7 +130,11 @@ impl Shrinker {
     fn units(&self) -> Vec<Vec<usize>> {
         let mut units: Vec<Vec<usize>> = Vec::new();
         for (&id, step) in &self.steps {
-            match units.iter_mut().rfind(|unit| unit.len() == 1 && ends(step, &self.steps[&unit[0]])) {
+            let belongs = |unit: &&mut Vec<usize>| {
+                let first = &self.steps[&unit[0]];
+                unit.len() == 1 && ends(step, first) || self.origin == Origin::Drawn && completes(step, first)
+            };
+            match units.iter_mut().rfind(belongs) {
                 Some(unit) => unit.push(id),
                 None => units.push(vec![id]),
             }
@@ -206,6 +210,13 @@ fn remove(steps: &mut Steps, id: usize) {
     }
 }
 
+/// Whether a step completes the operation of an earlier one. A correct program need not survive half of it.
+fn completes(step: &PlannedStep, earlier: &PlannedStep) -> bool {
+    let pairs =
+        [("drain", "uncordon"), ("rollout", "status"), ("scale", "status"), ("scale", "scale"), ("pvc", "delete")];
+    step.when.is_none() && pairs.iter().any(|(first, second)| earlier.has_verb(first) && step.has_verb(second))
+}
+
 /// Whether a step ends the fault that an earlier one has begun.
 fn ends(step: &PlannedStep, earlier: &PlannedStep) -> bool {
     let namespace = |line: &FaultLine| line.namespace.clone().filter(|name| name != "default");
@@ -246,6 +257,12 @@ mod tests {
 - {at: 22s, do: 'fault power-loss node of pod/a,node of pod/b,node of pod/c', mayFail: true}";
         let expected = "[{at: 2s, do: 'fault pause pod/{p} --for 2s'}, {at: 5s, do: fault power-loss node of pod/b, mayFail: true}]";
         assert_steps(&shrunk(drawn, Origin::Drawn, &["pause", "pod/b"], 1), expected);
+    }
+
+    #[test]
+    fn a_drain_of_a_search_keeps_its_uncordon() {
+        let drawn = "[{at: 2s, do: drain n1, mayFail: true}, {do: uncordon n1}]";
+        assert_steps(&shrunk(drawn, Origin::Drawn, &["drain"], 1), drawn);
     }
 
     #[test]

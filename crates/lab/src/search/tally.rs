@@ -17,6 +17,8 @@ pub(super) struct Tally {
     pub(super) undecided: usize,
     /// The episodes that have failed, but not again in a new cluster.
     pub(super) unconfirmed: usize,
+    /// Whether each action that was tried has ever succeeded.
+    pub(super) actions: BTreeMap<String, bool>,
     /// The acknowledged writes of the judged episodes.
     writes: usize,
     kinds: BTreeMap<Kind, Coverage>,
@@ -37,7 +39,16 @@ enum Coverage {
 impl Tally {
     pub(super) fn new(kinds: impl Iterator<Item = Kind>, roles: Roles) -> Self {
         let kinds = kinds.map(|kind| (kind, Coverage::NotTried)).collect();
-        Self { judged: 0, undecided: 0, unconfirmed: 0, writes: 0, kinds, roles, hits: BTreeMap::new() }
+        Self {
+            judged: 0,
+            undecided: 0,
+            unconfirmed: 0,
+            actions: BTreeMap::new(),
+            writes: 0,
+            kinds,
+            roles,
+            hits: BTreeMap::new(),
+        }
     }
 
     /// Returns how many of its acts have met something, if it was judged.
@@ -88,6 +99,9 @@ impl Tally {
                 "{} of its runs failed, but not again in a new cluster; they are kept",
                 self.unconfirmed
             )));
+        }
+        if let Some((action, _)) = self.actions.iter().find(|(_, has_succeeded)| !**has_succeeded) {
+            return Some(refusal(&format!("the {action} has never succeeded")));
         }
         let of_kinds = || match (self.kinds_with(Coverage::Undecided), self.kinds_with(Coverage::Judged)) {
             (Some(kinds), _) => Some(refusal(&format!("all runs with these faults were undecided: {kinds}"))),

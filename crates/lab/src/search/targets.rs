@@ -57,7 +57,7 @@ pub(super) struct Targets {
     pub(super) patience_ms: u64,
     /// Whether a stale read can make a history wrong.
     pub(super) judges_reads: bool,
-    picks: Vec<String>,
+    pub(super) picks: Vec<String>,
     /// The names of the other pods in their namespace.
     spared: Vec<String>,
     /// Whether one of them has no controller, and whether any pod of the cluster has none.
@@ -87,6 +87,12 @@ impl Targets {
         let (namespace, labels) =
             labels.map(|labels| (namespace, labels)).or(load.host_pods()).unwrap_or((namespace, OF_SETS));
         Selector::parse(labels).map_err(CliError::usage)?;
+        if let Some(step) = scenario.actions.iter().find(|step| step.command.injection().is_some()) {
+            return Err(CliError::usage(format!(
+                "{}: a fault is no action, because the search ends faults by itself",
+                step.place
+            )));
+        }
         let picks = scenario.picks.roles().map(|(name, _)| name.clone()).collect();
         Ok(Self {
             namespace: namespace.to_owned(),

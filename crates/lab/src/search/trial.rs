@@ -47,6 +47,8 @@ pub(super) struct Trial {
     /// Its result in one line.
     pub(super) headline: String,
     output_of_failed_step: String,
+    pub(super) step_errors: Vec<String>,
+    pub(super) secret_values: BTreeSet<kept::SecretValue>,
 }
 
 /// Two runs with equal keys have failed in the same way.
@@ -109,6 +111,8 @@ impl Trial {
                 .map(|one| FailureKey { expectation: one.text.clone(), cause: one.cause.clone() })
                 .collect(),
             headline: consistency::shorten(&outcome.headline, HEADLINE_CHARS_MAX),
+            step_errors: outcome.step_errors().map(|error| consistency::shorten(error, HEADLINE_CHARS_MAX)).collect(),
+            secret_values: outcome.secret_values.clone(),
             output_of_failed_step: outcome.output_of_failed_step().to_owned(),
             faults: faults::of(&scenario, &trace),
             run,
