@@ -1,6 +1,7 @@
 //! One cluster of a search, on a thread of its own. It plays episodes until one does not pass, or until it is old.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use console::duration::now_ms;
 use console::error::CliError;
@@ -24,6 +25,8 @@ use crate::scenario::planned::PlannedStep;
 
 /// How long the load runs without faults in a new cluster.
 const QUIET_MS: u64 = 3_000;
+/// The next episode waits at most for so long a calm.
+const CALM_MS: u64 = 4_000;
 /// A cluster is renewed after so long, or so many operations: its history has to be checked after each episode, and replayed after a
 /// suspicion.
 const AGE_MS_MAX: u64 = 180_000;
@@ -124,7 +127,7 @@ impl Cluster {
     async fn play(&self, stage: &mut Stage<'_>) -> Result<Ending, CliError> {
         stage.begin(&[]).await?;
         let began_ms = now_ms();
-        tokio::time::sleep(std::time::Duration::from_millis(QUIET_MS)).await;
+        tokio::time::sleep(Duration::from_millis(QUIET_MS)).await;
         stage.execute(&PlannedStep::idle()).await?;
         let trial = self.finish(stage, vec![PlannedStep::idle().at_ms(QUIET_MS)]).await?;
         if !trial.has_judged_loads || trial.conclusion == Conclusion::Wrong || trial.silence().is_some() {
@@ -148,6 +151,10 @@ impl Cluster {
             }
             let episode = episode::play(stage, &targets, &order, cast).await?;
             let trial = self.finish(stage, steps_of(&episode.acts, &targets)).await?;
+            if trial.conclusion == Conclusion::Passed {
+                let longest_ms = if order.is_new { u64::MAX } else { order.aftermath_ms * 5 / 4 };
+                linger(stage, &targets, episode.healed_ms, longest_ms).await;
+            }
             sightings = targets.own_sightings(stage.sightings_since(episode.began_ms));
             episodes.push(episode.clone());
             // The limit of damage is for one episode, but the damage stays.
@@ -163,5 +170,17 @@ impl Cluster {
             }
         }
         Ok(Ending::Plain)
+    }
+}
+
+/// Waits until the pods have shown nothing unusual for a while. The repairs that follow a recovery make good anchors, and a fault
+/// of the next episode that met them by chance would not repeat.
+async fn linger(stage: &Stage<'_>, targets: &Targets, healed_ms: u64, longest_ms: u64) {
+    let latest_ms = healed_ms.saturating_add(longest_ms).min(now_ms() + 2 * CALM_MS);
+    loop {
+        let seen = targets.own_sightings(stage.sightings_since(healed_ms));
+        let news_ms = seen.iter().rfind(|one| targets.usual.is_news(one)).map_or(healed_ms, |one| one.at_ms);
+        let Some(left_ms @ 1..) = (news_ms + CALM_MS).min(latest_ms).checked_sub(now_ms()) else { return };
+        tokio::time::sleep(Duration::from_millis(left_ms)).await;
     }
 }

@@ -22,6 +22,8 @@ const JUDGE_EVERY_MS: u64 = 250;
 const OVERLAP_MS: u64 = 4_000;
 /// In a new cluster, an event may come so much later.
 const EVENT_SLACK_MS: u64 = 15_000;
+/// In the same cluster, an event is waited for twice as long as it has taken, and so much longer.
+const AFTERMATH_SLACK_MS: u64 = 3_000;
 const VARIANTS: u64 = 1_000_000;
 
 /// A card, with what earlier episodes have taught about it.
@@ -29,15 +31,15 @@ const VARIANTS: u64 = 1_000_000;
 pub(super) struct Order {
     pub(super) card: Card,
     pub(super) seed: u64,
-    /// Whether its faults get their plainest arguments.
-    pub(super) is_plain: bool,
+    /// Whether it is a single fault that has not been tried yet.
+    pub(super) is_new: bool,
     /// The most pods that its first fault may hit.
     pub(super) pods_max: usize,
     /// A lasting fault ends after this time without a reaction, and in any case after the second.
     pub(super) limit_ms: u64,
     pub(super) longest_ms: u64,
-    /// How long an event is waited for after the end of the first fault.
-    pub(super) afterwards_ms: u64,
+    /// For how long after its end the first fault has caused events.
+    pub(super) aftermath_ms: u64,
 }
 
 /// What has happened.
@@ -101,7 +103,8 @@ impl Player<'_, '_> {
             pods.sort();
         }
         let node = pods.first().and_then(|pod| self.episode.cast.pods.get(pod)).cloned().unwrap_or_default();
-        let variant = if self.order.is_plain && chosen.kind != Kind::Damage { 0 } else { self.chance.below(VARIANTS) };
+        let is_plain = self.order.is_new || self.order.card.second.is_some();
+        let variant = if is_plain && chosen.kind != Kind::Damage { 0 } else { self.chance.below(VARIANTS) };
         let mut act = Act {
             kind: chosen.kind,
             index: chosen.index,
@@ -167,7 +170,7 @@ impl Player<'_, '_> {
         if pod.is_none() {
             self.heal().await?;
         }
-        while pod.is_none() && now_ms() < self.episode.healed_ms + self.order.afterwards_ms {
+        while pod.is_none() && now_ms() < self.episode.healed_ms + 2 * self.order.aftermath_ms + AFTERMATH_SLACK_MS {
             tokio::time::sleep(LOOK_EVERY).await;
             pod = lookout.look(self.stage, self.targets);
         }

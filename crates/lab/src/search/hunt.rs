@@ -216,8 +216,12 @@ impl Hunt<'_> {
     fn replays(&self, episodes: &[Episode]) -> Vec<Plan> {
         let longer = (2..=episodes.len()).filter(|count| [2, episodes.len()].contains(count));
         let plan = |(count, attempt): (usize, u64)| {
-            let last = &episodes[episodes.len() - count..];
-            replay::plan(last, &self.targets, &self.runner.draft.document, self.seed.wrapping_add(attempt))
+            let mut last = episodes[episodes.len() - count..].to_vec();
+            // A role that no pick defines is a guess, so the second attempt keeps the names of the pods.
+            if attempt == 1 && !self.targets.roles.are_picks {
+                last[0].cast.holders.clone_from(&self.targets.roles.initial);
+            }
+            replay::plan(&last, &self.targets, &self.runner.draft.document, self.seed.wrapping_add(attempt))
         };
         [1, 1].into_iter().chain(longer).zip(0..).map(plan).collect()
     }

@@ -8,8 +8,6 @@ use super::kinds::Kinds;
 
 /// The length of a fault to which the program does not react.
 const SHORT_MS: u64 = 5_000;
-/// An event is waited for twice as long as it has taken, and so much longer.
-const SLACK_MS: u64 = 3_000;
 
 pub(super) struct Pace {
     kinds: Kinds,
@@ -50,11 +48,11 @@ impl Pace {
         };
         Order {
             seed,
-            is_plain: card.second.is_some() || !self.aftermaths_ms.contains_key(first),
+            is_new: card.second.is_none() && !self.aftermaths_ms.contains_key(first),
             pods_max: self.kinds[&first.kind],
             limit_ms: limit_ms.min(self.longest_ms),
             longest_ms: self.longest_ms,
-            afterwards_ms: self.aftermaths_ms.get(first).map_or(0, |ms| ms * 2) + SLACK_MS,
+            aftermath_ms: self.aftermaths_ms.get(first).copied().unwrap_or(0),
             card,
         }
     }

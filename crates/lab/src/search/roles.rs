@@ -65,11 +65,19 @@ impl Roles {
     pub(super) fn update(&self, holders: &mut Holders, seen: Holders, sightings: &[Sighting]) {
         holders.extend(seen.into_iter().filter(|(name, pods)| self.initial.contains_key(name) && !pods.is_empty()));
         let Some(group) = holders.get_mut(OF_LOGS) else { return };
-        let marked =
-            sightings.iter().rev().filter(|one| event_of(one).is_some_and(|event| self.marks.contains(&event)));
-        let mut listed = BTreeSet::new();
-        let newest = marked.map(|one| &one.pod).chain(&*group).filter(|pod| listed.insert(*pod)).take(group.len());
-        *group = newest.cloned().collect();
+        let mut printed = BTreeMap::<&String, BTreeSet<Event>>::new();
+        for sighting in sightings {
+            printed
+                .entry(&sighting.pod)
+                .or_default()
+                .extend(event_of(sighting).filter(|event| self.marks.contains(event)));
+        }
+        // Any restart may print a few of these lines, so only a pod that has printed most of them joins the group.
+        let count = |pod: &String| printed.get(pod).map_or(0, BTreeSet::len);
+        let new = printed.keys().copied().filter(|pod| !group.contains(*pod) && count(pod) * 2 > self.marks.len());
+        let mut ranked: Vec<String> = group.iter().chain(new).cloned().collect();
+        ranked.sort_by_key(|pod| std::cmp::Reverse(count(pod)));
+        *group = ranked.into_iter().take(group.len()).collect();
     }
 }
 
@@ -129,9 +137,13 @@ pub(super) mod tests {
         ] {
             let roles = Roles::learn(holders(seen), &["pick".into()], logs, 3);
             let mut later = roles.initial.clone();
-            roles.update(&mut later, holders(&[("pick", "")]), &[]);
+            roles.update(&mut later, holders(&[("pick", "")]), &[line(1, "x", "leading")]);
             assert_eq!(later, holders(expected));
-            roles.update(&mut later, holders(&[("pick", "x"), ("load", "x")]), &[line(1, "x", "leading")]);
+            roles.update(
+                &mut later,
+                holders(&[("pick", "x"), ("load", "x")]),
+                &[line(1, "x", "leading"), line(1, "x", "elected")],
+            );
             assert!(later.len() == expected.len() && later.values().flatten().all(|pod| pod == "x"), "{later:?}");
         }
     }

@@ -35,7 +35,8 @@ pub(crate) fn has_killed(fault: &Fault, process: &Process, at_ms: u64) -> bool {
         FaultKind::Crash { target, container, .. } => {
             is_its_pod(target)
                 && container.as_ref().is_none_or(|name| *name == process.container)
-                && is_within(APART_MS_MAX, until_ms)
+                // No process survives it, however late a busy agent records its end.
+                && process.since_ms <= until_ms && fault.since_ms <= at_ms + APART_MS_MAX
         }
         FaultKind::Memory { target, .. } | FaultKind::Volume { target, .. } => {
             is_its_pod(target) && is_within(0, until_ms)
@@ -46,5 +47,28 @@ pub(crate) fn has_killed(fault: &Fault, process: &Process, at_ms: u64) -> bool {
             target.to_string() == process.node && is_within(RESTART_MS_MAX, until_ms)
         }
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_crash_explains_the_end_of_the_process_that_it_has_met_even_if_that_is_recorded_late() {
+        let kind = FaultKind::Crash { target: Endpoint::of_pod("default/a"), container: None, no_backoff: false };
+        let process = |(since_ms, until_ms): (u64, Option<u64>)| {
+            from_value(json!({"pod": "default/a", "uid": 1, "node": "n1", "container": "c", "sinceMs": since_ms, "untilMs": until_ms})).unwrap()
+        };
+        let facts = Facts {
+            faults: vec![Fault { id: 1, kind, since_ms: 5_000, until_ms: Some(5_000), by: String::new() }],
+            processes: [(0, Some(1_000)), (1_000, Some(8_000)), (8_000, Some(9_000)), (9_000, None)]
+                .map(process)
+                .into(),
+            ..Facts::default()
+        };
+        assert_eq!(own_ends(&facts).map(|(_, at_ms)| at_ms).collect::<Vec<_>>(), [1_000, 9_000]);
     }
 }
