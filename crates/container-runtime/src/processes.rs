@@ -153,12 +153,13 @@ pub enum Disposition {
     Default,
     /// Nothing now, because it blocks the signal: it waits for it in another way, or is busy for a moment.
     Blocked,
-    /// The process has chosen to handle the signal, or to ignore it.
+    /// The process has chosen to handle the signal, to wait for it, or to ignore it.
     Own,
 }
 
 /// The reaction of a process to a signal. For a process that has ended, it is `Own`.
 pub fn disposition(pid: i32, signal: Signal) -> Disposition {
+    let was_waiting = may_wait_for_signals(pid);
     let Ok(status) = fs::read_to_string(format!("/proc/{pid}/status")) else {
         return Disposition::Own;
     };
@@ -166,7 +167,22 @@ pub fn disposition(pid: i32, signal: Signal) -> Disposition {
     match (is_in("SigCgt") || is_in("SigIgn"), is_in("SigBlk")) {
         (true, _) => Disposition::Own,
         (false, true) => Disposition::Blocked,
+        (false, false) if was_waiting || may_wait_for_signals(pid) => Disposition::Own,
+        // It has been woken, but has not run yet.
+        (false, false) if is_in("ShdPnd") => Disposition::Blocked,
         (false, false) => Disposition::Default,
+    }
+}
+
+/// During `sigwait`, which is where tini spends its time, the status file shows the awaited signals as not blocked.
+fn may_wait_for_signals(pid: i32) -> bool {
+    let number = format!("{} ", sys::signals::WAIT_CALL);
+    match fs::read_to_string(format!("/proc/{pid}/syscall")) {
+        Ok(call) => call.starts_with(&number),
+        // A machine that forbids tracing still names the kernel function.
+        Err(_) => {
+            fs::read_to_string(format!("/proc/{pid}/wchan")).ok().is_none_or(|name| name.contains("sigtimedwait"))
+        }
     }
 }
 

@@ -201,11 +201,17 @@ async fn wait_for_command(container: Identity, mut started: tokio::net::UnixStre
 fn ask_to_end(run: &RunFile, container: Identity, is_told: bool) -> io::Result<Disposition> {
     let signal =
         run.sandbox.as_ref().and_then(|sandbox| sys::signals::numbered(sandbox.stop_signal?)).unwrap_or(Signal::TERM);
-    let does = if run.sandbox.is_some() { processes::disposition(container.pid, signal) } else { Disposition::Own };
+    let look = || if run.sandbox.is_some() { processes::disposition(container.pid, signal) } else { Disposition::Own };
+    let mut does = look();
+    if !is_told {
+        container.signal(signal)?;
+    }
+    if does == Disposition::Default {
+        // The first look may have met the end of a wait for signals.
+        does = look();
+    }
     if does == Disposition::Default {
         container.signal(Signal::KILL)?;
-    } else if !is_told {
-        container.signal(signal)?;
     }
     Ok(does)
 }

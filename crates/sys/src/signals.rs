@@ -7,6 +7,9 @@ use rustix::process::Signal;
 /// The real-time signals that programs may use: `SIGRTMIN` to `SIGRTMAX`, as container runtimes count them.
 pub const REAL_TIME: RangeInclusive<i32> = 34..=64;
 
+/// The number of the system call behind `sigwait` and `sigtimedwait`.
+pub const WAIT_CALL: std::ffi::c_long = libc::SYS_rt_sigtimedwait;
+
 /// The signal with a number, also a real-time one.
 #[must_use]
 pub fn numbered(number: i32) -> Option<Signal> {

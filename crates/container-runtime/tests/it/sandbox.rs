@@ -197,6 +197,22 @@ async fn who_is_asked_ends_as_a_process_would_and_at_once() {
 }
 
 #[tokio::test]
+#[ignore = "needs root, user namespaces and python3"]
+async fn a_process_in_sigwait_gets_the_signal_and_its_grace_period() {
+    let script = "import signal, sys
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+signal.sigwait([signal.SIGTERM])
+signal.sigtimedwait([signal.SIGTERM], 0.2)
+sys.exit(5)";
+    for sandboxed in all_kinds().await {
+        let handle = sandboxed.start(0, &sandboxed.spec(&["/usr/bin/python3", "-IS", "-c", script])).await;
+        let call = || fs::read_to_string(format!("/proc/{}/syscall", handle.container.pid)).unwrap();
+        until("the wait", || call().starts_with(&format!("{} ", sys::signals::WAIT_CALL))).await;
+        assert_eq!(sandboxed.stop(&handle, LONG_GRACE).await.code, 5, "{:?}", sandboxed.kind);
+    }
+}
+
+#[tokio::test]
 #[ignore = "needs root and user namespaces"]
 async fn who_handles_the_signal_decides_and_who_ignores_it_is_killed() {
     for sandboxed in all_kinds().await {
