@@ -78,8 +78,10 @@ impl Usual {
         known.extend(counts.iter().filter(|(_, count)| **count > REPEATS_MAX).map(|((event, _), _)| *event));
         let moved_ms = events.iter().find(|(event, _)| matches!(event, Event::Role(_))).map_or(0, |(_, one)| one.at_ms);
         let mut last_ms = BTreeMap::new();
-        let mut ranked = Vec::new();
-        for (event, Sighting { at_ms, pod, what }) in events.iter().filter(|(event, _)| known.insert(event)) {
+        let (mut seen, mut taken, mut ranked) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+        // A line may fall into a burst by chance, so its first time in each pod counts.
+        let firsts = events.iter().filter(|(event, one)| !known.contains(event) && seen.insert((event, &one.pod)));
+        for (event, Sighting { at_ms, pod, what }) in firsts {
             // An anchor is printed and shared.
             if matches!(what, Seen::Line(line) if secrets.hide(line) != *line) {
                 continue;
@@ -89,7 +91,9 @@ impl Usual {
                 continue;
             }
             last_ms.extend(is_line.then_some((pod, *at_ms)));
-            ranked.push(((is_line, self.at_start.contains(event), *at_ms < moved_ms), (event.clone(), *at_ms)));
+            if taken.insert(event) {
+                ranked.push(((is_line, self.at_start.contains(event), *at_ms < moved_ms), (event.clone(), *at_ms)));
+            }
         }
         ranked.sort_by_key(|(rank, _)| *rank);
         ranked.into_iter().map(|(_, anchor)| anchor).collect()
@@ -133,11 +137,15 @@ pub(super) mod tests {
         seen.extend([
             line(5_000, "b", "truncating"),
             line(5_010, "b", "truncated"),
+            line(5_020, "b", "flushing"),
+            line(6_000, "a", "truncating"),
+            line(6_010, "a", "truncated"),
+            line(7_000, "a", "flushing"),
             line(9_000, "b", "login with sword-7"),
         ]);
         assert_eq!(
             usual.anchors(&seen, &Secrets::of([&b"sword-7"[..]])).iter().map(|(_, at_ms)| *at_ms).collect::<Vec<_>>(),
-            [4_000, 5_000, 2_000, 0]
+            [4_000, 5_000, 7_000, 2_000, 0]
         );
     }
 }
