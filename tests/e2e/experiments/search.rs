@@ -130,6 +130,15 @@ fn a_search_finds_data_that_goes_with_its_pod() {
 }
 
 #[test]
+#[ignore = "needs user namespaces and flock"]
+fn a_search_finds_a_program_that_ends_some_seconds_after_each_restart() {
+    let store = STORE.replace("touch numbers", "[ -e $POD_NAME.lock ] && { sleep 4; exit 7; }; touch numbers");
+    let place = place_with(&(store.replace("replicas: 2", "replicas: 1").replace("rest: 1s", "ready: 25s")));
+    let said = alone(&place, "experiment search mine.yaml --kinds crash --for 1s --repeats 0");
+    assert!(said.code == Some(1) && said.stdout.contains("exit code 7"), "{said:#?}");
+}
+
+#[test]
 fn a_failed_setup_is_shown_with_its_output_and_the_file_of_the_user() {
     let place = place_with(&format!("{STORE}\nsetup: [{{do: get storageclasses, prints: nothing}}]\n"));
     let said = alone(&place, "experiment search mine.yaml");

@@ -123,3 +123,16 @@ steps:
         "{endings}"
     );
 }
+
+#[test]
+fn a_run_waits_for_the_last_pod_of_a_rollout() {
+    let place = Cluster::prepared(&[]);
+    let store = STORE.replace("replicas: 2", "replicas: 2\n    minReadySeconds: 4");
+    place.file(
+        "mine.yaml",
+        &format!("{store}{}steps: [{{do: rollout restart sts/store}}]\nexpect: [{{end: recovers}}]", load(HONEST)),
+    );
+    let said = alone(&place, "experiment run mine.yaml");
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    assert_eq!(result(&place, "mine-1")["evidence"][0]["faults"][0]["pods"], serde_json::json!(["store-0", "store-1"]));
+}

@@ -24,6 +24,7 @@ mod process_group;
 mod recovery;
 mod requirements;
 mod roles;
+mod rollouts;
 pub(crate) mod rounds;
 mod sightings;
 pub(crate) mod stage;

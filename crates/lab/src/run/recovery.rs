@@ -17,6 +17,7 @@ use trace::spans::short;
 use super::container_logs::Collector;
 use super::containers::{Container, Containers};
 use super::load::Clients;
+use super::rollouts::outdated_pods;
 use crate::scenario::Scenario;
 use crate::verdict::recovery::judge;
 
@@ -102,8 +103,8 @@ impl Watcher<'_> {
         let (mut waited_ms, mut back_offs_ms) = (0, 0);
         let mut refuting_looks = 0;
         loop {
-            let seen = match lasting_pods(self.client).await {
-                Ok(pods) => Ok(self.look(&pods, &mut memory)?),
+            let seen = match self.list().await {
+                Ok((pods, outdated)) => Ok(self.look(&pods, outdated, &mut memory)?),
                 Err(error) => Err(error),
             };
             let earlier_ms = std::mem::replace(&mut waited_ms, duration::now_ms().saturating_sub(began_ms));
@@ -142,8 +143,8 @@ impl Watcher<'_> {
         let mut awaited = vec!["the servers".to_owned()];
         while Instant::now() < until {
             // The servers may be recovering, too.
-            if let Ok(Ok(pods)) = tokio::time::timeout_at(until, lasting_pods(self.client)).await {
-                awaited = missing(&self.look(&pods, &mut memory)?);
+            if let Ok(Ok((pods, outdated))) = tokio::time::timeout_at(until, self.list()).await {
+                awaited = missing(&self.look(&pods, outdated, &mut memory)?);
             }
             if awaited.is_empty() {
                 return Ok(());
@@ -153,7 +154,19 @@ impl Watcher<'_> {
         Err(CliError::refused(format!("timed out: recovers (waiting for {})", print::some_names(awaited))))
     }
 
-    fn look(&self, pods: &BTreeMap<String, v1::Pod>, memory: &mut Memory) -> anyhow::Result<Recovery> {
+    /// The pods, and those among them that a rollout will replace.
+    async fn list(&self) -> Result<(BTreeMap<String, v1::Pod>, Vec<String>), CliError> {
+        let pods = lasting_pods(self.client).await?;
+        let outdated = outdated_pods(self.client, &pods).await?;
+        Ok((pods, outdated))
+    }
+
+    fn look(
+        &self,
+        pods: &BTreeMap<String, v1::Pod>,
+        outdated: Vec<String>,
+        memory: &mut Memory,
+    ) -> anyhow::Result<Recovery> {
         let now_ms = duration::now_ms();
         let mut containers = self.containers.all()?;
         containers.sort_by_key(|container| container.since_ms);
@@ -183,6 +196,16 @@ impl Watcher<'_> {
             pod.failing_ms = pod.failing_ms.saturating_sub(returned_ms.saturating_sub(self.healed_ms));
         }
 
+        // Otherwise an absent pod may be the reason why they wait.
+        if absent.is_empty() {
+            let waiting = |pod| AbsentPod {
+                pod,
+                absence: Absence::Waiting,
+                status: "not updated yet".to_owned(),
+                ..AbsentPod::default()
+            };
+            absent.extend(outdated.into_iter().map(waiting));
+        }
         let stalled_loads = self.clients.stalled_loads(restarted_ms);
         // A pod without a probe seems to be back while it is still starting.
         let news = restarted().filter(|_| !stalled_loads.is_empty()).map(|one| self.logs.news_ms(one));
@@ -208,8 +231,9 @@ impl Watcher<'_> {
                 .collect()
         };
         let all = status.init_container_statuses.iter().filter(|one| exit_code(one.state.as_ref()) != Some(0));
-        let troubles =
-            all.chain(&status.container_statuses).filter_map(|one| Some((one, self.trouble(one, &attempts(one))?)));
+        let troubles = all
+            .chain(&status.container_statuses)
+            .filter_map(|one| Some((one, self.trouble(pod, one, &attempts(one))?)));
         let started_ms = newest.map_or(0, |one| one.since_ms).max(self.healed_ms);
         let is_deleted = pod.metadata.as_ref().is_some_and(|meta| !meta.deletion_timestamp.is_empty());
         let first = status.container_statuses.first();
@@ -243,7 +267,7 @@ impl Watcher<'_> {
     }
 
     /// Why a container keeps its pod away. Its status may be older than its last attempt.
-    fn trouble(&self, status: &v1::ContainerStatus, attempts: &[&Container]) -> Option<Absence> {
+    fn trouble(&self, pod: &v1::Pod, status: &v1::ContainerStatus, attempts: &[&Container]) -> Option<Absence> {
         let age_ms = |attempt: &Container| duration::now_ms().saturating_sub(attempt.since_ms);
         let is_young = match attempts {
             // It has to outlive the attempt that has failed.
@@ -253,6 +277,10 @@ impl Watcher<'_> {
             [.., last] => age_ms(last) < STEADY_MS,
             [] => false,
         };
+        let mut declared = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().chain(&spec.containers));
+        let probe = declared.find(|one| one.name == status.name).and_then(|one| one.readiness_probe.as_ref());
+        let delay_ms = probe.map_or(0, |probe| u64::from(probe.initial_delay_seconds.unsigned_abs()) * 1_000);
+        let is_young = is_young || !status.ready && attempts.last().is_some_and(|last| age_ms(last) < delay_ms);
         match status.state.as_ref().and_then(|state| state.waiting.as_ref()).map(|waiting| waiting.reason.as_str()) {
             Some(CRASHING) => Some(Absence::BackingOff),
             Some(INITIALIZING) => None,

@@ -206,9 +206,9 @@ impl Stage<'_> {
 
     /// Ends the episode, and returns it as a run of `source`, which has the executed steps in their order. The histories and changes
     /// of the run reach back to the start of the cluster, so that the loss of an old write is seen.
-    pub(crate) async fn finish(&mut self, source: Source) -> Result<kept::Run, CliError> {
+    pub(crate) async fn finish(&mut self, source: Source, rest_ms: u64) -> Result<kept::Run, CliError> {
         self.end_faults().await?;
-        Box::pin(self.recover()).await?;
+        Box::pin(self.recover(rest_ms)).await?;
         let mut episode = std::mem::take(&mut self.episode);
         episode.facts.loads_ended_ms = Some(duration::now_ms());
         episode.failure = Box::pin(self.live.clients.end_episode(&mut episode.facts)).await.err();
@@ -225,10 +225,11 @@ impl Stage<'_> {
         }
     }
 
-    async fn recover(&mut self) -> Result<(), CliError> {
+    async fn recover(&mut self, rest_ms: u64) -> Result<(), CliError> {
         let Prepared { steps, logs } = &*self.prepared;
         let scenario = &self.live.scenario;
         let watcher = self.live.watcher(logs).expect("invariant: a stage has a baseline");
+        tokio::time::sleep(Duration::from_millis(rest_ms)).await;
         let were_met = wait_for_end_conditions(&steps.client, scenario).await;
         self.episode.facts.recovery = watcher.wait().await?;
         // Right after a fault, the servers may not have known of it.

@@ -118,9 +118,9 @@ impl Cluster {
         answer.await.ok()
     }
 
-    async fn finish(&self, stage: &mut Stage<'_>, steps: Vec<PlannedStep>) -> Result<Trial, CliError> {
+    async fn finish(&self, stage: &mut Stage<'_>, steps: Vec<PlannedStep>, rest_ms: u64) -> Result<Trial, CliError> {
         let plan = self.plan(steps);
-        let run = stage.finish(self.draft.source_for(&plan)).await?;
+        let run = stage.finish(self.draft.source_for(&plan), rest_ms).await?;
         self.judge(plan, run)
     }
 
@@ -129,7 +129,7 @@ impl Cluster {
         let began_ms = now_ms();
         tokio::time::sleep(Duration::from_millis(QUIET_MS)).await;
         stage.execute(&PlannedStep::idle()).await?;
-        let trial = self.finish(stage, vec![PlannedStep::idle().at_ms(QUIET_MS)]).await?;
+        let trial = self.finish(stage, vec![PlannedStep::idle().at_ms(QUIET_MS)], 0).await?;
         if !trial.has_judged_loads || trial.conclusion == Conclusion::Wrong || trial.silence().is_some() {
             return Ok(Ending::Unfit(Box::new(trial)));
         }
@@ -150,7 +150,7 @@ impl Cluster {
                 return Err(CliError::refused(format!("no pod with the labels {} is left", targets.labels)));
             }
             let episode = episode::play(stage, &targets, &order, cast).await?;
-            let trial = self.finish(stage, steps_of(&episode.acts, &targets)).await?;
+            let trial = self.finish(stage, steps_of(&episode.acts, &targets), episode.rest_ms).await?;
             if trial.conclusion == Conclusion::Passed {
                 let longest_ms = if order.is_new { u64::MAX } else { order.aftermath_ms * 5 / 4 };
                 linger(stage, &targets, episode.healed_ms, longest_ms).await;

@@ -24,6 +24,7 @@ const OVERLAP_MS: u64 = 4_000;
 const EVENT_SLACK_MS: u64 = 15_000;
 /// In the same cluster, an event is waited for twice as long as it has taken, and so much longer.
 const AFTERMATH_SLACK_MS: u64 = 3_000;
+const REST_MS_MIN: u64 = 10_000;
 const VARIANTS: u64 = 1_000_000;
 
 /// A card, with what earlier episodes have taught about it.
@@ -53,6 +54,8 @@ pub(super) struct Episode {
     /// The end of its faults.
     pub(super) healed_ms: u64,
     pub(super) has_reacted: bool,
+    /// The pause before its recovery is judged.
+    pub(super) rest_ms: u64,
 }
 
 pub(super) struct Player<'a, 'b> {
@@ -82,7 +85,10 @@ pub(super) async fn play(
     let readers: Vec<String> =
         victims.iter().filter(|_| has_readers).map(|pod| format!("{}/{pod}", targets.namespace)).collect();
     stage.begin(&readers).await?;
-    let episode = Episode { cast, has_readers, began_ms: now_ms(), ..Episode::default() };
+    // A program may end some seconds after its start, which the fault of the next episode would hide.
+    let rests = order.is_new && matches!(first.kind, Kind::Crash | Kind::Delete);
+    let rest_ms = if rests { targets.rest_ms.max(REST_MS_MIN) } else { 0 };
+    let episode = Episode { cast, rest_ms, has_readers, began_ms: now_ms(), ..Episode::default() };
     let mut player = Player { stage, targets, order, chance, episode, times_ms: Vec::new() };
     player.act(first, victims, Cue::After(0)).await?;
     match second {

@@ -50,6 +50,9 @@ pub(super) async fn report(
         Finding { runner, best: first, first: None, failure, other_failures: BTreeSet::new(), repeats: 0, failed: 0 };
     let improving = async {
         finding.save()?;
+        if flags.shrink_ms == Some(0) && flags.repeats == Some(0) {
+            return Ok(());
+        }
         finding.best.outcome()?.print_findings();
         finding.print_steps();
         finding.shrink(origin, flags.shrink_ms.unwrap_or(SHRINK_MS_DEFAULT)).await?;

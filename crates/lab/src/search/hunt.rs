@@ -19,6 +19,8 @@ use super::targets::Targets;
 use super::trial::Trial;
 use super::{Search, Shrinking, UNDECIDED_KEPT, finding, replay};
 use crate::report::Conclusion;
+use crate::scenario::writing;
+use crate::verdict::evidence::FaultEvidence;
 
 /// The search ends when so many clusters in a row have not passed without faults.
 const UNFIT_MAX: usize = 3;
@@ -154,6 +156,15 @@ impl Hunt<'_> {
 
     fn print(&mut self, trial: &mut Trial, faults: &str) {
         trial.number = self.runner.take_number();
+        // No file has the lines of an episode.
+        for fault in &trial.faults {
+            let without_line = FaultEvidence { line: None, ..fault.clone() }.sentence();
+            trial
+                .not_covered
+                .iter_mut()
+                .filter(|part| **part == fault.sentence())
+                .for_each(|part| part.clone_from(&without_line));
+        }
         self.runner.print_run(trial, &format!("{faults}. {}", trial.headline));
     }
 
@@ -202,7 +213,12 @@ impl Hunt<'_> {
             Ending::Failed(mut played, episodes) => {
                 self.count(&mut played);
                 if played.trial.conclusion == Conclusion::Wrong {
-                    return self.confirm(&played.trial, self.replays(&episodes)).await;
+                    let mut plans = self.replays(&episodes);
+                    // The first attempt keeps the user's `rest`, which is enough for most findings.
+                    for plan in plans.iter_mut().skip(1).filter(|_| played.episode.rest_ms > self.targets.rest_ms) {
+                        plan.fields.insert("rest".to_owned(), writing::time(played.episode.rest_ms).into());
+                    }
+                    return self.confirm(&played.trial, plans).await;
                 }
                 if self.game().tally.undecided <= UNDECIDED_KEPT {
                     self.runner.keep(&played.trial)?;

@@ -68,6 +68,8 @@ impl Tally {
         let effective = || acts.iter().filter(|(_, has_met)| *has_met);
         for (act, _) in effective() {
             let roles: BTreeSet<_> = act.pods.iter().map(|pod| episode.cast.roles_of(pod).next().cloned()).collect();
+            // Only an action itself knows its pods.
+            let roles = if act.kind == Kind::Action { [None].into() } else { roles };
             roles.into_iter().for_each(|role| *self.hits.entry((act.kind, role)).or_default() += 1);
         }
         effective().count()

@@ -55,6 +55,7 @@ pub(super) struct Targets {
     /// How long a deleted pod may take to go.
     pub(super) grace_ms: u64,
     pub(super) patience_ms: u64,
+    pub(super) rest_ms: u64,
     /// Whether a stale read can make a history wrong.
     pub(super) judges_reads: bool,
     pub(super) picks: Vec<String>,
@@ -100,6 +101,7 @@ impl Targets {
             picks,
             actions: document.actions.clone(),
             patience_ms: scenario.patience_ms(),
+            rest_ms: scenario.rest_ms,
             judges_reads: scenario
                 .loads
                 .iter()

@@ -55,11 +55,13 @@ impl Evidence {
         let mut met: Vec<&String> = self.faults.iter().flat_map(|fault| &fault.pods).collect();
         met.sort();
         met.dedup();
+        // A pod that is gone may have had data, too.
+        let mut with_data = self.pods.iter().filter(|pod| pod.is_read.is_some() || pod.is_back.is_none());
         if self.faults.is_empty() {
             gaps.push(Gap::new("no fault was injected", false));
-        } else if has_effect && self.pods.iter().all(|pod| !met.contains(&&pod.pod)) {
+        } else if has_effect && with_data.all(|pod| !met.contains(&&pod.pod)) {
             let others = if met.is_empty() { String::new() } else { format!(", only {}", some_names(met)) };
-            gaps.push(Gap::new(format!("no fault touched a pod of the load{others}"), false));
+            gaps.push(Gap::new(format!("no fault touched a pod with the data of the load{others}"), false));
         }
         gaps
     }

@@ -25,7 +25,7 @@ pub(crate) struct FaultEvidence {
     pub(crate) line: Option<u64>,
     /// The only port that it is about.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) port: Option<u16>,
+    pub(crate) port: Option<u16>,
     pub(crate) effect: Effect,
     /// The short names of the pods that it has met. Of a split, only the side that is cut off.
     pub(crate) pods: BTreeSet<String>,

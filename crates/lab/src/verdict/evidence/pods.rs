@@ -113,8 +113,11 @@ pub(super) fn of(
     let clients: BTreeSet<&str> = history.pods.iter().map(|pod| short(pod)).collect();
 
     let hit = faults.iter().flat_map(|fault| &fault.pods).map(String::as_str);
-    let hit = hit.filter(|name| remaining.get(*name).is_some_and(|pod| is_stateful(pod)));
-    let presumed = clients.iter().copied().chain(hit).filter(|name| !answers.mere_clients.contains(name));
+    let has_state = |name: &str| remaining.get(name).is_some_and(|pod| is_stateful(pod));
+    // The server of a remote client may be any pod, and the client's own pod may be a mere tool.
+    let hit = hit.filter(|name| has_state(name) || is_remote && !clients.is_empty() && !clients.contains(name));
+    let hosts = clients.iter().copied().filter(|name| !is_remote || has_state(name));
+    let presumed = hosts.chain(hit).filter(|name| !answers.mere_clients.contains(name));
     let mut with_data: BTreeSet<&str> = presumed.chain(answers.servers.iter().copied()).collect();
     let owner = |pod: &Pod| pod.owner.or_else(|| Some(pod.meta.controller()?.uid));
     let owners: BTreeSet<_> = with_data.iter().filter_map(|name| owner(remaining.get(*name)?)).collect();
