@@ -35,7 +35,7 @@ const OPERATIONS_MAX: usize = 50_000;
 pub(super) enum Message {
     /// A new cluster has passed its episode without faults.
     Quiet {
-        trial: Trial,
+        trial: Box<Trial>,
         began_ms: u64,
         holders: Holders,
         sightings: Vec<Sighting>,
@@ -44,7 +44,7 @@ pub(super) enum Message {
     /// Asks for the next episode. Without a reply, the cluster ends.
     Next(oneshot::Sender<Order>),
     /// An episode has passed.
-    Passed(Played),
+    Passed(Box<Played>),
     /// The cluster is removed.
     Ended(Result<Ending, CliError>),
 }
@@ -70,7 +70,7 @@ pub(super) struct Cluster {
     pub(super) draft: Draft,
     pub(super) seed: u64,
     pub(super) allows_privileged: bool,
-    pub(super) messages: mpsc::Sender<Box<Message>>,
+    pub(super) messages: mpsc::Sender<Message>,
     /// The cluster is removed at once when its sender is dropped.
     pub(super) lifeline: watch::Receiver<()>,
 }
@@ -109,7 +109,7 @@ impl Cluster {
 
     async fn send(&self, message: Message) {
         // When the search is over, nobody listens, and nobody replies.
-        let _ = self.messages.send(Box::new(message)).await;
+        let _ = self.messages.send(message).await;
     }
 
     async fn ask<T>(&self, message: impl FnOnce(oneshot::Sender<T>) -> Message) -> Option<T> {
@@ -134,7 +134,8 @@ impl Cluster {
             return Ok(Ending::Unfit(Box::new(trial)));
         }
         let (holders, sightings) = (stage.holders(), stage.sightings_since(0));
-        let Some(targets) = self.ask(|reply| Message::Quiet { trial, began_ms, holders, sightings, reply }).await
+        let Some(targets) =
+            self.ask(|reply| Message::Quiet { trial: Box::new(trial), began_ms, holders, sightings, reply }).await
         else {
             return Ok(Ending::Plain);
         };
@@ -164,7 +165,7 @@ impl Cluster {
             if played.trial.conclusion != Conclusion::Passed {
                 return Ok(Ending::Failed(Box::new(played), episodes));
             }
-            self.send(Message::Passed(played)).await;
+            self.send(Message::Passed(Box::new(played))).await;
             if is_spoilt {
                 break;
             }

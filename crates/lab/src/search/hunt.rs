@@ -95,9 +95,9 @@ impl Hunt<'_> {
                     }
                 }
             };
-            let message: anyhow::Result<Box<Message>> =
+            let message: anyhow::Result<Message> =
                 self.runner.unless_interrupted(next).await.ok_or_else(interrupted)?;
-            match *message? {
+            match message? {
                 Message::Quiet { mut trial, began_ms, holders, sightings, reply } => {
                     self.unfit_in_a_row = 0;
                     if self.game.is_none() {
