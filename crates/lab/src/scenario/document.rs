@@ -69,7 +69,8 @@ impl Document {
         let last = (start..next.unwrap_or(lines.len())).rfind(|index| !lines[*index].starts_with(['#', '\n']));
         let end = last.map_or(start, |last| last + 1);
 
-        let of_list = value.as_ref().and_then(|value| list_text(&lines[start..end], value.items(), originals));
+        let of_list =
+            value.as_ref().and_then(|value| list_text(&lines[start..end], self.items(name), value.items(), originals));
         let field = Fields::from_iter(value.map(|value| (name.to_owned(), value)));
         let on_new_lines = comment_lines(&lines[start..end].concat(), "") + &writing::to_text(&[], &field);
         let new_texts = of_list.into_iter().chain([on_new_lines]);
@@ -77,30 +78,29 @@ impl Document {
         self.fields.extend(field);
         let mut edits = new_texts.map(|new| lines[..start].concat() + &new + &lines[end..].concat());
         let edited = edits.find(|text| Yaml::parse(text).is_ok_and(|found| found.into_fields() == self.fields));
-        let edited = edited.unwrap_or_else(|| comment_lines(&self.text, "") + &writing::to_text(&[], &self.fields));
-        self.text = if self.text.contains("\r\n") { edited.replace('\n', "\r\n") } else { edited };
+        self.text = edited.unwrap_or_else(|| comment_lines(&self.text, "") + &writing::to_text(&[], &self.fields));
     }
 }
 
 /// The text of a field with these items. An item of `old_lines` keeps its comments, and its lines unless it has changed.
-fn list_text(old_lines: &[String], items: &[Yaml], originals: &[Option<&Yaml>]) -> Option<String> {
+/// `old_values` are the items of those lines, since an item with an alias cannot be read alone.
+fn list_text(old_lines: &[String], old_values: &[Yaml], items: &[Yaml], originals: &[Option<&Yaml>]) -> Option<String> {
     let (head, mut rest) = old_lines.split_first()?;
     let is_comment = |line: &String| line.trim().is_empty() || line.trim_start().starts_with('#');
     let (indent, _) = rest.iter().find(|line| !is_comment(line))?.split_once('-')?;
     let begins_with = |line: &String, mark: char| line.strip_prefix(indent).unwrap_or(line).starts_with(mark);
+    let mut old_values = old_values.iter();
     let mut old_items = Vec::new();
     while let Some(dash) = rest.iter().rposition(|line| begins_with(line, '-')) {
         let above =
             rest[..dash].iter().rev().take_while(|line| begins_with(line, '#') || line.trim().is_empty()).count();
-        let text = rest[dash..].concat();
-        // An item with an alias cannot be read alone.
-        old_items.extend(Yaml::parse(&text).ok().map(|list| (list, rest[dash - above..dash].concat(), text)));
+        old_items.push((old_values.next_back()?, rest[dash - above..dash].concat(), rest[dash..].concat()));
         rest = &rest[..dash - above];
     }
     let mut text = head.clone();
     for (index, item) in items.iter().enumerate() {
         let original = originals.get(index).copied().flatten().unwrap_or(item);
-        let found = old_items.iter().rposition(|(list, ..)| list.items() == std::slice::from_ref(original));
+        let found = old_items.iter().rposition(|(value, ..)| *value == original);
         let (comment, lines) = found.map(|at| old_items.remove(at)).map(|(_, comment, lines)| (comment, lines)).unzip();
         text.extend(comment);
         text += &match lines {
@@ -132,7 +132,8 @@ mod tests {
                 "a: 1.10 # x\nsteps:\n- {do: d}\n\n# z\nrest: 1s\n",
             ),
             ("'steps': [b]\n", "steps:\n- {do: d}\n"),
-            ("a: b\r\nsteps: [] # x\r\n", "a: b\r\n# x\r\nsteps:\r\n- {do: d}\r\n"),
+            ("a: b\nsteps: [] # x\n", "a: b\n# x\nsteps:\n- {do: d}\n"),
+            ("a: &a d\nsteps:\n- b\n# x\n- do: *a # y\n", "a: &a d\nsteps:\n# x\n- do: *a # y\n"),
             ("a: |\n  steps: b\n", "a: |\n  steps: b\nsteps:\n- {do: d}\n"),
             ("{rest: 1s,\nsteps: []}", "steps:\n- {do: d}\nrest: 1s\n"),
             ("steps: # x\n  # y\n  - b\n  # z\n  - do: 'd' # w\n  - c\n", "steps: # x\n  # z\n  - do: 'd' # w\n"),
