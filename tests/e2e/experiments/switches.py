@@ -10,6 +10,7 @@ durable, and its registers are linearizable. A server exits once if /data/quit e
 
 import enum
 import json
+import math
 import os
 import socket
 import socketserver
@@ -33,6 +34,8 @@ class Switch(enum.Enum):
     # Each start after the first takes six seconds, or fails.
     STARTS_SLOWLY = "starts-slowly"
     NEVER_STARTS_AGAIN = "never-starts-again"
+    # Two seconds after each start but the first, it begins to refuse its clients.
+    WORKS_BRIEFLY = "works-briefly"
     # Once its connection has broken, the replica skips all later writes, or the next.
     STAYS_BEHIND = "stays-behind"
     KEEPS_A_HOLE = "keeps-a-hole"
@@ -71,8 +74,11 @@ class Store:
         # Pairs of a key and a value. The values of a set have no key.
         self.log = []
         self.counts = {"read": Counter(), "write": Counter()}
+        self.refuses_at = math.inf
 
     def execute(self, request):
+        if time.monotonic() > self.refuses_at and request["f"] != "copy":
+            return {"type": "fail", "error": "out of order"}
         with self.lock:
             if request["f"] == "count":
                 return {"type": "ok", "value": dict(self.counts[request["of"]])}
@@ -172,7 +178,8 @@ def save(log):
 
 def serve(*names):
     switches = {Switch(name) for name in names}
-    if not LOG.exists():
+    is_first_start = not LOG.exists()
+    if is_first_start:
         save([])
     elif Switch.NEVER_STARTS_AGAIN in switches:
         print("the log is corrupt", flush=True)
@@ -184,6 +191,8 @@ def serve(*names):
     is_primary = os.environ["POD_NAME"] == PRIMARY
     store = Primary(switches) if is_primary else Replica(switches)
     store.start()
+    if Switch.WORKS_BRIEFLY in switches and not is_first_start:
+        store.refuses_at = time.monotonic() + 2
     with Server(("", PORT), Handler) as server:
         server.store = store
         server.serve_forever()

@@ -24,12 +24,30 @@ const AWAIT_WRITES: &str = "- {do: 'exec store-0 -- {program} wait write', retry
 const AWAIT_REPLICA_READS: &str = "- {do: 'exec store-1 -- {program} wait read', retry: 60s}";
 const RECOVERS: &str = "expect: [{end: recovers}]";
 
+/// It becomes ready after the load has had its first answers.
+const LATE_POD: &str = "
+apiVersion: v1
+kind: Pod
+metadata: {name: late}
+spec:
+  terminationGracePeriodSeconds: 0
+  containers:
+  - name: main
+    image: busybox
+    command: [sleep, '100000']
+    readinessProbe: {exec: {command: [test, '!', -e, /tmp/broken]}, initialDelaySeconds: 12, periodSeconds: 1, timeoutSeconds: 10}
+";
+
+fn program(source: &str) -> String {
+    let data = json!({"switches.py": source});
+    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "program"}, "data": data}).to_string()
+}
+
 fn place_with_store(rest: &str) -> Cluster {
     needs::python();
     let place = Cluster::prepared(&[]);
-    let data = json!({"switches.py": include_str!("switches.py")});
-    let program = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "program"}, "data": data});
-    place.file("program.json", &program.to_string());
+    place.file("program.json", &program(include_str!("switches.py")));
+    place.file("late.yaml", LATE_POD);
     place.file("mine.yaml", &[include_str!("switches.yaml"), rest].concat());
     place
 }
@@ -193,6 +211,55 @@ fn a_replica_that_never_starts_again_is_not_covered_without_recovers() {
     run.has_pod("store-1", "hasAnswered", true);
     run.has_pod("store-1", "isBack", false);
     run.has_pod("store-1", "isRead", false);
+}
+
+#[test]
+#[ignore = "needs python3 and user namespaces"]
+fn a_store_that_stops_working_within_the_rest_refutes_recovers() {
+    let lines = ["- do: fault crash pod/store-0", RECOVERS];
+    let run = run("works-briefly", &[SHORT_READY, SHORT_SETTLE, "--with rest=10s"], &lines);
+    run.concludes("wrong");
+    run.prints(&["✗ it does not recover: the clients in store-0 get no answer"]);
+}
+
+#[test]
+#[ignore = "needs python3 and user namespaces"]
+fn a_new_pod_whose_clients_never_get_an_answer_is_not_back() {
+    let lines = ["- do: delete service primary", "- do: delete pods -l app=client", RECOVERS];
+    let run = run("honest", &[BEHIND_A_SERVICE, SHORT_READY, SHORT_SETTLE], &lines);
+    run.prints(&["✗ it does not recover: the clients in client-", "get no answer"]);
+}
+
+#[test]
+#[ignore = "needs python3 and user namespaces"]
+fn a_store_is_not_accused_if_its_clients_are_gone() {
+    let lines = ["- do: scale deployment client --replicas=0", "- do: fault crash pod/store-0", RECOVERS];
+    let run = run("honest", &[IN_ANOTHER_POD, SHORT_READY, SHORT_SETTLE, "--with rest=3s"], &lines);
+    run.concludes("undecided");
+    run.prints(&["✓ the program recovers"]);
+}
+
+#[test]
+#[ignore = "needs python3 and user namespaces"]
+fn a_crash_of_a_pod_that_only_runs_commands_is_not_covered() {
+    let place = place_with_store("steps: [{do: fault crash pods with app=client}]");
+    let nameless = include_str!("switches.py").replace("response[\"server\"]", "_");
+    place.file("program.json", &program(&nameless));
+    let said = alone(&place, &format!("experiment run mine.yaml {IN_ANOTHER_POD}"));
+    assert!(said.stdout.contains("not covered: no fault touched a pod with the data"), "{said:#?}");
+}
+
+#[test]
+#[ignore = "needs python3 and user namespaces"]
+fn a_pod_whose_first_probe_comes_late_has_to_recover_too() {
+    let lines = [
+        "- do: exec late -- touch /tmp/broken",
+        "- do: wait --for=condition=Ready=false pod/late --timeout=60s",
+        "setup: [{do: apply -f late.yaml}]",
+        RECOVERS,
+    ];
+    let run = run("honest", &[SHORT_READY], &lines);
+    run.prints(&["✗ it does not recover: late is not ready"]);
 }
 
 #[test]

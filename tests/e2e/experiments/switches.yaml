@@ -8,6 +8,7 @@ with:
   host: 127.0.0.1
   ready: 60s
   settle: 60s
+  rest: 0s
   program: /usr/bin/python3 -IS /program/switches.py
 apply:
 - program.json
@@ -56,4 +57,4 @@ apply:
 ready: '{ready}'
 load:
 - {name: w, model: '{model}', in: 'pods -l app={app}', run: '{program} client {host}', timeout: 30s, settle: '{settle}'}
-rest: 0s
+rest: '{rest}'

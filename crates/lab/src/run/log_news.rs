@@ -40,19 +40,29 @@ fn gist(line: &str) -> u64 {
         let number = word.trim_end_matches(|char: char| !char.is_ascii_digit());
         number.len() <= COUNT_CHARS_MAX && number.parse::<f64>().is_ok()
     };
-    let words = line.split([' ', '\t', '/', '=', ',', '"']).map(|word| word.trim_start_matches(':'));
+    // In `[3/30]`, the first number is a count, but in `[71]` it names a process.
+    let words = line.split([' ', '\t', '=', ',', '"']).flat_map(|word| {
+        let word = if word.contains('/') { word.trim_start_matches(['[', '(']) } else { word };
+        word.split('/').map(|part| part.trim_start_matches(':'))
+    });
     let mut hasher = DefaultHasher::new();
     let mut counts_tries = false;
     for word in words.filter(|word| !word.is_empty()) {
         if !word.contains(char::is_numeric) {
             let name = word.trim_end_matches(':').to_lowercase();
             counts_tries = WORDS_OF_TRIES.iter().any(|end| name.ends_with(end));
-        } else if counts_tries || !is_count(word) {
+        } else if counts_tries || !(is_count(word) || is_file_name(word)) {
             continue;
         }
         word.hash(&mut hasher);
     }
     hasher.finish()
+}
+
+/// Such as `wal-00003.log`.
+fn is_file_name(word: &str) -> bool {
+    let is_extension = |text: &str| (2..=4).contains(&text.len()) && text.chars().all(|char| char.is_ascii_lowercase());
+    word.split_once('.').is_some_and(|(_, extension)| is_extension(extension))
 }
 
 #[cfg(test)]
@@ -65,6 +75,10 @@ mod tests {
             ("loading the index", "loading the data", true),
             ("replayed 10%", "replayed 11%", true),
             ("segment=3/90", "segment=4/90", true),
+            ("replaying [3/30]", "replaying [4/30]", true),
+            ("replaying (3/30)", "replaying (4/30)", true),
+            ("replaying /data/wal-00003.log", "replaying /data/wal-00004.log", true),
+            ("[10/Jan/2027:10:00:01] waiting, retry (1/9)", "[10/Jan/2027:10:00:02] waiting, retry (2/9)", false),
             (r#"{"done":3}"#, r#"{"done":4}"#, true),
             ("10:00:01.5 [71] no peer at 10.0.0.1:4001", "10:00:02.7 [72] no peer at 10.0.0.1:4002", false),
             ("Aborted connection 7, retry 1/9", "Aborted connection 8, retry 2/9", false),

@@ -346,7 +346,8 @@ impl Experiment<'_> {
             || scenario.steps.iter().any(Step::awaits_recovery)
             || scenario.loads.iter().any(|load| load.model.is_some());
         if steady.is_ok() && awaits_recovery {
-            live.baseline = Some(Baseline::take(&live.client).await?);
+            let within_ms = if scenario.expects_recovery() { scenario.patience_ms() } else { 0 };
+            live.baseline = Some(Baseline::take(&live.client, within_ms).await?);
         }
         course.began_after = Some(block_in_place(|| newest_state(&self.dir))?.revision);
         course.since_ms = prepared_ms;

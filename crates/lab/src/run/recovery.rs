@@ -31,6 +31,7 @@ const PATIENCES_MAX: u64 = 3;
 const BACK_OFFS_MS_MAX: u64 = 900_000;
 /// A new container counts when it has run for so long. Without a probe, one that ends at once is ready for a moment.
 const STEADY_MS: u64 = 1_000;
+const PROBE_PERIOD_DEFAULT_S: i32 = 10;
 
 /// The pods before the first step.
 #[derive(Debug, Default)]
@@ -42,9 +43,18 @@ pub(super) struct Baseline {
 }
 
 impl Baseline {
-    pub(super) async fn take(client: &Client) -> Result<Self, CliError> {
+    /// Waits up to `within_ms` for the next probes of the pods that are not ready. A setup may have started them just now.
+    pub(super) async fn take(client: &Client, within_ms: u64) -> Result<Self, CliError> {
+        let began = Instant::now();
+        let is_awaited =
+            |pod: &v1::Pod| !is_ready(pod) && began.elapsed() < Duration::from_millis(probing_ms(pod).min(within_ms));
+        let mut pods = lasting_pods(client).await?;
+        while pods.values().any(is_awaited) {
+            tokio::time::sleep(LOOK_EVERY).await;
+            pods = lasting_pods(client).await?;
+        }
         let mut baseline = Self { at_ms: duration::now_ms(), ..Self::default() };
-        for (name, pod) in lasting_pods(client).await? {
+        for (name, pod) in pods {
             let pods = if is_ready(&pod) { &mut baseline.ready } else { &mut baseline.unready };
             pods.insert(name, owner(&pod));
         }
@@ -81,13 +91,20 @@ pub(super) struct Watcher<'a> {
 }
 
 /// What earlier looks have seen.
-#[derive(Default)]
 struct Memory {
+    /// The time of the first look. Earlier answers do not count, because a program may have stopped working since.
+    began_ms: u64,
     /// The pods that were back at some look, and the last time at which one more was.
     returned: BTreeSet<String>,
     returned_ms: Option<u64>,
     /// The last time at which each pod waited for the cluster, a back-off or its startup probe.
     waited_ms: BTreeMap<String, u64>,
+}
+
+impl Memory {
+    fn new() -> Self {
+        Self { began_ms: duration::now_ms(), returned: BTreeSet::new(), returned_ms: None, waited_ms: BTreeMap::new() }
+    }
 }
 
 impl Watcher<'_> {
@@ -98,8 +115,7 @@ impl Watcher<'_> {
             true => (patience_ms.saturating_mul(PATIENCES_MAX), BACK_OFFS_MS_MAX),
             false => (self.scenario.settle_ms(), 0),
         };
-        let began_ms = duration::now_ms();
-        let mut memory = Memory::default();
+        let mut memory = Memory::new();
         let (mut waited_ms, mut back_offs_ms) = (0, 0);
         let mut refuting_looks = 0;
         loop {
@@ -107,7 +123,7 @@ impl Watcher<'_> {
                 Ok((pods, outdated)) => Ok(self.look(&pods, outdated, &mut memory)?),
                 Err(error) => Err(error),
             };
-            let earlier_ms = std::mem::replace(&mut waited_ms, duration::now_ms().saturating_sub(began_ms));
+            let earlier_ms = std::mem::replace(&mut waited_ms, duration::now_ms().saturating_sub(memory.began_ms));
             let is_over = waited_ms >= limit_ms.saturating_add(back_offs_ms_max.min(back_offs_ms));
             match seen {
                 Ok(seen) => {
@@ -139,7 +155,7 @@ impl Watcher<'_> {
 
     /// Waits until the pods are back and writes succeed. The error names those that are missing in the end.
     pub(super) async fn wait_until_back(&self, until: Instant) -> Result<(), CliError> {
-        let mut memory = Memory::default();
+        let mut memory = Memory::new();
         let mut awaited = vec!["the servers".to_owned()];
         while Instant::now() < until {
             // The servers may be recovering, too.
@@ -171,7 +187,7 @@ impl Watcher<'_> {
         let mut containers = self.containers.all()?;
         containers.sort_by_key(|container| container.since_ms);
         let mut absent: Vec<AbsentPod> =
-            pods.iter().filter_map(|(name, pod)| self.absence(name, pod, &containers)).collect();
+            pods.iter().filter_map(|(name, pod)| self.absence(name, pod, &containers, memory.began_ms)).collect();
         let back: BTreeSet<&String> = pods.keys().filter(|name| absent.iter().all(|one| one.pod != **name)).collect();
         self.baseline.excuse(&mut absent, pods);
         let excused = pods.keys().filter(|name| !back.contains(name) && absent.iter().all(|one| one.pod != **name));
@@ -206,7 +222,7 @@ impl Watcher<'_> {
             };
             absent.extend(outdated.into_iter().map(waiting));
         }
-        let stalled_loads = self.clients.stalled_loads(restarted_ms);
+        let stalled_loads = self.clients.stalled_loads(restarted_ms.max(memory.began_ms));
         // A pod without a probe seems to be back while it is still starting.
         let news = restarted().filter(|_| !stalled_loads.is_empty()).map(|one| self.logs.news_ms(one));
         Ok(Recovery {
@@ -219,8 +235,8 @@ impl Watcher<'_> {
         })
     }
 
-    /// `None` if the pod is back. `containers` are those of all pods, the oldest first.
-    fn absence(&self, name: &str, pod: &v1::Pod, containers: &[Container]) -> Option<AbsentPod> {
+    /// `None` if the pod is back. `containers` are those of all pods, the oldest first. Answers count from `since_ms` on.
+    fn absence(&self, name: &str, pod: &v1::Pod, containers: &[Container], since_ms: u64) -> Option<AbsentPod> {
         let now_ms = duration::now_ms();
         let status = pod.status.as_ref()?;
         let newest = containers.iter().rfind(|one| one.pod == name);
@@ -242,7 +258,7 @@ impl Watcher<'_> {
             Some((container, absence)) => (Some(container), absence),
             None if status.phase != "Running" => (None, Absence::Waiting),
             None if !is_ready(pod) => (first, Absence::NotReady),
-            None if self.clients.is_silent(name, started_ms) => (first, Absence::Silent),
+            None if self.clients.is_silent(name, started_ms.max(since_ms)) => (first, Absence::Silent),
             None => return None,
         };
         let attempts = container.map(attempts).unwrap_or_default();
@@ -310,6 +326,18 @@ async fn lasting_pods(client: &Client) -> Result<BTreeMap<String, v1::Pod>, CliE
 
 fn is_ready(pod: &v1::Pod) -> bool {
     pod.status.iter().flat_map(|status| &status.conditions).any(|one| one.r#type == "Ready" && one.status == "True")
+}
+
+/// The longest time that a pod which works needs to become ready.
+fn probing_ms(pod: &v1::Pod) -> u64 {
+    let seconds = |probe: &v1::Probe| {
+        let period = if probe.period_seconds == 0 { PROBE_PERIOD_DEFAULT_S } else { probe.period_seconds };
+        probe.initial_delay_seconds.saturating_add(period.saturating_mul(probe.success_threshold.max(1)))
+    };
+    let of_container = |one: &v1::Container| -> u64 {
+        one.startup_probe.iter().chain(&one.readiness_probe).map(|probe| u64::from(seconds(probe).unsigned_abs())).sum()
+    };
+    pod.spec.iter().flat_map(|spec| &spec.containers).map(of_container).max().unwrap_or(0) * 1_000 + STEADY_MS
 }
 
 /// The uid of its controller, or nothing.

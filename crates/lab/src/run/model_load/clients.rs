@@ -181,19 +181,9 @@ impl ModelClients {
 
     /// Whether a write was acknowledged since this time, and the clients in each running pod have had an answer.
     pub(in crate::run) fn has_answers(&self, since_ms: u64) -> bool {
-        let running: Vec<String> = {
-            let members = lock(&self.shared.members);
-            members
-                .everybody
-                .iter()
-                .map(|one| &one.pod)
-                .filter(|pod| members.pods.contains_key(*pod))
-                .cloned()
-                .collect()
-        };
         let readers = lock(&self.shared.episode_readers).clone();
         let has_answered = |pod: &String| !self.is_silent(pod, since_ms) && readers.get(pod) != Some(&false);
-        !self.is_stalled(since_ms) && running.iter().all(has_answered)
+        !self.is_stalled(since_ms) && self.shared.running_pods().iter().all(has_answered)
     }
 
     pub(in crate::run) fn writes_since(&self, at_ms: u64) -> Vec<Write> {
@@ -242,14 +232,21 @@ impl ModelClients {
             < self.shared.model.settle_ms.unwrap_or(0).max(SETTLE_MS_DEFAULT.min(self.ready_ms / 2))
     }
 
+    /// Without a running pod there is no client, and then the lack of writes says nothing about the program.
     pub(in crate::run) fn is_stalled(&self, since_ms: u64) -> bool {
-        self.is_frequent() && lock(&self.shared.recorder).written_ms.is_some_and(|at_ms| at_ms < since_ms)
+        let has_clients = !self.shared.running_pods().is_empty();
+        has_clients
+            && self.is_frequent()
+            && lock(&self.shared.recorder).written_ms.is_some_and(|at_ms| at_ms < since_ms)
     }
 
     pub(in crate::run) fn is_silent(&self, pod: &str, since_ms: u64) -> bool {
-        let answered_ms = lock(&self.shared.recorder).answered_ms.get(pod).copied();
-        // If a pod did not answer before the faults, that may be what replicas do, and this one may have become one.
-        self.have_all_answered && self.is_frequent() && answered_ms.is_some_and(|at_ms| at_ms < since_ms)
+        let has_clients = lock(&self.shared.members).pods.contains_key(pod);
+        let recorder = lock(&self.shared.recorder);
+        // If a pod did not answer before the faults, that may be what replicas do, and this one may have become one. A replica may
+        // also answer only reads.
+        let expects_answers = has_clients && self.have_all_answered && self.is_frequent() && recorder.may_read();
+        expects_answers && recorder.answered_ms.get(pod).is_none_or(|at_ms| *at_ms < since_ms)
     }
 
     /// Lets no client begin another operation.
@@ -291,6 +288,12 @@ impl Shared {
             Some(_) => BTreeSet::new(),
             None => lock(&self.members).first_uids.keys().cloned().collect(),
         }
+    }
+
+    /// The pods of the load that had a running container at the last look.
+    fn running_pods(&self) -> Vec<String> {
+        let members = lock(&self.members);
+        members.everybody.iter().map(|one| &one.pod).filter(|pod| members.pods.contains_key(*pod)).cloned().collect()
     }
 
     fn in_load(&self, error: &CliError) -> CliError {

@@ -194,11 +194,16 @@ impl Recorder {
         (self.operations() >= limit).then_some(limit)
     }
 
+    /// Whether there are reads before the final ones.
+    pub(super) fn may_read(&self) -> bool {
+        self.model != Model::Set || self.read_values < READ_VALUES_MAX
+    }
+
     /// Each value is written once, so that a read shows which write it has seen.
     pub(super) fn choose(&mut self, caller: &mut Caller) -> Request {
         let is_read_due = caller.has_written && SET_READ_EVERY <= caller.read_at.elapsed();
         let (function, key) = match self.model {
-            Model::Set if is_read_due && self.read_values < READ_VALUES_MAX => (Function::Read, Value::Null),
+            Model::Set if is_read_due && self.may_read() => (Function::Read, Value::Null),
             Model::Set => (Function::Add, Value::Null),
             Model::Append => (Function::Txn, Value::Null),
             Model::Register => {
@@ -230,7 +235,7 @@ impl Recorder {
     pub(super) fn choose_read(&mut self, caller: &Caller) -> Option<Request> {
         let is_due = !caller.has_had_answer || caller.read_at.elapsed() >= SET_READ_EVERY;
         let (function, key, value) = match self.model {
-            Model::Set if is_due && self.read_values < READ_VALUES_MAX => (Function::Read, Value::Null, Value::Null),
+            Model::Set if is_due && self.may_read() => (Function::Read, Value::Null, Value::Null),
             Model::Set => return None,
             Model::Register => (Function::Read, self.chance.between(1..=self.keys.into()).into(), Value::Null),
             Model::Append => (Function::Txn, Value::Null, self.transactions.draw_reads(&mut self.chance)),

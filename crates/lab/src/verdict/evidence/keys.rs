@@ -3,20 +3,27 @@
 use std::collections::BTreeSet;
 
 use consistency::{Function, Kind, Model};
-use trace::facts::{Facts, LoadHistory, Process};
+use trace::facts::{LoadHistory, Process, Trace};
 use trace::spans::{Span, short};
 
+use super::faults::deleted_pods;
 use super::{PodEvidence, time_ms};
 
-pub(super) fn overwritten(history: &LoadHistory, facts: &Facts, pods: &[PodEvidence]) -> Vec<u64> {
+pub(super) fn overwritten(history: &LoadHistory, trace: &Trace, pods: &[PodEvidence]) -> Vec<u64> {
     if history.model != Model::Register {
         return Vec::new();
     }
+    let facts = &trace.facts;
+    let deleted = deleted_pods(trace);
     let outage = |ended: &Process| {
         let until_ms = ended.until_ms.filter(|_| pods.iter().any(|pod| pod.pod == short(&ended.pod)))?;
         let is_successor =
             |next: &&Process| next.pod == ended.pod && next.container == ended.container && next.since_ms >= until_ms;
-        Some(until_ms..facts.processes.iter().find(is_successor)?.since_ms)
+        match facts.processes.iter().find(is_successor) {
+            Some(next) => Some(until_ms..next.since_ms),
+            // In a Deployment, a pod with another name takes over when the deletion begins.
+            None => deleted.get(&ended.uid).map(|at_ms| *at_ms..*at_ms),
+        }
     };
     let acknowledged = history.entries.iter().filter(|entry| entry.kind == Kind::Ok);
     let operations: Vec<_> =

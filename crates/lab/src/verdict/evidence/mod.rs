@@ -67,7 +67,7 @@ impl Evidence {
             load: history.load.clone(),
             writes,
             operations: before_final_reads.filter(|entry| entry.kind == Kind::Ok).count(),
-            overwritten_keys: keys::overwritten(history, &trace.facts, &pods),
+            overwritten_keys: keys::overwritten(history, trace, &pods),
             pods,
             faults,
         }

@@ -92,7 +92,8 @@ pub(in crate::verdict) fn removed_servers(trace: &Trace) -> Vec<&str> {
     // The pods of a set wait for their predecessors, and their claims wait for them.
     let start = trace.state_at(trace.facts.began_ms);
     let is_awaited = |name: &str| {
-        let is_waiting = trace.facts.recovery.as_ref().is_some_and(|recovery| !recovery.absent.is_empty());
+        let is_waiting =
+            trace.facts.recovery.as_ref().is_some_and(|seen| !seen.absent.is_empty() || !seen.stalled_loads.is_empty());
         is_waiting && remaining_pods(&start).get(name).is_some_and(|pod| !pod.claims.is_empty())
     };
     known_pods(trace).into_iter().filter(|name| !remaining.contains_key(*name) && !is_awaited(name)).collect()
@@ -107,13 +108,20 @@ pub(super) fn of(
     is_remote: bool,
 ) -> Vec<PodEvidence> {
     let facts = &trace.facts;
-    let answers = Answers::of(history, &known_pods(trace), is_remote);
     let state = trace.state_at(facts.ended_ms);
     let remaining = remaining_pods(&state);
     let clients: BTreeSet<&str> = history.pods.iter().map(|pod| short(pod)).collect();
 
-    let hit = faults.iter().flat_map(|fault| &fault.pods).map(String::as_str);
     let has_state = |name: &str| remaining.get(name).is_some_and(|pod| is_stateful(pod));
+    // Commands in pods without state are taken to call the pods that have some.
+    let is_of_tools = !clients.is_empty()
+        && !clients.iter().any(|name| has_state(name))
+        && remaining.values().any(|pod| is_stateful(pod))
+        && history.entries.iter().all(|entry| entry.server.is_null());
+    let is_remote = is_remote || is_of_tools;
+    let answers = Answers::of(history, &known_pods(trace), is_remote);
+
+    let hit = faults.iter().flat_map(|fault| &fault.pods).map(String::as_str);
     // The server of a remote client may be any pod, and the client's own pod may be a mere tool.
     let hit = hit.filter(|name| has_state(name) || is_remote && !clients.is_empty() && !clients.contains(name));
     let hosts = clients.iter().copied().filter(|name| !is_remote || has_state(name));
