@@ -84,8 +84,9 @@ pub enum Experiment {
     Run(run::Run),
     /// Look for faults under which a scenario fails, and shrink them.
     ///
-    /// The scenario needs no steps. It runs once without faults, and then with drawn faults of the pods of its load, each time on a
-    /// new cluster. The exit code is 1 if a run has failed, 0 if none has, and 3 if most runs were undecided.
+    /// The scenario needs no steps. It runs once without faults. Then faults and everyday operations hit the pods of its load, in many
+    /// short episodes of one cluster. A failure is confirmed in a new cluster. The exit code is 1 if that has failed, too, 0 if
+    /// nothing was found, and 3 if the search proves too little.
     ///
     /// With --account, it looks for the bugs of an operator. The steps then create and change its objects. Each run crashes it
     /// after one of its writes, shows it a stale view, or lets its watch lag, and must end like the runs without faults.

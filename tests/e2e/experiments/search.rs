@@ -1,5 +1,6 @@
 //! The search for faults, shrinking, and picks that are resolved again.
 
+use std::fs::File;
 use std::os::unix::fs::MetadataExt as _;
 use std::process::Stdio;
 
@@ -82,6 +83,67 @@ fn a_search_without_a_finding_says_what_it_has_covered_and_keeps_nothing() {
     }
     assert!(said.stdout.split("OTHER PODS").nth(1).unwrap().contains('1'), "{said:#?}");
     assert_eq!((names_in(&place).len(), kept_runs(&place).len()), (2, 0));
+}
+
+#[test]
+#[ignore = "needs user namespaces and flock"]
+fn operations_that_would_lose_a_pod_or_replace_none_are_left_out() {
+    let bare = "- {apiVersion: v1, kind: Pod, metadata: {name: tool, labels: {app: tool}}, \
+                spec: {containers: [{name: main, image: busybox, command: [sleep, '100000']}]}}";
+    let store = STORE.replace("replicas: 2", "replicas: 2\n    updateStrategy: {type: OnDelete}");
+    let place = place_with(&store.replace("pick:", &format!("{bare}\npick:")));
+    let said = alone(&place, "experiment search mine.yaml --with repair=true --for 1s --longest 1s");
+    for part in [
+        "left out: drain, restart (nothing would replace a bare pod)",
+        "left out: rollout (needs ready pods of a Deployment, or of a set without OnDelete)",
+        "left out: damage, scale, volume-loss (not named in --kinds)",
+    ] {
+        assert!(said.stdout.contains(part), "{part}: {said:#?}");
+    }
+}
+
+#[test]
+#[ignore = "needs user namespaces and flock"]
+fn a_search_spares_the_files_of_other_pods_and_names_the_actions_that_it_has_not_tried() {
+    let actions = "actions: [{name: tidy, do: exec store-0 -- true}, {name: wipe, do: exec store-0 -- false}]";
+    let place = place_with(&STORE.replace("# No steps.", actions));
+    let said = alone(
+        &place,
+        "experiment search mine.yaml -l statefulset.kubernetes.io/pod-name=store-0 --for 1s \
+         --limit partition=0,crash=0,delete=0,pause=0,rollout=0",
+    );
+    for part in [
+        "left out: drain, restart (not named in --kinds, and other pods without claims",
+        "action tidy. Passed",
+        "not covered: action wipe (not tried",
+    ] {
+        assert!(said.stdout.contains(part), "{part}: {said:#?}");
+    }
+}
+
+#[test]
+#[ignore = "needs user namespaces and flock"]
+fn an_action_and_a_refused_eviction_pass_and_an_interrupt_leaves_nothing() {
+    let budget = "- {apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {name: store}, \
+                  spec: {minAvailable: 2, selector: {matchLabels: {app: store}}}}";
+    // The log of an episode has only the changes of that episode.
+    let rest = "- {name: changes, every: 200ms}
+expect: [{always: changes, is: acknowledged-kept}, {during: faults, that: holds = 0}]
+actions: [{name: tidy, do: exec store-0 -- true}]";
+    let place = place_with(&STORE.replace("pick:", &format!("{budget}\npick:")).replace("# No steps.", rest));
+    let output = File::create(place.working_dir().join("output")).unwrap();
+    let mut command = command_alone(&place, "experiment search mine.yaml --kinds action,drain --faults 1");
+    let mut search = command.stdout(output.try_clone().unwrap()).stderr(output).spawn().unwrap();
+    eventually(PATIENCE * 3, || read(&place, "output").contains("drain n1.") || search.try_wait().unwrap().is_some());
+    if search.try_wait().unwrap().is_none() {
+        kill_process(Pid::from_child(&search), Signal::INT).unwrap();
+    }
+    let code = search.wait_in_time().unwrap().code();
+    let output = read(&place, "output");
+    assert!(output.contains("action tidy. Passed") && output.contains("drain n1. Passed"), "{output}");
+    assert!(output.contains("not covered: the run has no such time"), "{output}");
+    assert!(code == Some(3) && output.contains("interrupted"), "{code:?}: {output}");
+    assert_eq!((names_in(&place).len(), kept_runs(&place).len()), (3, 0));
 }
 
 #[test]

@@ -325,6 +325,7 @@ fn finding_of_checkers(checked: &Checked) -> Finding {
         is_refuted: checked.is_err(),
         cause: checked.as_ref().err().map(|violation| Cause::Checker(violation.checker)),
         undecided_reason: None,
+        lacks_period: false,
     }
 }
 

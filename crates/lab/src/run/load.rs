@@ -163,7 +163,7 @@ impl Clients {
         self.with_models.iter().filter(|load| load.is_stalled(since_ms)).map(|load| load.name().to_owned()).collect()
     }
 
-    /// Whether clients in the pod `NAMESPACE/NAME` have had answers, but none since this time.
+    /// Whether the pod `NAMESPACE/NAME` has clients that should get answers, but have had none since this time.
     pub(super) fn is_silent(&self, pod: &str, since_ms: u64) -> bool {
         self.with_models.iter().any(|load| load.is_silent(pod, since_ms))
     }
@@ -179,11 +179,13 @@ impl Clients {
         join_all(self.with_models.iter_mut().map(|load| load.finish(pace))).await.into_iter().collect()
     }
 
-    /// Stops the loads with a model, reads their data, and copies the results so far to `facts`. The other loads go on.
-    pub(super) async fn end_episode(&mut self, facts: &mut Facts) -> Result<(), CliError> {
+    /// Stops the loads with a model, reads their data, and copies the results so far to `facts`. The other loads go on. Their changes
+    /// are compared with the log of the episode, so only those from `since_ms` on count.
+    pub(super) async fn end_episode(&mut self, facts: &mut Facts, since_ms: u64) -> Result<(), CliError> {
         let finished = self.finish_models(Pace::Quick).await;
         facts.roles = self.primaries();
-        facts.changes = self.changes.lock().unwrap_or_else(PoisonError::into_inner).to_vec();
+        facts.changes = std::mem::take(&mut *self.changes.lock().unwrap_or_else(PoisonError::into_inner));
+        facts.changes.retain(|change| change.at_ms >= since_ms);
         for (history, changes) in self.with_models.iter().map(ModelClients::next_episode) {
             facts.histories.push(history);
             facts.changes.extend(changes);

@@ -204,14 +204,14 @@ impl Stage<'_> {
         self.prepared.steps.before.end_others(&self.experiment.dir).await
     }
 
-    /// Ends the episode, and returns it as a run of `source`, which has the executed steps in their order. The histories and changes
+    /// Ends the episode, and returns it as a run of `source`, which has the executed steps in their order. The histories
     /// of the run reach back to the start of the cluster, so that the loss of an old write is seen.
     pub(crate) async fn finish(&mut self, source: Source, rest_ms: u64) -> Result<kept::Run, CliError> {
         self.end_faults().await?;
         Box::pin(self.recover(rest_ms)).await?;
         let mut episode = std::mem::take(&mut self.episode);
         episode.facts.loads_ended_ms = Some(duration::now_ms());
-        episode.failure = Box::pin(self.live.clients.end_episode(&mut episode.facts)).await.err();
+        episode.failure = Box::pin(self.live.clients.end_episode(&mut episode.facts, episode.since_ms)).await.err();
         episode.facts.roles.extend(self.live.roles.since(episode.since_ms));
         episode.facts.steps = self.prepared.steps.take_done();
         self.resumed_ms = duration::now_ms();

@@ -57,9 +57,9 @@ impl Act {
                 self.node,
                 writing::time(targets.grace_ms)
             )))],
-            Kind::Action => vec![optional(
-                targets.actions[self.index].for_episode(&targets.picks, targets.patience_ms * ACTION_PATIENCES),
-            )],
+            Kind::Action => {
+                vec![targets.actions[self.index].for_episode(&targets.picks, targets.patience_ms * ACTION_PATIENCES)]
+            }
             _ => {
                 let mut line = FaultLine::from(self.injection(targets));
                 line.namespace = targets.other_namespace().map(str::to_owned);

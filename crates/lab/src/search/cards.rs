@@ -151,7 +151,9 @@ impl Dealer {
         {
             let of_end = [Anchor::End, Anchor::Heal].into_iter().filter(|_| first.kind.lasts());
             let events = self.events.get(&first).into_iter().flatten().cloned().map(Anchor::Event);
-            for anchor in std::iter::once(Anchor::Beginning).chain(of_end).chain(events) {
+            // The next step waits until an action has returned.
+            let earliest = if first.kind == Kind::Action { Anchor::Heal } else { Anchor::Beginning };
+            for anchor in std::iter::once(earliest).chain(of_end).chain(events) {
                 let card = |second| Card { first: first.clone(), second: Some((anchor.clone(), second)) };
                 cards.extend(self.table.seconds(&first, &anchor).into_iter().map(card));
             }
@@ -207,7 +209,9 @@ impl Table {
                 }
                 _ => self.roles.iter().cloned().map(of_role).collect(),
             };
-            ranked.extend(moves.into_iter().enumerate().map(|(turn, one)| (rank + turn * OPENING_CARDS, one)));
+            // The user has listed each action on purpose.
+            let gap = if kind == Kind::Action { 0 } else { OPENING_CARDS };
+            ranked.extend(moves.into_iter().enumerate().map(|(turn, one)| (rank + turn * gap, one)));
         }
         ranked.sort_by_key(|(rank, _)| *rank);
         ranked.into_iter().map(|(_, one)| one).collect()
@@ -340,6 +344,14 @@ mod tests {
                 deal(&mut dealer, 33).into_iter().filter_map(|card| Some(card.second?.0)).collect();
             assert_eq!(anchors.len(), 6, "{anchors:?}");
         }
+    }
+
+    #[test]
+    fn no_second_fault_is_said_to_come_during_an_action() {
+        let pairs = Dealer::new(table(&[Kind::Crash, Kind::Action]), 1).pairs();
+        let of_actions = pairs.into_iter().filter(|card| card.first.kind == Kind::Action);
+        let anchors: BTreeSet<Anchor> = of_actions.filter_map(|card| Some(card.second?.0)).collect();
+        assert_eq!(anchors, [Anchor::Heal].into());
     }
 
     #[test]

@@ -104,7 +104,7 @@ impl Cluster {
     }
 
     fn judge(&self, plan: Plan, run: kept::Run) -> Result<Trial, CliError> {
-        Trial::of(plan, run, &self.draft.original)
+        Trial::of(plan, run, &self.draft.original, true)
     }
 
     async fn send(&self, message: Message) {

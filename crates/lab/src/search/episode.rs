@@ -10,7 +10,7 @@ use sim::chance::{Chance, Stream};
 use super::acts::{Act, Cue};
 use super::cards::{Anchor, Card, Event, Move, Role};
 use super::kinds::Kind;
-use super::reaction::has_reacted;
+use super::reaction::{Reaction, reaction};
 use super::roles::Cast;
 use super::targets::Targets;
 use crate::run::stage::{Seen, Stage};
@@ -24,6 +24,8 @@ const OVERLAP_MS: u64 = 4_000;
 const EVENT_SLACK_MS: u64 = 15_000;
 /// In the same cluster, an event is waited for twice as long as it has taken, and so much longer.
 const AFTERMATH_SLACK_MS: u64 = 3_000;
+/// In a saved scenario, a fault just before the end of another one comes so much earlier.
+const BEFORE_END_MS: u64 = 1_000;
 const REST_MS_MIN: u64 = 10_000;
 const VARIANTS: u64 = 1_000_000;
 
@@ -34,6 +36,9 @@ pub(super) struct Order {
     pub(super) seed: u64,
     /// Whether it is a single fault that has not been tried yet.
     pub(super) is_new: bool,
+    /// Whether its fault lasts to its limit if clients notice nothing. A program may evict a silent replica long after it has
+    /// logged the silence.
+    pub(super) is_patient: bool,
     /// The most pods that its first fault may hit.
     pub(super) pods_max: usize,
     /// A lasting fault ends after this time without a reaction, and in any case after the second.
@@ -53,9 +58,25 @@ pub(super) struct Episode {
     pub(super) began_ms: u64,
     /// The end of its faults.
     pub(super) healed_ms: u64,
-    pub(super) has_reacted: bool,
+    /// The time from its beginning to the program's reaction.
+    pub(super) reaction_ms: Option<u64>,
     /// The pause before its recovery is judged.
     pub(super) rest_ms: u64,
+}
+
+impl Episode {
+    /// If its second fault came just after the end of the first: the same episode with that fault just before the end. A fault
+    /// after the end races with the repair, so its finding may seldom repeat.
+    pub(super) fn overlapping(&self) -> Option<Self> {
+        let [first, second] = self.acts.as_slice() else { return None };
+        let for_ms = first.for_ms.filter(|_| !second.kind.lasts())?;
+        if !matches!(second.cue, Cue::After(ms) if ms == for_ms) {
+            return None;
+        }
+        let mut episode = self.clone();
+        episode.acts[1].cue = Cue::After(for_ms.saturating_sub(BEFORE_END_MS));
+        Some(episode)
+    }
 }
 
 pub(super) struct Player<'a, 'b> {
@@ -141,7 +162,7 @@ impl Player<'_, '_> {
                     () = tokio::time::sleep(Duration::from_millis(self.order.longest_ms - spared_ms)) => {}
                     _ = self.wait(None, 0) => {}
                 }
-                Cue::After(self.saved_ms(self.times_ms[0]).saturating_sub(1_000))
+                Cue::After(self.saved_ms(self.times_ms[0]).saturating_sub(BEFORE_END_MS))
             }
             Anchor::Heal => {
                 self.wait(None, 0).await;
@@ -211,9 +232,13 @@ impl Player<'_, '_> {
                 news_ms = news_ms.or_else(|| Some(of_others.find(|one| self.targets.usual.is_news(one))?.at_ms));
                 let mut writes = self.stage.writes_since(began_ms);
                 writes.retain(|write| is_spared(&write.pod) && write.server.as_deref().is_none_or(is_spared));
-                if judged_ms >= began_ms + least_ms && has_reacted(&writes, news_ms, began_ms, judged_ms) {
-                    self.episode.has_reacted = true;
-                    break;
+                if judged_ms >= began_ms + least_ms
+                    && let Some(reaction) = reaction(&writes, news_ms, began_ms, judged_ms)
+                {
+                    self.episode.reaction_ms.get_or_insert(judged_ms.saturating_sub(self.episode.began_ms));
+                    if reaction == Reaction::Recovered || !self.order.is_patient {
+                        break;
+                    }
                 }
             }
             tokio::time::sleep(LOOK_EVERY).await;
@@ -260,5 +285,33 @@ impl<'a> Lookout<'a> {
             _ => false,
         };
         sightings.into_iter().find(|one| is_event(&one.what)).map(|one| one.pod)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_fault_just_after_the_end_of_another_is_moved_before_it() {
+        let act = |kind, after_ms, for_ms| Act {
+            kind,
+            index: 0,
+            pods: Vec::new(),
+            node: String::new(),
+            variant: 0,
+            cue: Cue::After(after_ms),
+            for_ms,
+            is_done: true,
+        };
+        for (first, second, is_moved) in [
+            (act(Kind::Pause, 0, Some(9_000)), act(Kind::Crash, 9_000, None), true),
+            (act(Kind::Pause, 0, Some(9_000)), act(Kind::Crash, 0, None), false),
+            (act(Kind::Pause, 0, Some(9_000)), act(Kind::Pause, 9_000, Some(5_000)), false),
+            (act(Kind::Action, 0, None), act(Kind::Crash, 0, None), false),
+        ] {
+            let moved = Episode { acts: vec![first, second], ..Episode::default() }.overlapping();
+            assert_eq!(moved.map(|one| matches!(one.acts[1].cue, Cue::After(8_000))), is_moved.then_some(true));
+        }
     }
 }

@@ -143,9 +143,11 @@ impl Hunt<'_> {
             workloads: workloads.len(),
             has_pairs: self.args.choice.faults > 1,
         };
+        let action_titles = if kinds.contains_key(&Kind::Action) { 0..actions.len() } else { 0..0 };
+        let action_titles = action_titles.map(|index| format!("{} {}", Kind::Action, self.targets.action_name(index)));
         Ok(Game {
             dealer: Dealer::new(table, self.seed),
-            tally: Tally::new(kinds.keys().copied(), roles.clone()),
+            tally: Tally::new(kinds.keys().copied(), action_titles, roles.clone()),
             pace: Pace::new(kinds, self.args.choice.longest_s * 1_000, names.len()),
         })
     }
@@ -177,7 +179,9 @@ impl Hunt<'_> {
         self.print(trial, &faults);
         let Game { dealer, pace, tally } = self.game();
         if episode.acts[0].kind == Kind::Action {
-            *tally.actions.entry(acts[0].clone()).or_default() |= episode.acts[0].is_done;
+            tally.add_action(&acts[0], episode.acts[0].is_done);
+            // No fault can meet an event that comes before the action has returned.
+            events.retain(|(_, at_ms)| *at_ms >= episode.healed_ms);
         }
         trial.step_errors.iter().for_each(|error| print::note(format!("note: a step has failed: {error}")));
         let effective = tally.add(trial, episode);
@@ -228,7 +232,7 @@ impl Hunt<'_> {
         }
     }
 
-    /// The last episode alone, twice, then with the one before it, and then with all earlier ones.
+    /// The last episode alone, twice, then with the one before it, and then with all earlier ones. Its overlapping variant comes first.
     fn replays(&self, episodes: &[Episode]) -> Vec<Plan> {
         let longer = (2..=episodes.len()).filter(|count| [2, episodes.len()].contains(count));
         let plan = |(count, attempt): (usize, u64)| {
@@ -239,7 +243,10 @@ impl Hunt<'_> {
             }
             replay::plan(&last, &self.targets, &self.runner.draft.document, self.seed.wrapping_add(attempt))
         };
-        [1, 1].into_iter().chain(longer).zip(0..).map(plan).collect()
+        let overlapping = episodes.last().and_then(Episode::overlapping);
+        let overlapping =
+            overlapping.map(|one| replay::plan(&[one], &self.targets, &self.runner.draft.document, self.seed));
+        overlapping.into_iter().chain([1, 1].into_iter().chain(longer).zip(0..).map(plan)).collect()
     }
 
     /// Returns the first of these runs that fails. The suspect episode is kept unless that has refuted the same expectation.

@@ -118,7 +118,9 @@ impl Choice {
             }
             let is_wanted = limit > 0 && (is_named || self.kinds.is_empty() && !kind.needs_request());
             let unwanted = if limit == 0 { "--limit is 0" } else { "not named in --kinds" };
-            match if is_wanted { targets.obstacle(kind, limit) } else { Some(unwanted) } {
+            let risk = (!is_named && targets.harms_spared_pods(kind))
+                .then_some("not named in --kinds, and other pods without claims would lose their files");
+            match if is_wanted { targets.obstacle(kind, limit).or(risk) } else { Some(unwanted) } {
                 Some(reason) if is_named && is_wanted => {
                     return Err(CliError::usage(format!("--kinds {kind}: {reason}")));
                 }

@@ -28,7 +28,7 @@ impl Pace {
     pub(super) fn learn(&mut self, first: &Move, episode: &Episode, events: &[(Event, u64)]) {
         if first.kind.cuts_off() {
             let known = self.reactions_ms.entry(first.role.clone()).or_default();
-            *known = (*known).max(episode.has_reacted.then(|| episode.healed_ms.saturating_sub(episode.began_ms)));
+            *known = (*known).max(episode.reaction_ms);
         }
         let aftermath_ms = self.aftermaths_ms.entry(first.clone()).or_default();
         *aftermath_ms =
@@ -49,6 +49,7 @@ impl Pace {
         Order {
             seed,
             is_new: card.second.is_none() && !self.aftermaths_ms.contains_key(first),
+            is_patient: card.second.is_none() && first.kind.cuts_off() && !self.reactions_ms.contains_key(&first.role),
             pods_max: self.kinds[&first.kind],
             limit_ms: limit_ms.min(self.longest_ms),
             longest_ms: self.longest_ms,
@@ -66,14 +67,15 @@ mod tests {
     #[test]
     fn only_the_first_fault_of_a_role_waits_long_for_a_reaction_that_never_comes() {
         let first = Move { kind: Kind::Partition, role: Role::Other, index: 0 };
-        for (has_reacted, healed_ms, expected_ms) in
-            [(false, 45_000, SHORT_MS), (true, 4_000, 12_000), (true, 30_000, 45_000)]
-        {
+        for (reaction_ms, expected_ms) in [(None, SHORT_MS), (Some(4_000), 12_000), (Some(30_000), 45_000)] {
             let mut pace = Pace::new([(Kind::Partition, 1)].into(), 45_000, 3);
-            let limit_ms = |pace: &Pace| pace.order(Card { first: first.clone(), second: None }, 0).limit_ms;
-            assert_eq!(limit_ms(&pace), 45_000);
-            pace.learn(&first, &Episode { has_reacted, healed_ms, ..Episode::default() }, &[]);
-            assert_eq!(limit_ms(&pace), expected_ms);
+            let waiting = |pace: &Pace| {
+                let order = pace.order(Card { first: first.clone(), second: None }, 0);
+                (order.limit_ms, order.is_patient)
+            };
+            assert_eq!(waiting(&pace), (45_000, true));
+            pace.learn(&first, &Episode { reaction_ms, healed_ms: 45_000, ..Episode::default() }, &[]);
+            assert_eq!(waiting(&pace), (expected_ms, false));
         }
     }
 }

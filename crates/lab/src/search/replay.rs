@@ -59,7 +59,7 @@ pub(super) fn plan(episodes: &[Episode], targets: &Targets, document: &Document,
 
 fn with_reader(load: &Yaml) -> Yaml {
     let mut fields = load.clone().into_fields();
-    if load.has("model") && !load.has("readers") {
+    if load.has("model") && fields.get("readers").is_none_or(|count| *count == json!(0).into()) {
         fields.insert("readers".to_owned(), json!(1).into());
     }
     Yaml::Map(fields)

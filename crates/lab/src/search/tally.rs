@@ -17,14 +17,16 @@ pub(super) struct Tally {
     pub(super) undecided: usize,
     /// The episodes that have failed, but not again in a new cluster.
     pub(super) unconfirmed: usize,
-    /// Whether each action that was tried has ever succeeded.
-    pub(super) actions: BTreeMap<String, bool>,
+    /// Whether each action has ever succeeded; `None` until it is tried.
+    actions: BTreeMap<String, Option<bool>>,
     /// The acknowledged writes of the judged episodes.
     writes: usize,
     kinds: BTreeMap<Kind, Coverage>,
     roles: Roles,
     /// In the judged episodes. `None` stands for pods without a role.
     hits: BTreeMap<(Kind, Option<String>), usize>,
+    /// The kinds and roles that any episode has hit.
+    tried: BTreeSet<(Kind, Option<String>)>,
 }
 
 /// The best that any run has shown for a kind of fault.
@@ -37,18 +39,23 @@ enum Coverage {
 }
 
 impl Tally {
-    pub(super) fn new(kinds: impl Iterator<Item = Kind>, roles: Roles) -> Self {
+    pub(super) fn new(kinds: impl Iterator<Item = Kind>, actions: impl Iterator<Item = String>, roles: Roles) -> Self {
         let kinds = kinds.map(|kind| (kind, Coverage::NotTried)).collect();
         Self {
             judged: 0,
             undecided: 0,
             unconfirmed: 0,
-            actions: BTreeMap::new(),
+            actions: actions.map(|action| (action, None)).collect(),
             writes: 0,
             kinds,
             roles,
             hits: BTreeMap::new(),
+            tried: BTreeSet::new(),
         }
+    }
+
+    pub(super) fn add_action(&mut self, action: &str, has_succeeded: bool) {
+        self.actions.entry(action.to_owned()).and_modify(|best| *best = Some(has_succeeded).max(*best));
     }
 
     /// Returns how many of its acts have met something, if it was judged.
@@ -60,19 +67,49 @@ impl Tally {
         };
         let acts: Vec<(&Act, bool)> = episode.acts.iter().zip(episode.acts.iter().map(has_met)).collect();
         self.count(trial.conclusion == Conclusion::Passed, acts.iter().map(|(act, has_met)| (act.kind, *has_met)));
+        let effective = || acts.iter().filter(|(_, has_met)| *has_met);
+        let mut cells = Vec::new();
+        for (act, _) in effective() {
+            let roles: BTreeSet<_> = act.pods.iter().map(|pod| episode.cast.roles_of(pod).next().cloned()).collect();
+            // Only an action itself knows its pods.
+            let roles = if act.kind == Kind::Action { [None].into() } else { roles };
+            cells.extend(roles.into_iter().map(|role| (act.kind, role)));
+        }
+        self.tried.extend(cells.iter().cloned());
         if trial.conclusion != Conclusion::Passed {
             return 0;
         }
         self.writes +=
             trial.run.facts.changes.iter().filter(|write| write.is_done && write.at_ms >= episode.began_ms).count();
-        let effective = || acts.iter().filter(|(_, has_met)| *has_met);
-        for (act, _) in effective() {
-            let roles: BTreeSet<_> = act.pods.iter().map(|pod| episode.cast.roles_of(pod).next().cloned()).collect();
-            // Only an action itself knows its pods.
-            let roles = if act.kind == Kind::Action { [None].into() } else { roles };
-            roles.into_iter().for_each(|role| *self.hits.entry((act.kind, role)).or_default() += 1);
+        for cell in cells {
+            *self.hits.entry(cell).or_default() += 1;
         }
         effective().count()
+    }
+
+    /// The lines `not covered:` of the whole search.
+    fn gaps(&self) -> Vec<String> {
+        let mut gaps = Vec::new();
+        for (coverage, reason) in
+            [(Coverage::MetNothing, "met nothing"), (Coverage::NotTried, "not tried in this time")]
+        {
+            gaps.extend(self.kinds_with(coverage).map(|kinds| format!("{kinds} ({reason})")));
+        }
+        for (action, _) in self.actions.iter().filter(|(_, has_succeeded)| has_succeeded.is_none()) {
+            gaps.push(format!("{action} (not tried in this time)"));
+        }
+        for (kind, role) in self.tried.iter().filter(|cell| !self.hits.contains_key(cell)) {
+            gaps.push(format!("{kind}, for {} (no run was judged)", self.title(role.as_deref())));
+        }
+        gaps
+    }
+
+    fn title(&self, role: Option<&str>) -> String {
+        match role {
+            Some(role) => self.roles.title(role),
+            None if self.roles.initial.is_empty() => "pods".to_owned(),
+            None => "other pods".to_owned(),
+        }
     }
 
     /// Each kind comes with whether it has met something.
@@ -102,7 +139,7 @@ impl Tally {
                 self.unconfirmed
             )));
         }
-        if let Some((action, _)) = self.actions.iter().find(|(_, has_succeeded)| !**has_succeeded) {
+        if let Some((action, _)) = self.actions.iter().find(|(_, has_succeeded)| **has_succeeded == Some(false)) {
             return Some(refusal(&format!("the {action} has never succeeded")));
         }
         let of_kinds = || match (self.kinds_with(Coverage::Undecided), self.kinds_with(Coverage::Judged)) {
@@ -120,9 +157,7 @@ impl Tally {
              acknowledged writes, and their faults have hit:"
         ));
         let roles: Vec<Option<String>> = self.roles.initial.keys().cloned().map(Some).chain([None]).collect();
-        let rest = if roles.len() == 1 { "pods" } else { "other pods" };
-        let titles =
-            roles.iter().map(|role| role.as_ref().map_or_else(|| rest.to_owned(), |role| self.roles.title(role)));
+        let titles = roles.iter().map(|role| self.title(role.as_deref()));
         let mut table = Table::new(std::iter::once("fault".to_owned()).chain(titles).map(|title| title.to_uppercase()));
         for kind in self.kinds.keys() {
             let counts = roles.iter().map(|role| self.hits.get(&(*kind, role.clone())).unwrap_or(&0).to_string());
@@ -132,12 +167,8 @@ impl Tally {
         if let Some(percent) = (covered * 100).checked_div(pairs) {
             print::sentence(&format!("pairs of faults: {covered} of the {pairs} known ones were covered ({percent}%)"));
         }
-        for (coverage, reason) in
-            [(Coverage::MetNothing, "met nothing"), (Coverage::NotTried, "not tried in this time")]
-        {
-            if let Some(kinds) = self.kinds_with(coverage) {
-                print::sentence(&format!("not covered: {kinds} ({reason})"));
-            }
+        for gap in self.gaps() {
+            print::sentence(&format!("not covered: {gap}"));
         }
     }
 }
@@ -172,7 +203,11 @@ mod tests {
             (&[idle, pause], None, Some("partition")),
             (&[idle, idle], Some("has met anything"), Some("partition")),
         ] {
-            let mut tally = Tally::new([Kind::Crash, Kind::Pause, Kind::Partition].into_iter(), Roles::default());
+            let mut tally = Tally::new(
+                [Kind::Crash, Kind::Pause, Kind::Partition].into_iter(),
+                std::iter::empty(),
+                Roles::default(),
+            );
             runs.iter().for_each(|&(is_judged, kind, has_met)| tally.count(is_judged, [(kind, has_met)].into_iter()));
             assert_eq!(
                 tally.doubt().map(|error| error.message.ends_with(doubt.unwrap())),
@@ -181,5 +216,13 @@ mod tests {
             );
             assert_eq!(tally.kinds_with(Coverage::MetNothing).as_deref(), met_nothing);
         }
+    }
+
+    #[test]
+    fn a_harmless_role_does_not_hide_one_whose_runs_were_all_undecided() {
+        let mut tally = Tally::new(std::iter::empty(), std::iter::empty(), Roles::default());
+        tally.tried = [(Kind::Delete, Some("w".to_owned())), (Kind::Delete, None)].into();
+        tally.hits.insert((Kind::Delete, None), 3);
+        assert_eq!(tally.gaps(), ["delete, for primary for w (no run was judged)"]);
     }
 }

@@ -61,7 +61,9 @@ pub(super) struct Targets {
     pub(super) picks: Vec<String>,
     /// The names of the other pods in their namespace.
     spared: Vec<String>,
-    /// Whether one of them has no controller, and whether any pod of the cluster has none.
+    /// Whether the cluster has another pod that may keep data without a claim, and loses it with its node.
+    spares_unclaimed_data: bool,
+    /// Whether a target has no controller, and whether any pod of the cluster has none.
     are_bare: bool,
     has_bare_pod: bool,
     have_networks: bool,
@@ -135,8 +137,10 @@ impl Targets {
                 .hint(NAMING));
         }
         if !spared.is_empty() {
-            print::sentence(&format!("pods that get no faults: {names}"));
+            print::sentence(&format!("pods that get no faults but those of their nodes: {names}"));
         }
+        let is_daemon = |pod: &Pod| pod.meta.controller().is_some_and(|owner| owner.kind.as_str() == "DaemonSet");
+        self.spares_unclaimed_data = spared.iter().any(|(_, pod)| pod.claims.is_empty() && !is_daemon(pod));
         self.spared = spared
             .iter()
             .filter(|(key, _)| key.namespace.as_str() == self.namespace)
@@ -160,7 +164,9 @@ impl Targets {
         self.has_bare_pod = state.pods.values().any(|pod| is_bare(pod));
         self.grace_ms = pods().map(|(_, pod)| pod.template.grace_ms).max().unwrap_or(0) + REMOVAL_MS;
         let workloads: BTreeSet<Workload> = pods().filter_map(|(key, pod)| workload_of(state, key, pod)).collect();
-        self.workloads = workloads.into_iter().collect();
+        // A rollout never gets past a pod that is not ready, and in some programs only the leader is.
+        let unready = pods().filter(|(_, pod)| !pod.is_ready()).filter_map(|(key, pod)| workload_of(state, key, pod));
+        self.workloads = workloads.difference(&unready.collect()).cloned().collect();
         let prefixes = |key: &Key, pod: &Pod| -> Vec<String> {
             pod.claims
                 .iter()
@@ -214,15 +220,24 @@ impl Targets {
         )
     }
 
+    pub(super) fn action_name(&self, index: usize) -> &str {
+        self.actions[index].name.as_ref().and_then(Yaml::as_str).unwrap_or_default()
+    }
+
     /// Such as `crash db-0`.
     pub(super) fn describe(&self, act: &Act) -> String {
         let object = match act.kind {
-            Kind::Action => self.actions[act.index].name.as_ref().and_then(Yaml::as_str).unwrap_or_default().to_owned(),
+            Kind::Action => self.action_name(act.index).to_owned(),
             Kind::Rollout | Kind::Scale => self.workloads[act.index].name.clone(),
             Kind::Drain | Kind::Restart => act.node.clone(),
             _ => print::some_names(&act.pods),
         };
         format!("{} {object}", act.kind)
+    }
+
+    /// Whether a kind of fault may wipe a pod that the user has left out.
+    pub(super) const fn harms_spared_pods(&self, kind: Kind) -> bool {
+        matches!(kind, Kind::Drain | Kind::Restart) && self.spares_unclaimed_data
     }
 
     /// The reason why a kind of fault cannot work, or could have no effect.
@@ -243,7 +258,9 @@ impl Targets {
             Kind::Clock if !self.have_fake_clocks => "needs libfaketime, and the annotation holdfast.dev/fake-clock",
             Kind::Delete if self.are_bare => "nothing would replace a bare pod",
             Kind::Drain | Kind::Restart if self.has_bare_pod => "nothing would replace a bare pod",
-            Kind::Rollout | Kind::Scale if self.workloads.is_empty() => "needs a Deployment, or a set without OnDelete",
+            Kind::Rollout | Kind::Scale if self.workloads.is_empty() => {
+                "needs ready pods of a Deployment, or of a set without OnDelete"
+            }
             Kind::Rollout if limit < self.names.len() => "it hits more pods than --limit allows",
             Kind::Action if self.actions.is_empty() => "the scenario has no `actions`",
             Kind::VolumeLoss if self.claim_prefixes.is_empty() => "needs the claims of a set",

@@ -75,7 +75,8 @@ impl Trial {
             let details = output.lines().map(str::to_owned).collect();
             return Err(CliError { details, ..CliError::refused(format!("run {number} has left no result")) });
         };
-        let mut trial = Self { number, run_dir: Some(run_dir), dir: Some(dir), ..Self::of(plan, run, original)? };
+        let mut trial =
+            Self { number, run_dir: Some(run_dir), dir: Some(dir), ..Self::of(plan, run, original, false)? };
         // The run has also checked the log of its setup, which is not kept.
         if trial.conclusion == Conclusion::Passed && !status.success() {
             trial.conclusion = Conclusion::Undecided;
@@ -85,14 +86,19 @@ impl Trial {
     }
 
     /// Judges a run or an episode. It has no number yet.
-    pub(super) fn of(plan: Plan, mut run: kept::Run, original: &Path) -> Result<Self, CliError> {
+    pub(super) fn of(plan: Plan, mut run: kept::Run, original: &Path, is_episode: bool) -> Result<Self, CliError> {
         name_original_file(&mut run, original);
         let (scenario, checked) = check_run(&run)?;
         let trace = run.trace();
         let outcome = Outcome::of(&run, &scenario, &checked, "");
         let mut wrong: Vec<_> = outcome.findings().filter(|one| !one.is_met && !one.is_undecided).collect();
         wrong.sort_by_key(|one| one.history.is_none());
-        Ok(Self {
+        // The search chooses the length of an episode and its faults, so it may lack the period of a `during`.
+        let passes_in_part = is_episode
+            && outcome.conclusion == Conclusion::Undecided
+            && run.failure.is_none()
+            && outcome.findings().all(|one| one.is_met || one.lacks_period);
+        let mut trial = Self {
             is_grave: checked.is_err() || wrong.iter().any(|one| one.history.is_some()),
             number: 0,
             plan,
@@ -116,7 +122,13 @@ impl Trial {
             output_of_failed_step: outcome.output_of_failed_step().to_owned(),
             faults: faults::of(&scenario, &trace),
             run,
-        })
+        };
+        if passes_in_part {
+            trial.conclusion = Conclusion::Passed;
+            "Passed, except for periods that it does not have".clone_into(&mut trial.headline);
+            trial.not_covered.extend(outcome.findings().filter_map(|one| one.undecided_reason.clone()));
+        }
+        Ok(trial)
     }
 
     pub(super) fn outcome(&self) -> Result<Outcome, CliError> {

@@ -51,6 +51,9 @@ pub(crate) struct Finding {
     /// Whether it was missed in a way that no further step could have changed.
     #[serde(skip)]
     pub(crate) is_refuted: bool,
+    /// Whether it is about a period that the run does not have.
+    #[serde(skip)]
+    pub(crate) lacks_period: bool,
     /// Why it was missed.
     #[serde(skip)]
     pub(crate) cause: Option<Cause>,
@@ -136,6 +139,7 @@ pub(crate) fn evaluate(scenario: &Scenario, trace: &Trace, checked: &Checked) ->
             None => !is_met && run.is_miss_final(one),
         };
         let mut finding = Finding {
+            lacks_period: false,
             place: one.place.clone(),
             text: one.text.clone(),
             sentence: sentence(one, is_met, &seen),

@@ -24,6 +24,7 @@ impl Evaluator<'_> {
             return finding.withdraw("its step was not carried out");
         };
         let windows = self.windows(expectation, origin_ms);
+        finding.lacks_period = windows.is_empty();
         if let Some(reason) = self.undecided_reason(expectation, finding.is_met, &windows) {
             finding.withdraw(&reason);
         } else if finding.is_met {
