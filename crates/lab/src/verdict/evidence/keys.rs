@@ -8,6 +8,7 @@ use trace::spans::{Span, short};
 
 use super::faults::deleted_pods;
 use super::{PodEvidence, time_ms};
+use crate::verdict::kills::APART_MS_MAX;
 
 pub(super) fn overwritten(history: &LoadHistory, trace: &Trace, pods: &[PodEvidence]) -> Vec<u64> {
     if history.model != Model::Register {
@@ -15,21 +16,27 @@ pub(super) fn overwritten(history: &LoadHistory, trace: &Trace, pods: &[PodEvide
     }
     let facts = &trace.facts;
     let deleted = deleted_pods(trace);
-    let outage = |ended: &Process| {
-        let until_ms = ended.until_ms.filter(|_| pods.iter().any(|pod| pod.pod == short(&ended.pod)))?;
-        let is_successor =
-            |next: &&Process| next.pod == ended.pod && next.container == ended.container && next.since_ms >= until_ms;
-        match facts.processes.iter().find(is_successor) {
-            Some(next) => Some(until_ms..next.since_ms),
-            // In a Deployment, a pod with another name takes over when the deletion begins.
-            None => deleted.get(&ended.uid).map(|at_ms| *at_ms..*at_ms),
-        }
-    };
     let acknowledged = history.entries.iter().filter(|entry| entry.kind == Kind::Ok);
     let operations: Vec<_> =
         acknowledged.filter_map(|entry| Some((time_ms(history, entry), entry.function, entry.key.as_u64()?))).collect();
-    let keys = facts.processes.iter().filter_map(outage).flat_map(|outage| written_first(&operations, &outage));
+    let hidden_by_end = |ended: &Process| {
+        let until_ms = ended.until_ms.filter(|_| pods.iter().any(|pod| pod.pod == short(&ended.pod)))?;
+        let is_successor =
+            |next: &&Process| next.pod == ended.pod && next.container == ended.container && next.since_ms >= until_ms;
+        Some(match facts.processes.iter().find(is_successor) {
+            Some(next) => written_first(&operations, &(until_ms..next.since_ms)),
+            None => written_around(&operations, *deleted.get(&ended.uid)?),
+        })
+    };
+    let keys = facts.processes.iter().filter_map(hidden_by_end).flatten();
     keys.collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+/// In a Deployment, a pod with another name takes over at about the time of a deletion. Each write near it may have been its first.
+fn written_around(operations: &[(u64, Function, u64)], deleted_ms: u64) -> Vec<u64> {
+    let near = deleted_ms.saturating_sub(APART_MS_MAX)..deleted_ms + APART_MS_MAX;
+    let writes = operations.iter().filter(|(at_ms, function, _)| *function == Function::Write && near.contains(at_ms));
+    writes.map(|(.., key)| *key).chain(written_first(operations, &(near.end..near.end))).collect()
 }
 
 /// The keys that had a value before an outage, and whose next operation was a write after it. Each operation has the time of its answer.
@@ -59,6 +66,17 @@ mod tests {
             (&[(30, Write, 2)], &[]),
         ] {
             assert_eq!(written_first(&[&[(5, Write, 1)], later].concat(), &(10..20)), expected, "{later:?}");
+        }
+    }
+
+    #[test]
+    fn each_write_near_the_replacement_of_a_pod_may_hide_a_value() {
+        for (later, expected) in [
+            (&[(9_900, Write, 1), (10_100, Read, 1)][..], &[1][..]),
+            (&[(10_100, Read, 1), (15_000, Write, 1)], &[1]),
+            (&[(10_100, Read, 1), (15_000, Read, 1), (16_000, Write, 1)], &[]),
+        ] {
+            assert_eq!(written_around(&[&[(5, Write, 1)], later].concat(), 10_000), expected, "{later:?}");
         }
     }
 }
