@@ -32,7 +32,7 @@ pub(super) struct Act {
 }
 
 /// When an act begins, seen from the one before it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Cue {
     After(u64),
     When { event: Event, within_ms: u64, hits_its_pod: bool },

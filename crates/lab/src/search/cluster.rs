@@ -27,6 +27,8 @@ use crate::scenario::planned::PlannedStep;
 const QUIET_MS: u64 = 3_000;
 /// The next episode waits at most for so long a calm.
 const CALM_MS: u64 = 4_000;
+/// A fault within this time after a log line may have depended on it.
+const CLOSE_MS: u64 = 1_500;
 /// A cluster is renewed after so long, or so many operations: its history has to be checked after each episode, and replayed after a
 /// suspicion.
 const AGE_MS_MAX: u64 = 180_000;
@@ -150,17 +152,18 @@ impl Cluster {
             if cast.pods.is_empty() {
                 return Err(CliError::refused(format!("no pod with the labels {} is left", targets.labels)));
             }
-            let episode = episode::play(stage, &targets, &order, cast).await?;
+            let mut episode = episode::play(stage, &targets, &order, cast).await?;
             let trial = self.finish(stage, steps_of(&episode.acts, &targets), episode.rest_ms).await?;
             if trial.conclusion == Conclusion::Passed {
                 let longest_ms = if order.is_new { u64::MAX } else { order.aftermath_ms * 5 / 4 };
                 linger(stage, &targets, episode.healed_ms, longest_ms).await;
             }
             sightings = targets.own_sightings(stage.sightings_since(episode.began_ms));
+            let secrets = Secrets::of(trial.secret_values.iter().map(|value| value.bytes.as_slice()));
+            episode.last_line = last_line(&episode, &trial, &sightings, &targets, &secrets);
             episodes.push(episode.clone());
             // The limit of damage is for one episode, but the damage stays.
             let is_spoilt = episode.acts.iter().any(|act| act.kind == Kind::Damage);
-            let secrets = Secrets::of(trial.secret_values.iter().map(|value| value.bytes.as_slice()));
             let played = Played { order, episode, trial, events: targets.usual.anchors(&sightings, &secrets) };
             if played.trial.conclusion != Conclusion::Passed {
                 return Ok(Ending::Failed(Box::new(played), episodes));
@@ -172,6 +175,25 @@ impl Cluster {
         }
         Ok(Ending::Plain)
     }
+}
+
+/// The last unusual line of the pod of a second fault, if that fault has followed it closely.
+fn last_line(
+    episode: &Episode,
+    trial: &Trial,
+    sightings: &[Sighting],
+    targets: &Targets,
+    secrets: &Secrets,
+) -> Option<(Event, u64)> {
+    let second = episode.acts.get(1)?;
+    let [victim] = second.pods.as_slice() else { return None };
+    let fault = trial.faults.iter().rfind(|fault| fault.verb == second.kind.to_string())?;
+    let hit_ms = fault.period.as_ref()?.start;
+    let earlier: Vec<Sighting> =
+        sightings.iter().filter(|one| one.pod == *victim && one.at_ms <= hit_ms).cloned().collect();
+    let anchors = targets.usual.anchors(&earlier, secrets).into_iter();
+    let lines = anchors.filter(|(event, at_ms)| matches!(event, Event::Line(_)) && at_ms + CLOSE_MS >= hit_ms);
+    lines.max_by_key(|(_, at_ms)| *at_ms)
 }
 
 /// Waits until the pods have shown nothing unusual for a while. The repairs that follow a recovery make good anchors, and a fault

@@ -60,23 +60,38 @@ pub(super) struct Episode {
     pub(super) healed_ms: u64,
     /// The time from its beginning to the program's reaction.
     pub(super) reaction_ms: Option<u64>,
+    /// The unusual line that the pod of the second fault printed just before that fault, and its time.
+    pub(super) last_line: Option<(Event, u64)>,
     /// The pause before its recovery is judged.
     pub(super) rest_ms: u64,
 }
 
 impl Episode {
-    /// If its second fault came just after the end of the first: the same episode with that fault just before the end. A fault
-    /// after the end races with the repair, so its finding may seldom repeat.
-    pub(super) fn overlapping(&self) -> Option<Self> {
-        let [first, second] = self.acts.as_slice() else { return None };
-        let for_ms = first.for_ms.filter(|_| !second.kind.lasts())?;
-        if !matches!(second.cue, Cue::After(ms) if ms == for_ms) {
-            return None;
+    /// The same episode with a better time for its second fault. A finding may be luck as it is, and so seldom repeat: a fault just
+    /// after the end of the first races with the repair, and any fault may have followed a later line than its anchor.
+    pub(super) fn variants(&self) -> Vec<Self> {
+        let [first, second] = self.acts.as_slice() else { return Vec::new() };
+        let mut cues = Vec::new();
+        if let (Cue::After(after_ms), Some(for_ms)) = (&second.cue, first.for_ms)
+            && *after_ms == for_ms
+            && !second.kind.lasts()
+        {
+            cues.push(Cue::After(for_ms.saturating_sub(BEFORE_END_MS)));
         }
-        let mut episode = self.clone();
-        episode.acts[1].cue = Cue::After(for_ms.saturating_sub(BEFORE_END_MS));
-        Some(episode)
+        if let Some((line, at_ms)) = &self.last_line
+            && !matches!(&second.cue, Cue::When { event, .. } if event == line)
+        {
+            cues.push(cue_of_event(line, at_ms.saturating_sub(self.began_ms), true));
+        }
+        let with_cue = |cue| Self { acts: vec![first.clone(), Act { cue, ..second.clone() }], ..self.clone() };
+        cues.into_iter().map(with_cue).collect()
     }
+}
+
+/// The cue for an event that has come `after_ms` after the first fault.
+fn cue_of_event(event: &Event, after_ms: u64, hits_its_pod: bool) -> Cue {
+    let within_ms = (after_ms * 2 + EVENT_SLACK_MS).next_multiple_of(1_000);
+    Cue::When { event: event.clone(), within_ms, hits_its_pod }
 }
 
 pub(super) struct Player<'a, 'b> {
@@ -175,9 +190,7 @@ impl Player<'_, '_> {
                 if hits_its_pod {
                     victims = vec![pod];
                 }
-                let within_ms =
-                    (now_ms().saturating_sub(self.times_ms[0]) * 2 + EVENT_SLACK_MS).next_multiple_of(1_000);
-                Cue::When { event: event.clone(), within_ms, hits_its_pod }
+                cue_of_event(event, now_ms().saturating_sub(self.times_ms[0]), hits_its_pod)
             }
         };
         let first_ms = self.saved_ms(self.times_ms[0]);
@@ -292,26 +305,24 @@ impl<'a> Lookout<'a> {
 mod tests {
     use super::*;
 
+    fn act(kind: Kind, cue: Cue, for_ms: Option<u64>) -> Act {
+        Act { kind, index: 0, pods: Vec::new(), node: String::new(), variant: 0, cue, for_ms, is_done: true }
+    }
+
     #[test]
-    fn only_a_fault_just_after_the_end_of_another_is_moved_before_it() {
-        let act = |kind, after_ms, for_ms| Act {
-            kind,
-            index: 0,
-            pods: Vec::new(),
-            node: String::new(),
-            variant: 0,
-            cue: Cue::After(after_ms),
-            for_ms,
-            is_done: true,
-        };
-        for (first, second, is_moved) in [
-            (act(Kind::Pause, 0, Some(9_000)), act(Kind::Crash, 9_000, None), true),
-            (act(Kind::Pause, 0, Some(9_000)), act(Kind::Crash, 0, None), false),
-            (act(Kind::Pause, 0, Some(9_000)), act(Kind::Pause, 9_000, Some(5_000)), false),
-            (act(Kind::Action, 0, None), act(Kind::Crash, 0, None), false),
+    fn a_second_fault_is_moved_before_the_end_of_the_first_or_to_the_last_line() {
+        let line = |text: &str| Event::Line(text.to_owned());
+        let at_line = |text| cue_of_event(&line(text), 1_000, true);
+        for (kind, cue, last_line, expected) in [
+            (Kind::Crash, Cue::After(9_000), None, vec![Cue::After(8_000)]),
+            (Kind::Crash, Cue::After(0), None, vec![]),
+            (Kind::Pause, Cue::After(9_000), None, vec![]),
+            (Kind::Crash, at_line("stable"), Some("compacting"), vec![at_line("compacting")]),
+            (Kind::Crash, at_line("compacting"), Some("compacting"), vec![]),
         ] {
-            let moved = Episode { acts: vec![first, second], ..Episode::default() }.overlapping();
-            assert_eq!(moved.map(|one| matches!(one.acts[1].cue, Cue::After(8_000))), is_moved.then_some(true));
+            let acts = vec![act(Kind::Pause, Cue::After(0), Some(9_000)), act(kind, cue, None)];
+            let episode = Episode { acts, last_line: last_line.map(|text| (line(text), 1_000)), ..Episode::default() };
+            assert_eq!(episode.variants().iter().map(|one| one.acts[1].cue.clone()).collect::<Vec<_>>(), expected);
         }
     }
 }

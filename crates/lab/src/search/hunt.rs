@@ -232,7 +232,7 @@ impl Hunt<'_> {
         }
     }
 
-    /// The last episode alone, twice, then with the one before it, and then with all earlier ones. Its overlapping variant comes first.
+    /// The last episode alone, twice, then with the one before it, and then with all earlier ones. Its variants come first.
     fn replays(&self, episodes: &[Episode]) -> Vec<Plan> {
         let longer = (2..=episodes.len()).filter(|count| [2, episodes.len()].contains(count));
         let plan = |(count, attempt): (usize, u64)| {
@@ -243,10 +243,9 @@ impl Hunt<'_> {
             }
             replay::plan(&last, &self.targets, &self.runner.draft.document, self.seed.wrapping_add(attempt))
         };
-        let overlapping = episodes.last().and_then(Episode::overlapping);
-        let overlapping =
-            overlapping.map(|one| replay::plan(&[one], &self.targets, &self.runner.draft.document, self.seed));
-        overlapping.into_iter().chain([1, 1].into_iter().chain(longer).zip(0..).map(plan)).collect()
+        let variants = episodes.last().into_iter().flat_map(Episode::variants);
+        let variants = variants.map(|one| replay::plan(&[one], &self.targets, &self.runner.draft.document, self.seed));
+        variants.chain([1, 1].into_iter().chain(longer).zip(0..).map(plan)).collect()
     }
 
     /// Returns the first of these runs that fails. The suspect episode is kept unless that has refuted the same expectation.
