@@ -13,9 +13,9 @@ pub struct Recovery {
     pub absent: Vec<AbsentPod>,
     /// `NAMESPACE/NAME` of the pods that were not waited for: they need not be ready, or are gone without a successor.
     pub exempt: Vec<String>,
-    /// The loads that had no write acknowledged since the faults.
+    /// The loads that had no write acknowledged since the waiting began, or since a restart.
     pub stalled_loads: Vec<String>,
-    /// The time since a pod came back, or a restarted one showed progress while a load was stalled.
+    /// The time since the waiting began, a pod came back, or a restarted one showed progress while a load was stalled.
     pub quiet_ms: u64,
 }
 

@@ -224,6 +224,15 @@ fn a_store_that_stops_working_within_the_rest_refutes_recovers() {
 
 #[test]
 #[ignore = "needs python3 and user namespaces"]
+fn a_slow_load_recovers_after_a_rest_that_is_longer_than_ready() {
+    let lines = ["- do: fault pause pod/store-0 --for 1s", RECOVERS];
+    let run =
+        run("honest", &[BEHIND_A_SERVICE, SHORT_READY, "--with settle=23s --with rest=25s --with every=8s"], &lines);
+    run.prints(&["✓ the program recovers"]);
+}
+
+#[test]
+#[ignore = "needs python3 and user namespaces"]
 fn a_new_pod_whose_clients_never_get_an_answer_is_not_back() {
     let lines = ["- do: delete service primary", "- do: delete pods -l app=client", RECOVERS];
     let run = run("honest", &[BEHIND_A_SERVICE, SHORT_READY, SHORT_SETTLE], &lines);

@@ -9,6 +9,7 @@ with:
   ready: 60s
   settle: 60s
   rest: 0s
+  every: 100ms
   program: /usr/bin/python3 -IS /program/switches.py
 apply:
 - program.json
@@ -56,5 +57,5 @@ apply:
         - {name: client, image: python, command: [sleep, '100000'], volumeMounts: [{name: program, mountPath: /program}]}
 ready: '{ready}'
 load:
-- {name: w, model: '{model}', in: 'pods -l app={app}', run: '{program} client {host}', timeout: 30s, settle: '{settle}'}
+- {name: w, model: '{model}', in: 'pods -l app={app}', run: '{program} client {host}', every: '{every}', timeout: 30s, settle: '{settle}'}
 rest: '{rest}'

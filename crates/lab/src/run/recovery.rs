@@ -228,7 +228,8 @@ impl Watcher<'_> {
         Ok(Recovery {
             took_ms: now_ms.saturating_sub(self.healed_ms),
             pods_back: back.len(),
-            quiet_ms: now_ms.saturating_sub(news.fold(returned_ms, u64::max)),
+            // A long rest is no standstill: the answers that count may not be due yet.
+            quiet_ms: now_ms.saturating_sub(news.fold(returned_ms.max(memory.began_ms), u64::max)),
             absent,
             exempt,
             stalled_loads,
