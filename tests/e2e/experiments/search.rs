@@ -141,7 +141,8 @@ actions: [{name: tidy, do: exec store-0 -- true}]";
     let code = search.wait_in_time().unwrap().code();
     let output = read(&place, "output");
     assert!(output.contains("action tidy. Passed") && output.contains("drain n1. Passed"), "{output}");
-    assert!(output.contains("not covered: the run has no such time"), "{output}");
+    assert!(output.contains("(it has no such period)"), "{output}");
+    assert!(output.contains("(no run had such a period)"), "{output}");
     assert!(code == Some(3) && output.contains("interrupted"), "{code:?}: {output}");
     assert_eq!((names_in(&place).len(), kept_runs(&place).len()), (3, 0));
 }

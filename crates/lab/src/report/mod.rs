@@ -241,6 +241,14 @@ impl Outcome {
         self.expectations.iter().chain([&self.checkers])
     }
 
+    /// The texts of the expectations whose periods the run does not have, if everything else has passed.
+    pub(crate) fn missing_periods(&self) -> BTreeSet<String> {
+        let is_otherwise_right = self.conclusion == Conclusion::Undecided
+            && self.failure.is_none()
+            && self.findings().all(|one| one.is_met || one.lacks_period);
+        self.findings().filter(|one| is_otherwise_right && !one.is_met).map(|one| one.text.clone()).collect()
+    }
+
     /// The output of the last step if that has failed, without the values of Secrets.
     pub(crate) fn output_of_failed_step(&self) -> &str {
         self.steps.last().filter(|step| step.error.is_some()).map_or("", |step| &step.output)

@@ -106,7 +106,7 @@ impl Cluster {
     }
 
     fn judge(&self, plan: Plan, run: kept::Run) -> Result<Trial, CliError> {
-        Trial::of(plan, run, &self.draft.original, true)
+        Trial::of(plan, run, &self.draft.original).map(Trial::excuse_missing_periods)
     }
 
     async fn send(&self, message: Message) {
@@ -160,7 +160,9 @@ impl Cluster {
             }
             sightings = targets.own_sightings(stage.sightings_since(episode.began_ms));
             let secrets = Secrets::of(trial.secret_values.iter().map(|value| value.bytes.as_slice()));
-            episode.last_line = last_line(&episode, &trial, &sightings, &targets, &secrets);
+            if trial.conclusion == Conclusion::Wrong {
+                episode.last_line = last_line(&episode, &trial, &sightings, &targets, &secrets);
+            }
             episodes.push(episode.clone());
             // The limit of damage is for one episode, but the damage stays.
             let is_spoilt = episode.acts.iter().any(|act| act.kind == Kind::Damage);

@@ -143,11 +143,11 @@ impl Hunt<'_> {
             workloads: workloads.len(),
             has_pairs: self.args.choice.faults > 1,
         };
-        let action_titles = if kinds.contains_key(&Kind::Action) { 0..actions.len() } else { 0..0 };
-        let action_titles = action_titles.map(|index| format!("{} {}", Kind::Action, self.targets.action_name(index)));
+        let drawn_actions = if kinds.contains_key(&Kind::Action) { actions.len() } else { 0 };
+        let action_names = (0..drawn_actions).map(|index| self.targets.action_name(index).to_owned());
         Ok(Game {
             dealer: Dealer::new(table, self.seed),
-            tally: Tally::new(kinds.keys().copied(), action_titles, roles.clone()),
+            tally: Tally::new(kinds.keys().copied(), action_names, roles.clone()),
             pace: Pace::new(kinds, self.args.choice.longest_s * 1_000, names.len()),
         })
     }
@@ -179,7 +179,7 @@ impl Hunt<'_> {
         self.print(trial, &faults);
         let Game { dealer, pace, tally } = self.game();
         if episode.acts[0].kind == Kind::Action {
-            tally.add_action(&acts[0], episode.acts[0].is_done);
+            tally.add_action(episode.acts[0].index, episode.acts[0].is_done);
             // No fault can meet an event that comes before the action has returned.
             events.retain(|(_, at_ms)| *at_ms >= episode.healed_ms);
         }

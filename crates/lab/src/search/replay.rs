@@ -59,7 +59,8 @@ pub(super) fn plan(episodes: &[Episode], targets: &Targets, document: &Document,
 
 fn with_reader(load: &Yaml) -> Yaml {
     let mut fields = load.clone().into_fields();
-    if load.has("model") && fields.get("readers").is_none_or(|count| *count == json!(0).into()) {
+    if (load.has("model") || load.has("recipe")) && fields.get("readers").is_none_or(|count| *count == json!(0).into())
+    {
         fields.insert("readers".to_owned(), json!(1).into());
     }
     Yaml::Map(fields)
@@ -148,6 +149,19 @@ mod tests {
     use super::*;
     use crate::scenario::parse;
     use crate::scenario::planned::tests::assert_steps;
+
+    #[test]
+    fn a_load_with_a_model_gets_a_reader_unless_it_has_some() {
+        for (load, expected) in [
+            ("{model: set}", "{model: set, readers: 1}"),
+            ("{model: set, readers: 0}", "{model: set, readers: 1}"),
+            ("{model: set, readers: 3}", "{model: set, readers: 3}"),
+            ("{recipe: etcd}", "{recipe: etcd, readers: 1}"),
+            ("{run: a}", "{run: a}"),
+        ] {
+            assert_eq!(with_reader(&Yaml::parse(load).unwrap()), Yaml::parse(expected).unwrap());
+        }
+    }
     use crate::search::cards::Event;
     use crate::search::roles::Roles;
     use crate::search::roles::tests::{cast, holders};

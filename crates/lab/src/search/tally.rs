@@ -17,8 +17,10 @@ pub(super) struct Tally {
     pub(super) undecided: usize,
     /// The episodes that have failed, but not again in a new cluster.
     pub(super) unconfirmed: usize,
-    /// Whether each action has ever succeeded; `None` until it is tried.
-    actions: BTreeMap<String, Option<bool>>,
+    /// The name of each action, and whether it has ever succeeded; `None` until it is tried.
+    actions: Vec<(String, Option<bool>)>,
+    /// The expectations whose periods no judged episode has had; `None` before the first.
+    missing_periods: Option<BTreeSet<String>>,
     /// The acknowledged writes of the judged episodes.
     writes: usize,
     kinds: BTreeMap<Kind, Coverage>,
@@ -46,6 +48,7 @@ impl Tally {
             undecided: 0,
             unconfirmed: 0,
             actions: actions.map(|action| (action, None)).collect(),
+            missing_periods: None,
             writes: 0,
             kinds,
             roles,
@@ -54,8 +57,13 @@ impl Tally {
         }
     }
 
-    pub(super) fn add_action(&mut self, action: &str, has_succeeded: bool) {
-        self.actions.entry(action.to_owned()).and_modify(|best| *best = Some(has_succeeded).max(*best));
+    pub(super) fn add_action(&mut self, index: usize, has_succeeded: bool) {
+        let (_, best) = &mut self.actions[index];
+        *best = Some(has_succeeded).max(*best);
+    }
+
+    fn add_missing_periods(&mut self, missing: &BTreeSet<String>) {
+        self.missing_periods.get_or_insert_with(|| missing.clone()).retain(|text| missing.contains(text));
     }
 
     /// Returns how many of its acts have met something, if it was judged.
@@ -79,6 +87,7 @@ impl Tally {
         if trial.conclusion != Conclusion::Passed {
             return 0;
         }
+        self.add_missing_periods(&trial.missing_periods);
         self.writes +=
             trial.run.facts.changes.iter().filter(|write| write.is_done && write.at_ms >= episode.began_ms).count();
         for cell in cells {
@@ -96,8 +105,9 @@ impl Tally {
             gaps.extend(self.kinds_with(coverage).map(|kinds| format!("{kinds} ({reason})")));
         }
         for (action, _) in self.actions.iter().filter(|(_, has_succeeded)| has_succeeded.is_none()) {
-            gaps.push(format!("{action} (not tried in this time)"));
+            gaps.push(format!("action {action} (not tried in this time)"));
         }
+        gaps.extend(self.missing_periods.iter().flatten().map(|text| format!("{text} (no run had such a period)")));
         for (kind, role) in self.tried.iter().filter(|cell| !self.hits.contains_key(cell)) {
             gaps.push(format!("{kind}, for {} (no run was judged)", self.title(role.as_deref())));
         }
@@ -139,8 +149,8 @@ impl Tally {
                 self.unconfirmed
             )));
         }
-        if let Some((action, _)) = self.actions.iter().find(|(_, has_succeeded)| **has_succeeded == Some(false)) {
-            return Some(refusal(&format!("the {action} has never succeeded")));
+        if let Some((action, _)) = self.actions.iter().find(|(_, has_succeeded)| *has_succeeded == Some(false)) {
+            return Some(refusal(&format!("the action {action} has never succeeded")));
         }
         let of_kinds = || match (self.kinds_with(Coverage::Undecided), self.kinds_with(Coverage::Judged)) {
             (Some(kinds), _) => Some(refusal(&format!("all runs with these faults were undecided: {kinds}"))),
@@ -216,6 +226,15 @@ mod tests {
             );
             assert_eq!(tally.kinds_with(Coverage::MetNothing).as_deref(), met_nothing);
         }
+    }
+
+    #[test]
+    fn an_expectation_whose_period_never_came_is_not_covered() {
+        let mut tally = Tally::new(std::iter::empty(), std::iter::empty(), Roles::default());
+        for missing in [&["early", "late"][..], &["late"], &["early", "late"]] {
+            tally.add_missing_periods(&missing.iter().map(ToString::to_string).collect());
+        }
+        assert_eq!(tally.gaps(), ["late (no run had such a period)"]);
     }
 
     #[test]

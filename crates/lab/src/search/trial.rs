@@ -31,6 +31,8 @@ pub(super) struct Trial {
     pub(super) conclusion: Conclusion,
     /// The lines `not covered:` of its findings.
     pub(super) not_covered: Vec<String>,
+    /// The expectations about periods that it does not have, if nothing else keeps it from passing.
+    pub(super) missing_periods: BTreeSet<String>,
     /// The notes about containers that have ended without a fault.
     pub(super) restarts: Vec<String>,
     /// The pods whose clients had no answer before the first fault.
@@ -75,8 +77,7 @@ impl Trial {
             let details = output.lines().map(str::to_owned).collect();
             return Err(CliError { details, ..CliError::refused(format!("run {number} has left no result")) });
         };
-        let mut trial =
-            Self { number, run_dir: Some(run_dir), dir: Some(dir), ..Self::of(plan, run, original, false)? };
+        let mut trial = Self { number, run_dir: Some(run_dir), dir: Some(dir), ..Self::of(plan, run, original)? };
         // The run has also checked the log of its setup, which is not kept.
         if trial.conclusion == Conclusion::Passed && !status.success() {
             trial.conclusion = Conclusion::Undecided;
@@ -86,19 +87,14 @@ impl Trial {
     }
 
     /// Judges a run or an episode. It has no number yet.
-    pub(super) fn of(plan: Plan, mut run: kept::Run, original: &Path, is_episode: bool) -> Result<Self, CliError> {
+    pub(super) fn of(plan: Plan, mut run: kept::Run, original: &Path) -> Result<Self, CliError> {
         name_original_file(&mut run, original);
         let (scenario, checked) = check_run(&run)?;
         let trace = run.trace();
         let outcome = Outcome::of(&run, &scenario, &checked, "");
         let mut wrong: Vec<_> = outcome.findings().filter(|one| !one.is_met && !one.is_undecided).collect();
         wrong.sort_by_key(|one| one.history.is_none());
-        // The search chooses the length of an episode and its faults, so it may lack the period of a `during`.
-        let passes_in_part = is_episode
-            && outcome.conclusion == Conclusion::Undecided
-            && run.failure.is_none()
-            && outcome.findings().all(|one| one.is_met || one.lacks_period);
-        let mut trial = Self {
+        Ok(Self {
             is_grave: checked.is_err() || wrong.iter().any(|one| one.history.is_some()),
             number: 0,
             plan,
@@ -121,14 +117,19 @@ impl Trial {
             secret_values: outcome.secret_values.clone(),
             output_of_failed_step: outcome.output_of_failed_step().to_owned(),
             faults: faults::of(&scenario, &trace),
+            missing_periods: outcome.missing_periods(),
             run,
-        };
-        if passes_in_part {
-            trial.conclusion = Conclusion::Passed;
-            "Passed, except for periods that it does not have".clone_into(&mut trial.headline);
-            trial.not_covered.extend(outcome.findings().filter_map(|one| one.undecided_reason.clone()));
+        })
+    }
+
+    /// The search chooses the length of an episode and its faults, so an episode may lack the period of a `during`.
+    pub(super) fn excuse_missing_periods(mut self) -> Self {
+        if !self.missing_periods.is_empty() {
+            self.conclusion = Conclusion::Passed;
+            "Passed, except for periods that it does not have".clone_into(&mut self.headline);
+            self.not_covered.extend(self.missing_periods.iter().map(|text| format!("{text} (it has no such period)")));
         }
-        Ok(trial)
+        self
     }
 
     pub(super) fn outcome(&self) -> Result<Outcome, CliError> {
