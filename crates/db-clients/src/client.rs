@@ -35,6 +35,16 @@ impl<'a> Client<'a> {
             Request::Status | Request::Operation(_) => self.settings.target.role,
         };
         let (address, mut connection) = self.take_connection(role).await.map_err(Error::before_commit)?;
+        if self.settings.target.writes_at_primary
+            && matches!(request, Request::Operation(operation) if !operation.is_read_only())
+            && let Err(error) = connection.require(Role::Primary).await
+        {
+            // A replica goes on serving reads.
+            if matches!(error.kind, ErrorKind::Refused(_)) {
+                self.connection = Some((address, connection));
+            }
+            return Err(error.before_commit().at(address));
+        }
         let result = match request {
             Request::Ping => unreachable!("invariant: it is answered above"),
             Request::Prepare => connection.prepare().await.map(|()| Success::default()),
@@ -51,7 +61,9 @@ impl<'a> Client<'a> {
         if matches!(result, Ok(_) | Err(Error { kind: ErrorKind::Conflict, .. })) {
             self.connection = Some((address, connection));
         }
-        result.map(|success| Success { address: Some(address), ..success }).map_err(|error| error.at(address))
+        result
+            .map(|success| Success { address: success.address.or(Some(address)), ..success })
+            .map_err(|error| error.at(address))
     }
 
     /// Returns the present connection if it still fits, or else a new one. A server can change its role while a connection lasts.
@@ -71,8 +83,9 @@ async fn connect(settings: &Settings, role: Role) -> Result<(IpAddr, Connection)
     let host = settings.target.host();
     let limit = Duration::from_millis(settings.connect_timeout_ms);
     let started = Instant::now();
-    let addresses =
-        within(limit, names::resolve(settings)).await.map_err(|error| error.context(format!("resolving {host}")))?;
+    let addresses = within(limit, names::resolve(settings, host))
+        .await
+        .map_err(|error| error.context(format!("resolving {host}")))?;
 
     let mut reason = Error::new(ErrorKind::Unreachable, format!("{host} has no address"));
     for (index, ip) in addresses.iter().enumerate() {
@@ -101,6 +114,6 @@ async fn connect(settings: &Settings, role: Role) -> Result<(IpAddr, Connection)
     Err(reason)
 }
 
-async fn within<T>(limit: Duration, future: impl Future<Output = Result<T>>) -> Result<T> {
+pub(crate) async fn within<T>(limit: Duration, future: impl Future<Output = Result<T>>) -> Result<T> {
     timeout(limit, future).await.map_err(|_| Error::failed("timed out"))?
 }

@@ -14,7 +14,7 @@ use crate::{Protocol, Settings, resp, sql};
 pub(crate) enum Connection {
     Postgresql(sql::Session<Postgresql>),
     Mysql(sql::Session<Mysql>),
-    Resp(resp::Session),
+    Resp(Box<resp::Session>),
 }
 
 impl Connection {
@@ -29,7 +29,7 @@ impl Connection {
                 let driver = Mysql::connect(address, settings).await?;
                 Self::Mysql(sql::Session::start(driver, settings).await?)
             }
-            Protocol::Resp => Self::Resp(resp::Session::start(connect_tcp(address).await?, settings).await?),
+            Protocol::Resp => Self::Resp(Box::new(resp::Session::start(address, settings).await?)),
         })
     }
 
@@ -62,7 +62,7 @@ impl Connection {
         match self {
             Self::Postgresql(session) => session.execute(operation).await,
             Self::Mysql(session) => session.execute(operation).await,
-            Self::Resp(session) => session.execute(operation).await.map(Success::from),
+            Self::Resp(session) => session.execute(operation).await,
         }
     }
 
@@ -93,7 +93,7 @@ impl Connection {
     }
 }
 
-async fn connect_tcp(address: SocketAddr) -> Result<TcpStream> {
+pub(crate) async fn connect_tcp(address: SocketAddr) -> Result<TcpStream> {
     let stream = TcpStream::connect(address).await.map_err(|error| Error::new(ErrorKind::Unreachable, error))?;
     stream.set_nodelay(true).map_err(Error::failed)?;
     Ok(stream)

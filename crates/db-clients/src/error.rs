@@ -37,6 +37,8 @@ pub(crate) enum ErrorKind {
     Refused(ServerRole),
     /// The client cannot test this server, so a retry is useless.
     Unsupported,
+    /// The server has rejected the user, the password or the database.
+    Denied,
     /// Any other certain failure.
     Failed,
     /// The operation may have happened, or may still happen.

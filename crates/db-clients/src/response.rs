@@ -22,6 +22,8 @@ pub(crate) enum Response {
         address: Option<IpAddr>,
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         unsupported: bool,
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        denied: bool,
     },
     Info {
         error: String,
@@ -56,6 +58,8 @@ pub(crate) struct Status {
     pub(crate) is_ready: bool,
     /// Whether the transactions of this connection are read-only by default.
     pub(crate) read_only: bool,
+    /// Whether the server has only a part of the keys.
+    pub(crate) is_sharded: bool,
 }
 
 impl Response {
@@ -69,13 +73,14 @@ impl Response {
             Ok(success) => Self::Ok(Success { error: success.error.map(redact), ..success }),
             Err(Error { kind: ErrorKind::Unknown, message, .. }) => Self::Info { error: redact(message) },
             Err(Error { kind: ErrorKind::Refused(role), message, address }) => {
-                Self::Fail { error: redact(message), role: Some(role), address, unsupported: false }
+                Self::Fail { error: redact(message), role: Some(role), address, unsupported: false, denied: false }
             }
             Err(Error { kind, message, .. }) => Self::Fail {
                 error: redact(message),
                 role: None,
                 address: None,
                 unsupported: kind == ErrorKind::Unsupported,
+                denied: kind == ErrorKind::Denied,
             },
         }
     }

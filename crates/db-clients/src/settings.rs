@@ -21,7 +21,7 @@ pub struct Settings {
     pub before: Vec<String>,
     /// The name of the table, or the prefix of the keys. It consists of `a-z`, `0-9` and `_`.
     pub table: String,
-    /// The addresses for which `localhost`, 127.0.0.1 and ::1 stand. They are tried in order.
+    /// The addresses for which `localhost`, 127.0.0.1 and ::1 stand. They are tried in order, and the last is that of the pod.
     pub localhost: Vec<IpAddr>,
     /// The pod's `/etc/hosts`.
     pub hosts: PathBuf,

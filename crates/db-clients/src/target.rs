@@ -3,12 +3,16 @@
 use std::fmt;
 use std::str::FromStr;
 
-use percent_encoding::percent_decode_str;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use url::{Host, Url};
 
 const HAS_PASSWORD: &str = "the URL must not contain a password: use `password: {secret: NAME, key: KEY}`";
 const UNKNOWN_SCHEME: &str = "expected a URL that begins with postgresql://, postgres://, mysql://, mariadb://, redis://, valkey:// or rediss://";
+/// The host that stands for the address of the client's own pod.
+pub(crate) const POD_IP: &str = "$(POD_IP)";
+/// The characters that are escaped in the name of a user or a database.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 
 /// A database: `SCHEME://[USER@]HOST[:PORT][/DATABASE][?PARAMETERS]`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +26,8 @@ pub struct Target {
     pub(crate) database: Option<String>,
     pub(crate) tls: TlsMode,
     pub(crate) role: Role,
+    /// Whether writes need a primary, whatever `role` says.
+    pub(crate) writes_at_primary: bool,
 }
 
 /// The wire protocol of a database.
@@ -48,6 +54,17 @@ pub(crate) enum Role {
 }
 
 impl Target {
+    /// The server in the client's own pod, at the address that other pods use. Only a primary gets writes.
+    ///
+    /// # Errors
+    /// If the scheme is unknown, or does not go with the database.
+    pub fn in_own_pod(scheme: &str, user: Option<&str>, port: u16, database: Option<&str>) -> Result<Self, String> {
+        let encode = |text| utf8_percent_encode(text, RESERVED);
+        let user = user.map(|user| format!("{}@", encode(user))).unwrap_or_default();
+        let database = database.map(|name| format!("/{}", encode(name))).unwrap_or_default();
+        format!("{scheme}://{user}{POD_IP}:{port}{database}?writes=primary").parse()
+    }
+
     #[must_use]
     pub const fn protocol(&self) -> Protocol {
         self.protocol
@@ -62,7 +79,7 @@ impl Target {
     /// Whether the host stands for the client's own pod.
     #[must_use]
     pub fn is_localhost(&self) -> bool {
-        matches!(self.host.as_str(), "localhost" | "localhost." | "127.0.0.1" | "::1")
+        is_own_pod(&self.host)
     }
 
     fn set_parameter(&mut self, name: &str, value: &str) -> Result<(), String> {
@@ -75,6 +92,11 @@ impl Target {
                     _ => return Err("invalid target_session_attrs: expected any, primary or read-write".into()),
                 };
             }
+            ("writes", _) if !self.is_localhost() => {
+                return Err(format!("`writes` needs the host localhost or {POD_IP}; use target_session_attrs"));
+            }
+            ("writes", _) if value == "primary" => self.writes_at_primary = true,
+            ("writes", _) => return Err("invalid writes: expected primary".into()),
             ("sslmode", Protocol::Postgresql) => {
                 self.tls = match value {
                     "disable" => TlsMode::Disable,
@@ -96,10 +118,10 @@ impl Target {
                 return Err(format!("unknown parameter {name:?}: use rediss:// for TLS"));
             }
             (_, Protocol::Postgresql) => {
-                return Err(format!("unknown parameter {name:?}: expected sslmode or target_session_attrs"));
+                return Err(format!("unknown parameter {name:?}: expected sslmode, target_session_attrs or writes"));
             }
             (_, Protocol::Mysql | Protocol::Resp) => {
-                return Err(format!("unknown parameter {name:?}: expected target_session_attrs"));
+                return Err(format!("unknown parameter {name:?}: expected target_session_attrs or writes"));
             }
         }
         Ok(())
@@ -135,6 +157,7 @@ impl FromStr for Target {
             database: decode(url.path().trim_start_matches('/'))?,
             tls,
             role: Role::Any,
+            writes_at_primary: false,
         };
         for (name, value) in url.query_pairs() {
             target.set_parameter(&name, &value)?;
@@ -149,9 +172,14 @@ impl FromStr for Target {
     }
 }
 
+pub(crate) fn is_own_pod(host: &str) -> bool {
+    matches!(host, "localhost" | "localhost." | "127.0.0.1" | "::1" | POD_IP)
+}
+
 fn host_of(url: &Url) -> Result<String, String> {
     let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
     match url.host() {
+        Some(Host::Domain(POD_IP)) => Ok(POD_IP.to_owned()),
         Some(Host::Domain(name)) if is_name(name) => Ok(name.to_ascii_lowercase()),
         Some(Host::Ipv4(address)) => Ok(address.to_string()),
         Some(Host::Ipv6(address)) => Ok(address.to_string()),

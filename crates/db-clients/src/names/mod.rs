@@ -13,14 +13,17 @@ use rustix::fs::{Mode, OFlags};
 use self::resolv_conf::ResolvConf;
 use crate::Settings;
 use crate::error::{Error, Result};
+use crate::target::{POD_IP, is_own_pod};
 
 /// The largest `hosts` or `resolv.conf`, in bytes. Containers can write to both.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
-/// The addresses of the target, in the order in which they are tried.
-pub(crate) async fn resolve(settings: &Settings) -> Result<Vec<IpAddr>> {
-    let host = settings.target.host();
-    if settings.target.is_localhost() {
+/// The addresses of a host, in the order in which they are tried.
+pub(crate) async fn resolve(settings: &Settings, host: &str) -> Result<Vec<IpAddr>> {
+    if host == POD_IP {
+        return Ok(settings.localhost.last().copied().into_iter().collect());
+    }
+    if is_own_pod(host) {
         return Ok(settings.localhost.clone());
     }
     if let Ok(address) = host.parse() {

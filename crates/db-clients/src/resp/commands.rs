@@ -49,6 +49,11 @@ pub(super) fn command(words: &[&str]) -> Command {
     words.iter().map(ToString::to_string).collect()
 }
 
+/// The key of a command of [`Commands`].
+pub(super) fn key_of(command: &Command) -> &str {
+    &command[if command[0] == "EVAL" { 3 } else { 1 }]
+}
+
 impl Commands {
     /// Keys need no preparation. This write only shows that the server takes writes.
     pub(super) fn prepare(&self) -> Command {

@@ -11,7 +11,32 @@ use crate::response::{Status, completed_step, stored_value};
 pub(super) const INFO_SECTIONS: [&str; 4] = ["server", "replication", "persistence", "cluster"];
 /// Other servers with this protocol may reject all but so many of the first sections.
 const INFO_SECTIONS_REQUIRED: usize = 2;
-const NO_CLUSTER: &str = "Redis Cluster is not supported, because the client would test only one shard";
+const HIDDEN_CLUSTER: &str = "the server seems to be a part of a Redis Cluster, but `INFO` has not said so";
+
+/// The reply of a server that has not executed a command, because another one has its key.
+pub(super) struct Redirect {
+    /// `HOST:PORT`.
+    pub(super) endpoint: String,
+    /// Whether the slot is only on its way there.
+    pub(super) is_temporary: bool,
+}
+
+pub(super) fn redirect(reply: &Reply) -> Option<Redirect> {
+    let Reply::ServerError(error) = reply else { return None };
+    let (_slot, endpoint) = error.details()?.split_once(' ')?;
+    matches!(error.code(), "MOVED" | "ASK")
+        .then(|| Redirect { endpoint: endpoint.to_owned(), is_temporary: error.code() == "ASK" })
+}
+
+/// Like [`check`], for a server that is known to be a part of a cluster.
+pub(super) fn check_in_cluster(reply: Reply) -> Result<Reply> {
+    match reply {
+        Reply::ServerError(error) if matches!(error.code(), "CLUSTERDOWN" | "TRYAGAIN") => {
+            Err(Error::failed(quote(&error)))
+        }
+        reply => check(reply),
+    }
+}
 
 /// Turns an error of the server into an `Err`.
 pub(super) fn check(reply: Reply) -> Result<Reply> {
@@ -59,9 +84,7 @@ pub(super) fn status(sections: Vec<Reply>) -> Result<Status> {
     }
     let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
     let mode = field("redis_mode").or_else(|| field("server_mode"));
-    if mode == Some("cluster") || field("cluster_enabled") == Some("1") {
-        return Err(Error::unsupported(NO_CLUSTER));
-    }
+    let is_sharded = mode == Some("cluster") || field("cluster_enabled") == Some("1");
     if mode == Some("sentinel") {
         return Err(Error::unsupported("this is a Sentinel, which has no data: use the port of the servers"));
     }
@@ -74,7 +97,7 @@ pub(super) fn status(sections: Vec<Reply>) -> Result<Status> {
         Some(number) => format!("Valkey {number}"),
         None => format!("Redis {}", field("redis_version").unwrap_or("of an unknown version")),
     };
-    Ok(Status { version, primary: field("role") == Some("master"), is_ready, read_only: false })
+    Ok(Status { version, primary: field("role") == Some("master"), is_ready, read_only: false, is_sharded })
 }
 
 fn list(values: &[Reply]) -> Result<Value> {
@@ -100,10 +123,12 @@ fn unexpected(reply: &Reply) -> Error {
 fn classify(error: &ServerError) -> Error {
     let message = quote(error);
     match error.code() {
-        "MOVED" | "ASK" | "CROSSSLOT" | "CLUSTERDOWN" => Error::unsupported(message).context(NO_CLUSTER),
+        "MOVED" | "ASK" | "CROSSSLOT" | "CLUSTERDOWN" => Error::unsupported(message).context(HIDDEN_CLUSTER),
+        "WRONGPASS" | "NOAUTH" => Error::new(ErrorKind::Denied, message),
         "READONLY" => Error::new(ErrorKind::Refused(ServerRole::Replica), message),
-        "LOADING" | "MASTERDOWN" | "NOREPLICAS" | "MISCONF" | "OOM" | "BUSY" | "NOAUTH" | "NOPERM" | "WRONGTYPE"
-        | "EXECABORT" => Error::failed(message),
+        "LOADING" | "MASTERDOWN" | "NOREPLICAS" | "MISCONF" | "OOM" | "BUSY" | "NOPERM" | "WRONGTYPE" | "EXECABORT" => {
+            Error::failed(message)
+        }
         _ => Error::unknown(message),
     }
 }

@@ -26,6 +26,11 @@ pub(crate) trait Driver {
     /// Overrides the settings under which a write would seem committed although it is not.
     async fn configure(&mut self) -> Result<()>;
 
+    /// Makes the database of the URL, if that is missing.
+    async fn create_database(&mut self) -> Result<()> {
+        Ok(())
+    }
+
     /// Makes a new table durable as far as the user's rights allow. Fails if the table is not fit for transactions.
     async fn finish_table(&mut self, table: &str) -> Result<()>;
 
@@ -80,6 +85,7 @@ impl<D: Driver> Session<D> {
     }
 
     pub(crate) async fn prepare(&mut self) -> Result<()> {
+        self.driver.create_database().await?;
         self.driver.query(&self.statements.create()).await?;
         self.driver.finish_table(&self.table).await
     }

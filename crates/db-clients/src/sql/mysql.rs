@@ -13,20 +13,28 @@ use crate::response::Status;
 
 /// MariaDB's serialization failure under `innodb_snapshot_isolation`.
 const ER_CHECKREAD: u16 = 1020;
+const ER_DBACCESS_DENIED_ERROR: u16 = 1044;
+const ER_ACCESS_DENIED_ERROR: u16 = 1045;
+const ER_NO_DB_ERROR: u16 = 1046;
 /// A member of Galera that is not ready refuses statements with this code.
 const ER_UNKNOWN_COM_ERROR: u16 = 1047;
+const ER_BAD_DB_ERROR: u16 = 1049;
+const ER_HOST_NOT_PRIVILEGED: u16 = 1130;
 const ER_TABLEACCESS_DENIED_ERROR: u16 = 1142;
 const ER_NO_SUCH_TABLE: u16 = 1146;
 /// Galera also reports a failed certification as a deadlock.
 const ER_LOCK_DEADLOCK: u16 = 1213;
 /// The error of a server with `read_only`. Other options cause it too, and the message names the option in any language.
 const ER_OPTION_PREVENTS_STATEMENT: u16 = 1290;
+const ER_ACCESS_DENIED_NO_PASSWORD_ERROR: u16 = 1698;
 const ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION: u16 = 1792;
 const ER_READ_ONLY_MODE: u16 = 1836;
 const ER_SECURE_TRANSPORT_REQUIRED: u16 = 3159;
 
 pub(crate) struct Mysql {
     connection: Conn,
+    /// The database of the URL, if the server does not have it. The table is then missing, too.
+    missing_database: Option<String>,
 }
 
 impl Mysql {
@@ -38,10 +46,15 @@ impl Mysql {
             .prefer_socket(false)
             .client_found_rows(true)
             .user(Some(settings.target.user.as_deref().unwrap_or("root")))
-            .pass(settings.password.as_deref())
-            .db_name(settings.target.database.as_deref());
-        match Conn::new(options).await {
-            Ok(connection) => Ok(Self { connection }),
+            .pass(settings.password.as_deref());
+        let mut missing_database = None;
+        let mut connected = Conn::new(options.clone().db_name(settings.target.database.as_deref())).await;
+        if matches!(&connected, Err(mysql_async::Error::Server(error)) if error.code == ER_BAD_DB_ERROR) {
+            missing_database.clone_from(&settings.target.database);
+            connected = Conn::new(options).await;
+        }
+        match connected {
+            Ok(connection) => Ok(Self { connection, missing_database }),
             Err(mysql_async::Error::Io(error)) => Err(Error::new(ErrorKind::Unreachable, error)),
             Err(error) => Err(error.into()),
         }
@@ -75,6 +88,15 @@ impl Driver for Mysql {
         Ok(())
     }
 
+    async fn create_database(&mut self) -> Result<()> {
+        if let Some(name) = self.missing_database.as_ref().map(|name| name.replace('`', "``")) {
+            self.query(&format!("CREATE DATABASE IF NOT EXISTS `{name}`")).await?;
+            self.query(&format!("USE `{name}`")).await?;
+            self.missing_database = None;
+        }
+        Ok(())
+    }
+
     async fn finish_table(&mut self, table: &str) -> Result<()> {
         let without_transactions = format!(
             "SELECT engine FROM information_schema.tables JOIN information_schema.engines USING (engine) \
@@ -103,12 +125,13 @@ impl Driver for Mysql {
             primary: is_ready && !is_on("read_only") && !is_on("innodb_read_only"),
             is_ready,
             read_only: is_on("transaction_read_only") || is_on("tx_read_only"),
+            is_sharded: false,
         })
     }
 
-    /// The library does not watch an idle connection.
+    /// The library does not watch an idle connection. One without a database is not used again, because a replica may get that later.
     fn is_closed(&self) -> bool {
-        false
+        self.missing_database.is_some()
     }
 }
 
@@ -147,7 +170,11 @@ impl From<mysql_async::Error> for Error {
 fn classify(code: u16, message: &str) -> ErrorKind {
     match code {
         ER_LOCK_DEADLOCK | ER_CHECKREAD => ErrorKind::Conflict,
-        ER_NO_SUCH_TABLE => ErrorKind::MissingTable,
+        ER_NO_SUCH_TABLE | ER_NO_DB_ERROR => ErrorKind::MissingTable,
+        ER_DBACCESS_DENIED_ERROR
+        | ER_ACCESS_DENIED_ERROR
+        | ER_HOST_NOT_PRIVILEGED
+        | ER_ACCESS_DENIED_NO_PASSWORD_ERROR => ErrorKind::Denied,
         ER_OPTION_PREVENTS_STATEMENT if !message.replace('_', "-").contains("read-only") => ErrorKind::Failed,
         ER_OPTION_PREVENTS_STATEMENT | ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION | ER_READ_ONLY_MODE => {
             ErrorKind::Refused(ServerRole::Replica)

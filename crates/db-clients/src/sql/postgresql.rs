@@ -34,9 +34,8 @@ impl Postgresql {
             TlsMode::Prefer => SslMode::Prefer,
             TlsMode::Require => SslMode::Require,
         });
-        if let Some(password) = &settings.password {
-            config.password(password);
-        }
+        // With an empty password, a server that wants one rejects the login with its own code.
+        config.password(settings.password.as_deref().unwrap_or_default());
         let (client, mut connection) = Box::pin(config.connect_raw(stream, Connector)).await?;
 
         let (sender, warning) = mpsc::channel(1);
@@ -106,6 +105,7 @@ impl Driver for Postgresql {
             primary: in_recovery == "f",
             is_ready: true,
             read_only: read_only == "on",
+            is_sharded: false,
         })
     }
 
@@ -136,6 +136,9 @@ fn classify(code: &SqlState) -> ErrorKind {
         SqlState::T_R_SERIALIZATION_FAILURE | SqlState::T_R_DEADLOCK_DETECTED => ErrorKind::Conflict,
         SqlState::UNDEFINED_TABLE => ErrorKind::MissingTable,
         SqlState::READ_ONLY_SQL_TRANSACTION => ErrorKind::Refused(ServerRole::Replica),
+        SqlState::INVALID_PASSWORD | SqlState::INVALID_AUTHORIZATION_SPECIFICATION | SqlState::INVALID_CATALOG_NAME => {
+            ErrorKind::Denied
+        }
         SqlState::INSUFFICIENT_PRIVILEGE => ErrorKind::Failed,
         _ => ErrorKind::Unknown,
     }

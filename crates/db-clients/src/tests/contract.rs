@@ -61,6 +61,10 @@ pub(super) fn logs_in(server: &Server, product: &str, refusal: &str) {
     let add = json!({"f": "add", "value": 1});
     Program::start(&Settings { password: Some(format!("{PASSWORD}x")), ..settings.clone() })
         .fails(add.clone(), refusal);
+    for password in [Some(format!("{PASSWORD}x")), None] {
+        let response = Program::start(&Settings { password, ..settings.clone() }).send(add.clone()).receive();
+        assert_eq!(response["denied"], true, "{response}");
+    }
     Program::start(&Settings { before: vec![PASSWORD.to_owned()], ..settings }).fails(add, "running `before`");
 }
 

@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::contract::{self, txn};
-use super::harness::{PASSWORD, Program};
+use super::harness::{PASSWORD, Program, wait_until};
 use super::server::Server;
 use crate::Data;
 
@@ -66,4 +66,48 @@ fn a_connection_that_was_closed_while_idle_is_replaced() {
     server.crash();
     start(&mut server, "--port $PORT");
     set.ok(json!({"f": "add", "value": 1}));
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn a_set_is_spread_over_the_shards_of_a_cluster_and_follows_a_migration() {
+    let mut servers = [(); 3].map(|()| Server::new("redis://localhost:PORT"));
+    for server in &mut servers {
+        let bus = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        start(server, &format!("--port $PORT --cluster-enabled yes --cluster-port {bus}"));
+    }
+    let [first, second, third] = servers.each_ref().map(|server| server.port);
+    let cli = format!("redis-cli --no-auth-warning -a {PASSWORD}");
+    servers[0]
+        .run(&format!("{cli} --cluster-yes --cluster create 127.0.0.1:{first} 127.0.0.1:{second} 127.0.0.1:{third}"));
+    let mut set = Program::start(&servers[0].settings(Data::Set));
+    let read = |set: &mut Program| {
+        let mut values: Vec<u64> = serde_json::from_value(set.ok(json!({"f": "read"}))).unwrap();
+        values.sort_unstable();
+        values
+    };
+    wait_until(|| set.send(json!({"f": "read"})).receive()["type"] == "ok");
+
+    // The list `{3}` has the slot 1584, of the first server. It does not exist yet, so that server asks for the second.
+    let id = |port| format!("$({cli} -p {port} cluster myid)");
+    servers[1].run(&format!("{cli} -e -p {second} cluster setslot 1584 importing {}", id(first)));
+    servers[0].run(&format!("{cli} -e -p {first} cluster setslot 1584 migrating {}", id(second)));
+    for value in 0..64 {
+        set.ok(json!({"f": "add", "value": value}));
+    }
+    assert_eq!(read(&mut set), Vec::from_iter(0..64));
+    assert_eq!(read(&mut Program::start(&servers[2].settings(Data::Set))), Vec::from_iter(0..64));
+    servers[1].run(&format!("test $({cli} -p {second} cluster countkeysinslot 1584) = 1"));
+    for server in &servers {
+        server.run(&format!("test $({cli} -p $PORT dbsize) -ge 8"));
+    }
+
+    let mut register = Program::prepared(&servers[0].settings(Data::Register));
+    for key in 0..8 {
+        register.ok(json!({"f": "write", "key": key, "value": 1}));
+        register.ok(json!({"f": "cas", "key": key, "value": [1, 2]}));
+        assert_eq!(register.ok(json!({"f": "read", "key": key})), 2);
+    }
+    servers[2].crash();
+    set.fails(json!({"f": "read"}), "");
 }

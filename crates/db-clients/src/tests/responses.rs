@@ -79,19 +79,37 @@ fn only_a_working_server_refuses_with_a_role() {
 
 #[test]
 fn an_unsupported_server_is_rejected_at_its_first_sign() {
-    for (info, reason) in [
-        ("role:master\nredis_mode:cluster", "Redis Cluster"),
-        ("role:slave\nserver_mode:cluster", "Redis Cluster"),
-        ("role:master\ncluster_enabled:1", "Redis Cluster"),
-        ("redis_mode:sentinel", "Sentinel"),
-    ] {
-        for function in ["prepare", "status", "read"] {
-            assert_unsupported(&respond("/1", info, "-ERR no", &json!({"f": function})), reason);
-        }
+    for info in ["role:master\nredis_mode:cluster", "role:slave\nserver_mode:cluster", "role:master\ncluster_enabled:1"]
+    {
+        assert_unsupported(&respond("", info, "-ERR no", &txn(json!([["r", 1, null]]))), "no transactions");
+    }
+    for function in ["prepare", "status", "read"] {
+        assert_unsupported(&respond("/1", "redis_mode:sentinel", "-ERR no", &json!({"f": function})), "Sentinel");
     }
     for reply in ["-MOVED 1 db:6379", "-ASK 1 db:6379", "-CLUSTERDOWN no", "-CROSSSLOT no"] {
         for request in writes() {
             assert_unsupported(&respond("", "role:master", reply, &request), "Redis Cluster");
         }
     }
+}
+
+#[test]
+fn a_cluster_that_does_not_execute_a_write_has_failed_it() {
+    for (reply, reason) in [
+        ("-CLUSTERDOWN no", "CLUSTERDOWN"),
+        ("-MOVED 1 :0", "connecting to 127.0.0.1:0"),
+        ("-ASK 1 nonsense", "invalid redirect"),
+    ] {
+        let response = respond("", "role:master\ncluster_enabled:1", reply, &json!({"f": "add", "value": 1}));
+        assert!(response["type"] == "fail" && response["unsupported"].is_null(), "{response}");
+        assert!(response["error"].as_str().unwrap().contains(reason), "{response}");
+    }
+}
+
+#[test]
+fn a_replica_that_would_take_writes_gets_none_with_writes_at_the_primary() {
+    let add = json!({"f": "add", "value": 1});
+    assert_eq!(respond("?writes=primary", "role:master", ":1", &add)["type"], "ok");
+    assert_eq!(respond("?writes=primary", "role:slave", ":1", &add)["role"], "replica");
+    assert_eq!(respond("?writes=primary", "role:slave", "*0", &json!({"f": "read"}))["type"], "ok");
 }

@@ -54,3 +54,16 @@ fn outcomes_agree_with_the_data() {
     proxy.delay_response(|| waiter.fails(txn(json!([["append", 20, 1], ["append", 7, 4]])), "1205"));
     assert_eq!(waiter.ok(txn(json!([["r", 20, null]]))), json!([["r", 20, []]]));
 }
+
+#[test]
+#[ignore = "needs MariaDB"]
+fn a_missing_database_reads_as_empty_until_it_is_made() {
+    let server = start("");
+    let settings = settings(&format!("mariadb://app@localhost:{}/a%60b", server.port), Data::Set);
+    let mut reader = Program::start(&settings);
+    assert_eq!(reader.ok(json!({"f": "read"})), json!([]));
+    reader.fails(json!({"f": "add", "value": 1}), "1046");
+    assert_eq!(reader.ok(json!({"f": "read"})), json!([]));
+    Program::prepared(&settings).ok(json!({"f": "add", "value": 2}));
+    assert_eq!(reader.ok(json!({"f": "read"})), json!([2]));
+}
