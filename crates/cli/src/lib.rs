@@ -29,7 +29,7 @@ pub mod options;
 pub mod output;
 pub mod past;
 pub mod privileged;
-mod registry_flags;
+pub mod registry_flags;
 mod request_id;
 mod served;
 mod stored_object;

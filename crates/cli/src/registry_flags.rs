@@ -1,11 +1,11 @@
-//! The flags that say how registries are reached. `image pull`, `up` and `agent` share them.
+//! The flags that say how registries are reached. `image pull`, `up`, `check` and `agent` share them.
 
 use agent::PullOptions;
 use clap::Args;
 use image_pull::Mirror;
 
 #[derive(Clone, Debug, Default, Args)]
-pub(crate) struct RegistryFlags {
+pub struct RegistryFlags {
     /// Ask this address before the registry, such as docker.io=https://mirror.example.com; can be repeated.
     #[arg(long = "registry-mirror", value_name = "REGISTRY=URL", value_parser = mirror)]
     mirrors: Vec<String>,
@@ -15,7 +15,7 @@ pub(crate) struct RegistryFlags {
 }
 
 impl RegistryFlags {
-    pub(crate) fn options(&self) -> PullOptions {
+    pub fn options(&self) -> PullOptions {
         PullOptions { mirrors: self.mirrors.clone(), insecure: self.insecure.clone() }
     }
 

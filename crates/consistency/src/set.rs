@@ -10,7 +10,7 @@ use crate::entry::{Function, Kind};
 use crate::holes::SteadyReplicas;
 use crate::keepers::Keepers;
 use crate::reading::{NULL, Operation, Symbol};
-use crate::verdict::{Conclusion, Verdict, Words, length};
+use crate::verdict::{Conclusion, Verdict, Words, WriteCounts, length};
 
 /// How many clients get a sentence about their lost writes.
 const CLIENTS_SHOWN: usize = 8;
@@ -77,6 +77,7 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
         _ if !behind.is_empty() => return Verdict { evidence: behind, ..words.undecided("the last reads disagree") },
         _ => Verdict::new(Conclusion::Right, format!("all {total} acknowledged writes are kept")),
     };
+    verdict.writes = Some(WriteCounts { acknowledged: total, lost: lost.len() });
     verdict.evidence.extend(doubt.map(|doubt| format!("besides, {doubt}")));
     verdict.evidence.extend(behind);
     if is_lost || is_split {

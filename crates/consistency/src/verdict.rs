@@ -56,6 +56,16 @@ pub struct Verdict {
     /// Whether it is wrong only because acknowledged values are missing from all final reads.
     #[serde(skip)]
     pub is_only_loss: bool,
+    /// For a set, unless it is undecided.
+    #[serde(skip)]
+    pub writes: Option<WriteCounts>,
+}
+
+/// The numbers of writes to a set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WriteCounts {
+    pub acknowledged: usize,
+    pub lost: usize,
 }
 
 /// A transaction of a cycle, and the reason why it precedes the next one. The last one precedes the first.
@@ -112,6 +122,7 @@ impl Verdict {
             undecided_reason: None,
             not_covered: Vec::new(),
             is_only_loss: false,
+            writes: None,
         }
     }
 
@@ -139,6 +150,7 @@ impl Verdict {
             self.is_only_loss = false;
         }
         self.conclusion = Conclusion::Undecided;
+        self.writes = None;
         self.undecided_reason = Some(reason.to_owned());
         if let Some(claim) = self.strongest_level.take().map(strongest_sentence) {
             self.evidence.retain(|line| *line != claim);

@@ -12,6 +12,7 @@ use console::error::CliError;
 use futures_util::future::LocalBoxFuture;
 use trace::runs;
 
+use crate::check::{self, Check};
 use crate::commands::compare::{self, Compare};
 use crate::commands::judge::{self, Judge};
 use crate::commands::page::{self, Page};
@@ -28,9 +29,15 @@ nodes, all, stopped, any server, any 2 nodes, node of pod/web-1.
 For pods: pods, any pod, any 2 pods, minority of pods, majority of pods; each
 may go on with labels, as in: any pod with app=db and role=replica.";
 
-/// The verbs `fault` and `experiment`. The hidden ones are released names of verbs of `experiment`.
+/// The verbs `check`, `fault` and `experiment`. The hidden ones are released names of verbs of `experiment`.
 #[derive(Debug, Subcommand)]
 pub enum LabVerb {
+    /// Find out what crashes, rollouts and partitions cost a chart.
+    ///
+    /// It installs a Helm chart or manifests in a temporary cluster, and finds the database and its login. Then it tries a fixed list
+    /// of events while clients write, and prints a table with the lost writes and the outage of each. The exit code is 1 if an event
+    /// has failed, 0 if none has, and 3 if the check proves too little.
+    Check(Box<Check>),
     /// Inject faults into the local cluster, and end them.
     #[command(subcommand)]
     Fault(FaultVerb),
@@ -124,7 +131,7 @@ impl LabVerb {
     /// Replaces a released name by the verb of `experiment` that it stands for.
     pub(crate) fn canonical(self) -> Self {
         Self::Experiment(match self {
-            Self::Fault(FaultVerb::Single(_)) | Self::Experiment(_) => return self,
+            Self::Check(_) | Self::Fault(FaultVerb::Single(_)) | Self::Experiment(_) => return self,
             Self::Fault(FaultVerb::Run(args)) => Experiment::Run(args),
             Self::Fault(FaultVerb::Random(args)) => Experiment::Random(args),
             Self::Fault(FaultVerb::Scenarios(args)) => Experiment::Scenarios(args),
@@ -136,7 +143,7 @@ impl LabVerb {
     }
 }
 
-/// Executes `fault` or `experiment`.
+/// Executes `check`, `fault` or `experiment`.
 pub fn run(verb: LabVerb, globals: &Globals) -> LocalBoxFuture<'_, Result<(), CliError>> {
     Box::pin(async move {
         match verb.canonical() {
@@ -146,6 +153,7 @@ pub fn run(verb: LabVerb, globals: &Globals) -> LocalBoxFuture<'_, Result<(), Cl
                     .await
                     .map_err(|error| hint_if_unreachable(error, &address))
             }
+            LabVerb::Check(args) => Box::pin(check::run(&args, globals)).await,
             LabVerb::Experiment(verb) => run_experiment(&verb, globals).await,
             other => unreachable!("invariant: {other:?} is not canonical"),
         }

@@ -2,6 +2,7 @@
 //!
 //! Each of these folders imports only later ones. The one exception is `scenario/command.rs`.
 //!
+//! * `check/` writes the scenarios for a chart, and sums them up in a table.
 //! * `search/` draws the steps of scenarios, and shrinks those that fail.
 //! * `run/` runs a scenario on a local cluster. Its steps are mostly verbs of the crate `cli`.
 //! * `report/` writes the report of a run.
@@ -10,6 +11,7 @@
 //!
 //! Above them, `experiment.rs` lists the verbs, `commands/` has their flags, and `sim/` runs scenarios in the simulator.
 
+mod check;
 mod commands;
 pub mod experiment;
 #[cfg(test)]

@@ -114,6 +114,11 @@ impl LoadHistory {
         self.pods.iter().map(String::as_str).find(|pod| crate::spans::short(pod) == name)
     }
 
+    /// The true time of an entry.
+    pub fn time_ms(&self, entry: &consistency::Entry) -> u64 {
+        self.began_ms + entry.time.unwrap_or(0) / 1_000_000
+    }
+
     /// The file of the history in the directory of a run.
     pub fn file(&self) -> String {
         format!("data/history-{}.jsonl", self.load)

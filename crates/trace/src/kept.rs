@@ -19,7 +19,7 @@ use crate::facts::{Facts, Trace, longest};
 use crate::source::Source;
 
 /// The directory below which runs are kept, unless another one is named.
-pub(crate) const RUNS_DIR: &str = "holdfast-runs";
+pub const RUNS_DIR: &str = "holdfast-runs";
 const DATA_DIR: &str = "data";
 const RUN_FILE: &str = "run.json";
 const NOTE_FILE: &str = "note.txt";

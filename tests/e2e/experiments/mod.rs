@@ -2,6 +2,7 @@
 
 mod accounts;
 mod built_in;
+mod check;
 mod events;
 mod faults;
 mod histories;

@@ -1,6 +1,6 @@
 //! `up`: starts a local cluster, with the manifests that it is given, or applies them to the one that runs already.
 
-mod helm;
+pub mod helm;
 mod live_report;
 mod next_steps;
 pub(super) mod node_flags;

@@ -25,7 +25,7 @@ const USED: &[(&[&str], &[&str])] = &[
     (&[CLUSTER, RUN], &["experiment"]),
     (&[CLUSTER], &["down", "recover", "backup restore"]),
     (&[RUN], &["experiment share"]),
-    (&[NAMESPACE], &["experiment search"]),
+    (&[NAMESPACE], &["check", "experiment search"]),
     (&[TOKEN], &["server", "agent"]),
     (&[], &["experiment scenarios", "experiment simulate", "experiment list"]),
     (&[], &["clusters", "kustomize", "example", "image", "bench", "sim", "completion", "man"]),

@@ -54,7 +54,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
         ],
     ),
     ("Pods", &["logs", "exec", "cp", "port-forward", "attach", "run", "image"]),
-    ("Experiments", &["fault", "experiment"]),
+    ("Experiments", &["check", "fault", "experiment"]),
     ("Servers and agents", &["server", "agent"]),
     ("Measurements and tools", &["bench", "sim", "completion", "man"]),
 ];

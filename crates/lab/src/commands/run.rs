@@ -32,7 +32,7 @@ pub struct Run {
     #[command(flatten)]
     privileged: PrivilegedFlag,
     /// If it fails, look for a shorter scenario that fails in the same way, and repeat that.
-    #[arg(long, conflicts_with_all = ["times", "junit", "keep_volumes"])]
+    #[arg(long, conflicts_with_all = ["times", "junit", "keep_volumes", "show_config"])]
     shrink: bool,
     #[command(flatten)]
     shrinking: Shrinking,

@@ -17,12 +17,26 @@ const ROWS_MAX: usize = 300;
 /// The same for the comparisons with other schedulers.
 const COMPARISONS_MAX: usize = 6;
 
-const GLOSSARY: &str = "<p class=aside>Holdfast runs programs as Kubernetes does, and injects faults. A program is a <b>pod</b>; it runs \
-    on a <b>node</b> (n1, n2, …), and may write to a <b>volume</b>. The <b>servers</b> (s1, s2, …) decide where pods run, and one of them is \
-    their <b>leader</b>. When a node falls silent, nobody knows whether its pods still write. Holdfast then <b>holds</b> them: they count as \
-    alive until the node is back or has restarted, or somebody declares the pod or the node dead. Kubernetes likewise \
-    replaces no pod of a StatefulSet then, but has no condition <code>Held</code>. <b>Clients</b> are programs that write and read \
-    meanwhile. Times count from the beginning of the steps; the clients start earlier.</p>";
+const ABOUT_PODS: &str = "Holdfast runs programs as Kubernetes does, and injects faults. A program is a <b>pod</b>; it runs on a \
+    <b>node</b> (n1, n2, …), and may write to a <b>volume</b>. Times count from the beginning of the steps.";
+const ABOUT_CLIENTS: &str = " <b>Clients</b> are programs that write and read meanwhile; they start earlier.";
+const ABOUT_SERVERS: &str =
+    " The <b>servers</b> (s1, s2, …) decide where pods run, and one of them is their <b>leader</b>.";
+const ABOUT_HOLDS: &str = " When a node falls silent, nobody knows whether its pods still write. Holdfast then <b>holds</b> them: they \
+    count as alive until the node is back or has restarted, or somebody declares the pod or the node dead. Kubernetes likewise replaces no \
+    pod of a StatefulSet then, but has no condition <code>Held</code>.";
+
+/// Explains the words that the time line has.
+fn glossary(outcome: &Outcome) -> String {
+    let parts = [
+        (ABOUT_PODS, true),
+        (ABOUT_CLIENTS, !outcome.changes.is_empty()),
+        (ABOUT_SERVERS, outcome.is_about_holdfast),
+        (ABOUT_HOLDS, !outcome.holds.is_empty()),
+    ];
+    let text: String = parts.into_iter().filter(|(_, occurs)| *occurs).map(|(text, _)| text).collect();
+    format!("<p class=aside>{text}</p>")
+}
 
 pub(crate) fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;").replace('\'', "&#39;")
@@ -32,7 +46,7 @@ pub(super) fn time(at_ms: i64) -> String {
     format!("{:+.1}s", at_ms as f64 / 1_000.0)
 }
 
-fn code(text: &str) -> String {
+pub(crate) fn code(text: &str) -> String {
     format!("<code>{}</code>", escape(text))
 }
 
@@ -63,7 +77,7 @@ pub(super) fn limited(rows: impl IntoIterator<Item = String>) -> (String, String
 }
 
 /// The cells are HTML. On a narrow screen, each has the name of its column before it.
-fn table(columns: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
+pub(crate) fn table(columns: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let row = |cells: Vec<String>| {
         format!(
             "<tr>{}</tr>",
@@ -84,7 +98,7 @@ fn table(columns: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> Strin
 }
 
 /// Those with a content.
-fn sections(all: impl IntoIterator<Item = (&'static str, String)>) -> String {
+pub(crate) fn sections(all: impl IntoIterator<Item = (&'static str, String)>) -> String {
     let all = all.into_iter().filter(|(_, content)| !content.is_empty());
     all.map(|(title, content)| format!("<section><h2>{title}</h2>\n{content}</section>\n")).collect()
 }
@@ -98,7 +112,7 @@ fn own_side(outcome: &Outcome) -> String {
     let checkers = findings(outcome, |one| one.is_met && one.place.is_empty());
     let lanes = time_line::draw_own(outcome);
     format!(
-        "<details class=own><summary>Holdfast itself: servers, nodes and holds</summary>{checkers}{lanes}{own}</details>\n"
+        "<details class=own><summary>Holdfast itself: servers and nodes</summary>{checkers}{lanes}<p class=aside>{ABOUT_SERVERS}</p>{own}</details>\n"
     )
 }
 
@@ -107,7 +121,7 @@ pub(crate) fn page(outcome: &Outcome) -> String {
         |one: &Finding| one.is_met && one.history.is_none() && (outcome.is_about_holdfast || !one.place.is_empty());
     let sections = sections([
         ("Requests around the fault", around_faults(outcome)),
-        ("Time line", time_line::draw(outcome) + GLOSSARY),
+        ("Time line", time_line::draw(outcome) + &glossary(outcome)),
         ("Evidence", evidence::tables(&outcome.evidence)),
         ("Faults", faults(outcome)),
         ("Other expectations", findings(outcome, is_other)),
@@ -115,20 +129,27 @@ pub(crate) fn page(outcome: &Outcome) -> String {
         ("Clients", subject::clients(&outcome.subject)),
         ("Programs", subject::programs(&outcome.subject)),
         ("Manifests", subject::manifests(&outcome.subject)),
+        ("ConfigMaps", subject::config_maps(&outcome.config_maps)),
         ("Steps", subject::picks(&outcome.subject) + &steps(outcome)),
         ("Logs of containers", logs(outcome)),
         ("Before and after", state(outcome)),
         ("To run it again", again(outcome)),
     ]) + &own_side(outcome);
-    let verdict = verdict(outcome);
-    let (name, about, style) = (escape(&outcome.name), prose(&outcome.about), include_str!("style.css"));
     let world = if outcome.simulated { "in the simulator" } else { "with real processes on one machine" };
+    let origin = format!("The Holdfast experiment {}, {world}", outcome.name);
+    let body = format!("{}\n<p class=about>{}</p>\n{sections}", verdict(outcome), prose(&outcome.about));
+    document(&origin, &outcome.title, &body)
+}
+
+/// A whole page. Only `body` is HTML.
+pub(crate) fn document(origin: &str, title: &str, body: &str) -> String {
+    let [origin, title] = [origin, title].map(escape);
+    let style = include_str!("style.css");
     format!(
         "<!doctype html>\n<html lang=en><head><meta charset=utf-8><meta name=viewport content='width=device-width,initial-scale=1'>\n\
          <meta http-equiv=Content-Security-Policy content=\"default-src 'none'; style-src 'unsafe-inline'\">\n\
-         <title>{name}: a Holdfast experiment</title><style>\n{style}</style></head>\n<body><main>\n\
-         <p class=aside>A Holdfast experiment {world}</p><h1>{name}</h1>\n\
-         {verdict}\n<p class=about>{about}</p>\n{sections}</main></body></html>\n"
+         <title>{title}</title><style>\n{style}</style></head>\n<body><main>\n\
+         <p class=aside>{origin}</p><h1>{title}</h1>\n{body}</main></body></html>\n"
     )
 }
 
@@ -300,6 +321,9 @@ fn steps(outcome: &Outcome) -> String {
 }
 
 fn holds(outcome: &Outcome) -> String {
+    if outcome.holds.is_empty() {
+        return String::new();
+    }
     let row = |hold: &super::Hold| {
         let lasted = seconds(hold.until_ms.abs_diff(hold.since_ms));
         vec![
@@ -332,7 +356,7 @@ fn comparisons(outcome: &Outcome) -> String {
         )
     };
     if outcome.others.is_empty() {
-        return "<p class=aside>No node with a pod fell silent.</p>".to_owned();
+        return String::new();
     }
     let more = Some(outcome.others.len().saturating_sub(COMPARISONS_MAX)).filter(|more| *more != 0);
     let more = more.map(|more| format!(" result.json has {more} more.")).unwrap_or_default();

@@ -19,14 +19,23 @@ pub(crate) struct Suite {
 }
 
 #[derive(Clone, Debug)]
-struct Case {
-    name: String,
-    conclusion: Conclusion,
-    message: String,
-    details: Vec<String>,
+pub(crate) struct Case {
+    pub(crate) name: String,
+    pub(crate) conclusion: Conclusion,
+    pub(crate) message: String,
+    pub(crate) details: Vec<String>,
 }
 
 impl Suite {
+    pub(crate) const fn new(
+        name: String,
+        seconds: f64,
+        properties: Vec<(&'static str, String)>,
+        cases: Vec<Case>,
+    ) -> Self {
+        Self { name, seconds, properties, cases }
+    }
+
     /// `dir` is the directory in which the run is kept.
     pub(crate) fn of(outcome: &Outcome, dir: Option<&Path>) -> Self {
         let has_begun = outcome.conclusion != Conclusion::NotStarted;

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use domain::Event;
 use faults::{Endpoint, FaultKind};
 use serde::Serialize;
-use trace::facts::{Facts, Process, Trace};
+use trace::facts::{Facts, Process, Role, Trace};
 use trace::spans::{Span, is_of_user, short};
 
-use super::relative;
+use super::title::ROLE_SEEN_WITHIN_MS;
 use super::writes::{Activity, Verb};
+use super::{failing, relative};
 
 /// The groups that are about Holdfast itself.
 pub(super) const OWN_GROUPS: [&str; 2] = ["Servers", "Nodes"];
@@ -38,6 +39,8 @@ pub(super) enum Kind {
     Reachable,
     Unreachable,
     Running,
+    /// The process runs, but the operations of the clients in its pod fail.
+    Failing,
     Paused,
     NotReady,
     Held,
@@ -103,10 +106,23 @@ pub(super) fn of(trace: &Trace, activity: &Activity, first_ms: i64) -> Vec<Lane>
     roles.sort_by_key(|role| (&role.pick, role.pod.len(), &role.pod));
     for role in roles {
         let name = format!("{}: {}", role.pick, short(&role.pod));
-        add("Picked pods", name, bar(Kind::Picked, role.pick.clone(), role.since_ms..role.until_ms));
+        add("Picked pods", name, bar(Kind::Picked, role.pick.clone(), role.since_ms..end_of_role(role, facts)));
     }
     bars_of_operators(activity, first_ms, bar).into_iter().for_each(|(group, name, bar)| add(group, name, bar));
     lanes
+}
+
+/// Pods are asked only every few seconds, and only while the loads run. A role lasts until the event that has followed its last answer:
+/// a pause, the end of a process, or the end of the questions.
+fn end_of_role(role: &Role, facts: &Facts) -> u64 {
+    let soon = role.until_ms..role.until_ms + ROLE_SEEN_WITHIN_MS;
+    let is_of_pod = |process: &&Process| short(&process.pod) == short(&role.pod) && process.since_ms <= role.until_ms;
+    let phases = facts.processes.iter().filter(is_of_pod).flat_map(|process| process_phases(process, facts));
+    let stops = phases.filter(|(kind, _, span)| *kind == Kind::Running && span.contains(&role.until_ms));
+    let stop_ms = stops.map(|(.., span)| span.end).min().unwrap_or(role.until_ms);
+    let has_successor = facts.roles.iter().any(|other| other.pick == role.pick && other.since_ms > role.until_ms);
+    let was_last_asked = facts.loads_ended_ms.is_some_and(|at_ms| at_ms < soon.end) && !has_successor;
+    if was_last_asked || soon.contains(&stop_ms) { stop_ms } else { role.until_ms }
 }
 
 /// Each bar with its group and the name of its lane.
@@ -143,12 +159,19 @@ fn bars_of_operators(
 /// Each bar with its pod and the name of its lane. The lanes of one pod stand together.
 fn bars_of_pods(trace: &Trace, first_ms: i64, bar: impl Fn(Kind, String, Span) -> Bar) -> Vec<(String, String, Bar)> {
     let facts = &trace.facts;
+    let failing = failing::periods(facts);
     let mut pods = Vec::new();
     for process in facts.processes.iter().filter(|process| is_of_user(&process.container)) {
         let pod = short(&process.pod);
         let lane = format!("{pod} on {}: {}", process.node, process.container);
         for (kind, text, span) in process_phases(process, facts) {
-            pods.push((pod.to_owned(), lane.clone(), bar(kind, text.to_owned(), span)));
+            pods.push((pod.to_owned(), lane.clone(), bar(kind, text.to_owned(), span.clone())));
+            // These cover a part of that bar.
+            let own = failing.iter().filter(|(failing_pod, _)| kind == Kind::Running && *failing_pod == process.pod);
+            let covered = own.map(|(_, period)| period.start.max(span.start)..period.end.min(span.end));
+            for period in covered.filter(|period| !period.is_empty() && relative(trace, period.end) > first_ms) {
+                pods.push((pod.to_owned(), lane.clone(), bar(Kind::Failing, "operations fail".to_owned(), period)));
+            }
         }
     }
     for copy in trace.not_ready().into_iter().filter(|copy| first_ms < relative(trace, copy.span.end)) {
@@ -222,6 +245,27 @@ mod tests {
     use faults::Fault;
 
     use super::*;
+
+    #[test]
+    fn a_role_lasts_until_the_event_that_follows_its_last_answer() {
+        for (answered_ms, process_end_ms, expected_ms) in
+            [(19_000, None, 50_000), (9_000, Some(10_000), 10_000), (9_000, None, 9_000), (9_000, Some(15_000), 9_000)]
+        {
+            let process = Process {
+                pod: "default/db-0".into(),
+                uid: 1,
+                node: "n1".into(),
+                container: "main".into(),
+                attempt: None,
+                since_ms: 0,
+                until_ms: process_end_ms,
+            };
+            let facts =
+                Facts { ended_ms: 50_000, loads_ended_ms: Some(20_000), processes: vec![process], ..Facts::default() };
+            let role = Role { pick: "primary".into(), pod: "db-0".into(), since_ms: 0, until_ms: answered_ms };
+            assert_eq!(end_of_role(&role, &facts), expected_ms);
+        }
+    }
 
     #[test]
     fn a_process_does_not_run_while_its_pod_is_paused() {

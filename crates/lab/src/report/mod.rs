@@ -1,8 +1,10 @@
 //! The report of a run: its outcome as data, which is written as JSON and as one page of HTML.
 
 mod changes;
+pub(crate) mod config_maps;
 mod cycle;
 mod endings;
+mod failing;
 mod faults;
 pub(crate) mod html;
 mod images;
@@ -16,6 +18,7 @@ mod story;
 mod subject;
 mod summary;
 mod time_line;
+mod title;
 mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +35,7 @@ use trace::spans::short;
 use trace::summary::{Compared, compare};
 
 use self::changes::Change;
+use self::config_maps::{ConfigMap, ShowConfig};
 use self::lanes::Lane;
 use self::others::Comparison;
 use self::secrets::Secrets;
@@ -57,6 +61,8 @@ pub(crate) struct Out {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Outcome {
     name: String,
+    /// The program, its result and the faults, in a few words; or else the name.
+    pub(crate) title: String,
     about: String,
     verdict: Verdict,
     pub(crate) conclusion: Conclusion,
@@ -88,6 +94,9 @@ pub(crate) struct Outcome {
     writes: Vec<writes::Write>,
     endings: Vec<endings::Ending>,
     subject: subject::Subject,
+    /// Only on request.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    config_maps: Vec<ConfigMap>,
     logs: Vec<Log>,
     steps: Vec<Step>,
     images: Vec<images::ImageUse>,
@@ -196,6 +205,7 @@ impl Outcome {
         let since_ms = facts.changes.first().map_or(0, |change| time(change.at_ms)).min(-until_ms / 25);
         Self {
             name: run.source.name(),
+            title: title::of(conclusion, &expectations, scenario, &trace).unwrap_or_else(|| run.source.name()),
             about: secrets.hide(&scenario.about),
             verdict,
             conclusion,
@@ -218,6 +228,7 @@ impl Outcome {
             writes: activity.writes,
             endings,
             subject: subject::of(run, &trace, scenario, &of_secrets),
+            config_maps: Vec::new(),
             logs: logs(&trace),
             steps,
             images,
@@ -234,6 +245,15 @@ impl Outcome {
             machine: if run.inputs.machine.is_empty() { machine() } else { run.inputs.machine.clone() },
             secret_values,
         }
+    }
+
+    /// Adds the ConfigMaps of its run, if they are asked for.
+    pub(crate) fn with_config(mut self, run: &Run, flag: ShowConfig) -> Self {
+        if flag.show_config {
+            let secrets = Secrets::of(self.secret_values.iter().map(|value| value.bytes.as_slice()));
+            self.config_maps = config_maps::mounted(run, &secrets);
+        }
+        self
     }
 
     /// Those of the expectations, and that of the checkers.

@@ -15,7 +15,7 @@ use local_cluster::shell_word;
 
 use self::spelling::Plain;
 use self::values::assigned;
-pub(crate) use self::values::{config_values, secret_values, values_in_log, values_in_manifest};
+pub(crate) use self::values::{config_values, passwords_in, secret_values, values_in_log, values_in_manifest};
 use crate::scenario::Step;
 use crate::verdict::evaluation::Finding;
 

@@ -37,7 +37,7 @@ pub(crate) enum Conclusion {
 }
 
 impl Conclusion {
-    pub(super) const fn as_str(self) -> &'static str {
+    pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Self::Passed => "passed",
             Self::Wrong => "wrong",

@@ -182,6 +182,7 @@ impl Axis {
             Kind::Reachable => "reachable",
             Kind::Unreachable => "unreachable",
             Kind::Running => "running",
+            Kind::Failing => "failing",
             Kind::Paused => "paused",
             Kind::NotReady => "unready",
             Kind::Held => "held",

@@ -142,7 +142,7 @@ fn take_turn(
 }
 
 /// Shows the ends of the logs of a run that could not begin.
-pub(super) fn print_ends(logs: &[ContainerLog]) {
+pub(crate) fn print_ends(logs: &[ContainerLog]) {
     // The attempts of a container that crashes all say the same.
     let mut seen = std::collections::BTreeSet::new();
     let newest = logs.iter().rev().filter(|log| !log.text.is_empty() && seen.insert((&log.pod, &log.container)));

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use anyhow::Context as _;
 use container_runtime::container_dir::{RunFile, ShimFile};
@@ -15,12 +16,13 @@ use fault_hooks::{FACTS, Observation};
 use local_cluster::{ClusterFile, Layout};
 
 use super::enter;
+use crate::scenario::words::Words;
 
 /// A command that prints more has failed.
 pub(super) const OUTPUT_BYTES_MAX: usize = 16 << 20;
 /// Of the errors that a command prints, so many of the last bytes are kept.
 const ERRORS_BYTES_MAX: usize = 500;
-const PAUSED_LOOK_EVERY: std::time::Duration = std::time::Duration::from_millis(10);
+const PAUSED_LOOK_EVERY: Duration = Duration::from_millis(10);
 
 /// Finds the containers that the agents have started.
 #[derive(Debug)]
@@ -171,9 +173,27 @@ impl Container {
         Ok((Running(Some(process)), streams))
     }
 
-    /// Starts a command line of the container's shell.
-    pub(super) async fn start_shell(&self, line: String) -> anyhow::Result<(Running, ExecStreams)> {
-        self.start(vec!["sh".to_owned(), "-c".to_owned(), line], false).await
+    /// Runs a command to its end.
+    pub(super) async fn run(
+        &self,
+        command: &Words,
+        variables: &[(&str, String)],
+        limit: Duration,
+    ) -> anyhow::Result<Output> {
+        let running = async {
+            let (process, streams) = self.start(self.argv(command, variables), false).await?;
+            Ok(process.output(streams).await?)
+        };
+        tokio::time::timeout(limit, running).await.context("the command does not end")?
+    }
+
+    /// The arguments of a command with these variables. A list also gets `$(POD_IP)`, which a shell has anyway.
+    pub(super) fn argv(&self, command: &Words, variables: &[(&str, String)]) -> Vec<String> {
+        let mut variables = variables.to_vec();
+        if let (Words::List(_), Some(address)) = (command, &self.address) {
+            variables.push(("POD_IP", address.clone()));
+        }
+        command.argv(&variables)
     }
 }
 

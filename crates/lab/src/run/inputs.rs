@@ -12,7 +12,7 @@ use trace::source::Source;
 
 use super::kustomization;
 use crate::scenario::manifests::{Applied, EXAMPLE};
-use crate::scenario::{Scenario, Step, without_dots};
+use crate::scenario::{Scenario, Step, recipe, without_dots};
 
 /// Further files are left out.
 const BYTES_MAX: u64 = 32 << 20;
@@ -66,6 +66,10 @@ fn named_paths(source: &Source, scenario: &Scenario) -> BTreeSet<(String, PathBu
     let applied = scenario.apply.iter().filter_map(|entry| entry.as_str()).filter(|file| !file.starts_with(EXAMPLE));
     let catalogue = scenario.own_cluster.iter().filter_map(|own| own.catalogue.as_deref());
     let mut paths: BTreeSet<_> = applied.chain(catalogue).map(|named| beside(named, Keep::Manifests)).collect();
+    let recipes = scenario.loads.iter().filter_map(|load| load.model.as_ref()?.recipe());
+    paths.extend(
+        recipes.filter(|one| recipe::built_in(&one.path).is_none()).map(|one| beside(&one.named, Keep::Manifests)),
+    );
     for words in scenario.loads.iter().filter(|load| load.model.is_none()).filter_map(|load| load.program.as_ref()) {
         let relative = words.iter().filter(|word| Path::new(word).is_relative());
         paths.extend(relative.map(|word| beside(word, Keep::Manifests)).filter(|(_, path, _)| path.is_file()));

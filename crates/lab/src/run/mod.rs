@@ -2,13 +2,14 @@
 //! `stage.rs` runs many episodes in one cluster.
 
 pub mod beside;
-mod container_logs;
+pub(crate) mod container_logs;
 mod containers;
 pub mod copy_volume;
 pub mod enter;
 mod events;
 mod explanation;
 pub(crate) mod inputs;
+pub(crate) mod installed;
 mod kept_volumes;
 mod kustomization;
 mod load;

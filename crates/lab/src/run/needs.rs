@@ -9,6 +9,8 @@ use faults::{Endpoint, FaultKind, Injection, PodLinks, ProcessName, Selector, So
 use local_cluster::Request;
 
 use crate::scenario::condition::{Awaited, Condition};
+use crate::scenario::model_load::ModelLoad;
+use crate::scenario::recipe::Recipe;
 use crate::scenario::{Scenario, Step};
 
 /// A number of pods that is enough for every shape of a partition.
@@ -34,6 +36,11 @@ pub(crate) fn check(scenario: &Scenario) -> Result<(), String> {
     };
     if let Some(step) = scenario.steps.iter().find(sets_clock).filter(|_| agent::fake_clock::find_library().is_none()) {
         return Err(format!("{}: do: this fault needs libfaketime, which this machine lacks", step.place));
+    }
+    for load in &scenario.loads {
+        if let Some(named) = load.model.as_ref().and_then(ModelLoad::recipe) {
+            Recipe::open(&named.path).map_err(|error| format!("{}: recipe: {error}", load.place))?;
+        }
     }
     check_tools(&scenario.setup)?;
     check_tools(&scenario.steps)
@@ -122,7 +129,7 @@ fn faults_of(step: &Step, processes: &[ProcessName]) -> Vec<FaultKind> {
 }
 
 /// A name is looked up in `PATH`; an absolute path must exist.
-fn is_installed(program: &str) -> bool {
+pub(crate) fn is_installed(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     Path::new(program).is_absolute() && Path::new(program).exists()
         || std::env::split_paths(&path).any(|dir| dir.join(program).is_file())

@@ -443,7 +443,7 @@ impl Experiment<'_> {
             None => Ok(Checks::default()),
         };
         let cluster = if self.own.is_some() { String::new() } else { cli::local::cluster_flag(&self.dir, "--cluster") };
-        let outcome = Outcome::of(&run, &scenario, &checked, &cluster);
+        let outcome = Outcome::of(&run, &scenario, &checked, &cluster).with_config(&run, self.results.config);
         outcome.print_findings();
         let logs = self.layout().ok().map(|layout| layout.logs());
         let kept = report::keep(&run, &outcome, self.results.out.out.as_deref(), logs.as_deref());

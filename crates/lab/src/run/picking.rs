@@ -12,15 +12,15 @@ use tokio::time::Instant;
 use trace::spans::short;
 
 use super::containers::{Container, Containers};
+use super::model_load::probe::Probe;
 use crate::scenario::pod_pick::PodPick;
 use crate::scenario::pods::Member;
-use crate::scenario::words::Words;
 
 /// How long a pick waits for a pod that fits, unless the scenario has `ready`.
 const PICK_MS_DEFAULT: u64 = 60_000;
 const PICK_PAUSE: Duration = Duration::from_millis(250);
 /// How long the command of a pick may take for one pod.
-const COMMAND_WITHIN: Duration = Duration::from_secs(10);
+pub(super) const COMMAND_WITHIN: Duration = Duration::from_secs(10);
 
 /// The pods that the servers have listed for a pick.
 #[derive(Debug, Default)]
@@ -57,6 +57,10 @@ impl PodPick {
     ) -> Result<String, CliError> {
         let within_ms = within_ms.unwrap_or(PICK_MS_DEFAULT);
         let excepted: Vec<&str> = self.except.iter().filter_map(|name| picked.get(name)).map(String::as_str).collect();
+        let probe = match self.role.as_ref().and_then(|role| role.load.as_ref()) {
+            Some(load) => Some(Probe::open(load, client).await?),
+            None => None,
+        };
         let began = Instant::now();
         loop {
             let mut fitting = Vec::new();
@@ -64,9 +68,16 @@ impl PodPick {
             let mut candidates = self.candidates(&self.list(client).await?, containers)?;
             candidates.retain(|candidate| !excepted.contains(&candidate.name()));
             let ask = async |candidate: &Candidate| {
-                let is_paused = self.command.is_some() && candidate.asker.as_ref().is_some_and(Container::is_paused);
+                let is_paused = (self.command.is_some() || probe.is_some())
+                    && candidate.asker.as_ref().is_some_and(Container::is_paused);
                 anyhow::ensure!(!is_paused, "the pod in which the command runs is paused");
-                tokio::time::timeout(Duration::from_millis(within_ms), self.ask(candidate))
+                let asking = async {
+                    match &probe {
+                        Some(probe) => Box::pin(self.ask_for_role(probe, candidate)).await,
+                        None => self.ask(candidate).await,
+                    }
+                };
+                tokio::time::timeout(Duration::from_millis(within_ms), asking)
                     .await
                     .context("the command does not end")?
             };
@@ -84,6 +95,9 @@ impl PodPick {
                 let message = match reasons.is_empty() {
                     true if excepted.is_empty() => format!("no {} runs", self.pods),
                     true => format!("no {} runs, other than {}", self.pods, excepted.join(" and ")),
+                    false if probe.is_some() => {
+                        format!("no pod has had the role within {}", duration::format_ms(within_ms))
+                    }
                     false => format!("`where` has succeeded for no pod within {}", duration::format_ms(within_ms)),
                 };
                 return Err(CliError { details: reasons, ..CliError::refused(message) });
@@ -115,26 +129,19 @@ impl PodPick {
         Ok(running.iter().filter_map(candidate).collect())
     }
 
+    async fn ask_for_role(&self, probe: &Probe, candidate: &Candidate) -> anyhow::Result<()> {
+        let is_primary = probe.is_primary(candidate.asker.as_ref().context("the pod does not run")?).await?;
+        let fits = self.role.as_ref().is_some_and(|role| role.is_primary == is_primary);
+        anyhow::ensure!(fits, if is_primary { "it is a primary" } else { "it is no primary" });
+        Ok(())
+    }
+
     /// Succeeds if a pod fits. The error says why it does not.
     pub(super) async fn ask(&self, candidate: &Candidate) -> anyhow::Result<()> {
         let Some(command) = &self.command else { return Ok(()) };
         let asker = candidate.asker.as_ref().context("no pod of `in` runs")?;
-        let (name, address) = (candidate.name(), &candidate.address);
-        let asking = async {
-            let (process, streams) = match command {
-                // Neither a name nor an address needs quotes.
-                Words::Text(line) => {
-                    asker.start_shell(format!("export CANDIDATE_NAME={name} CANDIDATE_IP={address}; {line}")).await?
-                }
-                Words::List(words) => {
-                    let fill =
-                        |word: &String| word.replace("$(CANDIDATE_NAME)", name).replace("$(CANDIDATE_IP)", address);
-                    asker.start(words.iter().map(fill).collect(), false).await?
-                }
-            };
-            anyhow::Ok(process.output(streams).await?)
-        };
-        let output = tokio::time::timeout(COMMAND_WITHIN, asking).await.context("the command does not end")??;
+        let variables = [("CANDIDATE_NAME", candidate.name().to_owned()), ("CANDIDATE_IP", candidate.address.clone())];
+        let output = asker.run(command, &variables, COMMAND_WITHIN).await?;
         anyhow::ensure!(output.code == 0, output.reason());
         Ok(())
     }

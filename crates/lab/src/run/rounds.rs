@@ -18,6 +18,7 @@ use super::one_run::{Experiment, Interrupt};
 use super::own_cluster::OwnCluster;
 use super::{inputs, needs};
 use crate::report::Out;
+use crate::report::config_maps::ShowConfig;
 use crate::report::junit::{self, Suite};
 use crate::scenario::Scenario;
 use crate::scenario::manifests::Applied;
@@ -34,6 +35,8 @@ pub(crate) struct Results {
     /// When a run with a cluster of its own keeps the files of its volumes, up to 1 GiB [default: failed].
     #[arg(long, value_name = "WHEN", value_enum)]
     pub(super) keep_volumes: Option<KeepVolumes>,
+    #[command(flatten)]
+    pub(super) config: ShowConfig,
 }
 
 pub(crate) struct Options<'a> {
@@ -72,11 +75,12 @@ fn write_unfinished(results: &Results, source: &Source, finished: &[Suite]) -> R
 }
 
 pub(crate) fn write_junit(results: &Results, suites: &[Suite]) -> Result<(), CliError> {
-    let Some(path) = &results.junit else { return Ok(()) };
-    let written = path
-        .parent()
-        .map_or(Ok(()), std::fs::create_dir_all)
-        .and_then(|()| std::fs::write(path, junit::to_xml(suites)));
+    results.junit.as_ref().map_or(Ok(()), |path| write_result(path, &junit::to_xml(suites)))
+}
+
+/// Writes a file that the user has named, and makes its directory.
+pub(crate) fn write_result(path: &Path, text: &str) -> Result<(), CliError> {
+    let written = path.parent().map_or(Ok(()), std::fs::create_dir_all).and_then(|()| std::fs::write(path, text));
     written.map_err(|error| CliError::refused(format!("writing {}: {error}", path.display())))
 }
 

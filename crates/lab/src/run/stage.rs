@@ -14,12 +14,14 @@ use trace::kept;
 use trace::logs::newest_state;
 use trace::source::Source;
 
+use super::installed::Installed;
 pub(crate) use super::model_load::writes::{Write, WriteOutcome};
 use super::needs;
 use super::one_run::{Course, Experiment, Interrupt, Live, Prepared, unless_interrupted, wait_for_end_conditions};
 use super::own_cluster::{LeftBehind, OwnCluster};
 use super::rounds::{Results, check_privileged};
 pub(crate) use super::sightings::{Seen, Sighting};
+use super::steps::Steps;
 use crate::scenario::expectation::{Expectation, Mode};
 use crate::scenario::manifests::Applied;
 use crate::scenario::planned::PlannedStep;
@@ -54,28 +56,39 @@ pub(crate) struct Stage<'a> {
     repetitions: JoinSet<Result<(), CliError>>,
 }
 
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Options {
+    pub(crate) seed: u64,
+    pub(crate) allows_privileged: bool,
+    /// Whether the progress of the cluster's start and of the setup is printed.
+    pub(crate) shows_setup: bool,
+}
+
 /// Starts a cluster and the loads of a scenario without steps, calls `play`, and removes the cluster. `stop` cancels everything but
 /// the start of the cluster's processes.
 ///
-/// All output is dropped, also that of `play`. Within [`print::silently`], the `prints` of a step would find no output.
+/// `complete` is called after the setup. It may return another scenario, whose picks and loads then apply. It must have brought the
+/// cluster to the state in which the setup of that scenario leaves it.
+///
+/// All other output is dropped, also that of `play`. Within [`print::silently`], the `prints` of a step would find no output.
 pub(crate) async fn open(
     source: &Source,
-    seed: u64,
-    allows_privileged: bool,
+    options: Options,
     stop: impl Future<Output = u8>,
+    complete: impl AsyncFnOnce(&Installed<'_>) -> Result<Option<Source>, CliError>,
     play: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
 ) -> Closed {
     let mut closed = Closed { outcome: Ok(()), not_started: None, container_logs: Vec::new(), left_behind: None };
-    let running = Box::pin(run_in_own_cluster(source, seed, allows_privileged, stop, play, &mut closed));
+    let running = Box::pin(run_in_own_cluster(source, options, stop, complete, play, &mut closed));
     let (outcome, _) = print::recording(running, 0, false).await;
     Closed { outcome: outcome.map_err(CliError::without_cluster), ..closed }
 }
 
 async fn run_in_own_cluster(
     source: &Source,
-    seed: u64,
-    allows_privileged: bool,
+    Options { seed, allows_privileged, shows_setup }: Options,
     stop: impl Future<Output = u8>,
+    complete: impl AsyncFnOnce(&Installed<'_>) -> Result<Option<Source>, CliError>,
     play: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
     closed: &mut Closed,
 ) -> Result<(), CliError> {
@@ -107,7 +120,30 @@ async fn run_in_own_cluster(
         is_staged: true,
     };
     let mut course = Course::new();
-    let outcome = Box::pin(run_episodes(&experiment, &plan, &mut course, &mut interrupt, play)).await;
+    let preparing = Box::pin(experiment.prepare(&plan, &mut course, &mut interrupt));
+    let mut prepared = print::recording(preparing, 0, shows_setup).await.0;
+    let mut completed = None;
+    if let (Ok(Some(Prepared { steps, .. })), None) = (&mut prepared, &course.abort) {
+        let completing = async {
+            let Some(source) = complete(&Installed { scenario: &plan, steps }).await? else { return Ok(None) };
+            Box::pin(adopt(source, &applied, steps)).await.map(Some)
+        };
+        match unless_interrupted(&mut interrupt, completing).await {
+            Ok(adopted) => completed = adopted,
+            Err(error) => course.abort = Some(error),
+        }
+    }
+    let experiment = match &completed {
+        Some(Adopted { source, inputs, picked }) => {
+            course.picked.clone_from(picked);
+            Experiment { source, inputs, ..experiment }
+        }
+        None => experiment,
+    };
+    let outcome = match prepared {
+        Ok(Some(prepared)) => Box::pin(run_episodes(&experiment, prepared, &mut course, &mut interrupt, play)).await,
+        other => other.map(drop),
+    };
     closed.container_logs.clone_from(&course.facts.container_logs);
     let early_error = course.abort.clone().or_else(|| Some(experiment.in_file(course.failure.clone()?)));
     if early_error.is_some() && !is_stopped.get() {
@@ -117,15 +153,30 @@ async fn run_in_own_cluster(
     early_error.map_or(outcome, Err)
 }
 
+/// A scenario that has replaced the one with which its cluster began.
+struct Adopted {
+    source: Source,
+    inputs: kept::Inputs,
+    picked: BTreeMap<String, String>,
+}
+
+async fn adopt(source: Source, applied: &Applied, steps: &mut Steps) -> Result<Adopted, CliError> {
+    let plan =
+        Scenario::parse(&source, "", &BTreeMap::new()).map_err(|error| CliError::in_file(&source.path, error))?;
+    steps.source = source.clone();
+    let names: Vec<String> = plan.picks.names().cloned().collect();
+    let picked = steps.pick(&names, BTreeMap::new(), steps.seed, plan.ready_ms).await?;
+    Ok(Adopted { inputs: super::inputs::gather(&source, &plan, applied)?, source, picked })
+}
+
 /// A failure before the first episode is noted in `course`, and not returned.
 async fn run_episodes(
     experiment: &Experiment<'_>,
-    plan: &Scenario,
+    mut prepared: Prepared,
     course: &mut Course,
     interrupt: &mut Interrupt<'_>,
     play: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
 ) -> Result<(), CliError> {
-    let Some(mut prepared) = Box::pin(experiment.prepare(plan, course, interrupt)).await? else { return Ok(()) };
     let mut outcome = Ok(());
     if course.abort.is_none() {
         let mut live = experiment.watch(&mut prepared.steps, course)?;
@@ -196,6 +247,11 @@ impl Stage<'_> {
         self.step_count += 1;
         Box::pin(steps.execute(step, self.live.watcher(logs), &mut self.repetitions)).await?;
         Ok(steps.last_done(|done| done.index == place.index).is_some_and(|done| done.error.is_none()))
+    }
+
+    /// The present value of a pick.
+    pub(crate) fn picked(&self, name: &str) -> Option<&str> {
+        self.prepared.steps.picked.get(name).map(String::as_str)
     }
 
     /// Ends all faults, and their repetitions.

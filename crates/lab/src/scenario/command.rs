@@ -127,13 +127,14 @@ impl StepCommand {
             ),
             StepVerb::Lab(verb) => !matches!(
                 verb,
-                LabVerb::Experiment(
-                    Experiment::Page(_)
-                        | Experiment::Run(_)
-                        | Experiment::Simulate(_)
-                        | Experiment::Random(_)
-                        | Experiment::Search(_)
-                )
+                LabVerb::Check(_)
+                    | LabVerb::Experiment(
+                        Experiment::Page(_)
+                            | Experiment::Run(_)
+                            | Experiment::Simulate(_)
+                            | Experiment::Random(_)
+                            | Experiment::Search(_)
+                    )
             ),
             StepVerb::Kubectl
             | StepVerb::Helm

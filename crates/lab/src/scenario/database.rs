@@ -8,11 +8,21 @@ use super::file::Reader;
 use super::load::FileLoad;
 
 /// A key of a Secret in the namespace of the load's pods.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SecretKey {
     pub(crate) secret: String,
     pub(crate) key: String,
+}
+
+impl SecretKey {
+    /// The field `password` of a load.
+    pub(super) fn read(given: &FileLoad, reader: &Reader<'_>) -> Result<Option<Self>, String> {
+        // The parser's own message would quote a password.
+        let key = given.password.as_ref().map(Self::deserialize).transpose();
+        let key = key.map_err(|_| "password: expected the key of a Secret, as in {secret: NAME, key: KEY}")?;
+        Ok(key.map(|Self { secret, key }| Self { secret: reader.fill(&secret), key: reader.fill(&key) }))
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -33,17 +43,11 @@ impl Database {
         if isolation.is_some() && matches!(target.protocol(), Protocol::Resp) {
             return Err("isolation: RESP has no levels to choose from".to_owned());
         }
-        // The parser's own message would quote a password.
-        let password = given.password.as_ref().map(SecretKey::deserialize).transpose();
-        let password =
-            password.map_err(|_| "password: expected the key of a Secret, as in {secret: NAME, key: KEY}")?;
         let before = given.before.as_ref().map(Vec::<String>::deserialize).transpose();
         let before = before.map_err(|_| "before: expected a list of statements, as in ['set a = 1']")?;
-        let fill =
-            |SecretKey { secret, key }: &SecretKey| SecretKey { secret: reader.fill(secret), key: reader.fill(key) };
         Ok(Self {
             target,
-            password: password.as_ref().map(fill),
+            password: SecretKey::read(given, reader)?,
             data: match model {
                 Model::Set => Data::Set,
                 Model::Register => Data::Register,

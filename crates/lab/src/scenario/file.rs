@@ -246,14 +246,16 @@ impl Scenario {
         let own_cluster = own_cluster.transpose().map_err(|error| format!("cluster: {error}"))?;
         let apply = file.apply.into_iter().map(|entry| reader.fill_all(entry)).collect();
         let parameters = reader.values.clone();
-        let picks = Picks::read(file.pick, picked, &mut reader.values)?;
+        let mut picks = Picks::read(file.pick, picked, &mut reader.values)?;
         let setup = read_steps(SETUP, file.setup, &mut reader)?;
         let placed = |field: &str, index: usize, line: u64| format!("line {line}: {field}[{index}]");
         let mut loads: Vec<Load> = Vec::new();
         for (index, load) in file.load.into_iter().enumerate() {
             let place = placed("load", index, load.referenced.line());
-            loads.push(load.value.read(&place, &reader, &loads).map_err(|error| format!("{place}: {error}"))?);
+            let load = load.value.read(&place, &reader, &loads, source.dir());
+            loads.push(load.map_err(|error| format!("{place}: {error}"))?);
         }
+        picks.link(&loads)?;
         let has_field_steps = file.steps.is_some();
         let actions = read_steps(ACTIONS, file.actions, &mut reader)?;
         check_names(&actions, &picks, &loads)?;

@@ -94,6 +94,9 @@ pub(super) struct FileLoad {
     pub(super) cas: Option<String>,
     pub(super) fails_with: Option<Vec<u8>>,
     pub(super) client: Option<String>,
+    pub(super) recipe: Option<String>,
+    pub(super) port: Option<String>,
+    pub(super) user: Option<String>,
     pub(super) password: Option<serde_json::Value>,
     pub(super) isolation: Option<String>,
     pub(super) before: Option<serde_json::Value>,
@@ -101,7 +104,8 @@ pub(super) struct FileLoad {
 }
 
 impl FileLoad {
-    pub(super) fn read(self, place: &str, reader: &Reader<'_>, former: &[Load]) -> Result<Load, String> {
+    /// `dir` is the directory of the scenario.
+    pub(super) fn read(self, place: &str, reader: &Reader<'_>, former: &[Load], dir: &Path) -> Result<Load, String> {
         api::name::check_set_name(&self.name).map_err(|error| format!("name: {error}"))?;
         if RESERVED.contains(&self.name.as_str()) || former.iter().any(|load| load.name == self.name) {
             return Err(format!("name: {:?} is taken", self.name));
@@ -111,7 +115,7 @@ impl FileLoad {
         if program.as_ref().is_some_and(Vec::is_empty) {
             return Err("run: expected a program".to_owned());
         }
-        let model = ModelLoad::read(&self, program.as_ref(), reader)?;
+        let model = ModelLoad::read(&self, program.as_ref(), reader, dir)?;
         let is_append = model.as_ref().is_some_and(|load| load.model == consistency::Model::Append);
         let default = if is_append { APPEND_CLIENTS_DEFAULT } else { 1 };
         let clients = self.clients.as_ref().map_or(Some(default), |text| reader.fill(text).parse().ok());

@@ -19,6 +19,7 @@ mod picks;
 pub(crate) mod planned;
 pub(crate) mod pod_pick;
 pub(crate) mod pods;
+pub(crate) mod recipe;
 mod source;
 pub(crate) mod step;
 pub(crate) mod when;

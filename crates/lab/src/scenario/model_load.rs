@@ -2,13 +2,16 @@
 //! history is recorded.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use consistency::{Function, Model};
 
-use super::database::Database;
+use super::database::{Database, SecretKey};
 use super::file::Reader;
 use super::load::{CLIENTS_MAX, FileLoad};
 use super::pods::Pods;
+use super::recipe::RecipeUse;
+use super::words::Words;
 
 /// The label and the namespace of the pods that are made for a load with an image.
 pub(crate) const CLIENTS_LABEL: &str = "holdfast.dev/load";
@@ -28,6 +31,8 @@ pub(crate) struct ModelLoad {
     /// The image of pods that are made for the clients.
     pub(crate) image: Option<String>,
     pub(crate) way: Way,
+    /// The further variables of its commands. A run adds those of a recipe.
+    pub(crate) variables: Vec<(&'static str, String)>,
     pub(crate) functions: Vec<Function>,
     pub(crate) keys: u32,
     /// The number of further clients in each pod that only read.
@@ -39,12 +44,14 @@ pub(crate) struct ModelLoad {
 /// How an operation is carried out.
 #[derive(Clone, Debug)]
 pub(crate) enum Way {
-    /// By a command line of the shell for each function. These exit codes mean that it has certainly not happened.
-    Commands { lines: BTreeMap<Function, String>, fails_with: Vec<u8> },
+    /// By a command for each function. These exit codes mean that it has certainly not happened.
+    Commands { lines: BTreeMap<Function, Words>, fails_with: Vec<u8> },
     /// By a lasting program that answers lines of JSON.
-    Program(Vec<String>),
+    Program(Words),
     /// By a ready-made client, which is a lasting program of Holdfast in the network of the pod.
     Client(Box<Database>),
+    /// By the commands or the program of a recipe.
+    Recipe(Box<RecipeUse>),
 }
 
 impl ModelLoad {
@@ -53,6 +60,7 @@ impl ModelLoad {
         given: &FileLoad,
         program: Option<&Vec<String>>,
         reader: &Reader<'_>,
+        dir: &Path,
     ) -> Result<Option<Self>, String> {
         let lines = [
             (Function::Add, &given.add),
@@ -60,12 +68,12 @@ impl ModelLoad {
             (Function::Write, &given.write),
             (Function::Cas, &given.cas),
         ];
-        let lines: BTreeMap<_, _> =
-            lines.into_iter().filter_map(|(function, line)| Some((function, reader.fill(line.as_ref()?)))).collect();
-        if given.client.is_none() && (given.password.is_some() || given.isolation.is_some() || given.before.is_some()) {
-            return Err("`password`, `isolation` and `before` need `client`".to_owned());
-        }
-        let Some(model) = &given.model else {
+        let lines: BTreeMap<_, _> = lines
+            .into_iter()
+            .filter_map(|(function, line)| Some((function, Words::Text(reader.fill(line.as_ref()?)))))
+            .collect();
+        check_database_fields(given)?;
+        let Some(model) = given.model.as_deref().or(given.recipe.as_ref().map(|_| "set")) else {
             let has_place = given.within.is_some() || given.image.is_some() || given.client.is_some();
             let has_others = given.keys.is_some() || given.fails_with.is_some() || given.operations.is_some();
             if has_place || has_others || given.settle.is_some() || given.readers.is_some() || !lines.is_empty() {
@@ -80,7 +88,20 @@ impl ModelLoad {
         if given.at.is_some() {
             return Err("at: a load with a model runs in pods, which `in` or `image` names".to_owned());
         }
-        let (way, functions) = read_way(model, given, program, lines, reader)?;
+        let has_own_way = !lines.is_empty() || program.is_some() || given.client.is_some();
+        let (way, functions) = match &given.recipe {
+            Some(_) if model != Model::Set => return Err("recipe: a recipe has the model `set`".to_owned()),
+            Some(_)
+                if has_own_way || given.fails_with.is_some() || given.operations.is_some() || given.image.is_some() =>
+            {
+                return Err("recipe: it takes the place of all commands and of `client`, and needs `in`".to_owned());
+            }
+            Some(named) => (
+                Way::Recipe(Box::new(RecipeUse::read(named, given, reader, dir)?)),
+                vec![Function::Add, Function::Read],
+            ),
+            None => read_way(model, given, program, lines, reader)?,
+        };
         let keys = match (&given.keys, model) {
             (Some(_), Model::Set) => return Err("keys: a set has none".to_owned()),
             (Some(text), _) => reader.fill(text).parse().ok(),
@@ -106,6 +127,7 @@ impl ModelLoad {
             pods,
             image: given.image.as_ref().map(|image| reader.fill(image)),
             way,
+            variables: Vec::new(),
             functions,
             keys,
             readers,
@@ -116,6 +138,18 @@ impl ModelLoad {
     /// The namespace and the labels of the pods in which its clients run, unless they have pods of their own.
     pub(crate) fn host_pods(&self) -> Option<(&str, &str)> {
         self.image.is_none().then_some((&self.pods.namespace, &self.pods.selector))
+    }
+
+    pub(crate) fn password(&self) -> Option<&SecretKey> {
+        match &self.way {
+            Way::Client(database) => database.password.as_ref(),
+            Way::Recipe(named) => named.password.as_ref(),
+            Way::Commands { .. } | Way::Program(_) => None,
+        }
+    }
+
+    pub(crate) fn recipe(&self) -> Option<&RecipeUse> {
+        if let Way::Recipe(named) = &self.way { Some(named) } else { None }
     }
 
     /// The model, and where its clients run.
@@ -137,8 +171,10 @@ impl ModelLoad {
             Way::Commands { lines, fails_with } => (lines, fails_with),
             Way::Program(_) => return Vec::new(),
             Way::Client(database) => return database.statements(),
+            Way::Recipe(named) => return named.describe(),
         };
-        let mut commands: Vec<_> = lines.iter().map(|(function, line)| (function.as_str(), line.clone())).collect();
+        let mut commands: Vec<_> =
+            lines.iter().map(|(function, line)| (function.as_str(), line.texts().join(" "))).collect();
         if !fails_with.is_empty() {
             commands.push(("failsWith", format!("{fails_with:?}")));
         }
@@ -146,11 +182,30 @@ impl ModelLoad {
     }
 }
 
+fn check_database_fields(given: &FileLoad) -> Result<(), String> {
+    if given.recipe.is_none() && (given.user.is_some() || given.port.is_some()) {
+        return Err("`user` and `port` need `recipe`".to_owned());
+    }
+    let has_lone_password = given.password.is_some() && given.recipe.is_none();
+    if given.client.is_none() && (has_lone_password || given.isolation.is_some() || given.before.is_some()) {
+        return Err("`password`, `isolation` and `before` need `client`".to_owned());
+    }
+    Ok(())
+}
+
+/// Shells use the higher codes for signals, and for commands that they could not start.
+pub(super) fn check_exit_codes(fails_with: &[u8]) -> Result<(), String> {
+    if fails_with.iter().any(|code| !(1..126).contains(code)) {
+        return Err("failsWith: expected exit codes from 1 to 125".to_owned());
+    }
+    Ok(())
+}
+
 fn read_way(
     model: Model,
     given: &FileLoad,
     program: Option<&Vec<String>>,
-    lines: BTreeMap<Function, String>,
+    lines: BTreeMap<Function, Words>,
     reader: &Reader<'_>,
 ) -> Result<(Way, Vec<Function>), String> {
     let (all, expected) = match model {
@@ -175,14 +230,11 @@ fn read_way(
                 "run: the program carries out all operations, so it takes no commands and no `failsWith`".to_owned()
             );
         }
-        (Some(words), None) => (Way::Program(words.clone()), named),
+        (Some(words), None) => (Way::Program(Words::List(words.clone())), named),
         (None, None) if given.operations.is_some() => return Err("`operations` needs `run` or `client`".to_owned()),
         (None, None) => {
             let fails_with = given.fails_with.clone().unwrap_or_default();
-            // Shells use the higher codes for signals, and for commands that they could not start.
-            if fails_with.iter().any(|code| !(1..126).contains(code)) {
-                return Err("failsWith: expected exit codes from 1 to 125".to_owned());
-            }
+            check_exit_codes(&fails_with)?;
             if lines.contains_key(&Function::Cas) && fails_with.is_empty() {
                 return Err("cas: it needs `failsWith`, with the exit code for a value that differs".to_owned());
             }
@@ -207,6 +259,11 @@ mod tests {
         for (fields, reason) in [
             ("add: a", "need `model`"),
             ("readers: 1", "need `model`"),
+            ("recipe: etcd", "one of `in` and `image`"),
+            ("recipe: etcd, in: pods, model: register", "has the model `set`"),
+            ("recipe: etcd, in: pods, add: a", "takes the place of all commands"),
+            ("recipe: etcd, in: pods, port: 65536", "port: expected"),
+            ("model: set, in: pods, run: p, user: root", "need `recipe`"),
             ("model: set, in: pods, run: p, readers: 65", "readers: expected 0 to 64"),
             ("model: queue", "there is no model `queue`"),
             ("model: append, in: pods, read: r", "transactions need `client` or `run`"),

@@ -8,10 +8,10 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use super::Step;
 use super::pod_pick::{FilePodPick, PodPick};
 use super::pods::UNKNOWN_POD;
 use super::source::Values;
+use super::{Load, Step};
 
 #[derive(Debug, Default)]
 pub(crate) struct Picks {
@@ -86,9 +86,16 @@ impl Picks {
         Ok(picks)
     }
 
-    /// The picks that are watched as roles.
+    /// Gives each pick of a primary or a replica its load.
+    pub(super) fn link(&mut self, loads: &[Load]) -> Result<(), String> {
+        self.pods
+            .iter_mut()
+            .try_for_each(|(name, pick)| pick.link(loads).map_err(|error| format!("pick: {name}: {error}")))
+    }
+
+    /// The picks that are watched as roles. A load watches its primary itself.
     pub(crate) fn roles(&self) -> impl Iterator<Item = &(String, PodPick)> {
-        self.pods.iter().filter(|(_, pick)| pick.except.is_empty())
+        self.pods.iter().filter(|(_, pick)| pick.except.is_empty() && pick.role.is_none())
     }
 
     /// Whether a text has one of them as a parameter.

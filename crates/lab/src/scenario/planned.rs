@@ -132,6 +132,11 @@ impl PlannedStep {
         step
     }
 
+    pub(crate) fn retry_for(mut self, ms: u64) -> Self {
+        self.checks.insert("retry".to_owned(), Time::of_ms(ms).0);
+        self
+    }
+
     pub(crate) fn allow_failure(&mut self) {
         self.checks.insert("mayFail".to_owned(), Value::Bool(true).into());
     }

@@ -4,6 +4,8 @@ use std::fmt;
 
 use serde::Deserialize;
 
+use super::Load;
+use super::model_load::Way;
 use super::pods::Pods;
 use super::words::Words;
 
@@ -16,10 +18,26 @@ pub(crate) struct PodPick {
     pub(crate) askers: Option<Pods>,
     /// The picks whose pods it must not be.
     pub(crate) except: Vec<String>,
+    pub(crate) role: Option<LoadRole>,
+}
+
+/// The role that a pod must have in the database of a load.
+#[derive(Clone, Debug)]
+pub(crate) struct LoadRole {
+    load_name: String,
+    pub(crate) is_primary: bool,
+    /// `None` until the loads are read.
+    pub(crate) load: Option<Box<Load>>,
+}
+
+impl LoadRole {
+    const fn name(&self) -> &'static str {
+        if self.is_primary { "primary" } else { "replica" }
+    }
 }
 
 #[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct FilePodPick {
     #[serde(default)]
     selector: String,
@@ -30,11 +48,25 @@ pub(super) struct FilePodPick {
     #[serde(rename = "in")]
     askers: Option<String>,
     except: Option<Words>,
+    primary_of: Option<String>,
+    replica_of: Option<String>,
 }
 
 impl PodPick {
     /// `fill` fills in the parameters of a text.
     pub(super) fn read(given: FilePodPick, fill: impl Fn(&str) -> String) -> Result<Self, String> {
+        let names_pods = !given.selector.is_empty() || given.namespace.is_some() || given.container.is_some();
+        let role = match (given.primary_of, given.replica_of) {
+            (None, None) => None,
+            (Some(_), Some(_)) => return Err("expected `primaryOf` or `replicaOf`, not both".to_owned()),
+            _ if names_pods || given.command.is_some() => {
+                return Err(
+                    "`primaryOf` and `replicaOf` take the pods of their load, and go only with `except`".to_owned()
+                );
+            }
+            (Some(load_name), None) => Some(LoadRole { load_name, is_primary: true, load: None }),
+            (None, Some(load_name)) => Some(LoadRole { load_name, is_primary: false, load: None }),
+        };
         let command = match given.command {
             None if given.askers.is_some() => return Err("`in` needs `where`".to_owned()),
             None => None,
@@ -50,7 +82,22 @@ impl PodPick {
         let askers =
             given.askers.map(|text| Pods::parse(shlex::split(&fill(&text)).unwrap_or_default())).transpose()?;
         let except = given.except.iter().flat_map(Words::texts).cloned().collect();
-        Ok(Self { pods, command, askers, except })
+        Ok(Self { pods, command, askers, except, role })
+    }
+
+    pub(super) fn link(&mut self, loads: &[Load]) -> Result<(), String> {
+        let Some(role) = &mut self.role else { return Ok(()) };
+        let load = loads.iter().find(|load| load.name == role.load_name);
+        let model = load.and_then(|load| load.model.as_ref()).filter(|model| match &model.way {
+            Way::Client(database) => database.target.is_localhost(),
+            Way::Recipe(_) => true,
+            Way::Commands { .. } | Way::Program(_) => false,
+        });
+        let expected = "a load with a `recipe`, or with a `client` that connects to its own pod";
+        let model = model.ok_or_else(|| format!("{}Of: {:?} must name {expected}", role.name(), role.load_name))?;
+        self.pods = model.pods.clone();
+        role.load = load.cloned().map(Box::new);
+        Ok(())
     }
 }
 
@@ -59,6 +106,9 @@ impl fmt::Display for PodPick {
         write!(f, "a {}", self.pods)?;
         if !self.except.is_empty() {
             write!(f, ", other than {}", self.except.join(" and "))?;
+        }
+        if let Some(role) = &self.role {
+            write!(f, ", which is a {} for the load {}", role.name(), role.load_name)?;
         }
         match &self.command {
             Some(Words::Text(line)) => write!(f, ", for which `{}` succeeds", line.trim())?,

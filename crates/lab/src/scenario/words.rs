@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use local_cluster::shell_word;
 use serde::de::value::SeqAccessDeserializer;
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -13,12 +14,37 @@ pub(crate) enum Words {
 }
 
 impl Words {
-    pub(super) fn texts(&self) -> &[String] {
+    pub(crate) fn texts(&self) -> &[String] {
         match self {
             Self::Text(text) => std::slice::from_ref(text),
             Self::List(texts) => texts,
         }
     }
+
+    /// The arguments of a command. A text is a line for `sh`, which gets the variables. In a list, each `$(NAME)` is replaced.
+    pub(crate) fn argv(&self, variables: &[(&str, String)]) -> Vec<String> {
+        match self {
+            Self::Text(line) => {
+                let export = |(name, value): &(&str, String)| format!("export {name}={}; ", shell_word(value.as_ref()));
+                let exports: String = variables.iter().map(export).collect();
+                vec!["sh".to_owned(), "-c".to_owned(), exports + line]
+            }
+            Self::List(words) => words.iter().map(|word| expand(word, variables)).collect(),
+        }
+    }
+}
+
+fn expand(word: &str, variables: &[(&str, String)]) -> String {
+    let mut pieces = word.split("$(");
+    let mut expanded = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        let value_of = |name| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| value.as_str());
+        match piece.split_once(')').and_then(|(name, rest)| Some([value_of(name)?, rest])) {
+            Some(parts) => expanded.extend(parts),
+            None => expanded.extend(["$(", piece]),
+        }
+    }
+    expanded
 }
 
 /// An untagged enum would take the item `0644` for a number, and lose its spelling.
@@ -43,5 +69,19 @@ impl<'de> Visitor<'de> for WordsVisitor {
 
     fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<Words, A::Error> {
         Vec::deserialize(SeqAccessDeserializer::new(items)).map(Words::List)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_value_of_a_variable_stays_text() {
+        let variables = [("A", "$(B) it's".to_owned()), ("B", String::new())];
+        let list = Words::List(vec!["$(A):$(B):$(C):$(".to_owned()]);
+        assert_eq!(list.argv(&variables), ["$(B) it's::$(C):$("]);
+        let argv = Words::Text(r#"printf %s "$A:$B""#.to_owned()).argv(&variables);
+        assert_eq!(std::process::Command::new(&argv[0]).args(&argv[1..]).output().unwrap().stdout, b"$(B) it's:");
     }
 }

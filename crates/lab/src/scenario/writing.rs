@@ -1,17 +1,21 @@
 //! Writes scenario files: one line for each step, as people write them.
 
+use std::fs::{File, Permissions};
+use std::io::Write as _;
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
 
 pub(crate) use api::duration::to_text as time;
 use console::error::CliError;
 use local_cluster::shell_word;
 use serde_json::Value;
+use trace::source::Source;
 
 use super::planned::{Action, PlannedStep, Time};
 use super::yaml::{Fields, Yaml, is_plain};
 
 /// The order of the fields that scenarios have. Others follow by name.
-const ORDER: [&str; 34] = [
+const ORDER: [&str; 36] = [
     "apiVersion",
     "kind",
     "metadata",
@@ -22,6 +26,8 @@ const ORDER: [&str; 34] = [
     "nodes",
     "sets",
     "apply",
+    "ready",
+    "setup",
     "with",
     "pick",
     "load",
@@ -115,6 +121,18 @@ fn quoted(word: String) -> String {
 
 pub(crate) fn save(path: &Path, text: &str) -> Result<(), CliError> {
     std::fs::write(path, text).map_err(|error| CliError::refused(format!("writing {}: {error}", path.display())))
+}
+
+/// Writes a scenario that may have passwords, so that only its owner can read it.
+pub(crate) fn save_privately(source: &Source) -> Result<(), CliError> {
+    let write = || {
+        let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&source.path)?;
+        if file.metadata()?.is_file() {
+            file.set_permissions(Permissions::from_mode(0o600))?;
+        }
+        file.write_all(source.text.as_bytes())
+    };
+    write().map_err(|error| CliError::in_file(&source.path, error))
 }
 
 fn ordered(fields: &Fields) -> Vec<(&String, &Yaml)> {

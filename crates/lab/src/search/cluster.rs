@@ -86,7 +86,9 @@ impl Cluster {
             let mut ending = Ending::Plain;
             let play = async |stage: &mut Stage<'_>| Box::pin(self.play(stage)).await.map(|last| ending = last);
             let source = self.draft.source_for(&self.plan(Vec::new()));
-            let closed = Box::pin(stage::open(&source, self.seed, self.allows_privileged, stop, play)).await;
+            let options =
+                stage::Options { seed: self.seed, allows_privileged: self.allows_privileged, shows_setup: false };
+            let closed = Box::pin(stage::open(&source, options, stop, async |_| Ok(None), play)).await;
             closed.left_behind.iter().for_each(|cluster| cluster.warn());
             match &mut ending {
                 Ending::Plain => {}

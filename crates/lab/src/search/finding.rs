@@ -1,16 +1,12 @@
 //! Shrinks a scenario that has failed, runs the result several times, and keeps it with its report.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{File, Permissions};
-use std::io::Write as _;
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use console::error::CliError;
 use console::print;
 use trace::kept;
-use trace::source::Source;
 
 use super::Shrinking;
 use super::runner::{Plan, Runner};
@@ -68,7 +64,7 @@ impl Finding<'_> {
     fn save(&mut self) -> Result<(), CliError> {
         let source = &self.best.run.source;
         self.runner.best = format!("{} fails, with {}", source.path.display(), steps_text(self.best.plan.steps.len()));
-        save(source)
+        writing::save_privately(source)
     }
 
     fn fails_alike(&self, trial: &Trial) -> bool {
@@ -206,18 +202,6 @@ impl Finding<'_> {
         print_sharing(&dir);
         Ok(())
     }
-}
-
-pub(super) fn save(source: &Source) -> Result<(), CliError> {
-    // It may have Secrets, also from `--with`.
-    let write = || {
-        let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&source.path)?;
-        if file.metadata()?.is_file() {
-            file.set_permissions(Permissions::from_mode(0o600))?;
-        }
-        file.write_all(source.text.as_bytes())
-    };
-    write().map_err(|error| CliError::in_file(&source.path, error))
 }
 
 /// Keeps a run with a note in its report, and prints its findings. Returns its directory.

@@ -9,6 +9,9 @@ use console::{duration, print};
 
 use super::targets::Targets;
 
+const FAULTS_DEFAULT: u64 = 6;
+const LONGEST_DEFAULT: &str = "45s";
+
 /// Most are named like their verbs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(super) enum Kind {
@@ -88,11 +91,18 @@ pub(super) struct Choice {
     #[arg(long, value_name = "KIND=COUNT", value_delimiter = ',', value_parser = parse_limit)]
     limit: Vec<(Kind, usize)>,
     /// The most faults in one episode, which never has more than two.
-    #[arg(long, value_name = "COUNT", default_value_t = 6, value_parser = clap::value_parser!(u64).range(1..=50))]
+    #[arg(long, value_name = "COUNT", default_value_t = FAULTS_DEFAULT, value_parser = clap::value_parser!(u64).range(1..=50))]
     pub(super) faults: u64,
     /// The longest time for which a fault waits for a reaction. It should be well above the time that a fail-over takes.
-    #[arg(long = "longest", value_name = "TIME", default_value = "45s", value_parser = parse_longest)]
+    #[arg(long = "longest", value_name = "TIME", default_value = LONGEST_DEFAULT, value_parser = parse_longest)]
     pub(super) longest_s: u64,
+}
+
+impl Default for Choice {
+    fn default() -> Self {
+        let longest_s = parse_longest(LONGEST_DEFAULT).expect("invariant: the default is valid");
+        Self { kinds: Vec::new(), limit: Vec::new(), faults: FAULTS_DEFAULT, longest_s }
+    }
 }
 
 impl Choice {

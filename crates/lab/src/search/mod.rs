@@ -17,7 +17,7 @@ mod hunt;
 mod kinds;
 mod lines;
 mod pace;
-mod reaction;
+pub(crate) mod reaction;
 mod replay;
 mod roles;
 mod runner;
@@ -77,6 +77,24 @@ pub struct Search {
     privileged: PrivilegedFlag,
 }
 
+impl Search {
+    /// The search of a scenario with the default flags.
+    pub(crate) fn of_file(file: PathBuf, for_ms: u64, out: Out, privileged: PrivilegedFlag) -> Self {
+        Self {
+            file,
+            parameters: Parameters::default(),
+            account: None,
+            for_ms,
+            seed: None,
+            selector: None,
+            choice: Choice::default(),
+            shrinking: Shrinking::default(),
+            out,
+            privileged,
+        }
+    }
+}
+
 /// The flags that `experiment search` and `experiment run --shrink` share.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 pub(crate) struct Shrinking {
@@ -95,7 +113,7 @@ pub(crate) struct Shrinking {
 }
 
 /// The exit code 1 is for a finding alone, so other errors get `failure`.
-fn with_code(failure: Failure) -> impl Fn(CliError) -> CliError {
+pub(crate) fn with_code(failure: Failure) -> impl Fn(CliError) -> CliError {
     move |error| if error.failure == Failure::Refused { CliError { failure, ..error } } else { error }
 }
 

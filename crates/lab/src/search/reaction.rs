@@ -13,7 +13,7 @@ const HANGING_MS: u64 = 1_500;
 const UNNOTICED_MS: u64 = 10_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reaction {
+pub(crate) enum Reaction {
     /// The clients of the other pods were disturbed, and work again.
     Recovered,
     /// Those clients have noticed nothing, so the program may still react later.
@@ -21,7 +21,7 @@ pub(super) enum Reaction {
 }
 
 /// `writes` are those that the fault has spared, from `began_ms` on. `news_ms` is the first unusual event in another pod.
-pub(super) fn reaction(writes: &[Write], news_ms: Option<u64>, began_ms: u64, now_ms: u64) -> Option<Reaction> {
+pub(crate) fn reaction(writes: &[Write], news_ms: Option<u64>, began_ms: u64, now_ms: u64) -> Option<Reaction> {
     let began = |outcome| writes.iter().filter(move |write| write.outcome == outcome).map(|write| write.began_ms);
     let hanging = began(WriteOutcome::Pending).filter(|at_ms| at_ms + HANGING_MS <= now_ms).map(|_| now_ms);
     let troubled_ms = began(WriteOutcome::Troubled).chain(hanging).max();

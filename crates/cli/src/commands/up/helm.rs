@@ -6,19 +6,19 @@ use std::path::Path;
 pub(super) fn warning(data_dir: &Path) -> Option<String> {
     let data_dir = data_dir.canonicalize().ok()?;
     let chart = data_dir.ancestors().skip(1).find(|dir| dir.join("Chart.yaml").exists())?;
-    let (inner, file) = (data_dir.strip_prefix(chart).ok()?, chart.join(".helmignore"));
+    let advice = advice_to_ignore(chart, &data_dir)?;
+    Some(format!("warning: Helm cannot read a chart with a cluster in it: {advice}"))
+}
+
+/// The change that makes Helm ignore a directory in a chart, unless it does so already. Both paths are absolute.
+pub fn advice_to_ignore(chart: &Path, dir: &Path) -> Option<String> {
+    let (inner, file) = (dir.strip_prefix(chart).ok()?, chart.join(".helmignore"));
     let names_it = |line: &str| {
         let pattern = line.trim().trim_matches('/');
         inner.ancestors().any(|dir| !pattern.is_empty() && (dir == Path::new(pattern) || dir.ends_with(pattern)))
     };
     let is_ignored = std::fs::read_to_string(&file).is_ok_and(|text| text.lines().any(names_it));
-    (!is_ignored).then(|| {
-        format!(
-            "warning: Helm cannot read a chart with a cluster in it: add the line {}/ to {}",
-            inner.display(),
-            file.display()
-        )
-    })
+    (!is_ignored).then(|| format!("add the line {}/ to {}", inner.display(), file.display()))
 }
 
 #[cfg(test)]

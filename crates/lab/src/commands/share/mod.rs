@@ -18,9 +18,12 @@ use trace::{kept, runs};
 
 use self::redaction::Redaction;
 use self::scenario_files::ScenarioFiles;
+use crate::report::config_maps::{self, ShowConfig};
 use crate::report::{self, Outcome, PAGE_FILE, RESULT_FILE, secrets};
 use crate::scenario::Scenario;
 use crate::verdict::checks::check_run;
+
+const CONFIG_DIR: &str = "data/configmaps";
 
 #[derive(Debug, Args)]
 pub struct Share {
@@ -33,6 +36,8 @@ pub struct Share {
     /// Keep the values that Secrets have under this key, such as `username`; can be repeated.
     #[arg(long, value_name = "KEY")]
     public: Vec<String>,
+    #[command(flatten)]
+    config: ShowConfig,
 }
 
 /// `past` is the value of `--run`.
@@ -41,7 +46,7 @@ pub(crate) fn run(args: &Share, past: Option<&Path>) -> Result<(), CliError> {
     let missing = || CliError::refused(format!("{} is no kept run", dir.display())).hint("holdfast experiment list");
     let run = kept::read(&dir)?.ok_or_else(missing)?;
     let (scenario, checked) = check_run(&run)?;
-    let mut outcome = Outcome::of(&run, &scenario, &checked, "");
+    let mut outcome = Outcome::of(&run, &scenario, &checked, "").with_config(&run, args.config);
     let mut values = std::mem::take(&mut outcome.secret_values);
     if let Some(key) = args.public.iter().find(|key| values.iter().all(|value| value.key != **key)) {
         return Err(CliError::usage(format!("--public {key}: no Secret of this run has such a key")));
@@ -66,6 +71,13 @@ pub(crate) fn run(args: &Share, past: Option<&Path>) -> Result<(), CliError> {
         let bytes = fs::read(&path).with_context(|| format!("reading {}", path.display()))?;
         files.push((redaction.text(&log.file(index)), redaction.text(&String::from_utf8_lossy(&bytes))));
     }
+    let maps = config_maps::mounted(&run, &secrets::Secrets::of(values.iter().map(|value| value.bytes.as_slice())));
+    for map in &maps {
+        let file = |(key, text): (&String, &String)| {
+            (redaction.text(&format!("{CONFIG_DIR}/{}/{key}", map.name)), redaction.text(text))
+        };
+        files.extend(map.files.iter().map(file));
+    }
     if let Some((name, _)) = files.iter().find(|(name, _)| scenario_files.texts.contains_key(name)) {
         return Err(CliError::refused(format!("the scenario has a file {name}, and the archive needs that name")));
     }
@@ -77,6 +89,10 @@ pub(crate) fn run(args: &Share, past: Option<&Path>) -> Result<(), CliError> {
     let top = if redaction.text(&name) == name { name.as_str() } else { "run" };
     write_archive(&archive, top, &files).with_context(|| format!("writing {}", archive.display()))?;
     scenario_files.warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
+    if !maps.is_empty() {
+        let names: Vec<&str> = maps.iter().map(|map| map.name.as_str()).collect();
+        print::note(format!("the archive has the ConfigMaps that pods mount, in {CONFIG_DIR}: {}", names.join(", ")));
+    }
     print::note("only the values of Secrets are removed: look for other confidential data before you send it");
     print::line(archive.display().to_string());
     Ok(())
@@ -85,12 +101,13 @@ pub(crate) fn run(args: &Share, past: Option<&Path>) -> Result<(), CliError> {
 fn readme(outcome: &Outcome, scenario: &Scenario, files: &ScenarioFiles, redaction: &Redaction) -> String {
     let mut text = format!(
         "{}
+{}
 
 This is the evidence of one run of a fault-injection experiment with Holdfast, which runs Kubernetes manifests on one machine.
 
 {PAGE_FILE}: what was tested, and what happened. Open it in a browser; it needs no network.
 {RESULT_FILE}: the same as data.
-data/: the log of each container; and each operation of the clients, if it had any, in the words of Jepsen.
+data/: the log of each container; the ConfigMaps that pods mount; and each operation of the clients, if it had any, in the words of Jepsen.
 {}: the scenario. Any other files are those that it names.
 
 To run it again, with Holdfast installed on Linux, type in this directory:
@@ -100,6 +117,7 @@ To run it again, with Holdfast installed on Linux, type in this directory:
 If the scenario has Secrets, they have new values. In all other files, {} stands for a value of a Secret or a ConfigMap.
 The scenario has its ConfigMaps in full, and the report shows the scripts among them. Volumes are not in this archive.
 ",
+        redaction.text(&outcome.title),
         redaction.text(&outcome.headline),
         files.scenario,
         files.again,

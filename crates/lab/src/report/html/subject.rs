@@ -1,6 +1,7 @@
 //! The sections of a report that say what was tested.
 
 use super::{code, escape, limited, prose, table};
+use crate::report::config_maps::ConfigMap;
 use crate::report::subject::{Container, Load, Manifest, Pick, Subject};
 
 /// A longer command is folded.
@@ -55,4 +56,11 @@ pub(super) fn manifests(subject: &Subject) -> String {
     };
     let (all, more) = limited(subject.manifests.iter().map(manifest));
     format!("<div class=manifests>{all}</div>{more}")
+}
+
+pub(super) fn config_maps(maps: &[ConfigMap]) -> String {
+    let files =
+        maps.iter().flat_map(|map| map.files.iter().map(|(key, text)| block(&format!("{}: {key}", map.name), text)));
+    let (all, more) = limited(files);
+    all + &more
 }

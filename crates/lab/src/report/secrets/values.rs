@@ -150,7 +150,7 @@ fn values_of_generators(files: &NamedFiles) -> Vec<SecretValue> {
 }
 
 /// The passwords in the text of a file or of settings: those of URLs, and the words after names such as `requirepass`.
-fn passwords_in(text: &str) -> Vec<&str> {
+pub(crate) fn passwords_in(text: &str) -> Vec<&str> {
     let mut found = Vec::new();
     for line in text.lines().filter(|line| !line.trim_start().starts_with('#')) {
         let is_between = |one: char| one.is_whitespace() || "=:,;\"'".contains(one);

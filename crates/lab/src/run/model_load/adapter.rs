@@ -13,6 +13,7 @@ use super::recorder::{Answer, Request, Response};
 use super::{database, refusals};
 use crate::run::containers::{Container, Output, Running, read_errors, read_more};
 use crate::scenario::model_load::{ModelLoad, Way};
+use crate::scenario::words::Words;
 
 /// How long a ready-made client may take to start.
 const START_WITHIN: Duration = Duration::from_secs(30);
@@ -64,6 +65,8 @@ struct Reply {
     role: Value,
     #[serde(default)]
     unsupported: Value,
+    #[serde(default)]
+    denied: Value,
 }
 
 impl<'a> Adapter<'a> {
@@ -86,6 +89,7 @@ impl<'a> Adapter<'a> {
                 Way::Program(_) | Way::Client(_) => {
                     self.ask(serde_json::to_string(request)?, |value| of_value(load.model, request, value)).await
                 }
+                Way::Recipe(_) => unreachable!("invariant: a probe has replaced the recipe by its commands"),
             }
         };
         let mut response = Self::within(timeout, performing).await;
@@ -117,12 +121,12 @@ impl<'a> Adapter<'a> {
         }
     }
 
-    async fn run(&self, line: &str, fails_with: &[u8], request: &Request) -> io::Result<Answer> {
+    async fn run(&self, command: &Words, fails_with: &[u8], request: &Request) -> io::Result<Answer> {
         let (old, value) = request.value.as_array().map_or((&Value::Null, &request.value), |pair| (&pair[0], &pair[1]));
-        // All of them are numbers, so they need no quotes.
-        let variables = [("KEY", &request.key), ("OLD", old), ("VALUE", value)].into_iter();
-        let exports = variables.filter_map(|(name, value)| Some(format!("export {name}={}; ", value.as_u64()?)));
-        Ok(match self.container.start_shell(exports.chain([line.to_owned()]).collect()).await {
+        let numbers = [("KEY", &request.key), ("OLD", old), ("VALUE", value)].into_iter();
+        let mut variables = self.load.variables.clone();
+        variables.extend(numbers.filter_map(|(name, value)| Some((name, value.as_u64()?.to_string()))));
+        Ok(match self.container.start(self.container.argv(command, &variables), false).await {
             Ok((process, streams)) => of_output(self.load.model, &process.output(streams).await?, fails_with),
             Err(error) => Answer::Failed(format!("{error:#}")),
         })
@@ -131,7 +135,9 @@ impl<'a> Adapter<'a> {
     /// Starts the lasting program of the load.
     async fn start(&self) -> anyhow::Result<Program> {
         let (process, streams) = match (&self.load.way, self.settings) {
-            (Way::Program(words), _) => self.container.start(words.clone(), true).await?,
+            (Way::Program(words), _) => {
+                self.container.start(self.container.argv(words, &self.load.variables), true).await?
+            }
             (_, settings) => {
                 let settings = settings.expect("invariant: the other lasting programs are ready-made clients");
                 let line = serde_json::to_string(&database::settings_in(self.container, settings)?)? + "\n";
@@ -255,6 +261,7 @@ fn of_reply(line: &str, read: impl Fn(&Value) -> Result<Value, Expected>) -> Res
         role: text(&reply.role),
         error: text(&reply.error),
         is_unsupported: reply.unsupported == true,
+        is_denied: reply.denied == true,
     })
 }
 

@@ -22,6 +22,7 @@ use trace::spans::short;
 
 use super::adapter::Adapter;
 use super::final_reads::{FinalReads, Round};
+use super::probe::Probe;
 use super::recorder::{Answer, Caller, Recorder, Request, Response};
 use super::servers::{self, Servers};
 use super::writes::{Write, WriteOutcome, Writes};
@@ -31,7 +32,7 @@ use crate::run::recovery::ANNOUNCE_AFTER_MS;
 use crate::run::roles;
 use crate::run::sightings::Sightings;
 use crate::scenario::Load;
-use crate::scenario::model_load::{ModelLoad, READY_MS_DEFAULT, SETTLE_MS_DEFAULT, Way};
+use crate::scenario::model_load::{ModelLoad, READY_MS_DEFAULT, SETTLE_MS_DEFAULT};
 use crate::scenario::pods::Member;
 
 /// How often new containers are looked for.
@@ -132,14 +133,11 @@ impl ModelClients {
         if let Some(image) = &model.image {
             client_pods::create(&client, dir, &load.name, image).await?;
         }
-        let settings = match &model.way {
-            Way::Client(database) => Some(database.settings(load, &client, &model.pods.namespace).await?),
-            Way::Commands { .. } | Way::Program(_) => None,
-        };
-        let (recorder, members) = (Mutex::new(Recorder::new(&load.name, model, seed)), Mutex::default());
+        let Probe { model, settings, .. } = Probe::open(load, &client).await?;
+        let (recorder, members) = (Mutex::new(Recorder::new(&load.name, &model, seed)), Mutex::default());
         let shared = Arc::new(Shared {
             load: load.clone(),
-            model: model.clone(),
+            model,
             client,
             containers,
             recorder,
@@ -330,7 +328,9 @@ impl Shared {
 
     /// The short name of the pod that has answered a client in `container`. `said` is its address, or the name that a program gave it.
     fn server_of(&self, said: String, container: &Container) -> Option<String> {
-        if self.settings.as_ref().is_some_and(|settings| settings.target.is_localhost()) {
+        // Redis Cluster redirects a client to other pods.
+        let is_own = container.address.as_ref().is_none_or(|own| *own == said) || said == "127.0.0.1";
+        if is_own && self.settings.as_ref().is_some_and(|settings| settings.target.is_localhost()) {
             return Some(short(&container.pod).to_owned());
         }
         let in_namespace = format!("{}/{said}", self.model.pods.namespace);

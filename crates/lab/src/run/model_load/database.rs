@@ -33,15 +33,9 @@ pub fn run(_arguments: Vec<OsString>) -> ExitCode {
 
 impl Database {
     /// The settings that all clients of one run share. [`settings_in`] completes them.
-    pub(super) async fn settings(&self, load: &Load, client: &Client, namespace: &str) -> Result<Settings, CliError> {
-        let password = match &self.password {
-            Some(key) => Some(
-                key.value(client, namespace).await.map_err(|error| CliError::refused(format!("password: {error}")))?,
-            ),
-            None => None,
-        };
+    pub(super) fn settings(&self, load: &Load, password: Option<String>) -> Settings {
         let name: String = load.name.replace(['-', '.'], "_").chars().take(NAME_CHARS_MAX).collect();
-        Ok(Settings {
+        Settings {
             target: self.target.clone(),
             password,
             data: self.data,
@@ -53,12 +47,12 @@ impl Database {
             resolv_conf: "/etc/resolv.conf".into(),
             // An operation without a connection has certainly failed, if the client can say so in time.
             connect_timeout_ms: load.timeout_ms / 2,
-        })
+        }
     }
 }
 
 impl SecretKey {
-    async fn value(&self, client: &Client, namespace: &str) -> anyhow::Result<String> {
+    pub(super) async fn value(&self, client: &Client, namespace: &str) -> anyhow::Result<String> {
         let Self { secret, key } = self;
         let found: v1::Secret = client.get(namespace, secret).await?;
         let encoded = found.data.get(key).with_context(|| format!("the Secret {secret} has no key {key:?}"))?;

@@ -3,12 +3,14 @@
 //! `clients.rs` keeps clients in the right containers, `recorder.rs` chooses and records their operations, and `adapter.rs` executes
 //! one. `final_reads.rs` decides when the data has come to rest. `client_pods.rs` makes pods for a load that names an image.
 //! `database.rs` sets up ready-made clients, `servers.rs` asks them for the primary, and `transactions.rs` draws transactions.
+//! `probe.rs` reads the password and the recipe of a load, and asks single servers for their roles.
 
 mod adapter;
 mod client_pods;
 mod clients;
 pub mod database;
 mod final_reads;
+pub(super) mod probe;
 mod recorder;
 mod refusals;
 mod servers;

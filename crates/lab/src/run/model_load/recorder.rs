@@ -68,11 +68,13 @@ pub(super) struct Response {
     pub(super) error: Option<String>,
     /// Whether the server is one that the client cannot judge.
     pub(super) is_unsupported: bool,
+    /// Whether the server has rejected the login.
+    pub(super) is_denied: bool,
 }
 
 impl From<Answer> for Response {
     fn from(answer: Answer) -> Self {
-        Self { answer, server: None, role: None, error: None, is_unsupported: false }
+        Self { answer, server: None, role: None, error: None, is_unsupported: false, is_denied: false }
     }
 }
 

@@ -31,7 +31,7 @@ use super::{Search, UNDECIDED_KEPT, finding};
 use crate::report::Conclusion;
 use crate::scenario::operator::Operator;
 use crate::scenario::planned::PlannedStep;
-use crate::scenario::writing::time;
+use crate::scenario::writing::{self, time};
 use crate::scenario::yaml::Yaml;
 
 const PLAIN_RUNS: usize = 2;
@@ -366,7 +366,7 @@ impl Hunt<'_> {
             self.plain_runs.len()
         );
         let path = repeat.run.source.path.clone();
-        finding::save(&repeat.run.source)?;
+        writing::save_privately(&repeat.run.source)?;
         self.runner.draft.take_next_path();
         self.runner.best = format!("{} found", self.findings.len() + 1);
         print::sentence(&format!("found: {}", path.display()));

@@ -6,8 +6,8 @@ use consistency::{Function, Kind, Model};
 use trace::facts::{LoadHistory, Process, Trace};
 use trace::spans::{Span, short};
 
+use super::PodEvidence;
 use super::faults::deleted_pods;
-use super::{PodEvidence, time_ms};
 use crate::verdict::kills::APART_MS_MAX;
 
 pub(super) fn overwritten(history: &LoadHistory, trace: &Trace, pods: &[PodEvidence]) -> Vec<u64> {
@@ -18,7 +18,7 @@ pub(super) fn overwritten(history: &LoadHistory, trace: &Trace, pods: &[PodEvide
     let deleted = deleted_pods(trace);
     let acknowledged = history.entries.iter().filter(|entry| entry.kind == Kind::Ok);
     let operations: Vec<_> =
-        acknowledged.filter_map(|entry| Some((time_ms(history, entry), entry.function, entry.key.as_u64()?))).collect();
+        acknowledged.filter_map(|entry| Some((history.time_ms(entry), entry.function, entry.key.as_u64()?))).collect();
     let hidden_by_end = |ended: &Process| {
         let until_ms = ended.until_ms.filter(|_| pods.iter().any(|pod| pod.pod == short(&ended.pod)))?;
         let is_successor =

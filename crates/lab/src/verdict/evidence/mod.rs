@@ -6,7 +6,7 @@ pub(crate) mod faults;
 mod keys;
 mod pods;
 
-use consistency::{Entry, Kind};
+use consistency::Kind;
 use serde::Serialize;
 use trace::facts::{LoadHistory, Trace};
 
@@ -81,9 +81,4 @@ impl Evidence {
     fn pods_where(&self, fits: impl Fn(&PodEvidence) -> bool) -> Vec<&str> {
         self.pods.iter().filter(|pod| fits(pod)).map(|pod| pod.pod.as_str()).collect()
     }
-}
-
-/// The true time of an entry.
-fn time_ms(history: &LoadHistory, entry: &Entry) -> u64 {
-    history.began_ms + entry.time.unwrap_or(0) / 1_000_000
 }

@@ -9,7 +9,7 @@ use serde::Serialize;
 use trace::facts::{LoadHistory, Trace};
 use trace::spans::{is_of_user, short};
 
-use super::{FaultEvidence, time_ms};
+use super::FaultEvidence;
 use crate::scenario::pods::is_stateful;
 
 /// `None` means that the question does not apply to the pod.
@@ -51,7 +51,7 @@ impl<'a> Answers<'a> {
             let client = client_of(history, entry);
             let server = entry.server.as_str().filter(|name| known.contains(name));
             for pod in client.into_iter().chain(server) {
-                answers.first_ms.entry(pod).or_insert_with(|| time_ms(history, entry));
+                answers.first_ms.entry(pod).or_insert_with(|| history.time_ms(entry));
             }
             answers.servers.extend(server);
             answers.mere_clients.extend(client.filter(|_| server.is_some() && server != client));
@@ -136,7 +136,7 @@ pub(super) fn of(
     let writes = facts.changes.iter().filter(|write| write.load == history.load && write.is_done);
     let written_ms = writes.map(|write| write.at_ms).max().unwrap_or(0);
     let exempt: BTreeSet<&str> = facts.recovery.iter().flat_map(|all| &all.exempt).map(|pod| short(pod)).collect();
-    let early = history.entries.iter().take_while(|entry| time_ms(history, entry) <= facts.began_ms);
+    let early = history.entries.iter().take_while(|entry| history.time_ms(entry) <= facts.began_ms);
     let early_clients: BTreeSet<&str> = early.filter_map(|entry| client_of(history, entry)).collect();
     let evidence = |name: &str| {
         let processes = || facts.processes.iter().filter(|one| short(&one.pod) == name && is_of_user(&one.container));

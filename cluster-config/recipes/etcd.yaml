@@ -1,0 +1,10 @@
+# The commands are lists, because the image of etcd has no shell. Each member answers reads from its own data.
+port: 2379
+logins:
+- {user: root, password: [$ETCD_ROOT_PASSWORD, $ROOT_PASSWORD]}
+denied: 'authentication failed|user name is empty|permission denied'
+add: [etcdctl, '--endpoints=$(POD_IP):$(PORT)', '--user=$(DB_USER):$(DB_PASSWORD)', --command-timeout=2s, put, 'holdfast/$(VALUE)', '$(VALUE)']
+read: [etcdctl, '--endpoints=$(POD_IP):$(PORT)', '--user=$(DB_USER):$(DB_PASSWORD)', get, --consistency=s, --print-value-only, --prefix, holdfast/]
+primary: [etcdctl, '--endpoints=$(POD_IP):$(PORT)', '--user=$(DB_USER):$(DB_PASSWORD)', endpoint, status]
+# The columns "is leader" and "is learner".
+primaryPrints: ', true, false, '

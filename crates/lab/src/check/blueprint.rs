@@ -1,0 +1,228 @@
+//! Writes the scenarios of a check: for its stage, for each row, and for all events together.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use console::error::CliError;
+use local_cluster::shell_word;
+use serde_json::{Value, json};
+use trace::source::Source;
+
+use super::events::{Event, POD_READY_MS_DEFAULT, Played, Script};
+use super::release::{Release, seen_from};
+use super::survey::Target;
+use super::{Job, dir_of};
+use crate::scenario::database::SecretKey;
+use crate::scenario::expectation::RECOVERS;
+use crate::scenario::planned::{Action, PlannedStep, Time};
+use crate::scenario::yaml::{Fields, Yaml};
+use crate::scenario::{recipe, writing};
+
+pub(super) const LOAD: &str = "writes";
+pub(super) const REPLICA: &str = "replica";
+pub(super) const NODE: &str = "node";
+pub(super) const SEED: u64 = 1;
+/// How long the load writes before an event.
+pub(super) const WRITING_MS: u64 = 3_000;
+/// A program may end some seconds after its start.
+pub(super) const REST_MS: u64 = 5_000;
+pub(super) const ABOUT_ALL: &str = "The events of `holdfast check`, one after another.";
+/// The Secret for a password that no other one has.
+const OWN_SECRET: &str = "holdfast-check";
+const OWN_KEY: &str = "password";
+
+/// The pick of the pod that most events hit.
+pub(super) const fn main_pick(target: &Target) -> &'static str {
+    if target.primaries.is_some() { "primary" } else { "victim" }
+}
+
+/// A command whose words have no spaces.
+pub(super) fn command_in(namespace: &str, line: &str) -> PlannedStep {
+    PlannedStep::command(&if namespace == "default" { line.to_owned() } else { format!("{line} -n {namespace}") })
+}
+
+/// The step that puts the password into a Secret, unless it is in one.
+pub(super) fn password_step(target: &Target) -> Option<PlannedStep> {
+    let password = target.login.password.as_ref().filter(|password| password.secret.is_none())?;
+    let literal = format!("--from-literal={OWN_KEY}={}", password.value);
+    let words = ["create", "secret", "generic", OWN_SECRET, &literal, "-n", &target.pods.namespace];
+    Some(PlannedStep::new(Action::Other(words.map(str::to_owned).to_vec())))
+}
+
+/// The scenario that only installs a release.
+pub(super) fn of_installation(job: &Job<'_>, release: &Release) -> Source {
+    let path = job.dir.join("installation.yaml");
+    source(&path, &installation(job, release, dir_of(&path), &[]))
+}
+
+fn source(path: &Path, fields: &Fields) -> Source {
+    Source { path: path.to_owned(), text: writing::to_text(&[], fields), ..Source::default() }
+}
+
+/// `later` are the steps of `setup` after the installation.
+fn installation(job: &Job<'_>, release: &Release, dir: &Path, later: &[PlannedStep]) -> Fields {
+    let flags = &job.args.cluster;
+    let registries = flags.registries.options();
+    let mut cluster = json!({"servers": 1, "nodes": flags.nodes, "pull": flags.pull});
+    for (field, values) in [("registry-mirror", registries.mirrors), ("insecure-registry", registries.insecure)] {
+        if !values.is_empty() {
+            cluster[field] = values.into();
+        }
+    }
+    if job.allows_privileged {
+        cluster["allow-privileged"] = true.into();
+    }
+    let mut fields = Yaml::from(json!({"cluster": cluster, "steps": []})).into_fields();
+    let setup = [&Vec::from_iter(release.installation(dir)), later].concat();
+    fields.extend((!setup.is_empty()).then(|| ("setup".to_owned(), writing::steps(&setup))));
+    fields.extend(release.applied(dir).map(|path| ("apply".to_owned(), json!([path]).into())));
+    fields.extend(job.args.timeout_ms.map(|ms| ("ready".to_owned(), writing::time(ms).into())));
+    fields
+}
+
+pub(super) struct Blueprint<'a> {
+    pub(super) job: &'a Job<'a>,
+    pub(super) release: &'a Release,
+    pub(super) target: &'a Target,
+}
+
+impl Blueprint<'_> {
+    /// It has all picks. A stage ignores its steps, but keeps the files that they name.
+    pub(super) fn of_stage(&self) -> Result<Source, CliError> {
+        let mut picks = BTreeSet::from([main_pick(self.target), NODE]);
+        picks.extend(self.target.has_replica().then_some(REPLICA));
+        let upgrade = self.job.former.iter().map(|_| self.job.release.upgrade(&self.job.dir));
+        let fields = self.fields(&self.job.dir, "", &picks, &upgrade.collect::<Vec<_>>())?;
+        Ok(source(&self.job.dir.join("installation.yaml"), &fields))
+    }
+
+    pub(super) fn of_event(&self, played: Played) -> Result<Source, CliError> {
+        let about = format!("One event of `holdfast check`: {}.", played.event.title(self.target));
+        self.of_events(&self.job.dir.join(format!("{}.yaml", played.event)), &about, &[played])
+    }
+
+    pub(super) fn of_all(&self, path: &Path, played: &[Played]) -> Result<Source, CliError> {
+        self.of_events(path, ABOUT_ALL, played)
+    }
+
+    /// The steps of an event, for a scenario in `dir`.
+    pub(super) fn steps(&self, played: Played, dir: &Path) -> Vec<PlannedStep> {
+        let script = Script {
+            target: self.target,
+            nodes: self.job.args.cluster.nodes,
+            pod_ready_ms: self.pod_ready_ms(),
+            upgrade: self.job.release.upgrade(dir),
+        };
+        script.steps(played)
+    }
+
+    fn pod_ready_ms(&self) -> u64 {
+        self.job.args.timeout_ms.unwrap_or(POD_READY_MS_DEFAULT)
+    }
+
+    fn of_events(&self, path: &Path, about: &str, played: &[Played]) -> Result<Source, CliError> {
+        let mut steps = Vec::new();
+        for one in played {
+            let mut own = self.steps(*one, dir_of(path));
+            if steps.is_empty() {
+                own[0].at = Some(Time::of_ms(WRITING_MS));
+            } else {
+                own[0].after = Some(Time::of_ms(REST_MS));
+                own[0].when = Some(RECOVERS.to_owned().into());
+                own[0].within = Some(Time::of_ms(3 * self.pod_ready_ms()));
+            }
+            steps.extend(own);
+        }
+        let picks = played.iter().flat_map(|one| one.event.picks(self.target)).collect();
+        let mut fields = self.fields(dir_of(path), about, &picks, &steps)?;
+        let mut expectations = Vec::new();
+        expectations
+            .extend(self.target.pods.protocol.as_ref().map(|_| json!({"always": LOAD, "is": "acknowledged-kept"})));
+        expectations.push(json!({"end": RECOVERS}));
+        if played.iter().any(|one| one.event == Event::Upgrade) {
+            expectations.push(json!({"succeeds": Event::Upgrade}));
+        }
+        fields.insert("expect".to_owned(), json!(expectations).into());
+        Ok(source(path, &fields))
+    }
+
+    fn fields(
+        &self,
+        dir: &Path,
+        about: &str,
+        picks: &BTreeSet<&str>,
+        steps: &[PlannedStep],
+    ) -> Result<Fields, CliError> {
+        let later = [self.target.waits.clone(), Vec::from_iter(password_step(self.target))].concat();
+        let mut fields = installation(self.job, self.release, dir, &later);
+        let mut others = json!({"about": about, "seed": SEED, "rest": writing::time(REST_MS)});
+        for name in picks {
+            others["pick"][name] = self.pick(name);
+        }
+        if let Some(load) = self.load(dir)? {
+            others["load"] = json!([load]);
+        }
+        fields.extend(Yaml::from(others).into_fields());
+        fields.insert("steps".to_owned(), writing::steps(steps));
+        // With this expectation, a stage waits until the recovery is decided.
+        fields.insert("expect".to_owned(), json!([{"end": RECOVERS}]).into());
+        Ok(fields)
+    }
+
+    fn pick(&self, name: &str) -> Value {
+        let pods = &self.target.pods;
+        let main = main_pick(self.target);
+        if name == NODE {
+            return format!("node of pod/{}/{{{main}}}", pods.namespace).into();
+        }
+        let command = self.job.args.database.primary.as_ref();
+        if command.is_none() && self.target.primaries.is_some() {
+            return json!({"pod": {if name == REPLICA { "replicaOf" } else { "primaryOf" }: LOAD}});
+        }
+        let mut pod = json!({"selector": pods.labels, "namespace": pods.namespace});
+        if let Some(command) = command {
+            pod["where"] =
+                if name == REPLICA { format!("! sh -c {}", shell_word(command.as_ref())) } else { command.clone() }
+                    .into();
+            if let Some(container) = pods.container() {
+                pod["container"] = container.into();
+            }
+        }
+        if name == REPLICA {
+            pod["except"] = json!([main]);
+        }
+        json!({"pod": pod})
+    }
+
+    fn load(&self, dir: &Path) -> Result<Option<Value>, CliError> {
+        let Target { pods, login, .. } = self.target;
+        let Some((protocol, port)) = &pods.protocol else { return Ok(None) };
+        let mut place = format!("pods -l {}", shell_word(pods.labels.as_ref()));
+        if pods.namespace != "default" {
+            place += &format!(" -n {}", pods.namespace);
+        }
+        place.extend(pods.container().map(|name| format!(" -c {name}")));
+        let [user, _, database] = login.values();
+        let mut load = if protocol.recipe.is_some() {
+            let is_built_in = recipe::built_in(protocol.name.as_ref()).is_some();
+            let named = if is_built_in { protocol.name.clone() } else { seen_from(dir, &protocol.name) };
+            // An operation may have to start a program first.
+            let mut load = json!({"recipe": named, "port": port, "every": "250ms", "timeout": "20s"});
+            if let Some(user) = user {
+                load["user"] = user.into();
+            }
+            load
+        } else {
+            let url = db_clients::Target::in_own_pod(&protocol.name, user, *port, database).map_err(CliError::usage)?;
+            json!({"model": "set", "client": url, "every": "50ms", "timeout": "4s"})
+        };
+        load["name"] = LOAD.into();
+        load["in"] = place.into();
+        if let Some(password) = &login.password {
+            let own = SecretKey { secret: OWN_SECRET.to_owned(), key: OWN_KEY.to_owned() };
+            let SecretKey { secret, key } = password.secret.clone().unwrap_or(own);
+            load["password"] = json!({"secret": secret, "key": key});
+        }
+        Ok(Some(load))
+    }
+}

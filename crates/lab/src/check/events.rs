@@ -1,0 +1,207 @@
+//! The events of a check: when each can be tried, and its steps.
+
+use std::fmt;
+
+use clap::ValueEnum;
+use faults::arguments::{Links, ProcessOrPod, Timing};
+use faults::{FaultLine, Injection, Selector, Share, SomePods, Targets};
+use serde::{Serialize, Serializer};
+
+use super::blueprint::{NODE, REPLICA, command_in, main_pick};
+use super::survey::Target;
+use crate::scenario::planned::PlannedStep;
+use crate::scenario::writing;
+use crate::scenario::yaml::Yaml;
+
+/// How long each pod of a rollout or a drain may take to become ready, unless `--timeout` says so.
+pub(super) const POD_READY_MS_DEFAULT: u64 = 60_000;
+/// A pod may take so much longer to go than its grace period.
+const REMOVAL_MS: u64 = 5_000;
+
+/// In the order of the table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub(super) enum Event {
+    /// Each installation begins with it. It has a row only if it does not pass.
+    #[value(skip)]
+    NoFault,
+    CrashPrimary,
+    CrashReplica,
+    CrashAll,
+    DeletePod,
+    RollingRestart,
+    Drain,
+    PausePrimary,
+    PartitionPrimary,
+    PowerLoss,
+    Upgrade,
+}
+
+/// An event as it was played.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Played {
+    pub(super) event: Event,
+    /// The length of a pause or a partition, once it is over.
+    pub(super) for_ms: Option<u64>,
+}
+
+impl fmt::Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.to_possible_value().as_ref().map_or("no-fault", |value| value.get_name()))
+    }
+}
+
+impl Serialize for Event {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl Event {
+    pub(super) const fn lasts(self) -> bool {
+        matches!(self, Self::PausePrimary | Self::PartitionPrimary)
+    }
+
+    pub(super) fn title(self, target: &Target) -> String {
+        let pod = match &target.primaries {
+            _ if target.pods.names.len() == 1 => "the only pod",
+            Some(primaries) if primaries.len() == 1 => "the primary",
+            Some(_) => "a primary",
+            None => "one pod",
+        };
+        match self {
+            Self::NoFault => "no fault".to_owned(),
+            Self::CrashPrimary => format!("crash of {pod}"),
+            Self::CrashReplica => "crash of a replica".to_owned(),
+            Self::CrashAll => "crash of all pods".to_owned(),
+            Self::DeletePod => format!("deletion of {pod}"),
+            Self::RollingRestart => "rolling restart".to_owned(),
+            Self::Drain => "drain of a node".to_owned(),
+            Self::PausePrimary => format!("pause of {pod}"),
+            Self::PartitionPrimary => format!("partition of {pod}"),
+            Self::PowerLoss => "power loss of a node".to_owned(),
+            Self::Upgrade => "upgrade".to_owned(),
+        }
+    }
+
+    /// The reason why it cannot be tried. `has_networks`: whether pods have networks of their own.
+    pub(super) fn obstacle(self, target: &Target, has_networks: bool) -> Option<&'static str> {
+        let pods = &target.pods;
+        Some(match self {
+            Self::CrashReplica | Self::CrashAll | Self::PartitionPrimary if pods.names.len() == 1 => {
+                "there is only one pod"
+            }
+            Self::CrashReplica if target.primaries.is_none() => "the roles of the pods are unknown",
+            Self::CrashReplica if !target.has_replica() => "each pod is a primary",
+            Self::DeletePod | Self::Drain | Self::PowerLoss if pods.are_bare => {
+                "nothing would replace a pod without a controller"
+            }
+            Self::RollingRestart if pods.workloads.is_empty() => "the pods have no StatefulSet or Deployment",
+            Self::RollingRestart if pods.workloads.values().all(|is_rolling| !is_rolling) => {
+                "the update strategy is OnDelete"
+            }
+            Self::PartitionPrimary if !has_networks => "pods have no networks of their own here",
+            Self::PowerLoss if !target.has_loop_volumes || !rustix::process::geteuid().is_root() => {
+                "it needs root, and the storage class loop"
+            }
+            _ => return None,
+        })
+    }
+
+    /// The picks that its steps use.
+    pub(super) fn picks(self, target: &Target) -> Vec<&'static str> {
+        match self {
+            Self::NoFault | Self::CrashAll | Self::RollingRestart | Self::Upgrade => Vec::new(),
+            Self::CrashReplica => vec![main_pick(target), REPLICA],
+            Self::Drain => vec![main_pick(target), NODE],
+            _ => vec![main_pick(target)],
+        }
+    }
+}
+
+impl Target {
+    pub(super) fn has_replica(&self) -> bool {
+        self.primaries.as_ref().is_some_and(|primaries| primaries.len() < self.pods.names.len())
+    }
+}
+
+/// Writes the steps of events.
+pub(super) struct Script<'a> {
+    pub(super) target: &'a Target,
+    pub(super) nodes: u64,
+    pub(super) pod_ready_ms: u64,
+    pub(super) upgrade: PlannedStep,
+}
+
+impl Script<'_> {
+    pub(super) fn steps(&self, Played { event, for_ms }: Played) -> Vec<PlannedStep> {
+        let pods = &self.target.pods;
+        let main = main_pick(self.target);
+        let pod = |prefix: &str, pick: &str| Targets(vec![faults::Target::from(&*format!("{prefix}pod/{{{pick}}}"))]);
+        let timing = Timing::once(for_ms);
+        let crash = |target| {
+            let repetition = timing.repetition;
+            self.fault(Injection::Crash {
+                target,
+                after: None,
+                nth: None,
+                container: None,
+                no_backoff: true,
+                repetition,
+            })
+        };
+        let rolling = || pods.workloads.iter().filter(|(_, is_rolling)| **is_rolling).map(|(name, _)| name);
+        let mut steps = match event {
+            Event::NoFault => vec![PlannedStep::idle()],
+            Event::CrashPrimary => vec![crash(pod("", main))],
+            Event::CrashReplica => vec![crash(pod("", REPLICA))],
+            Event::CrashAll => {
+                let all = SomePods { share: Share::All, namespace: String::new(), labels: pods.labels.clone() };
+                vec![crash(Targets(vec![faults::Target::Selector(Selector::Pods(all))]))]
+            }
+            Event::DeletePod => vec![command_in(&pods.namespace, &format!("delete pod {{{main}}}"))],
+            Event::RollingRestart => {
+                let restarts = rolling().map(|name| command_in(&pods.namespace, &format!("rollout restart {name}")));
+                restarts.chain(rolling().map(|name| self.rollout_status(name))).collect()
+            }
+            Event::Drain => {
+                // A disruption budget lets the pods of a node go one after another, or not at all.
+                let others = (pods.names.len() as u64).div_ceil(self.nodes) - 1;
+                let timeout = writing::time(pods.grace_ms + REMOVAL_MS + others * self.replacement_ms());
+                let drain = PlannedStep::command(&format!("drain {{{NODE}}} --timeout {timeout}"));
+                vec![optional(drain), PlannedStep::command(&format!("uncordon {{{NODE}}}"))]
+            }
+            Event::PausePrimary => vec![self.fault(Injection::Pause(ProcessOrPod { target: pod("", main), timing }))],
+            Event::PartitionPrimary => vec![self.fault(Injection::Partition(Links::of(pod("", main), timing)))],
+            Event::PowerLoss => vec![self.fault(Injection::PowerLoss { targets: vec![pod("node of ", main)], timing })],
+            Event::Upgrade => {
+                let mut upgrade = optional(self.upgrade.clone());
+                upgrade.name = Some(event.to_string().into());
+                [upgrade].into_iter().chain(rolling().map(|name| self.rollout_status(name))).collect()
+            }
+        };
+        let picks: Vec<Yaml> = event.picks(self.target).into_iter().map(|name| name.to_owned().into()).collect();
+        steps[0].pick = (!picks.is_empty()).then_some(Yaml::List(picks));
+        steps
+    }
+
+    fn fault(&self, injection: Injection) -> PlannedStep {
+        let mut line = FaultLine::from(injection);
+        line.namespace = Some(self.target.pods.namespace.clone()).filter(|name| name != "default");
+        PlannedStep::fault(line)
+    }
+
+    fn replacement_ms(&self) -> u64 {
+        self.target.pods.grace_ms + self.pod_ready_ms
+    }
+
+    /// If it times out, the expectation `recovers` says why.
+    fn rollout_status(&self, workload: &str) -> PlannedStep {
+        let timeout = writing::time(self.target.pods.names.len() as u64 * self.replacement_ms());
+        optional(command_in(&self.target.pods.namespace, &format!("rollout status {workload} --timeout {timeout}")))
+    }
+}
+
+fn optional(mut step: PlannedStep) -> PlannedStep {
+    step.allow_failure();
+    step
+}

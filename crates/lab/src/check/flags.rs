@@ -1,0 +1,166 @@
+//! The command line of `check`.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+use cli::privileged::PrivilegedFlag;
+use cli::registry_flags::RegistryFlags;
+use console::duration;
+
+use super::accepted::FailureName;
+use super::events::Event;
+use crate::report::Out;
+use crate::report::config_maps::ShowConfig;
+use crate::scenario::database::SecretKey;
+
+const HELM: &str = "Options of Helm";
+const DATABASE: &str = "Options that override a conclusion";
+const CLUSTER: &str = "Options of the cluster";
+
+#[derive(Debug, Args)]
+pub struct Check {
+    /// A chart, as `helm install` takes it; or a file or a directory with manifests.
+    #[arg(value_name = "CHART")]
+    pub(super) chart: String,
+    /// Also try the upgrade from this chart, from this version of the same chart, or from these manifests.
+    #[arg(long, value_name = "CHART")]
+    pub(super) upgrade_from: Option<String>,
+    /// Try only these events [default: all].
+    #[arg(long, value_name = "EVENTS", value_enum, value_delimiter = ',')]
+    pub(super) events: Vec<Event>,
+    /// How long the pods may take to become ready [default: 5m at the installation, and 1m without progress after an event].
+    #[arg(long = "timeout", value_name = "TIME", value_parser = duration::parse_ms)]
+    pub(super) timeout_ms: Option<u64>,
+    /// The longest pause or partition. It ends earlier when other pods have taken over.
+    #[arg(long = "longest", value_name = "TIME", default_value = "45s", value_parser = duration::parse_ms)]
+    pub(super) longest_ms: u64,
+    /// A failure that does not change the exit code, such as crash-all:lost-writes; can be repeated.
+    #[arg(long, value_name = "EVENT:FAILURE", value_delimiter = ',')]
+    pub(super) accept: Vec<FailureName>,
+    /// File with such a failure on each line.
+    #[arg(long, value_name = "FILE")]
+    pub(super) accept_file: Option<PathBuf>,
+    /// Write a scenario with all events to this file.
+    #[arg(long, value_name = "FILE")]
+    pub(super) save: Option<PathBuf>,
+    /// Afterwards, search that scenario for other faults for this time.
+    #[arg(long = "search", value_name = "TIME", value_parser = duration::parse_ms, conflicts_with = "output")]
+    pub(super) search_ms: Option<u64>,
+    /// Output format [default: a table].
+    #[arg(short, long, value_enum)]
+    pub(super) output: Option<Output>,
+    /// Also write the table to this file, as JUnit XML.
+    #[arg(long, value_name = "FILE")]
+    pub(super) junit: Option<PathBuf>,
+    /// Also write the table to this file, as Markdown.
+    #[arg(long, value_name = "FILE")]
+    pub(super) markdown: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) out: Out,
+    #[command(flatten)]
+    pub(super) config: ShowConfig,
+    #[command(flatten)]
+    pub(super) privileged: PrivilegedFlag,
+    #[command(flatten, next_help_heading = HELM)]
+    pub(super) helm: HelmFlags,
+    #[command(flatten, next_help_heading = DATABASE)]
+    pub(super) database: DatabaseFlags,
+    #[command(flatten, next_help_heading = CLUSTER)]
+    pub(super) cluster: ClusterFlags,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(super) enum Output {
+    Json,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
+pub(super) struct HelmFlags {
+    /// File with values; can be repeated.
+    #[arg(short = 'f', long, value_name = "FILE", value_delimiter = ',')]
+    pub(super) values: Vec<String>,
+    /// Set values; can be repeated.
+    #[arg(long, value_name = "KEY=VALUE")]
+    pub(super) set: Vec<String>,
+    /// Set values as strings; can be repeated.
+    #[arg(long, value_name = "KEY=VALUE")]
+    pub(super) set_string: Vec<String>,
+    /// Set values from JSON; can be repeated.
+    #[arg(long, value_name = "KEY=JSON")]
+    pub(super) set_json: Vec<String>,
+    /// Set one value exactly as it is given; can be repeated.
+    #[arg(long, value_name = "KEY=VALUE")]
+    pub(super) set_literal: Vec<String>,
+    /// Set values from files; can be repeated.
+    #[arg(long, value_name = "KEY=FILE", value_delimiter = ',')]
+    pub(super) set_file: Vec<String>,
+    /// Version of the chart [default: the latest].
+    #[arg(long = "version", value_name = "VERSION")]
+    pub(super) chart_version: Option<String>,
+    /// URL of the repository that has the chart.
+    #[arg(long, value_name = "URL")]
+    pub(super) repo: Option<String>,
+    /// Get the chart from its registry by plain HTTP.
+    #[arg(long)]
+    pub(super) plain_http: bool,
+    /// Get the dependencies of the chart if they are missing.
+    #[arg(long)]
+    pub(super) dependency_update: bool,
+    /// Name of the release [default: db].
+    #[arg(long, value_name = "NAME")]
+    pub(super) release: Option<String>,
+    /// Further arguments for `helm install` and `helm upgrade`. Paths among them must be absolute.
+    #[arg(last = true, value_name = "HELM_ARGUMENT")]
+    pub(super) others: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default, Args)]
+pub(super) struct DatabaseFlags {
+    /// Labels of the pods with the data.
+    #[arg(short = 'l', long, value_name = "LABELS")]
+    pub(super) selector: Option<String>,
+    /// Container in which the database runs.
+    #[arg(short, long, value_name = "NAME")]
+    pub(super) container: Option<String>,
+    /// postgresql, mysql, redis, rediss (with TLS), etcd, mongodb or zookeeper. With `none`, no data is checked.
+    #[arg(long, value_name = "NAME")]
+    pub(super) protocol: Option<String>,
+    /// File with the commands of a load, for another database.
+    #[arg(long, value_name = "FILE", conflicts_with = "protocol")]
+    pub(super) recipe: Option<PathBuf>,
+    /// Port of the database in its pods.
+    #[arg(long)]
+    pub(super) port: Option<u16>,
+    /// User of the database.
+    #[arg(long, value_name = "NAME")]
+    pub(super) user: Option<String>,
+    /// Key of a Secret that has the user's password.
+    #[arg(long, value_name = "SECRET/KEY", value_parser = parse_secret_key)]
+    pub(super) password_secret: Option<SecretKey>,
+    /// The password itself, if no Secret has it.
+    #[arg(long, value_name = "TEXT", conflicts_with = "password_secret")]
+    pub(super) password: Option<String>,
+    /// Database in which the load makes its table.
+    #[arg(long = "database", value_name = "NAME")]
+    pub(super) database_name: Option<String>,
+    /// Shell command that succeeds in the primary.
+    #[arg(long, value_name = "COMMAND")]
+    pub(super) primary: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ClusterFlags {
+    /// Number of nodes.
+    #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..))]
+    pub(super) nodes: u64,
+    /// With `false`, programs of this machine run in place of the images that are not loaded.
+    #[arg(long, value_name = "true|false", default_value_t = true, action = clap::ArgAction::Set, require_equals = true)]
+    pub(super) pull: bool,
+    #[command(flatten)]
+    pub(super) registries: RegistryFlags,
+}
+
+fn parse_secret_key(text: &str) -> Result<SecretKey, String> {
+    let (secret, key) = text.split_once('/').ok_or("expected SECRET/KEY")?;
+    Ok(SecretKey { secret: secret.to_owned(), key: key.to_owned() })
+}

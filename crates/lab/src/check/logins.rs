@@ -1,0 +1,311 @@
+//! Finds the possible logins of a database in the variables and the mounted Secrets of its container.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use console::error::CliError;
+use serde_json::Value;
+
+use super::flags::DatabaseFlags;
+use super::objects::{CONFIG_MAP, Objects, SECRET, items, name, namespace, pairs, text};
+use crate::scenario::database::SecretKey;
+use crate::scenario::recipe::LoginRule;
+use crate::scenario::words::Words;
+
+/// Further logins are not tried, because a server may block a host that keeps failing.
+const LOGINS_MAX: usize = 12;
+/// By convention, `NAME_FILE` names a file with the value of `NAME`.
+const FILE_SUFFIX: &str = "_FILE";
+const HELM_RELEASE: &str = "helm.sh/release.v1";
+
+/// A part of a login.
+#[derive(Clone, Debug)]
+pub(super) struct Setting {
+    pub(super) value: String,
+    /// Where it comes from, in words.
+    pub(super) source: String,
+    pub(super) secret: Option<SecretKey>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Login {
+    pub(super) user: Option<Setting>,
+    pub(super) password: Option<Setting>,
+    pub(super) database: Option<Setting>,
+}
+
+impl Setting {
+    fn plain(value: &str, source: impl Into<String>) -> Self {
+        Self { value: value.to_owned(), source: source.into(), secret: None }
+    }
+
+    fn of_secret(secret: &str, key: &str, value: String) -> Self {
+        let source = format!("the key {key} of the Secret {secret}");
+        Self { value, source, secret: Some(SecretKey { secret: secret.to_owned(), key: key.to_owned() }) }
+    }
+
+    fn through(self, variable: &str) -> Self {
+        Self { source: format!("{variable}, from {}", self.source), ..self }
+    }
+}
+
+impl Login {
+    pub(super) fn values(&self) -> [Option<&str>; 3] {
+        [&self.user, &self.password, &self.database].map(|part| part.as_ref().map(|setting| setting.value.as_str()))
+    }
+
+    /// Without the password itself.
+    pub(super) fn describe(&self) -> String {
+        let user =
+            self.user.as_ref().map_or_else(|| "the default user".to_owned(), |user| format!("the user {}", user.value));
+        match &self.password {
+            Some(password) => format!("{user}, with the password of {}", password.source),
+            None => format!("{user}, without a password"),
+        }
+    }
+}
+
+/// The settings that one container gets.
+struct Environment<'a> {
+    objects: &'a Objects,
+    namespace: &'a str,
+    variables: BTreeMap<String, Setting>,
+    /// The files of its mounted Secrets.
+    files: BTreeMap<PathBuf, Setting>,
+}
+
+/// The logins in the order in which they are tried: those of the rules, other passwords of the container, and no password.
+pub(super) fn candidates(
+    objects: &Objects,
+    pod: &Value,
+    container: &str,
+    rules: &[LoginRule],
+    flags: &DatabaseFlags,
+) -> Result<Vec<Login>, CliError> {
+    let environment = Environment::of(objects, pod, container);
+    let given = |value: &Option<String>, flag| value.as_deref().map(|value| Setting::plain(value, flag));
+    let given_password = match &flags.password_secret {
+        Some(SecretKey { secret, key }) => {
+            let missing = || CliError {
+                details: secret_keys(objects, namespace(pod)),
+                ..CliError::usage(format!("--password-secret: there is no key {key:?} in a Secret {secret:?}"))
+            };
+            let value = objects.data(SECRET, namespace(pod), secret).remove(key).ok_or_else(missing)?;
+            Some(Setting::of_secret(secret, key, value).through("--password-secret"))
+        }
+        None => given(&flags.password, "--password"),
+    };
+    let of_rule = |rule: &LoginRule| {
+        let user = given(&flags.user, "--user").or_else(|| environment.first(rule.user.as_ref()?));
+        let database = given(&flags.database_name, "--database").or_else(|| environment.first(rule.database.as_ref()?));
+        (user.is_some() || rule.user.is_none()).then(|| Login {
+            user,
+            password: environment.first(&rule.password),
+            database,
+        })
+    };
+    let mut accounts: Vec<Login> = rules.iter().filter_map(of_rule).collect();
+    if accounts.is_empty() {
+        let database = given(&flags.database_name, "--database");
+        accounts.push(Login { user: given(&flags.user, "--user"), password: None, database });
+    }
+    let with = |password: Option<&Setting>| -> Vec<Login> {
+        accounts.iter().map(|account| Login { password: password.cloned(), ..account.clone() }).collect()
+    };
+    let all = if given_password.is_some() {
+        with(given_password.as_ref())
+    } else {
+        let by_rules = accounts.iter().filter(|login| login.password.is_some()).cloned();
+        let guessed = environment.passwords().filter(|_| !rules.is_empty()).flat_map(|password| with(Some(password)));
+        by_rules.chain(guessed).take(LOGINS_MAX.saturating_sub(accounts.len())).chain(with(None)).collect()
+    };
+    let mut unique: Vec<Login> = Vec::new();
+    for login in all {
+        if unique.iter().all(|earlier| earlier.values() != login.values()) {
+            unique.push(login);
+        }
+    }
+    Ok(unique)
+}
+
+/// A line for each Secret of a namespace, with its keys.
+pub(super) fn secret_keys(objects: &Objects, in_namespace: &str) -> Vec<String> {
+    let secrets =
+        objects.all(SECRET).filter(|secret| namespace(secret) == in_namespace && secret["type"] != HELM_RELEASE);
+    let line = |secret: &Value| {
+        format!(
+            "the Secret {} has the keys {}",
+            name(secret),
+            Vec::from_iter(pairs(&secret["data"]).into_keys()).join(", ")
+        )
+    };
+    let lines: Vec<String> = secrets.map(line).collect();
+    if lines.is_empty() { vec![format!("the namespace {in_namespace} has no Secret")] } else { lines }
+}
+
+impl<'a> Environment<'a> {
+    fn of(objects: &'a Objects, pod: &'a Value, container: &str) -> Self {
+        let mut environment =
+            Self { objects, namespace: namespace(pod), variables: BTreeMap::new(), files: BTreeMap::new() };
+        let Some(container) = items(&pod["spec"]["containers"]).iter().find(|one| one["name"] == container) else {
+            return environment;
+        };
+        for source in items(&container["envFrom"]) {
+            let of_secret = environment.settings(SECRET, text(&source["secretRef"]["name"]));
+            let of_map = environment.settings(CONFIG_MAP, text(&source["configMapRef"]["name"]));
+            for (key, setting) in of_secret.into_iter().chain(of_map) {
+                let variable = format!("{}{key}", text(&source["prefix"]));
+                environment.variables.insert(variable.clone(), setting.through(&variable));
+            }
+        }
+        for variable in items(&container["env"]) {
+            let variable_name = text(&variable["name"]);
+            let referenced =
+                [(SECRET, "secretKeyRef"), (CONFIG_MAP, "configMapKeyRef")].into_iter().find_map(|(kind, field)| {
+                    let reference = &variable["valueFrom"][field];
+                    environment.settings(kind, text(&reference["name"])).remove(text(&reference["key"]))
+                });
+            let value = text(&variable["value"]);
+            let aliased =
+                value.strip_prefix("$(").and_then(|rest| environment.variables.get(rest.strip_suffix(')')?)).cloned();
+            let setting = match referenced.or(aliased) {
+                Some(setting) => setting.through(variable_name),
+                None => Setting::plain(value, variable_name),
+            };
+            environment.variables.insert(variable_name.to_owned(), setting);
+        }
+        for mount in items(&container["volumeMounts"]) {
+            let volumes = items(&pod["spec"]["volumes"]).iter().filter(|volume| volume["name"] == mount["name"]);
+            volumes.for_each(|volume| environment.mount(volume, mount));
+        }
+        environment
+    }
+
+    /// The values of a Secret or a ConfigMap, by their keys.
+    fn settings(&self, kind: &str, object: &str) -> BTreeMap<String, Setting> {
+        let setting = |(key, value): (String, String)| match kind {
+            SECRET => (key.clone(), Setting::of_secret(object, &key, value)),
+            _ => (key, Setting::plain(&value, format!("the ConfigMap {object}"))),
+        };
+        self.objects.data(kind, self.namespace, object).into_iter().map(setting).collect()
+    }
+
+    fn mount(&mut self, volume: &Value, mount: &Value) {
+        let projected = items(&volume["projected"]["sources"]).iter().map(|source| (&source["secret"], "name"));
+        for (source, name_field) in projected.chain([(&volume["secret"], "secretName")]) {
+            for (key, setting) in self.settings(SECRET, text(&source[name_field])) {
+                let chosen = items(&source["items"]);
+                let renamed = chosen.iter().find(|item| item["key"] == key).map(|item| text(&item["path"]));
+                let Some(path) = renamed.or(chosen.is_empty().then_some(key.as_str())) else { continue };
+                if let Ok(below) = Path::new(path).strip_prefix(text(&mount["subPath"])) {
+                    self.files.insert(Path::new(text(&mount["mountPath"])).join(below), setting);
+                }
+            }
+        }
+    }
+
+    /// The first entry of a field of a rule that has a value.
+    fn first(&self, entries: &Words) -> Option<Setting> {
+        let setting = |entry: &String| {
+            let Some(variable) = entry.strip_prefix('$') else { return Some(Setting::plain(entry, "the default")) };
+            let file_variable = format!("{variable}{FILE_SUFFIX}");
+            let of_file = self.variables.get(&file_variable).and_then(|path| self.files.get(Path::new(&path.value)));
+            let of_file = of_file.cloned().map(|setting| without_line_end(setting).through(&file_variable));
+            of_file.or_else(|| self.variables.get(variable).cloned()).filter(|setting| !setting.value.is_empty())
+        };
+        entries.texts().iter().find_map(setting)
+    }
+
+    /// The values of Secrets whose keys look like those of passwords.
+    fn passwords(&self) -> impl Iterator<Item = &Setting> {
+        let is_password = |setting: &&Setting| {
+            !setting.value.is_empty()
+                && setting.secret.as_ref().is_some_and(|one| one.key.to_lowercase().contains("pass"))
+        };
+        self.variables.values().chain(self.files.values()).filter(is_password)
+    }
+}
+
+/// Entry points read a file as a shell does. The result is then no value of a Secret any more.
+fn without_line_end(setting: Setting) -> Setting {
+    match setting.value.trim_end_matches('\n') {
+        whole if whole == setting.value => setting,
+        shorter => Setting::plain(shorter, setting.source.clone()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::objects::POD;
+    use crate::check::protocols;
+
+    /// The Secret `s` has `one` under `password`, `two` under `PGPASSWORD`, and `three` with a newline under `line`.
+    fn logins(container: &str, flags: &DatabaseFlags) -> Result<Vec<String>, CliError> {
+        let objects = Objects::of_yaml(&format!(
+            "
+- {{kind: Secret, metadata: {{namespace: a, name: s}}, data: {{password: b25l, PGPASSWORD: dHdv, line: dGhyZWUK}}}}
+- {{kind: ConfigMap, metadata: {{namespace: a, name: m}}, data: {{DB: shop}}}}
+- kind: Pod
+  metadata: {{namespace: a}}
+  spec:
+    containers: [{{name: db, {container}}}]
+    volumes:
+    - {{name: whole, secret: {{secretName: s}}}}
+    - {{name: part, projected: {{sources: [{{secret: {{name: s, items: [{{key: line, path: x/y}}]}}}}]}}}}"
+        ));
+        let rules = &protocols::candidates(flags)?[0].logins;
+        let all = candidates(&objects, objects.all(POD).next().unwrap(), "db", rules, flags)?;
+        Ok(all.iter().map(|login| login.values().map(Option::unwrap_or_default).join(":")).collect())
+    }
+
+    fn of(protocol: &str) -> DatabaseFlags {
+        DatabaseFlags { protocol: Some(protocol.into()), ..DatabaseFlags::default() }
+    }
+
+    #[test]
+    fn a_login_is_found_wherever_a_container_can_get_it() {
+        let of_secret = "valueFrom: {secretKeyRef: {name: s, key: password}}";
+        for (protocol, container, expected) in [
+            (
+                "postgresql",
+                "env: [{name: POSTGRES_USER, value: app}, {name: POSTGRES_PASSWORD, value: p}]".into(),
+                "app:p:postgres",
+            ),
+            (
+                "postgresql",
+                "envFrom: [{secretRef: {name: s}}, {prefix: POSTGRES_, configMapRef: {name: m}}]".into(),
+                "postgres:two:shop",
+            ),
+            ("mysql", format!("env: [{{name: MYSQL_ROOT_PASSWORD, {of_secret}}}]"), "root:one:holdfast"),
+            ("redis", format!("env: [{{name: A, {of_secret}}}, {{name: AUTH, value: $(A)}}]"), ":one:"),
+            (
+                "redis",
+                "env: [{name: AUTH_FILE, value: /s/PGPASSWORD}], volumeMounts: [{name: whole, mountPath: /s/}]".into(),
+                ":two:",
+            ),
+            (
+                "redis",
+                "env: [{name: AUTH_FILE, value: /p}], volumeMounts: [{name: part, mountPath: /p, subPath: x/y}]".into(),
+                ":three:",
+            ),
+            ("redis", "volumeMounts: [{name: whole, mountPath: /s}]".into(), ":two:"),
+            ("redis", "env: [{name: REDIS_PASSWORD, value: ''}]".into(), "::"),
+            ("zookeeper", "volumeMounts: [{name: whole, mountPath: /s}]".to_owned(), "::"),
+        ] {
+            let all = logins(&container, &of(protocol)).unwrap();
+            assert_eq!(all[0], expected, "{container}");
+            assert!(all.last().unwrap().contains("::"), "no login without a password: {all:?}");
+        }
+    }
+
+    #[test]
+    fn a_password_of_a_flag_is_the_only_one_that_is_tried() {
+        let container = "volumeMounts: [{name: whole, mountPath: /s}]";
+        let flags = DatabaseFlags { user: Some("u".into()), password: Some("p".into()), ..of("postgresql") };
+        assert_eq!(logins(container, &flags).unwrap(), ["u:p:postgres"]);
+        let password_secret = Some(SecretKey { secret: "s".into(), key: "pasword".into() });
+        let error = logins(container, &DatabaseFlags { password_secret, ..of("redis") }).unwrap_err();
+        assert_eq!(error.details, ["the Secret s has the keys PGPASSWORD, line, password"]);
+    }
+}

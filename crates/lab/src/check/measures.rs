@@ -1,0 +1,96 @@
+//! The times of a row, from the trace of its episode.
+
+use api::selector::Selector;
+use consistency::{Function, Kind};
+use domain::State;
+use faults::FaultKind;
+use serde::Serialize;
+use trace::facts::{Facts, Trace};
+
+use super::pods::DataPods;
+use crate::verdict::evidence::faults::touched_pods;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Measure {
+    pub(super) ms: u64,
+    /// Otherwise the run stopped waiting.
+    pub(super) has_ended: bool,
+}
+
+/// The beginning of the event.
+fn event_ms(facts: &Facts) -> u64 {
+    facts.steps.first().map_or(facts.began_ms, |step| step.at_ms)
+}
+
+pub(super) fn length_of_fault(trace: &Trace) -> u64 {
+    let lengths = trace.facts.faults.iter().filter_map(|fault| fault.until_ms?.checked_sub(fault.since_ms));
+    lengths.max().unwrap_or(0)
+}
+
+/// The clients in a partitioned pod do not count, because no other client could reach it.
+pub(super) fn longest_without_write(trace: &Trace) -> Option<Measure> {
+    let facts = &trace.facts;
+    let history = facts.histories.first()?;
+    let partitions = facts.faults.iter().filter(|fault| matches!(fault.kind, FaultKind::Partition { .. }));
+    let cut_off: Vec<_> = partitions
+        .map(|fault| (touched_pods(fault, facts), fault.since_ms..fault.until_ms.unwrap_or(u64::MAX)))
+        .collect();
+    let acknowledged = history.entries.iter().filter(|entry| entry.kind == Kind::Ok && entry.function == Function::Add);
+    let reachable = acknowledged.filter(|entry| {
+        let pod = history.pod_of(entry).unwrap_or_default();
+        cut_off.iter().all(|(pods, period)| !pods.contains(pod) || !period.contains(&history.time_ms(entry)))
+    });
+    let is_stalled = facts.recovery.as_ref().is_some_and(|seen| !seen.stalled_loads.is_empty() || seen.pods_back == 0);
+    let times: Vec<u64> = reachable.map(|entry| history.time_ms(entry)).collect();
+    Some(longest_gap(&times, event_ms(facts), facts.loads_ended_ms.filter(|_| is_stalled)))
+}
+
+/// `times` are in order. `stalled_until_ms` is the end of a run in which no write has followed the last one.
+fn longest_gap(times: &[u64], event_ms: u64, stalled_until_ms: Option<u64>) -> Measure {
+    let (earlier, later) = times.split_at(times.partition_point(|at_ms| *at_ms < event_ms));
+    let moments = [&[earlier.last().copied().unwrap_or(event_ms)], later].concat();
+    let ms = moments.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0);
+    match stalled_until_ms {
+        Some(until_ms) => Measure { ms: ms.max(until_ms.saturating_sub(moments[moments.len() - 1])), has_ended: false },
+        None => Measure { ms, has_ended: true },
+    }
+}
+
+/// The time from the beginning of the event until all pods with data were ready for good. It is 0 if none stopped being ready.
+pub(super) fn until_ready(trace: &Trace, pods: &DataPods) -> Option<Measure> {
+    let selector = Selector::parse(&pods.labels).ok()?;
+    let is_ready = |state: &State| {
+        let own = state.pods.iter().filter(|(key, pod)| {
+            key.namespace.as_str() == pods.namespace && selector.selects(&pod.meta.labels) && !pod.has_finished()
+        });
+        let own: Vec<_> = own.collect();
+        // An upgrade may leave fewer pods, but a missing one has a set that waits for it.
+        let mut sets = state.sets.iter().filter(|(key, _)| pods.workloads.contains_key(&format!("sts/{}", key.name)));
+        let is_complete =
+            sets.all(|(key, set)| set.spec.kept().all(|ordinal| state.pods.contains_key(&key.pod(ordinal))));
+        is_complete && !own.is_empty() && own.iter().all(|(_, pod)| pod.is_ready() && pod.deletion.is_none())
+    };
+    let event_ms = event_ms(&trace.facts);
+    let states = trace.states();
+    let ready_from = states.iter().rposition(|(_, state)| !is_ready(state)).map_or(0, |index| index + 1);
+    let (at_ms, has_ended) = states.get(ready_from).map_or((trace.facts.ended_ms, false), |(at_ms, _)| (*at_ms, true));
+    Some(Measure { ms: at_ms.saturating_sub(event_ms), has_ended })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_counts_from_the_last_write_before_the_event() {
+        for (times, stalled_until_ms, ms, has_ended) in [
+            (&[0, 90, 95, 130, 135][..], None, 35, true),
+            (&[110, 115], None, 10, true),
+            (&[95, 105], Some(200), 95, false),
+            (&[], Some(200), 100, false),
+        ] {
+            assert_eq!(longest_gap(times, 100, stalled_until_ms), Measure { ms, has_ended });
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! `check` tries a fixed list of events on a chart, and sums them up in a table. docs/reference/check.md has the rules.
+//!
+//! It has no runner and no verdict of its own. `release.rs` knows how to install the chart. `survey.rs` then looks at the `objects.rs` of
+//! the cluster to find the `pods.rs` with data, their `protocols.rs` and their `logins.rs`. From these, `blueprint.rs` writes a scenario for each
+//! of the `events.rs`, which `player.rs` plays as episodes of a stage. Each gives a `row.rs` with its `measures.rs`, and `table/` prints them.
+
+mod accepted;
+mod blueprint;
+mod events;
+mod flags;
+mod logins;
+mod measures;
+mod objects;
+mod player;
+mod pods;
+mod protocols;
+mod release;
+mod row;
+mod survey;
+mod table;
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use cli::globals::Globals;
+use console::error::{CliError, Failure};
+use console::print;
+use trace::kept::{self, RUNS_DIR};
+
+use self::accepted::Accepted;
+use self::blueprint::{ABOUT_ALL, Blueprint};
+use self::events::Event;
+pub(crate) use self::flags::Check;
+use self::protocols::Protocol;
+use self::release::Release;
+use self::survey::Target;
+use self::table::Table;
+use crate::report::{Out, PAGE_FILE, RESULT_FILE, junit};
+use crate::run::rounds::write_result;
+use crate::scenario::writing;
+use crate::search::{self, Search, with_code};
+
+const MARKDOWN_FILE: &str = "table.md";
+/// The scenario that a search takes, unless `--save` names another place.
+const SCENARIO_FILE: &str = "all-events.yaml";
+
+/// A check whose flags are valid.
+struct Job<'a> {
+    args: &'a Check,
+    release: Release,
+    /// The release of `--upgrade-from`.
+    former: Option<Release>,
+    /// The namespace of `-n`.
+    namespace: Option<&'a str>,
+    /// The protocols among which the ports decide.
+    protocols: Vec<Protocol>,
+    accepted: Accepted,
+    allows_privileged: bool,
+    /// It gets the table, and the scenario and the report of each row.
+    dir: PathBuf,
+}
+
+pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError> {
+    globals.refuse_past()?;
+    if globals.cluster.as_ref().is_some_and(|name| !name.is_empty()) {
+        print::note("note: check starts clusters of its own, and leaves the named one alone");
+    }
+    let job = Job::new(args, globals.namespace.as_deref()).map_err(with_code(Failure::Usage))?;
+    let mut table = Table::new(job.release.name(), job.dir.clone());
+    // A process that is killed must not leave the results of an earlier one.
+    let unfinished = CliError::refused("holdfast was killed before the check had a result");
+    job.write_refusal(&unfinished).map_err(with_code(Failure::Usage))?;
+    let result = async {
+        let target = Box::pin(player::play_all(&job, &mut table)).await;
+        let target = target.or_else(|error| job.write_refusal(&error).and(Err(error)))?;
+        table.accept(&job.accepted);
+        job.publish(&table)?;
+        job.save(&target, &table)
+    };
+    let saved = result.await.map_err(with_code(Failure::Unreachable))?;
+    let checked = table.result();
+    let Some(for_ms) = args.search_ms.filter(|_| table.can_be_searched()) else { return checked };
+    if let Err(error) = &checked {
+        print::error(error);
+    }
+    let search = Search::of_file(saved, for_ms, Out { out: Some(job.dir.clone()) }, args.privileged);
+    match (checked, Box::pin(search::run(&search, "default", false)).await) {
+        (Err(CliError { failure: Failure::Refused, .. }), Err(error)) => {
+            Err(CliError { failure: Failure::Refused, ..error })
+        }
+        (_, Err(error)) => Err(error),
+        (checked, Ok(())) => checked.map_err(|error| CliError { failure: error.failure, ..CliError::quiet() }),
+    }
+}
+
+impl<'a> Job<'a> {
+    fn new(args: &'a Check, namespace: Option<&'a str>) -> Result<Self, CliError> {
+        let release = Release::new(&args.chart, &args.helm, namespace)?;
+        let former = args.upgrade_from.as_deref().map(|former| release.former(former)).transpose()?;
+        if let Some(labels) = &args.database.selector {
+            api::selector::Selector::parse(labels).map_err(|error| CliError::usage(format!("--selector: {error}")))?;
+        }
+        if args.events.contains(&Event::Upgrade) && former.is_none() {
+            return Err(CliError::usage("--events upgrade needs --upgrade-from"));
+        }
+        args.save.as_deref().map_or(Ok(()), check_place)?;
+        let out = args.out.out.as_deref();
+        for release in former.iter().chain([&release]) {
+            release.check_room_for(out.unwrap_or(Path::new(RUNS_DIR)))?;
+        }
+        Ok(Self {
+            protocols: protocols::candidates(&args.database)?,
+            accepted: Accepted::read(&args.accept, args.accept_file.as_deref())?,
+            allows_privileged: args.privileged.consent()?,
+            dir: kept::create_dir(out, &format!("{}-check", release.name()))
+                .context("making a directory for the results; --out names another")?,
+            args,
+            release,
+            former,
+            namespace,
+        })
+    }
+
+    /// Writes the files of a check that has no table.
+    fn write_refusal(&self, error: &CliError) -> Result<(), CliError> {
+        let suite = junit::Suite::not_started(&self.release.name(), error);
+        self.write_named(&junit::to_xml(&[suite]), &table::markdown::of_refusal(&self.release.name(), error))
+    }
+
+    fn write_named(&self, xml: &str, markdown: &str) -> Result<(), CliError> {
+        let files = [(&self.args.junit, xml), (&self.args.markdown, markdown)];
+        files.into_iter().filter_map(|(path, text)| Some(write_result(path.as_ref()?, text))).collect()
+    }
+
+    fn publish(&self, table: &Table) -> Result<(), CliError> {
+        let json = serde_json::to_string_pretty(table)? + "\n";
+        let markdown = table::markdown::of(table);
+        if self.args.output.is_some() {
+            print::data(json.as_bytes());
+        } else {
+            table.print();
+        }
+        for (name, text) in [(PAGE_FILE, &table::html::page(table)), (RESULT_FILE, &json), (MARKDOWN_FILE, &markdown)] {
+            write_result(&self.dir.join(name), text)?;
+        }
+        print::command(format!("table: {}", self.dir.join(PAGE_FILE).display()));
+        self.write_named(&junit::to_xml(&[table.to_suite()]), &markdown)
+    }
+
+    /// Writes one scenario with all events that were tried, and returns its path.
+    fn save(&self, target: &Target, table: &Table) -> Result<PathBuf, CliError> {
+        let path = self.args.save.clone().unwrap_or_else(|| self.dir.join(SCENARIO_FILE));
+        let played = table.rows.iter().filter(|row| row.event != Event::Upgrade).filter_map(|row| row.played);
+        let blueprint = Blueprint { job: self, release: &self.release, target };
+        let source = blueprint.of_all(&path, &played.collect::<Vec<_>>())?;
+        writing::save_privately(&source)?;
+        if self.args.save.is_some() {
+            print::command(format!("scenario: {}", path.display()));
+        }
+        Ok(path)
+    }
+}
+
+/// The scenario must not get lost for want of a place, nor take that of the user's values or manifests.
+fn check_place(file: &Path) -> Result<(), CliError> {
+    let dir = dir_of(file);
+    rustix::fs::access(dir, rustix::fs::Access::WRITE_OK)
+        .map_err(|error| CliError::usage(format!("--save: {}: {error}", dir.display())))?;
+    if file.exists() && !std::fs::read_to_string(file).is_ok_and(|text| text.is_empty() || text.contains(ABOUT_ALL)) {
+        return Err(CliError::usage(format!("--save: {} exists, and is no scenario of a check", file.display())));
+    }
+    Ok(())
+}
+
+fn dir_of(file: &Path) -> &Path {
+    file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// Prints a note from within a stage, which drops all other output.
+async fn progress(text: impl AsRef<str>) {
+    print::recording(async { print::note(text) }, 0, true).await;
+}

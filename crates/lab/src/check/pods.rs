@@ -1,0 +1,356 @@
+//! Finds the pods with the data of an installation, the container of their database, and its protocol.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::selector::Selector;
+use console::error::CliError;
+use console::print::some_names;
+use serde_json::Value;
+
+use super::flags::DatabaseFlags;
+use super::objects::{Objects, SERVICE, SET, items, name, namespace, pairs, text, workload_name};
+use super::protocols::{self, Protocol};
+use super::survey::Found;
+use crate::scenario::pods::OF_SETS;
+
+const GRACE_S_DEFAULT: u64 = 30;
+const NAMING: &str = "--selector LABELS and -n NAMESPACE name the pods of one database";
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct DataPods {
+    pub(super) namespace: String,
+    /// They select these pods and their successors, and no others.
+    pub(super) labels: String,
+    pub(super) names: Vec<String>,
+    /// The container of the database in each of these pods.
+    pub(super) containers: Vec<String>,
+    /// `KIND/NAME` of their sets and Deployments, each with whether it replaces its pods after a change.
+    pub(super) workloads: BTreeMap<String, bool>,
+    /// Whether one of them has no controller.
+    pub(super) are_bare: bool,
+    pub(super) grace_ms: u64,
+    /// With its port.
+    pub(super) protocol: Option<(Protocol, u16)>,
+}
+
+impl DataPods {
+    /// The name that the container has in all pods. If there is none, it is the first of each pod.
+    pub(super) fn container(&self) -> Option<&str> {
+        self.containers.first().filter(|first| self.containers.iter().all(|one| one == *first)).map(String::as_str)
+    }
+}
+
+/// A port of a container.
+#[derive(Clone, Copy, Debug)]
+struct Port<'a> {
+    container: &'a str,
+    name: &'a str,
+    number: u16,
+}
+
+struct Finder<'a> {
+    objects: &'a Objects,
+    flags: &'a DatabaseFlags,
+    protocols: &'a [Protocol],
+}
+
+/// Adds each conclusion to `found`. `in_namespace` is that of `-n`.
+pub(super) fn find(
+    objects: &Objects,
+    flags: &DatabaseFlags,
+    protocols: &[Protocol],
+    in_namespace: Option<&str>,
+    found: &mut Vec<Found>,
+) -> Result<DataPods, CliError> {
+    let finder = Finder { objects, flags, protocols };
+    let (pods, source) = finder.choose(in_namespace)?;
+    let names: Vec<String> = pods.iter().map(|pod| name(pod).to_owned()).collect();
+    found.push(Found::new("pods", some_names(&names), source));
+    let servers: Vec<_> = pods.iter().filter_map(|pod| finder.server_in(pod)).collect();
+    let kinds: BTreeSet<_> = servers.iter().map(|(protocol, port)| (&protocol.name, port.number)).collect();
+    if kinds.len() > 1 || !servers.is_empty() && servers.len() < pods.len() {
+        return Err(finder.refusal("these pods do not all have the same database", &pods));
+    }
+    let first_container = |pod: &Value| text(&pod["spec"]["containers"][0]["name"]).to_owned();
+    let container = |pod: &&Value| match (&flags.container, finder.server_in(pod)) {
+        (Some(named), _) => named.clone(),
+        (None, Some((_, port))) => port.container.to_owned(),
+        (None, None) => first_container(pod),
+    };
+    let is_rolling = |workload: &Value| workload["spec"]["updateStrategy"]["type"] != "OnDelete";
+    let grace_s = |pod: &&Value| pod["spec"]["terminationGracePeriodSeconds"].as_u64().unwrap_or(GRACE_S_DEFAULT);
+    let data_pods = DataPods {
+        namespace: namespace(pods[0]).to_owned(),
+        labels: flags.selector.clone().map_or_else(|| finder.labels_of(&pods), Ok)?,
+        containers: pods.iter().map(container).collect(),
+        workloads: pods
+            .iter()
+            .filter_map(|pod| objects.workload_of(pod))
+            .map(|one| (workload_name(one), is_rolling(one)))
+            .collect(),
+        are_bare: pods.iter().any(|pod| items(&pod["metadata"]["ownerReferences"]).is_empty()),
+        grace_ms: pods.iter().map(grace_s).max().unwrap_or(0).saturating_mul(1_000),
+        protocol: servers.first().map(|(protocol, port)| ((*protocol).clone(), port.number)),
+        names,
+    };
+    for (pod, container) in pods.iter().zip(&data_pods.containers) {
+        let all = items(&pod["spec"]["containers"]);
+        if all.iter().all(|one| one["name"] != **container) {
+            let names = some_names(all.iter().map(|one| text(&one["name"])));
+            return Err(CliError::usage(format!(
+                "--container: {} has no container {container:?}, only {names}",
+                name(pod)
+            )));
+        }
+        if data_pods.container().is_none() && *container != first_container(pod) {
+            return Err(finder.refusal("the containers of the database have different names", &pods));
+        }
+    }
+    found.push(finder.describe(servers.first().copied(), &pods));
+    Ok(data_pods)
+}
+
+impl<'a> Finder<'a> {
+    /// The pods, and the reason for them.
+    fn choose(&self, in_namespace: Option<&str>) -> Result<(Vec<&'a Value>, &'static str), CliError> {
+        let all: Vec<&Value> = self.objects.lasting_pods().collect();
+        let mut pods = all.clone();
+        pods.retain(|pod| in_namespace.is_none_or(|wanted| namespace(pod) == wanted));
+        let mut source = "--selector";
+        if let Some(labels) = &self.flags.selector {
+            let selector = Selector::parse(labels).map_err(CliError::usage)?;
+            pods.retain(|pod| selects(&selector, pod));
+        } else {
+            let is_stateful = narrow(&mut pods, |pod| {
+                pod["metadata"]["labels"][OF_SETS].is_string()
+                    || items(&pod["spec"]["volumes"]).iter().any(|volume| volume["persistentVolumeClaim"].is_object())
+            });
+            let has_port = narrow(&mut pods, |pod| self.declared_server_in(pod).is_some());
+            source = match (is_stateful, has_port) {
+                (true, true) => "a StatefulSet or a claim, and the port of a database",
+                (true, false) => "a StatefulSet or a claim",
+                (false, true) => "the port of a database; no pod has a claim",
+                (false, false) => return Err(self.refusal("no pod has a claim, a StatefulSet or a known port", &all)),
+            };
+        }
+        match pods.iter().map(|pod| namespace(pod)).collect::<BTreeSet<_>>().len() {
+            0 => Err(self.refusal("no pod has these labels", &all)),
+            1 => Ok((pods, source)),
+            _ => Err(self.refusal("the pods with data are in several namespaces", &pods)),
+        }
+    }
+
+    /// The ports that its containers declare, and then those of its services.
+    fn ports_of(&self, pod: &'a Value) -> Vec<Port<'a>> {
+        let number = |value: &Value| u16::try_from(value.as_u64()?).ok();
+        let mut containers = items(&pod["spec"]["containers"]);
+        if let Some(index) = containers.iter().position(|one| one["name"].as_str() == self.flags.container.as_deref()) {
+            containers = &containers[index..=index];
+        }
+        let mut ports = Vec::new();
+        for container in containers {
+            let port = |port: &'a Value| {
+                Some(Port {
+                    container: text(&container["name"]),
+                    name: text(&port["name"]),
+                    number: number(&port["containerPort"])?,
+                })
+            };
+            ports.extend(items(&container["ports"]).iter().filter_map(port));
+        }
+        let labels = pairs(&pod["metadata"]["labels"]);
+        for service in self.objects.all(SERVICE).filter(|service| namespace(service) == namespace(pod)) {
+            let selector = pairs(&service["spec"]["selector"]);
+            let is_served = !selector.is_empty() && selector.iter().all(|(key, value)| labels.get(key) == Some(value));
+            let port = |port: &'a Value| {
+                let number = number(port.get("targetPort").unwrap_or(&port["port"]))?;
+                Some(Port { container: text(&containers.first()?["name"]), name: text(&port["name"]), number })
+            };
+            ports.extend(items(&service["spec"]["ports"]).iter().filter(|_| is_served).filter_map(port));
+        }
+        ports
+    }
+
+    fn is_protocol_named(&self) -> bool {
+        self.flags.protocol.is_some() || self.flags.recipe.is_some()
+    }
+
+    /// The database that the ports of a pod show.
+    fn declared_server_in(&self, pod: &'a Value) -> Option<(&'a Protocol, Port<'a>)> {
+        let mut ports = self.ports_of(pod);
+        ports.retain(|port| self.flags.port.is_none_or(|wanted| port.number == wanted));
+        let first = |fits: &dyn Fn(&Protocol, &Port<'_>) -> bool| {
+            ports.iter().find_map(|port| Some((self.protocols.iter().find(|protocol| fits(protocol, port))?, *port)))
+        };
+        first(&|protocol, port| protocol.port == port.number)
+            .or_else(|| first(&|protocol, port| protocol.port_names.iter().any(|name| name == port.name)))
+            .or_else(|| first(&|_, _| self.flags.port.is_some() && self.is_protocol_named()))
+    }
+
+    /// A protocol that the user has named needs no declared port.
+    fn server_in(&self, pod: &'a Value) -> Option<(&'a Protocol, Port<'a>)> {
+        self.declared_server_in(pod).or_else(|| {
+            let protocol = self.protocols.first().filter(|_| self.is_protocol_named())?;
+            let container =
+                self.flags.container.as_deref().unwrap_or_else(|| text(&pod["spec"]["containers"][0]["name"]));
+            Some((protocol, Port { container, name: "", number: self.flags.port.unwrap_or(protocol.port) }))
+        })
+    }
+
+    /// The labels that all their workloads select, or for other pods all common labels but those of roles.
+    fn labels_of(&self, pods: &[&Value]) -> Result<String, CliError> {
+        let stable = |pod: &&'_ Value| -> BTreeSet<String> {
+            let labels = match self.objects.workload_of(pod) {
+                Some(workload) => pairs(&workload["spec"]["selector"]["matchLabels"]),
+                None => pairs(&pod["metadata"]["labels"])
+                    .into_iter()
+                    .filter(|(key, _)| !key.to_lowercase().contains("role"))
+                    .collect(),
+            };
+            labels.into_iter().map(|(key, value)| format!("{key}={value}")).collect()
+        };
+        let common = pods.iter().map(stable).reduce(|one, other| &one & &other).unwrap_or_default();
+        let by_labels = Vec::from_iter(common).join(",");
+        let by_names = format!("{OF_SETS} in ({})", pods.iter().map(|pod| name(pod)).collect::<Vec<_>>().join(","));
+        let are_of_sets = pods.iter().all(|pod| self.objects.workload_of(pod).is_some_and(|one| one["kind"] == SET));
+        let is_exact = |labels: &String| {
+            let Ok(selector) = Selector::parse(labels) else { return false };
+            let selected = self
+                .objects
+                .lasting_pods()
+                .filter(|pod| namespace(pod) == namespace(pods[0]) && selects(&selector, pod));
+            !labels.is_empty() && selected.count() == pods.len()
+        };
+        let exact = [by_labels].into_iter().chain(are_of_sets.then_some(by_names)).find(is_exact);
+        exact.ok_or_else(|| self.refusal("no labels select the pods with data alone", pods))
+    }
+
+    fn describe(&self, server: Option<(&Protocol, Port<'_>)>, pods: &[&'a Value]) -> Found {
+        let flag = if self.flags.recipe.is_some() { "--recipe" } else { "--protocol" };
+        match server {
+            Some((protocol, port)) => {
+                let place = format!("port {} of the container {}", port.number, port.container);
+                Found::new(
+                    "protocol",
+                    &protocol.name,
+                    if self.is_protocol_named() { format!("{flag}; {place}") } else { place },
+                )
+            }
+            None if self.is_protocol_named() => Found::new("protocol", protocols::NONE, flag),
+            None => Found::new(
+                "protocol",
+                "unknown",
+                format!("{}; --protocol or --recipe names one", self.ports_in_words(pods[0])),
+            ),
+        }
+    }
+
+    fn ports_in_words(&self, pod: &'a Value) -> String {
+        let numbers: BTreeSet<u16> = self.ports_of(pod).iter().map(|port| port.number).collect();
+        if numbers.is_empty() {
+            "no ports".to_owned()
+        } else {
+            format!("ports {}", some_names(numbers.iter().map(u16::to_string)))
+        }
+    }
+
+    fn refusal(&self, reason: &str, pods: &[&'a Value]) -> CliError {
+        let line = |pod: &&'a Value| {
+            let labels = self
+                .objects
+                .workload_of(pod)
+                .map_or(&pod["metadata"]["labels"], |one| &one["spec"]["selector"]["matchLabels"]);
+            let labels: Vec<String> = pairs(labels).into_iter().map(|(key, value)| format!("{key}={value}")).collect();
+            format!("{}/{}: {}; labels {}", namespace(pod), name(pod), self.ports_in_words(pod), labels.join(","))
+        };
+        CliError { details: pods.iter().map(line).collect(), ..CliError::usage(reason).hint(NAMING) }
+    }
+}
+
+/// Keeps the pods that fit, if any does. Returns whether one does.
+fn narrow<'a>(pods: &mut Vec<&'a Value>, fits: impl Fn(&'a Value) -> bool) -> bool {
+    let has_any = pods.iter().any(|pod| fits(pod));
+    pods.retain(|pod| !has_any || fits(pod));
+    has_any
+}
+
+fn selects(selector: &Selector, pod: &Value) -> bool {
+    selector.selects(
+        &pairs(&pod["metadata"]["labels"]).into_iter().map(|(key, value)| (key.into(), value.into())).collect(),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A set with one pod. It has the labels `app=shop` and `part=NAME`, and a sidecar before its container `main`.
+    fn set(name: &str, ports: &str) -> String {
+        let labels = format!("app: shop, part: {name}");
+        format!(
+            "- {{kind: StatefulSet, metadata: {{namespace: a, name: {name}}}, spec: {{selector: {{matchLabels: {{{labels}}}}}}}}}
+- kind: Pod
+  metadata: {{namespace: a, name: {name}-0, labels: {{{labels}, {OF_SETS}: {name}-0}}, ownerReferences: [{{kind: StatefulSet, name: {name}}}]}}
+  spec: {{containers: [{{name: sidecar}}, {{name: main, ports: [{ports}]}}]}}\n"
+        )
+    }
+
+    fn summary(objects: &[String], flags: &DatabaseFlags) -> String {
+        let protocols = protocols::candidates(flags).unwrap();
+        match find(&Objects::of_yaml(&objects.concat()), flags, &protocols, None, &mut Vec::new()) {
+            Ok(DataPods { labels, containers, protocol, .. }) => {
+                format!(
+                    "{labels} {} {:?}",
+                    containers[0],
+                    protocol.map(|(protocol, port)| format!("{}:{port}", protocol.name))
+                )
+            }
+            Err(error) => error.message,
+        }
+    }
+
+    #[test]
+    fn the_pods_with_data_are_found_by_their_state_and_their_ports() {
+        let redis = |name| set(name, "{containerPort: 6379}");
+        let proxy = "- {kind: Pod, metadata: {namespace: a, name: proxy, labels: {app: shop}}, spec: {containers: [{name: p, ports: [{containerPort: 5432}]}]}}\n";
+        let service = "- {kind: Service, metadata: {namespace: a}, spec: {selector: {app: shop}, ports: [{port: 1, targetPort: 3306}]}}\n";
+        for (objects, expected) in [
+            (vec![redis("one"), redis("two")], r#"app=shop main Some("redis:6379")"#),
+            (vec![redis("one"), set("queue", "")], r#"app=shop,part=one main Some("redis:6379")"#),
+            (vec![redis("one"), redis("two"), proxy.into()], "pod-name in (one-0,two-0) main"),
+            (vec![set("db", "{name: postgres, containerPort: 7000}")], r#"main Some("postgresql:7000")"#),
+            (vec![set("db", ""), service.into()], r#"sidecar Some("mysql:3306")"#),
+            (vec![set("queue", "{containerPort: 4222}")], "sidecar None"),
+            (vec![proxy.into()], r#"app=shop p Some("postgresql:5432")"#),
+            (vec![proxy.replace("5432", "80")], "no pod has a claim"),
+            (vec![redis("one"), set("db", "{containerPort: 2379}")], "do not all have the same database"),
+        ] {
+            let found = summary(&objects, &DatabaseFlags::default());
+            assert!(found.contains(expected), "{expected}: {found}");
+        }
+    }
+
+    #[test]
+    fn a_flag_overrides_each_conclusion() {
+        let objects = [set("one", "{containerPort: 6379}"), set("db", "{containerPort: 5432}, {containerPort: 7000}")];
+        let flags = |protocol: Option<&str>, port, container: Option<&str>| DatabaseFlags {
+            selector: Some("part=db".into()),
+            protocol: protocol.map(Into::into),
+            container: container.map(Into::into),
+            port,
+            ..DatabaseFlags::default()
+        };
+        for (flags, expected) in [
+            (flags(None, None, None), r#"part=db main Some("postgresql:5432")"#),
+            (flags(Some("mariadb"), Some(7000), None), r#"main Some("mysql:7000")"#),
+            (flags(Some("etcd"), None, Some("main")), r#"main Some("etcd:2379")"#),
+            (flags(Some("none"), None, None), "None"),
+            (flags(None, None, Some("other")), "only sidecar, main"),
+            (DatabaseFlags { protocol: Some("redis".into()), ..DatabaseFlags::default() }, "app=shop,part=one main"),
+            (DatabaseFlags { selector: Some("a=b".into()), ..DatabaseFlags::default() }, "no pod has these labels"),
+        ] {
+            let found = summary(&objects, &flags);
+            assert!(found.contains(expected), "{expected}: {found}");
+        }
+    }
+}

@@ -1,0 +1,225 @@
+//! The chart or the manifests of a check, and the steps that install and upgrade them.
+
+use std::path::{Component, Path, PathBuf};
+
+use cli::commands::up::helm::advice_to_ignore;
+use console::error::CliError;
+
+use super::flags::HelmFlags;
+use crate::run::needs::is_installed;
+use crate::scenario::planned::{Action, PlannedStep};
+use crate::scenario::without_dots;
+
+const RELEASE_DEFAULT: &str = "db";
+const CHART_FILE: &str = "Chart.yaml";
+const PACKAGE_ENDING: &str = ".tgz";
+
+#[derive(Clone, Debug)]
+pub(super) struct Release {
+    /// As the user has typed it.
+    pub(super) reference: String,
+    form: Form,
+    helm: HelmFlags,
+    namespace: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Form {
+    Chart,
+    Manifests,
+    Kustomization,
+}
+
+impl Release {
+    pub(super) fn new(reference: &str, helm: &HelmFlags, namespace: Option<&str>) -> Result<Self, CliError> {
+        let path = Path::new(reference);
+        let has_file = |names: &[&str]| names.iter().any(|name| path.join(name).is_file());
+        let is_path =
+            reference.starts_with(['.', '/']) || [".yaml", ".yml", "/"].iter().any(|end| reference.ends_with(end));
+        let form = match path.exists() {
+            false if is_path && !reference.contains("://") => {
+                return Err(CliError::usage(format!("{reference}: there is no such chart, file or directory")));
+            }
+            false => Form::Chart,
+            true if has_file(&[CHART_FILE]) || reference.ends_with(PACKAGE_ENDING) => Form::Chart,
+            true if has_file(&cli::kustomize::FILE_NAMES) => Form::Kustomization,
+            true => Form::Manifests,
+        };
+        if form != Form::Chart && *helm != HelmFlags::default() {
+            return Err(CliError::usage(format!(
+                "the options of Helm need a chart, and {reference} has no {CHART_FILE}"
+            )));
+        }
+        if form == Form::Chart && !is_installed("helm") {
+            return Err(CliError::usage("helm is not in PATH, and a chart needs it"));
+        }
+        if let Some(missing) = helm.values.iter().find(|file| !file.contains("://") && !Path::new(file).is_file()) {
+            return Err(CliError::usage(format!(
+                "--values {missing}: expected a file, which each installation reads anew"
+            )));
+        }
+        Ok(Self { reference: reference.to_owned(), form, helm: helm.clone(), namespace: namespace.map(str::to_owned) })
+    }
+
+    /// The release of `--upgrade-from`, which has the same values.
+    pub(super) fn former(&self, given: &str) -> Result<Self, CliError> {
+        let is_version =
+            given.trim_start_matches('v').starts_with(|first: char| first.is_ascii_digit()) && !given.contains('/');
+        if is_version && self.form == Form::Chart && !Path::new(given).exists() {
+            if Path::new(&self.reference).exists() {
+                return Err(CliError::usage(
+                    "--upgrade-from: a local chart has only one version; name the former chart",
+                ));
+            }
+            let helm = HelmFlags { chart_version: Some(given.to_owned()), ..self.helm.clone() };
+            return Ok(Self { reference: without_tag(&self.reference).to_owned(), helm, ..self.clone() });
+        }
+        let former =
+            Self::new(given, &HelmFlags { chart_version: None, ..self.helm.clone() }, self.namespace.as_deref())?;
+        if (former.form == Form::Chart) != (self.form == Form::Chart) {
+            return Err(CliError::usage("--upgrade-from: expected two charts, or two sets of manifests"));
+        }
+        Ok(former)
+    }
+
+    /// The last part of its reference, in characters that any file may have.
+    pub(super) fn name(&self) -> String {
+        let path = Path::new(without_tag(&self.reference));
+        let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        let name = if path.is_file() { path.file_stem() } else { path.file_name() };
+        let name = name.map_or("chart".into(), |name| name.to_string_lossy());
+        name.replace(|one: char| !one.is_ascii_alphanumeric() && !"-_.".contains(one), "-")
+    }
+
+    /// Helm reads every file below a chart, and stores them all in the release.
+    pub(super) fn check_room_for(&self, results: &Path) -> Result<(), CliError> {
+        let chart = Path::new(&self.reference);
+        if !chart.join(CHART_FILE).is_file() {
+            return Ok(());
+        }
+        match advice_to_ignore(&real_path(chart), &real_path(results)) {
+            Some(advice) => {
+                Err(CliError::usage(format!("Helm would take the results for a part of the chart: {advice}"))
+                    .hint("or name a directory outside of the chart with --out"))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// The entry of `apply` in a scenario in `dir`, unless a step installs it.
+    pub(super) fn applied(&self, dir: &Path) -> Option<String> {
+        (self.form == Form::Manifests).then(|| seen_from(dir, &self.reference))
+    }
+
+    pub(super) fn installation(&self, dir: &Path) -> Option<PlannedStep> {
+        (self.form != Form::Manifests).then(|| self.step("install", dir))
+    }
+
+    pub(super) fn upgrade(&self, dir: &Path) -> PlannedStep {
+        self.step("upgrade", dir)
+    }
+
+    fn step(&self, verb: &str, dir: &Path) -> PlannedStep {
+        // Unlike Helm, the steps of Holdfast run in the present directory.
+        let apply = |flag: &str| vec!["apply".to_owned(), flag.to_owned(), self.reference.clone()];
+        PlannedStep::new(Action::Other(match self.form {
+            Form::Chart => self.helm_words(verb, dir),
+            Form::Manifests => apply("-f"),
+            Form::Kustomization => apply("-k"),
+        }))
+    }
+
+    fn helm_words(&self, verb: &str, dir: &Path) -> Vec<String> {
+        let helm = &self.helm;
+        let release = helm.release.as_deref().unwrap_or(RELEASE_DEFAULT);
+        let mut words = ["helm", verb, release, &seen_from(dir, &self.reference)].map(str::to_owned).to_vec();
+        let keyed_file = |text: &String| match text.split_once('=') {
+            Some((key, file)) => format!("{key}={}", seen_from(dir, file)),
+            None => text.clone(),
+        };
+        for (flag, values) in [
+            ("--namespace", Vec::from_iter(self.namespace.clone())),
+            ("--version", Vec::from_iter(helm.chart_version.clone())),
+            ("--repo", Vec::from_iter(helm.repo.clone())),
+            ("--values", helm.values.iter().map(|file| seen_from(dir, file)).collect()),
+            ("--set", helm.set.clone()),
+            ("--set-string", helm.set_string.clone()),
+            ("--set-json", helm.set_json.clone()),
+            ("--set-literal", helm.set_literal.clone()),
+            ("--set-file", helm.set_file.iter().map(keyed_file).collect()),
+        ] {
+            words.extend(values.into_iter().flat_map(|value| [flag.to_owned(), value]));
+        }
+        let switches = [
+            ("--create-namespace", self.namespace.is_some() && verb == "install"),
+            ("--plain-http", helm.plain_http),
+            ("--dependency-update", helm.dependency_update),
+        ];
+        words.extend(switches.into_iter().filter(|(_, is_on)| *is_on).map(|(flag, _)| flag.to_owned()));
+        words.extend(helm.others.iter().cloned());
+        words
+    }
+}
+
+/// A reference of a registry without its tag and its digest.
+fn without_tag(reference: &str) -> &str {
+    let name_start = reference.rfind('/').unwrap_or(0);
+    let tag_start = reference[name_start..].find([':', '@']).filter(|_| reference.starts_with("oci://"));
+    tag_start.map_or(reference, |start| &reference[..name_start + start])
+}
+
+/// The absolute path without links, as far as it exists.
+fn real_path(path: &Path) -> PathBuf {
+    let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    let real = absolute
+        .ancestors()
+        .find_map(|above| Some(above.canonicalize().ok()?.join(absolute.strip_prefix(above).ok()?)));
+    without_dots(&real.unwrap_or(absolute))
+}
+
+/// The path by which a scenario in `dir` names a file. Other references, and absolute paths, stay as they are.
+pub(super) fn seen_from(dir: &Path, reference: &str) -> String {
+    let path = Path::new(reference);
+    if path.is_absolute() || !path.exists() {
+        return reference.to_owned();
+    }
+    let [from, to] = [dir, path].map(real_path);
+    let common = from.components().zip(to.components()).take_while(|(one, other)| one == other).count();
+    let upwards = from.components().skip(common).map(|_| Component::ParentDir);
+    let way: PathBuf = upwards.chain(to.components().skip(common)).collect();
+    // Without the dot, a file could be taken for a chart of a repository, or for a built-in recipe.
+    if way.starts_with("..") { way.display().to_string() } else { format!("./{}", way.display()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reference_gives_a_name_for_files() {
+        for (reference, expected) in [
+            ("oci://localhost:5000/charts/redis:1.4.0", "redis"),
+            ("oci://localhost:5000/redis@sha256:ab", "redis"),
+            ("repo/my chart", "my-chart"),
+            ("src/", "src"),
+            ("Cargo.toml", "Cargo"),
+        ] {
+            let release =
+                Release { reference: reference.into(), form: Form::Chart, helm: HelmFlags::default(), namespace: None };
+            assert_eq!(release.name(), expected);
+        }
+    }
+
+    #[test]
+    fn a_scenario_elsewhere_finds_the_files_of_the_command_line() {
+        for (dir, reference, expected) in [
+            ("runs/check-1", "Cargo.toml", "../../Cargo.toml"),
+            (".", "src/", "./src"),
+            ("src", "src/../Cargo.toml", "../Cargo.toml"),
+            ("src", "repo/chart", "repo/chart"),
+            ("src", "/etc", "/etc"),
+        ] {
+            assert_eq!(seen_from(Path::new(dir), reference), expected);
+        }
+    }
+}

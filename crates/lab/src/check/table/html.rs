@@ -1,0 +1,45 @@
+//! The table as a page, with a link to the report of each row.
+
+use super::{COLUMNS, Table};
+use crate::check::row::{Conclusion, Row};
+use crate::check::survey::Found;
+use crate::report::html::{code, document, escape, sections, table};
+
+const LEGEND: &str = "<p class=aside>Clients in each pod added numbers to a set during each event. A write is <b>lost</b> if it was \
+    acknowledged, and no pod had it in the end. <b>No write for</b> is the longest time in which no write was acknowledged. \
+    <b>All ready after</b> counts from the beginning of the event; it is 0 if no pod stopped being ready.</p>";
+
+pub(in crate::check) fn page(all: &Table) -> String {
+    let notes: String = all.notes.iter().map(|note| format!("<p>{}.</p>", escape(note))).collect();
+    let findings: String =
+        all.rows.iter().filter(|row| !row.details().is_empty()).map(|row| finding(all, row)).collect();
+    let found = |Found { subject, value, source }: &Found| vec![(*subject).to_owned(), escape(value), escape(source)];
+    let body = format!("<div class=events>{}</div>{LEGEND}{notes}", table(&COLUMNS, all.rows.iter().map(cells)))
+        + &sections([
+            ("Findings and notes", findings),
+            ("The database", table(&["Subject", "Value", "Source"], all.found.iter().map(found))),
+        ]);
+    document("A Holdfast check, with real processes on one machine", &all.headline, &body)
+}
+
+fn link(row: &Row) -> String {
+    let title = escape(&row.title);
+    row.report.as_ref().map_or_else(|| title.clone(), |report| format!("<a href='{}'>{title}</a>", escape(report)))
+}
+
+fn cells(row: &Row) -> Vec<String> {
+    let class = match row.conclusion {
+        Conclusion::Passed => "good",
+        Conclusion::Wrong => "bad",
+        Conclusion::Accepted | Conclusion::Undecided => "unknown",
+        Conclusion::NotTried => "failed",
+    };
+    let measures = row.measures().map(|cell| if row.played.is_some() { escape(&cell) } else { String::new() });
+    [[link(row)].as_slice(), &measures, &[format!("<span class={class}>{}</span>", escape(&row.result()))]].concat()
+}
+
+fn finding(all: &Table, row: &Row) -> String {
+    let details: String = row.details().into_iter().map(|detail| format!("<div>{}</div>", escape(detail))).collect();
+    let again = all.again(row).map(|command| format!("<div class=aside>{}</div>", code(&command))).unwrap_or_default();
+    format!("<p><b>{}</b></p>{details}{again}", link(row))
+}

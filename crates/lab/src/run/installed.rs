@@ -1,0 +1,64 @@
+//! The cluster of a stage after its setup, and before its loads. A caller looks at it to complete the scenario.
+
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use cli::commands::pulls::until_all_pulled;
+use console::error::CliError;
+use domain::State;
+use serde_json::Value;
+use tokio::task::block_in_place;
+use trace::logs::newest_state;
+
+use super::containers::Container;
+pub(crate) use super::model_load::probe::{Probe, Refusal};
+use super::picking::COMMAND_WITHIN;
+use super::steps::Steps;
+use crate::scenario::planned::PlannedStep;
+use crate::scenario::step::SETUP;
+use crate::scenario::words::Words;
+use crate::scenario::{Place, Scenario};
+
+pub(crate) struct Installed<'a> {
+    pub(super) scenario: &'a Scenario,
+    pub(super) steps: &'a Steps,
+}
+
+impl Installed<'_> {
+    pub(crate) fn state(&self) -> Result<Arc<State>, CliError> {
+        Ok(block_in_place(|| newest_state(&self.steps.dir))?)
+    }
+
+    /// Fails if a pod cannot get its image.
+    pub(crate) async fn wait_for_pulls(&self) -> Result<(), CliError> {
+        until_all_pulled(&self.steps.client).await
+    }
+
+    /// Executes the step that follows those of `setup`.
+    pub(crate) async fn execute(&self, step: &PlannedStep) -> Result<(), CliError> {
+        let place = Place { field: SETUP, index: self.scenario.setup.len(), line: 0 };
+        let step = self.scenario.read_step(step, place, &self.steps.cluster(), &self.steps.picked);
+        Box::pin(self.steps.run(vec![step.map_err(CliError::refused)?], None)).await
+    }
+
+    /// Logs in at the server in a container of the pod `NAMESPACE/NAME`.
+    pub(crate) async fn greet(&self, probe: &Probe, pod: &str, container: &str) -> Result<Value, Refusal> {
+        let container = self.container(pod, container);
+        let container = container.map_err(|error| Refusal { reason: format!("{error:#}"), is_final: false })?;
+        Box::pin(probe.greet(&container)).await
+    }
+
+    pub(crate) async fn is_primary(&self, probe: &Probe, pod: &str, container: &str) -> anyhow::Result<bool> {
+        Box::pin(probe.is_primary(&self.container(pod, container)?)).await
+    }
+
+    /// Whether a command ends with 0 in a container.
+    pub(crate) async fn succeeds(&self, command: &Words, pod: &str, container: &str) -> anyhow::Result<bool> {
+        Ok(self.container(pod, container)?.run(command, &[], COMMAND_WITHIN).await?.code == 0)
+    }
+
+    fn container(&self, pod: &str, name: &str) -> anyhow::Result<Container> {
+        let mut all = self.steps.containers.all()?.into_iter();
+        all.rfind(|one| one.pod == pod && one.name == name && one.is_alive()).context("its container does not run")
+    }
+}

@@ -1,0 +1,120 @@
+//! The way of a load to its database, with the password and the recipe. It also asks single servers for a login and for their roles.
+
+use std::time::Duration;
+
+use anyhow::Context as _;
+use client::Client;
+use consistency::Function;
+use console::error::CliError;
+use db_clients::Settings;
+use serde_json::Value;
+
+use super::adapter::Adapter;
+use super::recorder::{Answer, Request};
+use crate::run::containers::Container;
+use crate::scenario::Load;
+use crate::scenario::model_load::{ModelLoad, Way};
+use crate::scenario::recipe::{Recipe, RecipeUse};
+
+/// How long a program may take to start and to ask its server.
+const ANSWER_WITHIN: Duration = Duration::from_secs(30);
+const PASSWORD_VARIABLE: &str = "DB_PASSWORD";
+
+#[derive(Debug)]
+pub(crate) struct Probe {
+    /// It has the commands of its recipe, if it names one.
+    pub(super) model: ModelLoad,
+    /// Only for a ready-made client.
+    pub(super) settings: Option<Settings>,
+    recipe: Option<Recipe>,
+}
+
+/// The reason why a server has not answered.
+#[derive(Debug)]
+pub(crate) struct Refusal {
+    pub(crate) reason: String,
+    /// Whether another attempt is useless, because the server has rejected the login or cannot be tested.
+    pub(crate) is_final: bool,
+}
+
+impl Probe {
+    /// Reads the password from its Secret.
+    pub(in crate::run) async fn open(load: &Load, client: &Client) -> Result<Self, CliError> {
+        let model = load.model.as_ref().expect("invariant: only a load with a model has a database");
+        let mut password = None;
+        if let Some(key) = model.password() {
+            let value = key.value(client, &model.pods.namespace).await;
+            password = Some(value.map_err(|error| CliError::refused(format!("password: {error}")))?);
+        }
+        Self::new(load, password)
+    }
+
+    pub(crate) fn new(load: &Load, password: Option<String>) -> Result<Self, CliError> {
+        let model = load.model.clone().expect("invariant: only a load with a model has a database");
+        Ok(match &model.way {
+            Way::Client(database) => Self { settings: Some(database.settings(load, password)), recipe: None, model },
+            Way::Recipe(named) => {
+                let recipe =
+                    Recipe::open(&named.path).map_err(|error| CliError::refused(format!("recipe: {error}")))?;
+                let variables = variables_of(named, &recipe, password);
+                Self {
+                    model: ModelLoad { way: way_of(&recipe), variables, ..model },
+                    settings: None,
+                    recipe: Some(recipe),
+                }
+            }
+            Way::Commands { .. } | Way::Program(_) => Self { model, settings: None, recipe: None },
+        })
+    }
+
+    /// Logs in at the server of a container. A ready-made client returns its status, and a recipe reads the data.
+    pub(in crate::run) async fn greet(&self, container: &Container) -> Result<Value, Refusal> {
+        let mut adapter = Adapter::new(&self.model, self.settings.as_ref(), container, ANSWER_WITHIN);
+        let read = Request { function: Function::Read, key: Value::Null, value: Value::Null, is_final: false };
+        let response =
+            if self.settings.is_some() { adapter.call("status").await } else { adapter.perform(&read).await };
+        let reason = match response.answer {
+            Answer::Done(value) => return Ok(value),
+            Answer::Failed(reason) | Answer::Unknown(reason) | Answer::Silent(reason) => reason,
+        };
+        let denied = self.recipe.as_ref().and_then(|recipe| recipe.denied.as_ref());
+        let is_denied = response.is_denied || denied.is_some_and(|pattern| pattern.0.is_match(&reason));
+        Err(Refusal { reason: self.without_password(reason), is_final: is_denied || response.is_unsupported })
+    }
+
+    pub(in crate::run) async fn is_primary(&self, container: &Container) -> anyhow::Result<bool> {
+        let Some(recipe) = &self.recipe else {
+            let status = self.greet(container).await.map_err(|refusal| anyhow::anyhow!(refusal.reason))?;
+            return Ok(status["primary"] == true);
+        };
+        let command = recipe.primary.as_ref().context("the recipe has no field `primary`")?;
+        let output = container.run(command, &self.model.variables, ANSWER_WITHIN).await?;
+        let Some(pattern) = &recipe.primary_prints else { return Ok(output.code == 0) };
+        anyhow::ensure!(output.code == 0, self.without_password(output.reason()));
+        Ok(pattern.0.is_match(&output.printed))
+    }
+
+    fn without_password(&self, text: String) -> String {
+        match self.model.variables.iter().find(|(name, value)| *name == PASSWORD_VARIABLE && !value.is_empty()) {
+            Some((_, password)) => text.replace(password, "***"),
+            None => text,
+        }
+    }
+}
+
+fn variables_of(named: &RecipeUse, recipe: &Recipe, password: Option<String>) -> Vec<(&'static str, String)> {
+    vec![
+        ("PORT", named.port.unwrap_or(recipe.port).to_string()),
+        ("DB_USER", named.user.clone().unwrap_or_default()),
+        (PASSWORD_VARIABLE, password.unwrap_or_default()),
+    ]
+}
+
+fn way_of(recipe: &Recipe) -> Way {
+    if let Some(program) = &recipe.run {
+        return Way::Program(program.clone());
+    }
+    let commands = [(Function::Add, &recipe.add), (Function::Read, &recipe.read)];
+    let lines = commands.into_iter().filter_map(|(function, command)| Some((function, command.clone()?))).collect();
+    Way::Commands { lines, fails_with: recipe.fails_with.clone() }
+}

@@ -1,0 +1,161 @@
+//! Recipes: the commands of a load for one kind of database, which use the programs in its image. docs/reference/recipes.md has
+//! the format.
+
+use std::path::{Path, PathBuf};
+
+use api::manifest::settings;
+use regex_lite::Regex;
+use serde::{Deserialize, Deserializer};
+
+use super::database::SecretKey;
+use super::file::Reader;
+use super::load::FileLoad;
+use super::words::Words;
+
+const FILE_MIB_MAX: u64 = 1;
+
+/// Each with its text.
+pub(crate) const BUILT_IN: [(&str, &str); 3] = [
+    ("etcd", include_str!("../../../../cluster-config/recipes/etcd.yaml")),
+    ("mongodb", include_str!("../../../../cluster-config/recipes/mongodb.yaml")),
+    ("zookeeper", include_str!("../../../../cluster-config/recipes/zookeeper.yaml")),
+];
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct Recipe {
+    pub(crate) port: u16,
+    #[serde(default)]
+    pub(crate) logins: Vec<LoginRule>,
+    /// Matches the error of a rejected login.
+    pub(crate) denied: Option<Pattern>,
+    pub(crate) add: Option<Words>,
+    pub(crate) read: Option<Words>,
+    #[serde(default)]
+    pub(crate) fails_with: Vec<u8>,
+    pub(crate) run: Option<Words>,
+    /// A command that succeeds in the primary.
+    pub(crate) primary: Option<Words>,
+    /// Matches the output of that command in the primary.
+    pub(crate) primary_prints: Option<Pattern>,
+}
+
+/// The places of a login in a container. In each field, the first entry that has a value counts: `$NAME` is a variable, and any other
+/// word stands for itself.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct LoginRule {
+    pub(crate) user: Option<Words>,
+    pub(crate) password: Words,
+    pub(crate) database: Option<Words>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Pattern(pub(crate) Regex);
+
+impl<'de> Deserialize<'de> for Pattern {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Regex::new(&String::deserialize(deserializer)?).map(Self).map_err(serde::de::Error::custom)
+    }
+}
+
+impl Recipe {
+    /// Reads the built-in recipe with this name, or else a file.
+    pub(crate) fn open(path: &Path) -> Result<Self, String> {
+        let text = match built_in(path) {
+            Some(text) => Ok(text.to_owned()),
+            None => std::fs::File::open(path).and_then(|file| settings::read_text(file, FILE_MIB_MAX)),
+        };
+        let names = BUILT_IN.map(|(name, _)| name).join(", ");
+        let text = text.map_err(|error| format!("{}: {error}; the built-in recipes are {names}", path.display()))?;
+        Self::parse(&text).map_err(|error| format!("{}: {error}", path.display()))
+    }
+
+    fn parse(text: &str) -> Result<Self, String> {
+        let recipe: Self = settings::parse_as(text)?;
+        match (&recipe.add, &recipe.read, &recipe.run) {
+            (Some(_), Some(_), None) => {}
+            (None, None, Some(_)) if recipe.fails_with.is_empty() => {}
+            _ => return Err("expected `add` and `read`, with an optional `failsWith`, or else `run`".to_owned()),
+        }
+        if recipe.commands().any(|(_, command)| command.texts().is_empty()) {
+            return Err("a command is an empty list".to_owned());
+        }
+        if recipe.primary.is_none() && recipe.primary_prints.is_some() {
+            return Err("`primaryPrints` needs `primary`".to_owned());
+        }
+        super::model_load::check_exit_codes(&recipe.fails_with)?;
+        Ok(recipe)
+    }
+
+    /// Each with the name of its field.
+    fn commands(&self) -> impl Iterator<Item = (&'static str, &Words)> {
+        let fields = [("add", &self.add), ("read", &self.read), ("run", &self.run), ("primary", &self.primary)];
+        fields.into_iter().filter_map(|(field, command)| Some((field, command.as_ref()?)))
+    }
+}
+
+pub(crate) fn built_in(name: &Path) -> Option<&'static str> {
+    BUILT_IN.iter().find(|(known, _)| name == Path::new(known)).map(|(_, text)| *text)
+}
+
+/// The fields of a load that names a recipe. Only a run reads the recipe, so a kept run can be judged without it.
+#[derive(Clone, Debug)]
+pub(crate) struct RecipeUse {
+    /// As the scenario has it.
+    pub(crate) named: String,
+    /// The name of a built-in recipe, or the path of a file.
+    pub(crate) path: PathBuf,
+    pub(crate) port: Option<u16>,
+    pub(crate) user: Option<String>,
+    pub(crate) password: Option<SecretKey>,
+}
+
+impl RecipeUse {
+    pub(super) fn read(named: &str, given: &FileLoad, reader: &Reader<'_>, dir: &Path) -> Result<Self, String> {
+        let named = reader.fill(named);
+        let port = given.port.as_ref().map(|text| reader.fill(text).parse()).transpose();
+        Ok(Self {
+            path: if built_in(named.as_ref()).is_some() { named.clone().into() } else { dir.join(&named) },
+            named,
+            port: port.map_err(|_| "port: expected a number up to 65535")?,
+            user: given.user.as_ref().map(|user| reader.fill(user)),
+            password: SecretKey::read(given, reader)?,
+        })
+    }
+
+    /// Its name, with the text of a built-in one.
+    pub(super) fn describe(&self) -> Vec<(&'static str, String)> {
+        let text = built_in(&self.path).map(|text| ("its commands", text.to_owned()));
+        [("recipe", self.named.clone())].into_iter().chain(text).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_built_in_recipes_are_valid() {
+        for (name, _) in BUILT_IN {
+            assert!(Recipe::open(name.as_ref()).unwrap().primary.is_some());
+        }
+    }
+
+    #[test]
+    fn an_incomplete_recipe_is_refused() {
+        for (fields, reason) in [
+            ("add: a", "expected `add` and `read`"),
+            ("add: a, read: r, run: p", "or else `run`"),
+            ("run: p, failsWith: [1]", "or else `run`"),
+            ("add: a, read: r, failsWith: [137]", "from 1 to 125"),
+            ("run: []", "empty list"),
+            ("run: p, primaryPrints: x", "needs `primary`"),
+            ("run: p, denied: '('", "at line 1"),
+            ("run: p, write: w", "write"),
+        ] {
+            let error = Recipe::parse(&format!("{{port: 1, {fields}}}")).unwrap_err();
+            assert!(error.contains(reason), "{fields}: {error}");
+        }
+    }
+}

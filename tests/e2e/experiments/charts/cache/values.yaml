@@ -1,0 +1,1 @@
+appendonly: false

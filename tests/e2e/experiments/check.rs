@@ -1,0 +1,141 @@
+//! `check`: a table of events for a chart or for manifests, without a scenario.
+
+use super::*;
+use crate::needs;
+
+/// Its only program is a shell, and its port is that of no known database.
+const FILES: &str = "
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: files}
+spec:
+  selector: {matchLabels: {app: files}}
+  template:
+    metadata: {labels: {app: files}}
+    spec:
+      terminationGracePeriodSeconds: 1
+      containers:
+      - name: main
+        image: busybox
+        command: [sh, -c, 'touch $HOLDFAST_MOUNT_DATA/values; exec sleep 100000']
+        env: [{name: WORD, value: open sesame}]
+        ports: [{containerPort: 7000}]
+        volumeMounts: [{name: data, mountPath: /data}]
+  volumeClaimTemplates: [{metadata: {name: data}, spec: {accessModes: [ReadWriteOncePod], resources: {requests: {storage: 16Mi}}}}]
+";
+const RECIPE: &str = r#"
+port: 7000
+logins: [{password: $WORD}]
+denied: go away
+add: echo $VALUE >> $HOLDFAST_MOUNT_DATA/values
+read: '[ "$DB_PASSWORD" = "open sesame" ] && cat $HOLDFAST_MOUNT_DATA/values || { echo go away; exit 1; }'
+"#;
+
+/// A directory with the charts of the tests, and with `helm` in `bin`.
+pub(super) fn place_with_charts() -> Cluster {
+    needs::program("helm-4");
+    let place = Cluster::prepared(&[]);
+    let charts = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/e2e/experiments/charts");
+    let dir = place.working_dir().display();
+    let line = format!("cp -r {charts}/* {dir} && mkdir {dir}/bin && ln -s \"$(command -v helm-4)\" {dir}/bin/helm");
+    needs::success_of(&line, "its charts");
+    place
+}
+
+pub(super) fn with_helm(place: &Cluster, line: &str) -> Said {
+    let path = format!("{}/bin:{}", place.working_dir().display(), std::env::var("PATH").expect("it is set"));
+    command_alone(place, line).env("PATH", path).output_in_time().expect("the binary starts").into()
+}
+
+/// The event, the conclusion and the failures of each row.
+pub(super) fn rows(table: &Value) -> Vec<String> {
+    let row = |row: &Value| format!("{} {} {}", row["event"], row["conclusion"], row["failures"]).replace('"', "");
+    table["rows"].as_array().expect("it has rows").iter().map(row).collect()
+}
+
+#[test]
+fn a_mistake_is_refused_before_a_cluster_starts() {
+    let place = Cluster::prepared(&[]);
+    place.file("files.yaml", FILES);
+    for (flags, reason) in [
+        ("./missing", "there is no such chart, file or directory"),
+        ("files.yaml --set a=b", "the options of Helm need a chart"),
+        ("files.yaml --protocol oracle", "expected postgresql, mysql, redis"),
+        ("files.yaml --recipe files.yaml", "--recipe: files.yaml: "),
+        ("files.yaml --accept crash:lost-writes", "unknown event"),
+        ("files.yaml --events upgrade", "needs --upgrade-from"),
+        ("files.yaml --save missing/all.yaml", "--save: missing: "),
+        ("files.yaml --save files.yaml", "is no scenario of a check"),
+    ] {
+        let said = alone(&place, &format!("check {flags}"));
+        assert!(said.code == Some(2) && said.stderr.contains(reason), "{flags}: {said:#?}");
+    }
+    assert_eq!(names_in(&place), ["files.yaml"]);
+}
+
+#[test]
+fn an_unknown_protocol_gets_times_of_recovery_and_never_passes() {
+    let place = Cluster::prepared(&[]);
+    place.file("files.yaml", FILES);
+    let said =
+        alone(&place, "check files.yaml --pull=false --nodes 1 --events crash-primary,crash-all --junit a/b.xml");
+    assert_eq!(said.code, Some(3), "{said:#?}");
+    assert!(said.stderr.contains("protocol: unknown (ports 7000; "), "{said:#?}");
+    assert!(said.stdout.contains("recovers; no data was checked"), "{said:#?}");
+    let table = result(&place, "files-check-1");
+    assert_eq!(rows(&table), ["crash-primary passed []", "crash-all notTried []"]);
+    assert_eq!(table["rows"][0]["untilReady"]["hasEnded"], true, "{table}");
+    assert!(read(&place, "a/b.xml").contains(r#"<testsuites tests="2" failures="0" errors="1">"#));
+}
+
+#[test]
+fn a_recipe_of_the_user_gets_the_login_of_the_container() {
+    let place = Cluster::prepared(&[]);
+    place.file("files.yaml", FILES);
+    place.file("recipe.yaml", RECIPE);
+    let check = "check files.yaml --pull=false --nodes 1 --events delete-pod --recipe recipe.yaml";
+    let said = alone(&place, &format!("{check} --password wrong"));
+    assert!(said.code == Some(2) && said.stderr.contains("files-0 has rejected each login"), "{said:#?}");
+
+    let said = alone(&place, &format!("{check} --markdown table.md"));
+    assert!(said.code == Some(0) && said.stderr.contains("password: accepted (WORD)"), "{said:#?}");
+    assert!(read(&place, "table.md").contains("| deletion of the only pod | 0 | "));
+    let report = read(&place, "holdfast-runs/files-check-2/delete-pod/report.html");
+    assert!(report.contains("acknowledged writes after the deletion of its only pod</h1>"), "{report}");
+    assert!(!report.contains("<b>holds</b>") && !format!("{said:?}").contains("sesame"), "{said:#?}");
+}
+
+#[test]
+#[ignore = "needs helm-4, redis-server and user namespaces"]
+fn a_chart_that_loses_writes_fails_only_its_rows_and_can_be_accepted() {
+    let place = place_with_charts();
+    let flags = "--events crash-primary,crash-replica --accept crash-primary:lost-writes,crash-replica:lost-writes";
+    let said = with_helm(&place, &format!("check cache --pull=false {flags} -o json"));
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    assert!(said.stderr.contains("REDIS_PASSWORD_FILE, from the key word of the Secret cache"), "{said:#?}");
+    let table: Value = serde_json::from_str(&said.stdout).unwrap();
+    assert_eq!(rows(&table), ["crash-primary accepted [lost-writes]", "crash-replica passed []"]);
+    assert_eq!(table["notes"][0], "crash-replica:lost-writes is accepted, but did not occur");
+    let sentence = table["rows"][0]["sentence"].as_str().unwrap();
+    assert!(sentence.starts_with("Redis ") && sentence.ends_with("after a crash of its primary"), "{sentence}");
+
+    let run = "holdfast-runs/cache-check-1/crash-primary";
+    assert!(!read(&place, &format!("{run}/report.html")).contains("appendonly no"));
+    let said = alone(&place, &format!("experiment share {run} --show-config -o run.tar.gz"));
+    assert!(said.stderr.contains("the ConfigMaps that pods mount, in data/configmaps: settings"), "{said:#?}");
+    let archive = place.working_dir().join("run.tar.gz").display().to_string();
+    for file in ["data/configmaps/settings/redis.conf", "report.html"] {
+        needs::success_of(&format!("tar -xOf {archive} crash-primary/{file} | grep -q 'appendonly no'"), file);
+    }
+}
+
+#[test]
+#[ignore = "needs helm-4, etcd and user namespaces"]
+fn an_upgrade_of_a_chart_with_a_volume_keeps_its_data() {
+    let place = place_with_charts();
+    let said = with_helm(&place, "check keys --pull=false --nodes 1 -n shop --upgrade-from keys --events upgrade");
+    assert!(said.code == Some(0) && said.stderr.contains("protocol: etcd (port 2379 of "), "{said:#?}");
+    let table = result(&place, "keys-check-1");
+    assert_eq!(rows(&table), ["upgrade passed []"]);
+    assert!(table["rows"][0]["untilReady"]["ms"].as_u64() > Some(0), "{table}");
+}
