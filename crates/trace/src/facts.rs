@@ -86,6 +86,19 @@ pub struct Role {
     pub until_ms: u64,
 }
 
+impl Role {
+    /// The short name of its pod. The role of a load has the name of a client instead, such as `new db-0 on n1`.
+    pub fn short_pod(&self) -> &str {
+        crate::spans::short(pod_in(&self.pod))
+    }
+}
+
+/// The pod in the name of a client.
+fn pod_in(client: &str) -> &str {
+    let words: Vec<&str> = client.split(' ').collect();
+    if let ["new", name, "on", ..] = words[..] { name } else { words[0] }
+}
+
 /// The operations of a load with a model.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -109,8 +122,7 @@ impl LoadHistory {
     /// `NAMESPACE/NAME` of the pod in which an operation ran, unless its client had a pod of its own. A kept run stores only the
     /// name of the client, such as `db-0 #2` or `new db-0 on n1`.
     pub fn pod_of(&self, entry: &consistency::Entry) -> Option<&str> {
-        let words: Vec<&str> = entry.client.as_str()?.split(' ').collect();
-        let (["new", name, "on", ..] | [name, ..]) = words[..] else { return None };
+        let name = pod_in(entry.client.as_str()?);
         self.pods.iter().map(String::as_str).find(|pod| crate::spans::short(pod) == name)
     }
 

@@ -20,9 +20,10 @@ use crate::response::{Status, Success};
 use crate::{Data, Settings};
 
 /// In a cluster, a set has a list for each of these hash tags. Each 32nd of the slots has one, so they reach up to 16 equal shards.
+/// Neighbours have distant slots, so a few values in a row reach several shards.
 const HASH_TAGS: [u16; 32] = [
-    10, 113, 21, 3, 61, 72, 50, 43, 11, 112, 20, 2, 60, 73, 51, 42, 12, 111, 23, 1, 63, 70, 52, 41, 13, 110, 22, 0, 62,
-    71, 53, 40,
+    10, 12, 11, 13, 61, 63, 60, 62, 21, 23, 20, 22, 50, 52, 51, 53, 113, 111, 112, 110, 72, 70, 73, 71, 3, 1, 2, 0, 43,
+    41, 42, 40,
 ];
 
 pub(crate) struct Session {

@@ -214,7 +214,9 @@ impl Blueprint<'_> {
             load
         } else {
             let url = db_clients::Target::in_own_pod(&protocol.name, user, *port, database).map_err(CliError::usage)?;
-            json!({"model": "set", "client": url, "every": "50ms", "timeout": "4s"})
+            // In a partition, a client of a sharded database mostly waits for other shards. Several keep their own shard busy.
+            let (clients, every) = if self.target.is_sharded() { (3, "250ms") } else { (1, "50ms") };
+            json!({"model": "set", "client": url, "clients": clients, "every": every, "timeout": "4s"})
         };
         load["name"] = LOAD.into();
         load["in"] = place.into();

@@ -118,12 +118,6 @@ impl Event {
     }
 }
 
-impl Target {
-    pub(super) fn has_replica(&self) -> bool {
-        self.primaries.as_ref().is_some_and(|primaries| primaries.len() < self.pods.names.len())
-    }
-}
-
 /// Writes the steps of events.
 pub(super) struct Script<'a> {
     pub(super) target: &'a Target,

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::ValueEnum as _;
-use console::duration::now_ms;
+use console::duration::{self, now_ms};
 use console::error::CliError;
 use console::print;
 use faults::PodLinks;
 use tokio::task::block_in_place;
 use trace::kept::Run;
 
-use super::blueprint::{self, Blueprint, REST_MS, SEED, WRITING_MS, main_pick};
+use super::blueprint::{self, Blueprint, LOAD, REST_MS, SEED, WRITING_MS, main_pick};
 use super::events::{Event, Played};
 use super::release::Release;
 use super::row::{Conclusion, Row};
@@ -205,36 +205,54 @@ impl<'a> Round<'a> {
         for step in blueprint.steps(played, &self.job.dir) {
             is_done &= stage.execute(&step).await?;
         }
+        let mut note = None;
         if event.lasts() {
-            let lasted_ms = if is_done { self.wait_for_takeover(stage, blueprint.target).await } else { 0 };
-            played.for_ms = Some(lasted_ms.max(1).next_multiple_of(1_000));
+            let began_ms = now_ms();
+            note = if is_done { self.wait_for_takeover(stage, blueprint.target).await } else { None };
+            // In a new cluster, a takeover may take longer.
+            let lasted_ms = now_ms().saturating_sub(began_ms);
+            played.for_ms =
+                Some((lasted_ms * 5 / 4).min(self.limit_ms(blueprint.target)).max(1).next_multiple_of(1_000));
         }
         let rest_ms = if event == Event::NoFault { 0 } else { REST_MS };
         let mut run = stage.finish(blueprint.of_event(played)?, rest_ms).await?;
         run.picked.retain(|name, _| event.picks(blueprint.target).contains(&name.as_str()));
-        let row = block_in_place(|| Row::of_run(played, blueprint.target, &run))?;
+        let mut row = block_in_place(|| Row::of_run(played, blueprint.target, &run))?;
+        row.notes.extend(note);
         self.present = None;
         Ok((row, run))
     }
 
-    /// Waits until the clients of the other pods can write, for a limited time. Returns how long a scenario should wait, in
-    /// which that may take longer.
-    async fn wait_for_takeover(&self, stage: &Stage<'_>, target: &Target) -> u64 {
+    /// The longest pause or partition.
+    fn limit_ms(&self, target: &Target) -> u64 {
         let longest_ms = self.job.args.longest_ms;
-        let can_show_takeover = target.pods.names.len() > 1 && target.pods.protocol.is_some();
-        let limit_ms = if can_show_takeover { longest_ms } else { longest_ms.min(SHORT_MS) };
+        if can_show_takeover(target) { longest_ms } else { longest_ms.min(SHORT_MS) }
+    }
+
+    /// Waits until the clients of the other pods can write. Returns a note if they cannot within the limit.
+    async fn wait_for_takeover(&self, stage: &Stage<'_>, target: &Target) -> Option<String> {
         let victim = format!("{}/{}", target.pods.namespace, stage.picked(main_pick(target)).unwrap_or_default());
+        let primaries = || stage.holders().remove(LOAD).unwrap_or_default();
+        let former_primaries = primaries();
         let began_ms = now_ms();
-        while now_ms().saturating_sub(began_ms) < limit_ms {
+        while now_ms().saturating_sub(began_ms) < self.limit_ms(target) {
             tokio::time::sleep(LOOK_EVERY).await;
             let mut writes = stage.writes_since(began_ms);
             writes.retain(|write| write.pod != victim && write.server.as_ref() != Some(&victim));
-            if reaction(&writes, None, began_ms, now_ms()).is_some() {
-                break;
+            // The other shards take writes all the time.
+            let lacks_promotion = target.is_sharded() && primaries().is_subset(&former_primaries);
+            if !lacks_promotion && reaction(&writes, None, began_ms, now_ms()).is_some() {
+                return None;
             }
         }
-        (now_ms().saturating_sub(began_ms) * 5 / 4).min(limit_ms)
+        let limit = duration::format_ms(self.limit_ms(target));
+        can_show_takeover(target)
+            .then(|| format!("no other pod took over within {limit}; --longest waits longer for a failover"))
     }
+}
+
+fn can_show_takeover(target: &Target) -> bool {
+    target.pods.names.len() > 1 && target.pods.protocol.is_some()
 }
 
 /// Writes the scenario of a run, and keeps the run with its report in the directory `name`.

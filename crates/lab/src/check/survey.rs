@@ -64,6 +64,17 @@ pub(super) struct Target {
     pub(super) found: Vec<Found>,
 }
 
+impl Target {
+    pub(super) fn has_replica(&self) -> bool {
+        self.primaries.as_ref().is_some_and(|primaries| primaries.len() < self.pods.names.len())
+    }
+
+    /// Whether it has several primaries with replicas, as Redis Cluster has.
+    pub(super) fn is_sharded(&self) -> bool {
+        self.has_replica() && self.primaries.as_ref().is_some_and(|primaries| primaries.len() > 1)
+    }
+}
+
 pub(super) struct Survey<'a> {
     pub(super) job: &'a Job<'a>,
     pub(super) release: &'a Release,

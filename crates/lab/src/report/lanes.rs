@@ -116,7 +116,7 @@ pub(super) fn of(trace: &Trace, activity: &Activity, first_ms: i64) -> Vec<Lane>
 /// a pause, the end of a process, or the end of the questions.
 fn end_of_role(role: &Role, facts: &Facts) -> u64 {
     let soon = role.until_ms..role.until_ms + ROLE_SEEN_WITHIN_MS;
-    let is_of_pod = |process: &&Process| short(&process.pod) == short(&role.pod) && process.since_ms <= role.until_ms;
+    let is_of_pod = |process: &&Process| short(&process.pod) == role.short_pod() && process.since_ms <= role.until_ms;
     let phases = facts.processes.iter().filter(is_of_pod).flat_map(|process| process_phases(process, facts));
     let stops = phases.filter(|(kind, _, span)| *kind == Kind::Running && span.contains(&role.until_ms));
     let stop_ms = stops.map(|(.., span)| span.end).min().unwrap_or(role.until_ms);

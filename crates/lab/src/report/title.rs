@@ -102,13 +102,14 @@ fn describe(fault: &FaultEvidence, trace: &Trace, with_data: &BTreeSet<&str>) ->
     let began_ms = fault.period.as_ref().map_or(0, |period| period.start);
     let roles = trace.facts.roles.iter().filter(|role| role.pick.starts_with("primary"));
     let held = roles.filter(|role| (role.since_ms..role.until_ms + ROLE_SEEN_WITHIN_MS).contains(&began_ms));
-    let primaries: BTreeSet<&str> = held.map(|role| short(&role.pod)).collect();
+    let primaries: BTreeSet<&str> = held.map(|role| role.short_pod()).collect();
     let hit: BTreeSet<&str> = fault.pods.iter().map(String::as_str).collect();
     match hit.len() {
         0 => noun,
         1 if hit == *with_data => format!("{noun} of its only pod"),
         _ if hit == *with_data => format!("{noun} of all its pods"),
         1 if hit == primaries => format!("{noun} of its primary"),
+        1 if hit.is_subset(&primaries) => format!("{noun} of a primary"),
         _ => format!("{noun} of {}", some_names(hit)),
     }
 }
