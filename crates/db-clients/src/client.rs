@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout};
 use crate::connection::Connection;
 use crate::error::{Error, ErrorKind, Result};
 use crate::request::Request;
-use crate::response::Success;
+use crate::response::{Status, Success};
 use crate::target::Role;
 use crate::{Settings, names};
 
@@ -50,9 +50,9 @@ impl<'a> Client<'a> {
             Request::Prepare => connection.prepare().await.map(|()| Success::default()),
             Request::Status => {
                 let status = connection.status().await.map_err(Error::before_commit);
-                status
-                    .map(|status| json!({"version": status.version, "primary": status.primary, "address": address}))
-                    .map(Success::from)
+                status.map(|Status { version, primary, is_sharded, .. }| {
+                    json!({"version": version, "primary": primary, "sharded": is_sharded, "address": address}).into()
+                })
             }
             Request::Operation(operation) if operation.is_read_only() => connection.read(operation, role).await,
             Request::Operation(operation) => connection.execute(operation).await,

@@ -93,7 +93,7 @@ fn a_recipe_of_the_user_gets_the_login_of_the_container() {
     let place = Cluster::prepared(&[]);
     place.file("files.yaml", FILES);
     place.file("recipe.yaml", RECIPE);
-    let check = "check files.yaml --pull=false --nodes 1 --events delete-pod --recipe recipe.yaml";
+    let check = "check files.yaml -n shop --pull=false --nodes 1 --events delete-pod --recipe recipe.yaml";
     let said = alone(&place, &format!("{check} --password wrong"));
     assert!(said.code == Some(2) && said.stderr.contains("files-0 has rejected each login"), "{said:#?}");
 
@@ -138,4 +138,38 @@ fn an_upgrade_of_a_chart_with_a_volume_keeps_its_data() {
     let table = result(&place, "keys-check-1");
     assert_eq!(rows(&table), ["upgrade passed []"]);
     assert!(table["rows"][0]["untilReady"]["ms"].as_u64() > Some(0), "{table}");
+}
+
+#[test]
+fn an_upgrade_that_changes_the_secret_but_not_the_password_of_the_server_fails() {
+    let place = Cluster::prepared(&[]);
+    let manifests = |word: &str| {
+        let set = FILES.replace("value: open sesame", "valueFrom: {secretKeyRef: {name: login, key: word}}");
+        let set = set.replace("main\n", &format!("main\n        args: [{word}]\n"));
+        format!("{set}---\n{{apiVersion: v1, kind: Secret, metadata: {{name: login}}, stringData: {{word: {word}}}}}")
+    };
+    place.file("old.yaml", &manifests("open sesame"));
+    place.file("new.yaml", &manifests("open barley"));
+    let refuse = r#"[ "$DB_PASSWORD" = "open sesame" ] && echo"#;
+    place.file(
+        "recipe.yaml",
+        &RECIPE.replace(
+            "add: echo $VALUE >> $HOLDFAST_MOUNT_DATA/values",
+            &format!("add: '{refuse} $VALUE >> $HOLDFAST_MOUNT_DATA/values'"),
+        ),
+    );
+    let flags = "--pull=false --nodes 1 --recipe recipe.yaml --timeout 10s";
+    let said = alone(&place, &format!("check new.yaml --upgrade-from old.yaml --events upgrade {flags}"));
+    assert_eq!(said.code, Some(1), "{said:#?}");
+    assert_eq!(rows(&result(&place, "new-check-1")), ["upgrade wrong [no-recovery]"]);
+}
+
+#[test]
+fn an_upgrade_that_only_holdfast_would_accept_does_not_pass() {
+    let place = Cluster::prepared(&[]);
+    place.file("old.yaml", FILES);
+    place.file("new.yaml", &FILES.replace("16Mi", "32Mi"));
+    let said = alone(&place, "check new.yaml --upgrade-from old.yaml --events upgrade --pull=false --nodes 1");
+    assert!(said.stdout.contains("volumeClaimTemplates of sts/files, which"), "{said:#?}");
+    assert_eq!(rows(&result(&place, "new-check-1")), ["upgrade undecided []"]);
 }

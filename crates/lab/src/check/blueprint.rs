@@ -215,7 +215,7 @@ impl Blueprint<'_> {
         } else {
             let url = db_clients::Target::in_own_pod(&protocol.name, user, *port, database).map_err(CliError::usage)?;
             // In a partition, a client of a sharded database mostly waits for other shards. Several keep their own shard busy.
-            let (clients, every) = if self.target.is_sharded() { (3, "250ms") } else { (1, "50ms") };
+            let (clients, every) = if self.target.is_sharded { (3, "250ms") } else { (1, "50ms") };
             json!({"model": "set", "client": url, "clients": clients, "every": every, "timeout": "4s"})
         };
         load["name"] = LOAD.into();

@@ -10,6 +10,9 @@ use trace::facts::{Facts, Trace};
 use super::pods::DataPods;
 use crate::verdict::evidence::faults::touched_pods;
 
+/// The clients are stopped right after a write has succeeded. If the last one is so much older, writes have not resumed.
+const STALLED_MS_MIN: u64 = 3_000;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Measure {
@@ -41,20 +44,18 @@ pub(super) fn longest_without_write(trace: &Trace) -> Option<Measure> {
         let pod = history.pod_of(entry).unwrap_or_default();
         cut_off.iter().all(|(pods, period)| !pods.contains(pod) || !period.contains(&history.time_ms(entry)))
     });
-    let is_stalled = facts.recovery.as_ref().is_some_and(|seen| !seen.stalled_loads.is_empty() || seen.pods_back == 0);
     let times: Vec<u64> = reachable.map(|entry| history.time_ms(entry)).collect();
-    Some(longest_gap(&times, event_ms(facts), facts.loads_ended_ms.filter(|_| is_stalled)))
+    Some(longest_gap(&times, event_ms(facts), facts.loads_ended_ms.unwrap_or(facts.ended_ms)))
 }
 
-/// `times` are in order. `stalled_until_ms` is the end of a run in which no write has followed the last one.
-fn longest_gap(times: &[u64], event_ms: u64, stalled_until_ms: Option<u64>) -> Measure {
+/// `times` are in order. The clients were stopped at `end_ms`.
+fn longest_gap(times: &[u64], event_ms: u64, end_ms: u64) -> Measure {
     let (earlier, later) = times.split_at(times.partition_point(|at_ms| *at_ms < event_ms));
     let moments = [&[earlier.last().copied().unwrap_or(event_ms)], later].concat();
     let ms = moments.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0);
-    match stalled_until_ms {
-        Some(until_ms) => Measure { ms: ms.max(until_ms.saturating_sub(moments[moments.len() - 1])), has_ended: false },
-        None => Measure { ms, has_ended: true },
-    }
+    let last_ms = end_ms.saturating_sub(moments[moments.len() - 1]);
+    let has_ended = last_ms < STALLED_MS_MIN;
+    Measure { ms: if has_ended { ms } else { ms.max(last_ms) }, has_ended }
 }
 
 /// The time from the beginning of the event until all pods with data were ready for good. It is 0 if none stopped being ready.
@@ -84,13 +85,13 @@ mod tests {
 
     #[test]
     fn an_outage_counts_from_the_last_write_before_the_event() {
-        for (times, stalled_until_ms, ms, has_ended) in [
-            (&[0, 90, 95, 130, 135][..], None, 35, true),
-            (&[110, 115], None, 10, true),
-            (&[95, 105], Some(200), 95, false),
-            (&[], Some(200), 100, false),
+        for (times, end_ms, ms, has_ended) in [
+            (&[0, 90, 95, 130, 135][..], 200, 35, true),
+            (&[110, 115], 200, 10, true),
+            (&[95, 105], 5_000, 4_895, false),
+            (&[], 5_000, 4_900, false),
         ] {
-            assert_eq!(longest_gap(times, 100, stalled_until_ms), Measure { ms, has_ended });
+            assert_eq!(longest_gap(times, 100, end_ms), Measure { ms, has_ended });
         }
     }
 }

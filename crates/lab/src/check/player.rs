@@ -83,6 +83,13 @@ pub(super) async fn play_all(job: &Job<'_>, table: &mut Table) -> Result<Target,
     if let Some(former) = &job.former {
         let mut round = Round::new(job, former, upgrade);
         round.finish(&mut interrupt).await;
+        if let Some(former) = round.target.map(|former| former.pods).filter(|pods| pods.labels != target.pods.labels) {
+            let (old, new) = (&former.labels, &target.pods.labels);
+            let note = format!(
+                "the load stayed with the pods {old}, but the new release has the pods {new}: do they get the data?"
+            );
+            round.rows.iter_mut().for_each(|row| row.notes.push(note.clone()));
+        }
         table.rows.extend(round.rows);
     }
     table.rows.sort_by_key(|row| row.event);
@@ -240,7 +247,7 @@ impl<'a> Round<'a> {
             let mut writes = stage.writes_since(began_ms);
             writes.retain(|write| write.pod != victim && write.server.as_ref() != Some(&victim));
             // The other shards take writes all the time.
-            let lacks_promotion = target.is_sharded() && primaries().is_subset(&former_primaries);
+            let lacks_promotion = target.is_sharded && primaries().is_subset(&former_primaries);
             if !lacks_promotion && reaction(&writes, None, began_ms, now_ms()).is_some() {
                 return None;
             }

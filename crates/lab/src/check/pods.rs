@@ -8,7 +8,7 @@ use console::print::some_names;
 use serde_json::Value;
 
 use super::flags::DatabaseFlags;
-use super::objects::{Objects, SERVICE, SET, items, name, namespace, pairs, text, workload_name};
+use super::objects::{Objects, POD, SERVICE, SET, items, name, namespace, pairs, text, workload_name};
 use super::protocols::{self, Protocol};
 use super::survey::Found;
 use crate::scenario::pods::OF_SETS;
@@ -29,6 +29,8 @@ pub(super) struct DataPods {
     /// Whether one of them has no controller.
     pub(super) are_bare: bool,
     pub(super) grace_ms: u64,
+    /// The other pods that may have data.
+    pub(super) left_out: Vec<String>,
     /// With its port.
     pub(super) protocol: Option<(Protocol, u16)>,
 }
@@ -91,6 +93,11 @@ pub(super) fn find(
         are_bare: pods.iter().any(|pod| items(&pod["metadata"]["ownerReferences"]).is_empty()),
         grace_ms: pods.iter().map(grace_s).max().unwrap_or(0).saturating_mul(1_000),
         protocol: servers.first().map(|(protocol, port)| ((*protocol).clone(), port.number)),
+        left_out: objects
+            .lasting_pods()
+            .filter(|pod| !pods.contains(pod) && may_have_data(objects, pod))
+            .map(|pod| name(pod).to_owned())
+            .collect(),
         names,
     };
     for (pod, container) in pods.iter().zip(&data_pods.containers) {
@@ -105,6 +112,13 @@ pub(super) fn find(
         if data_pods.container().is_none() && *container != first_container(pod) {
             return Err(finder.refusal("the containers of the database have different names", &pods));
         }
+    }
+    if !data_pods.left_out.is_empty() {
+        found.push(Found::new(
+            "left out",
+            some_names(&data_pods.left_out),
+            "they may have data, too; --selector checks them",
+        ));
     }
     found.push(finder.describe(servers.first().copied(), &pods));
     Ok(data_pods)
@@ -121,10 +135,7 @@ impl<'a> Finder<'a> {
             let selector = Selector::parse(labels).map_err(CliError::usage)?;
             pods.retain(|pod| selects(&selector, pod));
         } else {
-            let is_stateful = narrow(&mut pods, |pod| {
-                pod["metadata"]["labels"][OF_SETS].is_string()
-                    || items(&pod["spec"]["volumes"]).iter().any(|volume| volume["persistentVolumeClaim"].is_object())
-            });
+            let is_stateful = narrow(&mut pods, is_stateful);
             let has_port = narrow(&mut pods, |pod| self.declared_server_in(pod).is_some());
             source = match (is_stateful, has_port) {
                 (true, true) => "a StatefulSet or a claim, and the port of a database",
@@ -267,6 +278,28 @@ impl<'a> Finder<'a> {
     }
 }
 
+/// Refuses workloads that each have a primary, such as a cache and a queue. A load over both would see a split brain.
+pub(super) fn check_is_one_database(objects: &Objects, pods: &DataPods, primaries: &[String]) -> Result<(), CliError> {
+    let primaries: Vec<&Value> = primaries.iter().filter_map(|name| objects.find(POD, &pods.namespace, name)).collect();
+    let workloads: BTreeSet<String> =
+        primaries.iter().filter_map(|pod| objects.workload_of(pod)).map(workload_name).collect();
+    if workloads.len() > 1 {
+        let finder = Finder { objects, flags: &DatabaseFlags::default(), protocols: &[] };
+        return Err(finder.refusal("these primaries seem to belong to separate databases", &primaries));
+    }
+    Ok(())
+}
+
+fn is_stateful(pod: &Value) -> bool {
+    pod["metadata"]["labels"][OF_SETS].is_string()
+        || items(&pod["spec"]["volumes"]).iter().any(|volume| volume["persistentVolumeClaim"].is_object())
+}
+
+fn may_have_data(objects: &Objects, pod: &Value) -> bool {
+    let finder = Finder { objects, flags: &DatabaseFlags::default(), protocols: &protocols::built_in() };
+    is_stateful(pod) || finder.declared_server_in(pod).is_some()
+}
+
 /// Keeps the pods that fit, if any does. Returns whether one does.
 fn narrow<'a>(pods: &mut Vec<&'a Value>, fits: impl Fn(&'a Value) -> bool) -> bool {
     let has_any = pods.iter().any(|pod| fits(pod));
@@ -328,6 +361,16 @@ mod tests {
             let found = summary(&objects, &DatabaseFlags::default());
             assert!(found.contains(expected), "{expected}: {found}");
         }
+    }
+
+    #[test]
+    fn a_second_database_is_named_or_refused() {
+        let redis = |name| set(name, "{containerPort: 6379}");
+        let objects = Objects::of_yaml(&[redis("one"), redis("two"), set("queue", "")].concat());
+        let pods = find(&objects, &DatabaseFlags::default(), &protocols::built_in(), None, &mut Vec::new()).unwrap();
+        assert_eq!(pods.left_out, ["queue-0"]);
+        assert!(check_is_one_database(&objects, &pods, &pods.names[..1]).is_ok());
+        assert_eq!(check_is_one_database(&objects, &pods, &pods.names).unwrap_err().details.len(), 2);
     }
 
     #[test]

@@ -106,13 +106,13 @@ impl Release {
         }
     }
 
-    /// The entry of `apply` in a scenario in `dir`, unless a step installs it.
+    /// The entry of `apply` in a scenario in `dir`, unless a step installs it. That field takes no namespace.
     pub(super) fn applied(&self, dir: &Path) -> Option<String> {
-        (self.form == Form::Manifests).then(|| seen_from(dir, &self.reference))
+        (self.form == Form::Manifests && self.namespace.is_none()).then(|| seen_from(dir, &self.reference))
     }
 
     pub(super) fn installation(&self, dir: &Path) -> Option<PlannedStep> {
-        (self.form != Form::Manifests).then(|| self.step("install", dir))
+        self.applied(dir).is_none().then(|| self.step("install", dir))
     }
 
     pub(super) fn upgrade(&self, dir: &Path) -> PlannedStep {
@@ -121,7 +121,10 @@ impl Release {
 
     fn step(&self, verb: &str, dir: &Path) -> PlannedStep {
         // Unlike Helm, the steps of Holdfast run in the present directory.
-        let apply = |flag: &str| vec!["apply".to_owned(), flag.to_owned(), self.reference.clone()];
+        let apply = |flag: &str| {
+            let namespace = self.namespace.iter().flat_map(|name| ["-n", name]);
+            ["apply", flag, &self.reference].into_iter().chain(namespace).map(str::to_owned).collect()
+        };
         PlannedStep::new(Action::Other(match self.form {
             Form::Chart => self.helm_words(verb, dir),
             Form::Manifests => apply("-f"),

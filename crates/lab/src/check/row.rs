@@ -5,12 +5,14 @@ use std::collections::BTreeSet;
 use console::error::CliError;
 use console::print::some_names;
 use serde::Serialize;
-use trace::facts::seconds;
+use serde_json::Value;
+use trace::facts::{Trace, seconds};
 use trace::kept::Run;
 
 use super::accepted::FailureKind;
 use super::events::{Event, Played};
 use super::measures::{self, Measure};
+use super::objects::{Objects, SET, name, namespace, workload_name};
 use super::survey::Target;
 use crate::report::{self, Outcome, PAGE_FILE};
 use crate::scenario::Scenario;
@@ -82,11 +84,20 @@ impl Row {
         let outcome = Outcome::of(run, &scenario, &checked, "");
         let trace = run.trace();
         let effects: Vec<Effect> = faults::of(&scenario, &trace).iter().map(|fault| fault.effect).collect();
-        let (conclusion, sentence) = conclude(event, &outcome, &effects, target);
+        let (conclusion, sentence) = match (conclude(event, &outcome, &effects, target), resized_set(&trace)) {
+            ((Conclusion::Passed, _), Some(set)) => {
+                let reason = format!(
+                    "the upgrade changes the volumeClaimTemplates of {set}, which Holdfast allows and Kubernetes rejects"
+                );
+                (Conclusion::Undecided, reason)
+            }
+            (concluded, _) => concluded,
+        };
         let mut row = Self::without_run(event, target, conclusion, &sentence);
         row.report = Some(format!("{event}/{PAGE_FILE}"));
         row.scenario = Some(format!("{event}.yaml"));
         if conclusion == Conclusion::NotTried {
+            row.notes.extend(outcome.step_errors().map(str::to_owned));
             return Ok(row);
         }
         row.title.extend(
@@ -166,7 +177,7 @@ fn conclude(event: Event, outcome: &Outcome, effects: &[Effect], target: &Target
     match (outcome.conclusion, event) {
         (report::Conclusion::Wrong, _) => (Conclusion::Wrong, outcome.title.clone()),
         (report::Conclusion::Passed, Event::Drain) if has_met_nothing && step_error.is_some() => {
-            (Conclusion::NotTried, "the eviction was refused, as by a disruption budget".to_owned())
+            (Conclusion::NotTried, "the drain has evicted no pod".to_owned())
         }
         (report::Conclusion::Passed, Event::PartitionPrimary) if effects == [Effect::NoPacket] => {
             (Conclusion::NotTried, "the pod exchanges no packets with others".to_owned())
@@ -180,6 +191,19 @@ fn conclude(event: Event, outcome: &Outcome, effects: &[Effect], target: &Target
         (report::Conclusion::Passed, _) => (Conclusion::Passed, outcome.title.clone()),
         _ => undecided(outcome.headline.trim_start_matches("Undecided: ").to_owned()),
     }
+}
+
+/// A set whose claim templates have changed during a run.
+fn resized_set(trace: &Trace) -> Option<String> {
+    let [before, after] =
+        [trace.facts.began_ms, trace.facts.ended_ms].map(|at_ms| Objects::of_state(&trace.state_at(at_ms)));
+    let has_changed = |set: &&Value| {
+        let templates = |set: &Value| set["spec"]["volumeClaimTemplates"].clone();
+        after.find(SET, namespace(set), name(set)).is_some_and(|later| {
+            later["metadata"]["uid"] == set["metadata"]["uid"] && templates(later) != templates(set)
+        })
+    };
+    before.all(SET).find(has_changed).map(workload_name)
 }
 
 fn failures(scenario: &Scenario, outcome: &Outcome, has_broken_promise: bool) -> BTreeSet<FailureKind> {

@@ -57,6 +57,8 @@ pub(super) struct Target {
     pub(super) login: Login,
     /// `None` if the roles are unknown.
     pub(super) primaries: Option<Vec<String>>,
+    /// Whether each primary has only a part of the data.
+    pub(super) is_sharded: bool,
     /// The steps that wait until it is ready.
     pub(super) waits: Vec<PlannedStep>,
     /// Whether it has volumes, and all can lose their unsynced data.
@@ -67,11 +69,6 @@ pub(super) struct Target {
 impl Target {
     pub(super) fn has_replica(&self) -> bool {
         self.primaries.as_ref().is_some_and(|primaries| primaries.len() < self.pods.names.len())
-    }
-
-    /// Whether it has several primaries with replicas, as Redis Cluster has.
-    pub(super) fn is_sharded(&self) -> bool {
-        self.has_replica() && self.primaries.as_ref().is_some_and(|primaries| primaries.len() > 1)
     }
 }
 
@@ -102,6 +99,9 @@ impl Survey<'_> {
         };
         self.find_primaries(probe.as_ref(), &mut target).await?;
         self.show(&target.found[shown..]).await;
+        if args.database.selector.is_none() && !target.is_sharded {
+            pods::check_is_one_database(&objects, &target.pods, target.primaries.as_deref().unwrap_or_default())?;
+        }
         if let Some(step) = blueprint::password_step(&target) {
             self.installed.execute(&step).await?;
         }
@@ -197,6 +197,7 @@ impl Survey<'_> {
                 let probe = self.probe(target)?;
                 match self.installed.greet(&probe, &format!("{}/{pod}", pods.namespace), container).await {
                     Ok(status) => {
+                        target.is_sharded = status["sharded"] == true;
                         target.found.extend(describe(login, pod, &status));
                         return Ok(probe);
                     }

@@ -264,6 +264,8 @@ impl Steps {
         let late =
             step.at_ms.filter(|at_ms| step.when.is_empty() && at_ms.saturating_add(LATE_MS) <= self.elapsed_ms());
         match late {
+            // The command may have passwords, and the progress of a stage is often kept in the log of a job.
+            _ if place.field == SETUP && !self.is_shown => {}
             _ if place.field == SETUP => print::note(format!("setup: {text}")),
             Some(at_ms) => self.announce(&format!("{text} (planned for +{})", duration::format_ms(at_ms))),
             None => self.announce(&text),

@@ -29,7 +29,7 @@ pub(super) struct Table {
     conclusion: report::Conclusion,
     found: Vec<Found>,
     pub(super) rows: Vec<Row>,
-    /// The failures that are accepted, but did not occur.
+    /// The pods that were left out, and the accepted failures that did not occur.
     notes: Vec<String>,
     took_ms: u64,
     #[serde(skip)]
@@ -61,6 +61,12 @@ impl Table {
 
     pub(super) fn describe(&mut self, target: &Target) {
         self.found.clone_from(&target.found);
+        if !target.pods.left_out.is_empty() {
+            self.notes.push(format!(
+                "these pods may have data, too, and were not checked: {}",
+                some_names(&target.pods.left_out)
+            ));
+        }
         self.has_load = target.pods.protocol.is_some();
     }
 
@@ -74,8 +80,9 @@ impl Table {
         let has_passed = |name: &&FailureName| {
             self.rows.iter().any(|row| row.event == name.event && row.conclusion == Conclusion::Passed)
         };
-        self.notes =
+        let unused: Vec<String> =
             accepted.iter().filter(has_passed).map(|name| format!("{name} is accepted, but did not occur")).collect();
+        self.notes.extend(unused);
         self.took_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         (self.conclusion, self.headline) = self.conclude();
     }
@@ -90,7 +97,10 @@ impl Table {
             [Conclusion::Passed, Conclusion::Wrong, Conclusion::Accepted, Conclusion::Undecided]
                 .map(|one| self.count(one));
         let tried = passed + wrong + accepted + undecided;
-        let events = if tried == 1 { "event" } else { "events" };
+        let mut events = if tried == 1 { "event" } else { "events" }.to_owned();
+        if let count @ 1.. = self.count(Conclusion::NotTried) {
+            events += &format!(" ({count} more could not be tried)");
+        }
         let doubt =
             |reason: &str| (report::Conclusion::Undecided, format!("The check of {name} is undecided: {reason}"));
         if self.rows.iter().any(|row| row.event == Event::NoFault && row.conclusion == Conclusion::Wrong) {

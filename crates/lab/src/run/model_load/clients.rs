@@ -10,7 +10,7 @@ use client::Client;
 use consistency::Model;
 use console::error::CliError;
 use console::{duration, print};
-use db_clients::Settings;
+use db_clients::Target;
 use futures_util::future::join_all;
 use local_cluster::Layout;
 use serde_json::Value;
@@ -86,7 +86,9 @@ struct Shared {
     recorder: Mutex<Recorder>,
     members: Mutex<Members>,
     /// Only for a ready-made client.
-    settings: Option<Settings>,
+    target: Option<Target>,
+    /// It has the password that its Secret had at the last look.
+    probe: Mutex<Arc<Probe>>,
     servers: Mutex<Servers>,
     layout: Layout,
     ended_faults: AtomicUsize,
@@ -133,16 +135,17 @@ impl ModelClients {
         if let Some(image) = &model.image {
             client_pods::create(&client, dir, &load.name, image).await?;
         }
-        let Probe { model, settings, .. } = Probe::open(load, &client).await?;
-        let (recorder, members) = (Mutex::new(Recorder::new(&load.name, &model, seed)), Mutex::default());
+        let probe = Probe::open(load, &client).await?;
+        let (recorder, members) = (Mutex::new(Recorder::new(&load.name, model, seed)), Mutex::default());
         let shared = Arc::new(Shared {
             load: load.clone(),
-            model,
+            model: model.clone(),
             client,
             containers,
             recorder,
             members,
-            settings,
+            target: probe.settings.as_ref().map(|settings| settings.target.clone()),
+            probe: Mutex::new(Arc::new(probe)),
             servers: Mutex::default(),
             layout: Layout::open(dir).map_err(anyhow::Error::from)?,
             ended_faults: AtomicUsize::new(0),
@@ -153,7 +156,7 @@ impl ModelClients {
         });
         let within_ms = ready_ms.unwrap_or(READY_MS_DEFAULT);
         shared.wait_for_pods(within_ms).await?;
-        if shared.settings.is_some() {
+        if shared.target.is_some() {
             shared.prepare(within_ms).await?;
         }
         let mut clients = Self {
@@ -330,7 +333,7 @@ impl Shared {
     fn server_of(&self, said: String, container: &Container) -> Option<String> {
         // Redis Cluster redirects a client to other pods.
         let is_own = container.address.as_ref().is_none_or(|own| *own == said) || said == "127.0.0.1";
-        if is_own && self.settings.as_ref().is_some_and(|settings| settings.target.is_localhost()) {
+        if is_own && self.target.as_ref().is_some_and(Target::is_localhost) {
             return Some(short(&container.pod).to_owned());
         }
         let in_namespace = format!("{}/{said}", self.model.pods.namespace);
@@ -356,7 +359,7 @@ impl Shared {
         let server = response.server.as_deref().and_then(|name| self.pod_named(name));
         if outcome == WriteOutcome::Acknowledged {
             // A ready-made client that talks to its own pod names it.
-            let may_serve = self.settings.is_none() && self.model.image.is_none();
+            let may_serve = self.target.is_none() && self.model.image.is_none();
             self.sightings.set_holder(&self.load.name, pod, server.as_deref().or(may_serve.then_some(pod)));
         } else if outcome == WriteOutcome::Troubled || response.role.is_some() {
             self.sightings.set_holder(&self.load.name, pod, None);
@@ -398,8 +401,7 @@ impl Shared {
         let mut reasons = BTreeMap::new();
         loop {
             for (name, container) in self.running()? {
-                let mut adapter = Adapter::new(&self.model, self.settings.as_ref(), &container, PREPARE_WITHIN);
-                let response = adapter.call("prepare").await;
+                let response = self.probe().adapter(&container, PREPARE_WITHIN).call("prepare").await;
                 self.note_support(&response);
                 self.check_support()?;
                 let Some(reason) = response.answer.reason() else { return Ok(()) };
@@ -417,7 +419,7 @@ impl Shared {
 
     /// Records the version and the role of the server that the ready-made clients of a container reach.
     async fn watch_server(self: Arc<Self>, name: String, container: Container) {
-        let Some(Settings { target, .. }) = &self.settings else { return };
+        let Some(target) = &self.target else { return };
         let server = |address: &str| match lock(&self.members).pods.iter().find(|(_, pod)| pod.address == address) {
             _ if target.is_localhost() => name.clone(),
             Some((pod, _)) => pod.clone(),
@@ -428,8 +430,9 @@ impl Shared {
             let pod = address.and_then(|address| self.pod_named(&self.server_of(address.to_owned(), &container)?));
             self.sightings.set_holder(&self.load.name, &witness, pod.as_deref());
         };
-        servers::watch(&self.servers, &self.load.name, server, note_primary, &container, self.adapter(&container))
-            .await;
+        let probe = self.probe();
+        let adapter = probe.adapter(&container, self.timeout());
+        servers::watch(&self.servers, &self.load.name, server, note_primary, &container, adapter).await;
     }
 
     /// The containers of the load that run, each with the name of its clients.
@@ -470,6 +473,9 @@ impl Shared {
                 let key = (container.dir.clone(), container.since_ms);
                 let mut new = Vec::new();
                 if served.insert(key.clone()) {
+                    if are_new {
+                        self.renew_password().await;
+                    }
                     watchers.spawn(Arc::clone(&self).watch_server(name.clone(), container.clone()));
                     let count = self.load.clients;
                     let numbered = |number: u32| if count == 1 { name.clone() } else { format!("{name} #{number}") };
@@ -509,8 +515,9 @@ impl Shared {
         is_new: bool,
         mut must_stop: watch::Receiver<bool>,
     ) -> Result<(), CliError> {
-        let (mut caller, mut adapter) =
-            (lock(&self.recorder).add_caller(name, &container.pod), self.adapter(&container));
+        let mut caller = lock(&self.recorder).add_caller(name, &container.pod);
+        let probe = self.probe();
+        let mut adapter = probe.adapter(&container, self.timeout());
         let mut turns = tokio::time::interval(Duration::from_millis(self.load.every_ms));
         turns.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut epoch = if is_new { None } else { Some(self.epoch()?) };
@@ -556,8 +563,23 @@ impl Shared {
         }
     }
 
-    const fn adapter<'a>(&'a self, container: &'a Container) -> Adapter<'a> {
-        Adapter::new(&self.model, self.settings.as_ref(), container, Duration::from_millis(self.load.timeout_ms))
+    const fn timeout(&self) -> Duration {
+        Duration::from_millis(self.load.timeout_ms)
+    }
+
+    fn probe(&self) -> Arc<Probe> {
+        Arc::clone(&lock(&self.probe))
+    }
+
+    /// New clients take the present value of the Secret, as a new pod of an application does. An upgrade may have changed it, with
+    /// or without the password of the server. While the servers are away or the Secret is missing, the last value counts.
+    async fn renew_password(&self) {
+        let Some(key) = self.model.password() else { return };
+        let reading = key.value(&self.client, &self.model.pods.namespace);
+        if let Ok(Ok(password)) = tokio::time::timeout(LIST_WITHIN, reading).await {
+            let probe = &mut *lock(&self.probe);
+            *probe = Arc::new(probe.with_password(&password));
+        }
     }
 
     /// Returns the answer if it was acknowledged.
@@ -581,6 +603,7 @@ impl Shared {
 
     /// Reads in each container, in rounds, until the data is complete or has come to rest.
     async fn read_last(&self, pace: Pace) -> Result<(), CliError> {
+        self.renew_password().await;
         let reads = lock(&self.recorder).all_reads(true);
         let acknowledged = lock(&self.recorder).added_values();
         let mut rounds = FinalReads::new(acknowledged, self.model.settle_ms.map(Duration::from_millis));
@@ -623,10 +646,11 @@ impl Shared {
         let name = if self.load.clients == 1 { name } else { format!("{name} #1") };
         let mut caller = lock(&self.recorder).add_caller(name, &container.pod);
         // A replica that hangs while a client connects may have the missing writes. It must not seem to have refused.
-        let connect_timeout_ms = self.load.timeout_ms.saturating_add(1_000);
-        let settings = self.settings.clone().map(|settings| Settings { connect_timeout_ms, ..settings });
-        let mut adapter =
-            Adapter::new(&self.model, settings.as_ref(), container, Duration::from_millis(self.load.timeout_ms));
+        let mut probe = Probe::clone(&self.probe());
+        if let Some(settings) = &mut probe.settings {
+            settings.connect_timeout_ms = self.load.timeout_ms.saturating_add(1_000);
+        }
+        let mut adapter = probe.adapter(container, self.timeout());
         let mut values = BTreeSet::new();
         for read in reads {
             let answer = self.perform(&mut caller, &mut adapter, read.clone()).await?;

@@ -20,7 +20,7 @@ use crate::scenario::recipe::{Recipe, RecipeUse};
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 const PASSWORD_VARIABLE: &str = "DB_PASSWORD";
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Probe {
     /// It has the commands of its recipe, if it names one.
     pub(super) model: ModelLoad,
@@ -67,9 +67,25 @@ impl Probe {
         })
     }
 
+    /// The same with another password.
+    pub(super) fn with_password(&self, password: &str) -> Self {
+        let mut probe = self.clone();
+        if let Some(settings) = &mut probe.settings {
+            settings.password = Some(password.to_owned());
+        }
+        for (_, value) in probe.model.variables.iter_mut().filter(|(name, _)| *name == PASSWORD_VARIABLE) {
+            password.clone_into(value);
+        }
+        probe
+    }
+
+    pub(super) const fn adapter<'a>(&'a self, container: &'a Container, timeout: Duration) -> Adapter<'a> {
+        Adapter::new(&self.model, self.settings.as_ref(), container, timeout)
+    }
+
     /// Logs in at the server of a container. A ready-made client returns its status, and a recipe reads the data.
     pub(in crate::run) async fn greet(&self, container: &Container) -> Result<Value, Refusal> {
-        let mut adapter = Adapter::new(&self.model, self.settings.as_ref(), container, ANSWER_WITHIN);
+        let mut adapter = self.adapter(container, ANSWER_WITHIN);
         let read = Request { function: Function::Read, key: Value::Null, value: Value::Null, is_final: false };
         let response =
             if self.settings.is_some() { adapter.call("status").await } else { adapter.perform(&read).await };
