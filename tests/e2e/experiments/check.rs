@@ -3,7 +3,7 @@
 use super::*;
 use crate::needs;
 
-/// Its only program is a shell, and its port is that of no known database.
+/// Its only program is a shell, and its port is that of no known database. It keeps its first password in its volume.
 const FILES: &str = "
 apiVersion: apps/v1
 kind: StatefulSet
@@ -17,7 +17,7 @@ spec:
       containers:
       - name: main
         image: busybox
-        command: [sh, -c, 'touch $HOLDFAST_MOUNT_DATA/values; exec sleep 100000']
+        command: [sh, -c, 'cd $HOLDFAST_MOUNT_DATA; touch values; test -e word || echo $WORD > word; exec sleep 100000']
         env: [{name: WORD, value: open sesame}]
         ports: [{containerPort: 7000}]
         volumeMounts: [{name: data, mountPath: /data}]
@@ -27,8 +27,8 @@ const RECIPE: &str = r#"
 port: 7000
 logins: [{password: $WORD}]
 denied: go away
-add: echo $VALUE >> $HOLDFAST_MOUNT_DATA/values
-read: '[ "$DB_PASSWORD" = "open sesame" ] && cat $HOLDFAST_MOUNT_DATA/values || { echo go away; exit 1; }'
+add: cd $HOLDFAST_MOUNT_DATA && test "$DB_PASSWORD" = "$(cat word)" && echo $VALUE >> values
+read: 'cd $HOLDFAST_MOUNT_DATA; if test "$DB_PASSWORD" = "$(cat word)"; then cat values; else echo go away; exit 1; fi'
 "#;
 
 /// A directory with the charts of the tests, and with `helm` in `bin`.
@@ -150,14 +150,7 @@ fn an_upgrade_that_changes_the_secret_but_not_the_password_of_the_server_fails()
     };
     place.file("old.yaml", &manifests("open sesame"));
     place.file("new.yaml", &manifests("open barley"));
-    let refuse = r#"[ "$DB_PASSWORD" = "open sesame" ] && echo"#;
-    place.file(
-        "recipe.yaml",
-        &RECIPE.replace(
-            "add: echo $VALUE >> $HOLDFAST_MOUNT_DATA/values",
-            &format!("add: '{refuse} $VALUE >> $HOLDFAST_MOUNT_DATA/values'"),
-        ),
-    );
+    place.file("recipe.yaml", RECIPE);
     let flags = "--pull=false --nodes 1 --recipe recipe.yaml --timeout 10s";
     let said = alone(&place, &format!("check new.yaml --upgrade-from old.yaml --events upgrade {flags}"));
     assert_eq!(said.code, Some(1), "{said:#?}");
@@ -170,6 +163,7 @@ fn an_upgrade_that_only_holdfast_would_accept_does_not_pass() {
     place.file("old.yaml", FILES);
     place.file("new.yaml", &FILES.replace("16Mi", "32Mi"));
     let said = alone(&place, "check new.yaml --upgrade-from old.yaml --events upgrade --pull=false --nodes 1");
+    assert!(said.stdout.contains("note: no Service selects the pods"), "{said:#?}");
     assert!(said.stdout.contains("volumeClaimTemplates of sts/files, which"), "{said:#?}");
     assert_eq!(rows(&result(&place, "new-check-1")), ["upgrade undecided []"]);
 }

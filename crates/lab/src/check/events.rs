@@ -9,7 +9,7 @@ use serde::{Serialize, Serializer};
 
 use super::blueprint::{NODE, REPLICA, command_in, main_pick};
 use super::survey::Target;
-use crate::scenario::planned::PlannedStep;
+use crate::scenario::planned::{Action, PlannedStep};
 use crate::scenario::writing;
 use crate::scenario::yaml::Yaml;
 
@@ -28,6 +28,7 @@ pub(super) enum Event {
     CrashReplica,
     CrashAll,
     DeletePod,
+    DeleteAll,
     RollingRestart,
     Drain,
     PausePrimary,
@@ -74,6 +75,7 @@ impl Event {
             Self::CrashReplica => "crash of a replica".to_owned(),
             Self::CrashAll => "crash of all pods".to_owned(),
             Self::DeletePod => format!("deletion of {pod}"),
+            Self::DeleteAll => "deletion of all pods".to_owned(),
             Self::RollingRestart => "rolling restart".to_owned(),
             Self::Drain => "drain of a node".to_owned(),
             Self::PausePrimary => format!("pause of {pod}"),
@@ -87,12 +89,12 @@ impl Event {
     pub(super) fn obstacle(self, target: &Target, has_networks: bool) -> Option<&'static str> {
         let pods = &target.pods;
         Some(match self {
-            Self::CrashReplica | Self::CrashAll | Self::PartitionPrimary if pods.names.len() == 1 => {
+            Self::CrashReplica | Self::CrashAll | Self::DeleteAll | Self::PartitionPrimary if pods.names.len() == 1 => {
                 "there is only one pod"
             }
             Self::CrashReplica if target.primaries.is_none() => "the roles of the pods are unknown",
             Self::CrashReplica if !target.has_replica() => "each pod is a primary",
-            Self::DeletePod | Self::Drain | Self::PowerLoss if pods.are_bare => {
+            Self::DeletePod | Self::DeleteAll | Self::Drain | Self::PowerLoss if pods.are_bare => {
                 "nothing would replace a pod without a controller"
             }
             Self::RollingRestart if pods.workloads.is_empty() => "the pods have no StatefulSet or Deployment",
@@ -110,7 +112,7 @@ impl Event {
     /// The picks that its steps use.
     pub(super) fn picks(self, target: &Target) -> Vec<&'static str> {
         match self {
-            Self::NoFault | Self::CrashAll | Self::RollingRestart | Self::Upgrade => Vec::new(),
+            Self::NoFault | Self::CrashAll | Self::DeleteAll | Self::RollingRestart | Self::Upgrade => Vec::new(),
             Self::CrashReplica => vec![main_pick(target), REPLICA],
             Self::Drain => vec![main_pick(target), NODE],
             _ => vec![main_pick(target)],
@@ -153,6 +155,10 @@ impl Script<'_> {
                 vec![crash(Targets(vec![faults::Target::Selector(Selector::Pods(all))]))]
             }
             Event::DeletePod => vec![command_in(&pods.namespace, &format!("delete pod {{{main}}}"))],
+            Event::DeleteAll => {
+                let words = ["delete", "pods", "-l", &pods.labels, "-n", &pods.namespace];
+                vec![PlannedStep::new(Action::Other(words.map(str::to_owned).to_vec()))]
+            }
             Event::RollingRestart => {
                 let restarts = rolling().map(|name| command_in(&pods.namespace, &format!("rollout restart {name}")));
                 restarts.chain(rolling().map(|name| self.rollout_status(name))).collect()

@@ -29,6 +29,8 @@ pub(super) struct DataPods {
     /// Whether one of them has no controller.
     pub(super) are_bare: bool,
     pub(super) grace_ms: u64,
+    /// Whether a Service selects any of them.
+    pub(super) has_service: bool,
     /// The other pods that may have data.
     pub(super) left_out: Vec<String>,
     /// With its port.
@@ -98,6 +100,7 @@ pub(super) fn find(
             .filter(|pod| !pods.contains(pod) && may_have_data(objects, pod))
             .map(|pod| name(pod).to_owned())
             .collect(),
+        has_service: pods.iter().any(|pod| services_of(objects, pod).next().is_some()),
         names,
     };
     for (pod, container) in pods.iter().zip(&data_pods.containers) {
@@ -169,15 +172,12 @@ impl<'a> Finder<'a> {
             };
             ports.extend(items(&container["ports"]).iter().filter_map(port));
         }
-        let labels = pairs(&pod["metadata"]["labels"]);
-        for service in self.objects.all(SERVICE).filter(|service| namespace(service) == namespace(pod)) {
-            let selector = pairs(&service["spec"]["selector"]);
-            let is_served = !selector.is_empty() && selector.iter().all(|(key, value)| labels.get(key) == Some(value));
+        for service in services_of(self.objects, pod) {
             let port = |port: &'a Value| {
                 let number = number(port.get("targetPort").unwrap_or(&port["port"]))?;
                 Some(Port { container: text(&containers.first()?["name"]), name: text(&port["name"]), number })
             };
-            ports.extend(items(&service["spec"]["ports"]).iter().filter(|_| is_served).filter_map(port));
+            ports.extend(items(&service["spec"]["ports"]).iter().filter_map(port));
         }
         ports
     }
@@ -288,6 +288,15 @@ pub(super) fn check_is_one_database(objects: &Objects, pods: &DataPods, primarie
         return Err(finder.refusal("these primaries seem to belong to separate databases", &primaries));
     }
     Ok(())
+}
+
+fn services_of<'a>(objects: &'a Objects, pod: &'a Value) -> impl Iterator<Item = &'a Value> {
+    let labels = pairs(&pod["metadata"]["labels"]);
+    objects.all(SERVICE).filter(move |service| {
+        let selector = pairs(&service["spec"]["selector"]);
+        let fits = selector.iter().all(|(key, value)| labels.get(key) == Some(value));
+        namespace(service) == namespace(pod) && !selector.is_empty() && fits
+    })
 }
 
 fn is_stateful(pod: &Value) -> bool {

@@ -23,6 +23,8 @@ use crate::verdict::evidence::{Effect, Evidence, faults};
 
 /// The text of a cell without a value.
 const EMPTY: &str = "-";
+/// The longest line of a step's output in a note.
+const LINE_CHARS_MAX: usize = 500;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -107,6 +109,7 @@ impl Row {
         let wrong = || outcome.findings().filter(|one| !one.is_met && !one.is_undecided);
         row.notes.extend(wrong().map(|one| one.sentence.clone()));
         row.notes.extend(outcome.step_errors().map(|error| format!("a step has failed: {error}")));
+        row.notes.extend(outcome.last_lines_of_failed_steps().map(|line| consistency::shorten(line, LINE_CHARS_MAX)));
         if event == Event::Upgrade && effects.is_empty() {
             row.notes.push("the upgrade has replaced no pod".to_owned());
         } else {

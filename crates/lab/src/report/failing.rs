@@ -9,7 +9,7 @@ use trace::spans::Span;
 /// A shorter period may be a conflict of transactions, or one broken connection.
 const PERIOD_MS_MIN: u64 = 1_000;
 
-/// Each with `NAMESPACE/NAME` of its pod. Reads and writes count apart, so the periods of a pod may overlap.
+/// Each with `NAMESPACE/NAME` of its pod. Reads and writes count apart: either kind may fail alone.
 pub(super) fn periods(facts: &Facts) -> Vec<(&str, Span)> {
     let mut periods = Vec::new();
     for history in &facts.histories {
@@ -29,11 +29,24 @@ pub(super) fn periods(facts: &Facts) -> Vec<(&str, Span)> {
                 open.entry(key).or_insert(since_ms..at_ms).end = at_ms;
             }
         }
-        periods.extend(open.into_iter().map(|((pod, _), span)| (pod, span)));
+        // Nothing shows that these would have succeeded again.
+        let unended = open.into_iter().filter(|(_, span)| is_long(span));
+        periods.extend(unended.map(|((pod, _), span)| (pod, span.start..span.end.max(facts.ended_ms))));
     }
-    periods.retain(|(_, span)| span.end - span.start >= PERIOD_MS_MIN);
-    periods.sort_by_key(|(_, span)| span.start);
+    periods.retain(|(_, span)| is_long(span));
+    periods.sort_by_key(|(pod, span)| (*pod, span.start));
+    periods.dedup_by(|(pod, later), (earlier_pod, earlier)| {
+        let overlaps = pod == earlier_pod && later.start <= earlier.end;
+        if overlaps {
+            earlier.end = earlier.end.max(later.end);
+        }
+        overlaps
+    });
     periods
+}
+
+pub(super) const fn is_long(span: &Span) -> bool {
+    span.end.saturating_sub(span.start) >= PERIOD_MS_MIN
 }
 
 #[cfg(test)]
@@ -45,7 +58,7 @@ mod tests {
 
     #[test]
     fn failed_writes_count_beside_good_reads_unless_a_replica_refuses_them() {
-        for (role, expected) in [(None, vec![("default/db-0", 1_000..3_010)]), (Some("replica"), vec![])] {
+        for (role, expected) in [(None, vec![("default/db-0", 1_000..3_510)]), (Some("replica"), vec![])] {
             let operation = |function, at_ms: u64, kind| {
                 [("invoke", at_ms), (kind, at_ms + 10)].map(|(kind, at_ms)| {
                     let entry = json!({"process": 0, "type": kind, "f": function, "time": at_ms * 1_000_000, "client": "db-0", "role": role});
@@ -56,7 +69,10 @@ mod tests {
                 operation("add", 0, "ok"),
                 operation("add", 1_000, "fail"),
                 operation("read", 2_000, "ok"),
+                operation("read", 2_500, "fail"),
                 operation("add", 3_000, "info"),
+                operation("read", 3_500, "fail"),
+                operation("read", 3_600, "ok"),
                 operation("add", 4_000, "ok"),
                 operation("add", 5_000, "fail"),
             ];

@@ -169,7 +169,7 @@ fn bars_of_pods(trace: &Trace, first_ms: i64, bar: impl Fn(Kind, String, Span) -
             // These cover a part of that bar.
             let own = failing.iter().filter(|(failing_pod, _)| kind == Kind::Running && *failing_pod == process.pod);
             let covered = own.map(|(_, period)| period.start.max(span.start)..period.end.min(span.end));
-            for period in covered.filter(|period| !period.is_empty() && relative(trace, period.end) > first_ms) {
+            for period in covered.filter(|period| failing::is_long(period) && relative(trace, period.end) > first_ms) {
                 pods.push((pod.to_owned(), lane.clone(), bar(Kind::Failing, "operations fail".to_owned(), period)));
             }
         }

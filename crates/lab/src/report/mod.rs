@@ -274,6 +274,11 @@ impl Outcome {
         self.steps.last().filter(|step| step.error.is_some()).map_or("", |step| &step.output)
     }
 
+    /// The last line that each failed step has printed, without the values of Secrets.
+    pub(crate) fn last_lines_of_failed_steps(&self) -> impl Iterator<Item = &str> {
+        self.steps.iter().filter(|step| step.error.is_some()).filter_map(|step| step.output.trim_end().lines().last())
+    }
+
     pub(crate) fn step_errors(&self) -> impl Iterator<Item = &str> {
         self.steps.iter().filter_map(|step| step.error.as_deref())
     }

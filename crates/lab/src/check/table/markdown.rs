@@ -22,7 +22,8 @@ pub(in crate::check) fn of(table: &Table) -> String {
 }
 
 pub(in crate::check) fn of_refusal(name: &str, error: &CliError) -> String {
-    format!("### The check of {} has no result\n\n{}\n", escape(name), escape(&error.message))
+    let details: String = error.details.iter().map(|line| format!("* {}\n", escape(line))).collect();
+    format!("### The check of {} has no result\n\n{}\n\n{details}", escape(name), escape(&error.message))
 }
 
 /// Keeps a text on one line, and from being read as markup or as a mention.

@@ -29,7 +29,7 @@ pub(super) struct Table {
     conclusion: report::Conclusion,
     found: Vec<Found>,
     pub(super) rows: Vec<Row>,
-    /// The pods that were left out, and the accepted failures that did not occur.
+    /// The limits of the whole table, and the accepted failures that did not occur.
     notes: Vec<String>,
     took_ms: u64,
     #[serde(skip)]
@@ -66,6 +66,9 @@ impl Table {
                 "these pods may have data, too, and were not checked: {}",
                 some_names(&target.pods.left_out)
             ));
+        }
+        if !target.pods.has_service {
+            self.notes.push("no Service selects the pods with data, so an application may not reach them".to_owned());
         }
         self.has_load = target.pods.protocol.is_some();
     }
