@@ -120,8 +120,8 @@ fn end_of_role(role: &Role, facts: &Facts) -> u64 {
     let phases = facts.processes.iter().filter(is_of_pod).flat_map(|process| process_phases(process, facts));
     let stops = phases.filter(|(kind, _, span)| *kind == Kind::Running && span.contains(&role.until_ms));
     let stop_ms = stops.map(|(.., span)| span.end).min().unwrap_or(role.until_ms);
-    let has_successor = facts.roles.iter().any(|other| other.pick == role.pick && other.since_ms > role.until_ms);
-    let was_last_asked = facts.loads_ended_ms.is_some_and(|at_ms| at_ms < soon.end) && !has_successor;
+    let has_successor = || facts.roles.iter().any(|other| other.pick == role.pick && other.since_ms > role.until_ms);
+    let was_last_asked = facts.loads_ended_ms.is_some_and(|at_ms| at_ms < soon.end) && !has_successor();
     if was_last_asked || soon.contains(&stop_ms) { stop_ms } else { role.until_ms }
 }
 
