@@ -9,14 +9,12 @@ use serde::{Serialize, Serializer};
 
 use super::blueprint::{NODE, REPLICA, command_in, main_pick};
 use super::survey::Target;
-use crate::scenario::planned::{Action, PlannedStep};
+use crate::scenario::planned::{Action, PlannedStep, REMOVAL_MS, optional};
 use crate::scenario::writing;
 use crate::scenario::yaml::Yaml;
 
 /// How long each pod of a rollout or a drain may take to become ready, unless `--timeout` says so.
 pub(super) const POD_READY_MS_DEFAULT: u64 = 60_000;
-/// A pod may take so much longer to go than its grace period.
-const REMOVAL_MS: u64 = 5_000;
 
 /// In the order of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -199,9 +197,4 @@ impl Script<'_> {
         let timeout = writing::time(self.target.pods.names.len() as u64 * self.replacement_ms());
         optional(command_in(&self.target.pods.namespace, &format!("rollout status {workload} --timeout {timeout}")))
     }
-}
-
-fn optional(mut step: PlannedStep) -> PlannedStep {
-    step.allow_failure();
-    step
 }

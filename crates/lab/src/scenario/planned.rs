@@ -10,6 +10,9 @@ use super::step::has_verb;
 use super::when::EVENT_POD_IN_BRACES;
 use super::yaml::{Fields, Yaml};
 
+/// A pod may take so much longer to go than its grace period.
+pub(crate) const REMOVAL_MS: u64 = 5_000;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
     Fault(Box<FaultLine>),
@@ -160,6 +163,12 @@ fn words_of(command: &Yaml, values: &Values) -> Vec<String> {
         Some(line) => shlex::split(&values.fill(line)).unwrap_or_default(),
         None => command.items().iter().filter_map(Yaml::as_str).map(|word| values.fill(word)).collect(),
     }
+}
+
+/// The same step, which may fail.
+pub(crate) fn optional(mut step: PlannedStep) -> PlannedStep {
+    step.allow_failure();
+    step
 }
 
 #[cfg(test)]

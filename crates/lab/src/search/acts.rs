@@ -7,7 +7,7 @@ use local_cluster::shell_word;
 use super::cards::Event;
 use super::kinds::Kind;
 use super::targets::Targets;
-use crate::scenario::planned::{PlannedStep, Time};
+use crate::scenario::planned::{PlannedStep, Time, optional};
 use crate::scenario::writing;
 
 /// An action without a `timeout` may take so many times `ready`.
@@ -161,11 +161,6 @@ pub(super) fn steps_of(acts: &[Act], targets: &Targets) -> Vec<PlannedStep> {
     let later = later.iter().flat_map(|act| act.steps(targets)).map(optional);
     let opening = first.steps(targets).into_iter().map(|step| if first.is_done { step } else { optional(step) });
     opening.chain(later).chain(first.closing_steps(targets)).collect()
-}
-
-fn optional(mut step: PlannedStep) -> PlannedStep {
-    step.allow_failure();
-    step
 }
 
 fn condition(event: &Event, targets: &Targets) -> String {

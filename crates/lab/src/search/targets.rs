@@ -22,12 +22,10 @@ use super::roles::{Holders, Roles};
 use crate::run::stage::{Seen, Sighting};
 use crate::scenario::Scenario;
 use crate::scenario::document::Document;
-use crate::scenario::planned::PlannedStep;
+use crate::scenario::planned::{PlannedStep, REMOVAL_MS};
 use crate::scenario::pods::{OF_SETS, is_stateful};
 use crate::scenario::yaml::Yaml;
 
-/// A pod may take so much longer to go than its grace period.
-const REMOVAL_MS: u64 = 5_000;
 const NAMING: &str = "-l and -n name the pods that get the faults";
 
 /// A set or a Deployment that replaces its pods by itself.
