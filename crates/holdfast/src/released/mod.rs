@@ -15,8 +15,13 @@ use crate::args::Cli;
 const PROGRAM: &str = "holdfast";
 
 /// Each release with the folder of its files, the oldest first.
-const RELEASES: [(&str, &str); 4] =
-    [("2180a53", "."), ("74d3860", "74d3860"), ("02f4c64", "02f4c64"), ("7922c12", "7922c12")];
+const RELEASES: [(&str, &str); 5] = [
+    ("2180a53", "."),
+    ("74d3860", "74d3860"),
+    ("02f4c64", "02f4c64"),
+    ("7922c12", "7922c12"),
+    ("fb7d8bb3", "fb7d8bb3"),
+];
 
 const ADVICE: &str = "Scripts of users need what the released programs accept (docs/reference/compatibility.md).
 Accept it again: a verb or an argument that has a new name keeps the old one as an alias.
