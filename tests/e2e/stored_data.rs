@@ -5,6 +5,7 @@ mod level_three;
 mod level_two;
 mod of_02f4c64;
 mod of_7922c12;
+mod of_fb7d8bb3;
 mod templates;
 
 use std::fs::{self, File};
@@ -82,11 +83,16 @@ fn unpack(archive: &Path, directory: &Path, options: &[&str]) {
 /// A stopped cluster with the data of a release, and a lock to hold while it runs: all copies have the same cluster id.
 #[track_caller]
 fn unpacked(release: &Path) -> (File, Cluster) {
-    let archive = release.join("data.tar.gz");
-    let lock = File::open(&archive).expect("the release has a data directory");
+    unpacked_with(&release.join("data.tar.gz"), &["--runtime=process"])
+}
+
+/// As [`unpacked`], for any archive of a data directory and with these flags of `up`.
+#[track_caller]
+fn unpacked_with(archive: &Path, flags: &[&str]) -> (File, Cluster) {
+    let lock = File::open(archive).expect("the release has a data directory");
     lock.lock().expect("a file can be locked");
-    let cluster = Cluster::prepared(&["--runtime=process"]);
-    unpack(&archive, Path::new(&cluster.data_dir()), &[]);
+    let cluster = Cluster::prepared(flags);
+    unpack(archive, Path::new(&cluster.data_dir()), &[]);
 
     // The cluster of another test may have the recorded ports.
     let mut description = cluster.description();
@@ -110,6 +116,17 @@ fn unpacked(release: &Path) -> (File, Cluster) {
         }
     }
     (lock, cluster)
+}
+
+/// Runs a command that starts a cluster of its own.
+fn run_alone(place: &Cluster, arguments: &[&str]) -> Said {
+    let mut command = place.command(arguments);
+    command.env_remove("HOLDFAST_CLUSTER").output_in_time().expect("the binary starts").into()
+}
+
+#[track_caller]
+fn assert_verdict(said: &Said, code: i32, verdict: &str) {
+    assert!(said.code == Some(code) && said.stdout.contains(verdict), "{said:#?}");
 }
 
 /// The JSON values of a text, one after another.

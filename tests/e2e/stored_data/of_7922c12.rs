@@ -3,13 +3,11 @@
 use std::fs;
 use std::path::PathBuf;
 
-use time_limit::CommandInTime as _;
-
 use super::{
-    differences_of, has_every_file, has_every_kubernetes_object, has_every_object, image_names, recorded, release,
-    restore, unpack, unpacked, values,
+    assert_verdict, differences_of, has_every_file, has_every_kubernetes_object, has_every_object, image_names,
+    recorded, release, restore, run_alone, unpack, unpacked, values,
 };
-use crate::harness::{Cluster, Said};
+use crate::harness::Cluster;
 use crate::needs;
 use crate::other_kinds::{ok, run, shows};
 
@@ -25,17 +23,6 @@ fn place_with(archive: &str, directory: &str) -> Cluster {
     let place = Cluster::prepared(&[]);
     unpack(&fixture().join(archive), &place.working_dir().join(directory), &[]);
     place
-}
-
-/// Runs a scenario on a cluster of its own.
-fn run_scenario(place: &Cluster, arguments: &[&str]) -> Said {
-    let mut command = place.command(arguments);
-    command.env_remove("HOLDFAST_CLUSTER").output_in_time().expect("the binary starts").into()
-}
-
-#[track_caller]
-fn assert_verdict(said: &Said, code: i32, verdict: &str) {
-    assert!(said.code == Some(code) && said.stdout.contains(verdict), "{said:#?}");
 }
 
 /// The names of the image from `image pull` and of the one that a node has pulled, in the form `byTag` or `byDigest`.
@@ -97,15 +84,15 @@ fn the_scenario_passes_on_a_cluster() {
     needs::file("/usr/lib/postgresql");
     needs::program("curl");
     let scenario = fixture().join("scenario.yaml").display().to_string();
-    assert_verdict(&run_scenario(&Cluster::prepared(&[]), &["experiment", "run", &scenario]), 0, "✓ lists");
+    assert_verdict(&run_alone(&Cluster::prepared(&[]), &["experiment", "run", &scenario]), 0, "✓ lists");
 }
 
 #[test]
 fn a_saved_finding_fails_until_its_bug_is_fixed() {
     let place = Cluster::prepared(&[]);
     let finding = fixture().join("found.yaml").display().to_string();
-    assert_verdict(&run_scenario(&place, &["experiment", "run", &finding]), 1, LOSS);
-    assert_verdict(&run_scenario(&place, &["experiment", "run", &finding, "--with=open=touch"]), 0, "✓ values");
+    assert_verdict(&run_alone(&place, &["experiment", "run", &finding]), 1, LOSS);
+    assert_verdict(&run_alone(&place, &["experiment", "run", &finding, "--with=open=touch"]), 0, "✓ values");
 }
 
 #[test]
@@ -129,10 +116,10 @@ fn a_shared_archive_repeats_its_finding() {
 
     let readme = fs::read_to_string(place.working_dir().join("README.txt")).expect("the archive has it");
     let line = readme.lines().find_map(|line| line.strip_prefix("    holdfast ")).expect("it has a command");
-    assert_verdict(&run_scenario(&place, &line.split(' ').collect::<Vec<_>>()), 1, LOSS);
+    assert_verdict(&run_alone(&place, &line.split(' ').collect::<Vec<_>>()), 1, LOSS);
 
     let archive = fixture().join("shared.tar.gz").display().to_string();
-    let said = run_scenario(&place, &["experiment", "run", &archive]);
+    let said = run_alone(&place, &["experiment", "run", &archive]);
     assert!(said.stderr.contains("found.yaml: it cannot run confined"), "{said:#?}");
 }
 

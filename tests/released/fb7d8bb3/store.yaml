@@ -1,0 +1,26 @@
+# A store that empties its file at each start.
+apiVersion: v1
+kind: Secret
+metadata: {name: login}
+stringData: {WORD: opensesame}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: store}
+spec:
+  serviceName: store
+  selector: {matchLabels: {app: store}}
+  template:
+    metadata: {labels: {app: store}}
+    spec:
+      terminationGracePeriodSeconds: 1
+      containers:
+      - name: main
+        image: busybox
+        command: [sh, -c, 'truncate -s 0 $HOLDFAST_MOUNT_DATA/values && exec sleep 100000']
+        envFrom: [{secretRef: {name: login}}]
+        ports: [{containerPort: 7000}]
+        volumeMounts: [{name: data, mountPath: /data}]
+  volumeClaimTemplates:
+  - metadata: {name: data}
+    spec: {accessModes: [ReadWriteOncePod], resources: {requests: {storage: 16Mi}}}
