@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use time_limit::CommandInTime as _;
 
-use crate::harness::{Cluster, PRESENT, SERVERS, SMALL};
+use crate::harness::{Cluster, PRESENT, SERVERS, SMALL, SMALL_WITHOUT_HOLDS};
 use crate::kubernetes::Kubectl;
 use crate::local::kill_launcher;
 use crate::needs::released_program;
@@ -23,6 +23,11 @@ const NEWEST_LEVEL: u64 = domain::EventLevel::NEWEST.0 as u64;
 /// The program of the latest release.
 fn latest_release() -> PathBuf {
     released_program("HOLDFAST_RELEASED")
+}
+
+/// The program of commit 7922c12, which knows event level 4.
+fn fourth_release() -> PathBuf {
+    released_program("HOLDFAST_RELEASED_7922C12")
 }
 
 /// The program of commit 02f4c64, which knows event level 3.
@@ -53,6 +58,12 @@ fn install(program: &Path, place: &Path) {
 #[ignore = "needs HOLDFAST_RELEASED"]
 fn a_cluster_of_the_latest_release_is_stopped_and_started_by_this_program() {
     stop_and_start(&latest_release(), deployments_are_served);
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_7922C12"]
+fn a_cluster_of_the_fourth_release_is_stopped_and_started_by_this_program() {
+    stop_and_start(&fourth_release(), deployments_are_served);
 }
 
 #[test]
@@ -118,6 +129,12 @@ fn stop_and_start(released: &Path, check_old_servers: impl Fn(&Cluster)) {
 #[ignore = "needs HOLDFAST_RELEASED and kubectl"]
 fn a_running_cluster_of_the_latest_release_is_upgraded_under_its_pods() {
     upgrade_process_by_process(&latest_release(), |cluster| assert_eq!(event_level(cluster, "s1"), 4));
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_7922C12 and kubectl"]
+fn a_running_cluster_of_the_fourth_release_is_upgraded_under_its_pods() {
+    upgrade_process_by_process(&fourth_release(), |cluster| assert_eq!(event_level(cluster, "s1"), 4));
 }
 
 #[test]
@@ -204,6 +221,12 @@ fn workloads_of_the_latest_release_keep_their_pods_in_an_upgrade() {
 }
 
 #[test]
+#[ignore = "needs HOLDFAST_RELEASED_7922C12 and kubectl"]
+fn workloads_of_the_fourth_release_keep_their_pods_in_an_upgrade() {
+    upgrade_with_workloads(&fourth_release());
+}
+
+#[test]
 #[ignore = "needs HOLDFAST_RELEASED_02F4C64 and kubectl"]
 fn workloads_of_the_third_release_keep_their_pods_in_an_upgrade() {
     upgrade_with_workloads(&third_release());
@@ -244,6 +267,12 @@ fn upgrade_with_workloads(released: &Path) {
 #[ignore = "needs HOLDFAST_RELEASED"]
 fn tokens_and_bare_pods_of_the_latest_release_outlast_an_upgrade() {
     upgrade_with_tokens_and_a_bare_pod(&latest_release());
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_7922C12"]
+fn tokens_and_bare_pods_of_the_fourth_release_outlast_an_upgrade() {
+    upgrade_with_tokens_and_a_bare_pod(&fourth_release());
 }
 
 #[test]
@@ -289,6 +318,35 @@ fn upgrade_with_tokens_and_a_bare_pod(released: &Path) {
     let list = |token: &str| cluster.run(&["--cluster", &cluster.address("s1"), "--token-file", token, "get", "pods"]);
     assert_eq!(list("kept").code, Some(0));
     assert!(list("revoked").stderr.contains("was revoked"));
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED, root and /dev/fuse"]
+fn a_fuse_volume_of_the_latest_release_stays_mounted_in_an_upgrade() {
+    let mut cluster = Cluster::prepared(&[&SMALL_WITHOUT_HOLDS[..], &["--storage-class=fuse"]].concat());
+    let program = Path::new(&cluster.data_dir()).with_file_name("holdfast");
+    install(&latest_release(), &program);
+    cluster.use_program(&program);
+    cluster.up_again();
+    cluster.apply(&cluster.file("store.yaml", include_str!("../../released/fb7d8bb3/unsynced.yaml")));
+    cluster.wait_ready(&["store-0"]);
+    let shell = |line: &str| cluster.run(&["exec", "store-0", "--", "sh", "-c", line]);
+    assert_eq!(shell("echo before > /data/log").code, Some(0));
+    let before = life(&cluster, "store-0");
+
+    // The daemon of the file system remains that of the release.
+    install(Path::new(PRESENT), &program);
+    kill_launcher(&cluster);
+    cluster.up_again();
+    cluster.wait("the new agent runs commands", || shell("true").code == Some(0));
+    assert_eq!(life(&cluster, "store-0"), before);
+    cluster.ok(&["fault", "volume", "pod/store-0", "full"]);
+    assert!(shell("head -c 100000 /dev/zero > /data/large").stderr.contains("No space left"));
+    cluster.ok(&["fault", "clear"]);
+    assert_eq!(shell("echo after >> /data/log && sync /data/log && echo lost >> /data/log").code, Some(0));
+    cluster.ok(&["fault", "power-loss", "n1"]);
+    cluster.wait("the pod is back", || cluster.is_replaced("store-0", &before.0));
+    assert_eq!(shell("cat /data/log").stdout, "before\nafter\n");
 }
 
 #[test]
@@ -352,6 +410,12 @@ fn the_first_release_refuses_data_of_a_higher_event_level_and_loses_nothing() {
 #[ignore = "needs HOLDFAST_RELEASED"]
 fn the_command_line_of_the_latest_release_works_with_a_cluster_of_this_program() {
     use_command_line(&latest_release());
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_7922C12"]
+fn the_command_line_of_the_fourth_release_works_with_a_cluster_of_this_program() {
+    use_command_line(&fourth_release());
 }
 
 #[test]
