@@ -171,14 +171,18 @@ impl Shared {
         if is_postponed { self.complete_sync(inode, apply) } else { Ok(()) }
     }
 
-    /// Waits for the delay of a slow disk, or for the end of that fault.
+    /// Waits for the delay of a slow disk. If that fault ends or is replaced, the new delay counts for this sync, too.
     fn begin_sync(&self, number: INodeNo) -> io::Result<Arc<Inode>> {
         let mut state = self.lock();
         let inode = state.inodes.get(number)?;
         state.note_delay(&inode);
-        let delay = state.sync_delay();
-        let waited = self.changed.wait_timeout_while(state, delay, |state| !state.sync_delay().is_zero());
-        drop(waited.expect(NOT_POISONED));
-        Ok(inode)
+        let began = Instant::now();
+        loop {
+            let left = state.sync_delay().saturating_sub(began.elapsed());
+            if left.is_zero() {
+                return Ok(inode);
+            }
+            state = self.changed.wait_timeout(state, left).expect(NOT_POISONED).0;
+        }
     }
 }

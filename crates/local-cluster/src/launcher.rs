@@ -119,6 +119,8 @@ struct Slot {
     exit_status: Option<ExitStatus>,
     /// Whether the launcher has ended it, or is about to.
     is_ending: bool,
+    /// When a fault that failed its writes has ended.
+    disk_healed_at: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -578,7 +580,7 @@ impl Launcher {
         }
         self.faults.end(|fault| matches!(fault.kind, FaultKind::Pause { target } if target == name));
         self.parts.file.processes.remove(&name);
-        if let Err(error) = self.parts.file.write(&self.parts.layout) {
+        if let Err(error) = self.parts.file.write(&self.parts.layout).and_then(|()| self.revive_late(name)) {
             self.notify(Notice::Failed { message: format!("{error:#}") });
         }
     }

@@ -506,6 +506,25 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn data_on_its_way_arrives_when_any_fault_ends() {
+        for effect in [
+            CUT,
+            Effect { delay_ms: 3_600_000, jitter_ms: 1_000, ..OPEN },
+            Effect { loss_permille: 1_000, ..OPEN },
+            Effect { bytes_per_s: Some(1), ..OPEN },
+        ] {
+            let fixture = Fixture::new().await;
+            let (mut dialer, mut listener) = (fixture.dial().await, fixture.accept().await);
+            let text = "x".repeat(2 * PIECE_BYTES_MAX);
+            fixture.set(effect, OPEN);
+            says(&mut dialer, &text).await;
+            hears_nothing(&mut listener).await;
+            fixture.set(OPEN, OPEN);
+            hears(&mut listener, &text).await;
+        }
+    }
+
+    #[tokio::test]
     async fn a_refused_connection_ends_the_dialer() {
         let fixture = Fixture::new().await;
         let Fixture { link, listener } = fixture;

@@ -32,6 +32,26 @@ fn apply_fault(cluster: &Cluster, name: &str, spec: &str) {
 
 #[test]
 #[ignore = "needs python3 and user namespaces"]
+fn an_operator_catches_up_when_a_fault_of_its_account_ends() {
+    let cluster = Cluster::up_with(&crate::harness::SMALL_WITHOUT_HOLDS);
+    ok(&cluster, "experiment run buggy-operator --with mended=all --with replicas=2");
+    let mut has_backup = cluster.get("configmap", "orders-backup").is_some();
+    for (fault, end) in [
+        ("lag account/store-operator stores", "clear"),
+        ("isolate account/store-operator", "heal account/store-operator"),
+        ("down account/store-operator", "clear"),
+    ] {
+        ok(&cluster, &format!("fault {fault}"));
+        has_backup = !has_backup;
+        set_backup(&cluster, has_backup);
+        ok(&cluster, &format!("fault {end}"));
+        assert_eq!(active_faults(&cluster), [""; 0], "{fault}");
+        wait_for_backup(&cluster, has_backup);
+    }
+}
+
+#[test]
+#[ignore = "needs python3 and user namespaces"]
 fn each_fault_of_an_account_works_as_an_object_and_stands_in_the_record() {
     let cluster = Cluster::up_with(&["--servers=3", "--agents=1"]);
     ok(&cluster, "experiment run buggy-operator --with mended=lag");

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use time_limit::{ChildInTime as _, CommandInTime as _};
 
 use super::*;
-use crate::harness::{Follower, SMALL};
+use crate::harness::{Follower, SMALL, SMALL_WITHOUT_HOLDS};
 use crate::procs;
 
 fn faults(cluster: &Cluster) -> Vec<Value> {
@@ -57,6 +57,64 @@ fn a_server_ends_on_a_bad_disk_and_comes_back_with_the_end_of_the_fault() {
         ok(&cluster, "fault heal s1");
         ok(&cluster, &format!("create configmap after-{fault}"));
     }
+}
+
+/// The start of a pod needs the server, the agent, their disks and the link between them.
+#[test]
+fn work_that_a_fault_holds_up_goes_on_when_the_fault_ends() {
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
+    let table = [
+        ("disk s1 slow 1h", Some("clear")),
+        ("disk s1 slow 1h", Some("heal s1")),
+        ("disk s1 slow 1h", Some("disk s1 slow 1ms")),
+        ("disk s1 slow 1h --for 1s", None),
+        ("disk n1 slow 1h", Some("heal")),
+        ("disk n1 slow 1h --for 1s", None),
+        ("disk s1 full", Some("clear")),
+        ("disk n1 fail --for 1s", None),
+        ("partition n1", Some("heal n1")),
+        ("split n1 --for 1s", None),
+        ("delay n1 1h", Some("clear")),
+        ("loss n1 99.9%", Some("heal")),
+        ("bandwidth n1 1", Some("clear")),
+        ("pause s1", Some("clear")),
+        ("pause n1 --for 1s", None),
+        ("cpu n1 1% --for 1s", None),
+        ("kill n1 --for 1s", None),
+    ];
+    for (number, (fault, end)) in table.into_iter().enumerate() {
+        let pod = format!("pod-{number}");
+        ok(&cluster, &format!("fault {fault}"));
+        let _creation = Follower::start(&cluster, &["run", &pod, "--image=pause"]);
+        if let Some(end) = end {
+            // Only the time shows that the work has reached the fault: the processes that could tell are held up.
+            std::thread::sleep(Duration::from_millis(500));
+            ok(&cluster, &format!("fault {end}"));
+        }
+        cluster.wait(&format!("a pod starts after `fault {fault}`"), || cluster.is_ready(&pod));
+        ok(&cluster, "fault clear");
+    }
+}
+
+#[test]
+fn a_server_that_exits_just_after_the_end_of_its_disk_fault_comes_back() {
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
+    let layout = local_cluster::Layout::open(cluster.data_dir().as_ref()).unwrap();
+    let file = layout.records().join("s1.imposed");
+    ok(&cluster, "fault pause s1");
+    ok(&cluster, "fault disk s1 full");
+    let full = std::fs::read(&file).unwrap();
+    ok(&cluster, "fault heal s1");
+    // The server sees the fault only after its end, like one whose write has failed in the last moment.
+    std::fs::write(&file, full).unwrap();
+    ok(&cluster, "fault resume s1");
+    let mut number = 0;
+    cluster.wait("a write fails", || {
+        number += 1;
+        cluster.run(&["create", "configmap", &format!("before-{number}")]);
+        cluster.log("s1").contains("No space left on device")
+    });
+    cluster.wait("the server is back", || cluster.run(&["create", "configmap", "after"]).code == Some(0));
 }
 
 #[test]

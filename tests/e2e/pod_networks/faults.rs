@@ -87,6 +87,29 @@ fn a_fault_of_a_pod_applies_on_its_node_through_services_and_to_its_successor() 
 }
 
 #[test]
+#[ignore = "needs root, user namespaces and python3"]
+fn packets_on_their_way_arrive_when_their_fault_ends() {
+    with_peers(|cluster| {
+        let table = [
+            ("delay pod/web-0 1h", "web-2", "clear"),
+            ("delay n1 1h --from n2", "web-1", "heal n1"),
+            ("delay pod/web-0 1h --port 80", "web-1", "delay pod/web-0 1ms --port 80"),
+            ("bandwidth pod/web-0 1", "web-1", "heal pod/web-0"),
+            ("bandwidth pod/web-0 1", "web-1", "clear"),
+        ];
+        for (number, (words, to, end)) in table.into_iter().enumerate() {
+            // At one byte a second, it takes longer than the test waits.
+            let word = format!("late-{number}-{}", "x".repeat(80));
+            fault(cluster, words);
+            assert_eq!(peer(cluster, "web-0", &format!("ask {to}.web 80 0.3 {word}")), "silence", "{words}");
+            fault(cluster, end);
+            cluster.wait(&format!("the datagram arrives after {words}"), || cluster.ok(&["logs", to]).contains(&word));
+            fault(cluster, "clear");
+        }
+    });
+}
+
+#[test]
 #[ignore = "needs user namespaces"]
 fn a_real_cluster_and_the_simulator_run_the_same_faults() {
     let cluster = of_user(&[]);

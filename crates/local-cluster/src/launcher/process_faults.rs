@@ -1,5 +1,7 @@
 //! Brings about the faults of servers and agents: signals, restarts, and those of their disks and clocks.
 
+use std::time::{Duration, Instant};
+
 use anyhow::Context as _;
 use fault_hooks::DiskFault;
 use faults::{Fault, FaultKind, ProcessName};
@@ -8,6 +10,9 @@ use rustix::process::Signal;
 use super::Launcher;
 use crate::layout::random_hex;
 use crate::{Refused, process};
+
+/// How long a process may take to exit after a write has failed.
+const EXIT_WITHIN: Duration = Duration::from_secs(10);
 
 impl Launcher {
     /// Does not wait: the agent ends by itself after its pods.
@@ -86,14 +91,25 @@ impl Launcher {
                     .map_or(Ok(true), |process| process.signal(Signal::CONT))
                     .with_context(|| format!("resuming {target}"))?;
             }
-            FaultKind::Disk { target, fault: DiskFault::Full | DiskFault::Failing }
-                if self.slots.get(&target).is_some_and(|slot| slot.process.is_none() && !slot.is_ending) =>
-            {
-                self.start(target)?;
+            FaultKind::Disk { target, fault: DiskFault::Full | DiskFault::Failing } => {
+                match self.slots.get_mut(&target) {
+                    Some(slot) if slot.process.is_some() => slot.disk_healed_at = Some(Instant::now()),
+                    Some(slot) if !slot.is_ending => self.start(target)?,
+                    _ => {}
+                }
             }
             _ => {}
         }
         Ok(())
+    }
+
+    /// Restarts a process that has exited with an error right after a fault of its disk has ended. A write has failed just before.
+    pub(super) fn revive_late(&mut self, name: ProcessName) -> anyhow::Result<()> {
+        let slot = self.slot(name)?;
+        let has_failed = slot.exit_status.and_then(|status| status.code()).is_some_and(|code| code != 0);
+        let is_just_healed = slot.disk_healed_at.is_some_and(|at| at.elapsed() < EXIT_WITHIN);
+        let fails_again = matches!(self.faults.injected_into(name).disk, Some(DiskFault::Full | DiskFault::Failing));
+        if has_failed && is_just_healed && !fails_again { self.start(name) } else { Ok(()) }
     }
 
     /// Refuses a process that would ignore the faults of its disk and its clock.

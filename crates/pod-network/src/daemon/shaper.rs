@@ -36,6 +36,8 @@ const PRIORITIES: [u32; 2] = [100, 101];
 const WAITING_BYTES_MAX: usize = 64 << 20;
 /// How long a packet may wait for a narrow link.
 const QUEUE_MAX: Duration = Duration::from_secs(1);
+/// How often a shaper with waiting packets checks whether their faults have ended.
+const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// The faults, with the addresses of the pods that they name.
 #[derive(Debug)]
@@ -185,7 +187,7 @@ impl Router {
         let tap = Tap::open(&self.namespace, SHAPER_LINK, TABLE, table.addresses.machine())?;
         let (sender, tables) = watch::channel(Arc::clone(table));
         // A thread of its own, because the timers of tokio add up to a millisecond.
-        std::thread::Builder::new().name(SHAPER_LINK.to_owned()).spawn(move || shape(&tap, conntrack, &tables))?;
+        std::thread::Builder::new().name(SHAPER_LINK.to_owned()).spawn(move || shape(&tap, conntrack, tables))?;
         Ok(sender)
     }
 }
@@ -209,6 +211,74 @@ impl Queues {
     }
 }
 
+/// A packet in a shaper.
+struct Transit<P> {
+    packet: P,
+    bytes: usize,
+    arrived: Instant,
+    ends: [Ipv4Addr; 2],
+    ports: Option<[u16; 2]>,
+    /// The table at its arrival. A later one may lack the pod that has sent it.
+    table: Arc<FaultTable>,
+    effect: Effect,
+}
+
+/// The packets that are delayed, or wait for a narrow link.
+struct Backlog<P> {
+    /// By the time at which they are due, and in the order of their arrival.
+    waiting: BTreeMap<(Instant, u64), Transit<P>>,
+    bytes: usize,
+    count: u64,
+    queues: Queues,
+}
+
+impl<P> Backlog<P> {
+    fn new() -> Self {
+        Self { waiting: BTreeMap::new(), bytes: 0, count: 0, queues: Queues::default() }
+    }
+
+    /// Adds a packet with this delay. It is lost if its link or the shaper is full.
+    fn push(&mut self, transit: Transit<P>, delay: Duration) {
+        let takes = transit.effect.time_for(transit.bytes);
+        let delay = self.queues.enter(transit.ends, takes, transit.arrived).map(|queued| delay + queued);
+        let delay = delay.filter(|delay| delay.is_zero() || self.bytes < WAITING_BYTES_MAX);
+        if let Some(due) = delay.and_then(|delay| transit.arrived.checked_add(delay)) {
+            self.bytes += transit.bytes;
+            self.count += 1;
+            self.waiting.insert((due, self.count), transit);
+        }
+    }
+
+    fn next_due(&self) -> Option<Instant> {
+        self.waiting.keys().next().map(|(due, _)| *due)
+    }
+
+    fn pop_due(&mut self, now: Instant) -> Option<P> {
+        let transit = self.waiting.first_entry().filter(|first| first.key().0 <= now)?.remove();
+        self.bytes -= transit.bytes;
+        Some(transit.packet)
+    }
+
+    /// Brings packets forward whose faults have ended, or were replaced by milder ones. No packet becomes later.
+    fn follow(&mut self, faults: &[Fault]) {
+        for ((mut due, number), mut transit) in std::mem::take(&mut self.waiting) {
+            let new = transit.table.effect_of(faults, transit.ends, transit.ports.as_slice().as_flattened());
+            let old = std::mem::replace(&mut transit.effect, new);
+            let is_link_new = new.bytes_per_s != old.bytes_per_s;
+            if is_link_new {
+                self.queues.0.remove(&transit.ends);
+            }
+            if is_link_new || (new.delay_ms, new.jitter_ms) != (old.delay_ms, old.jitter_ms) {
+                // On a link that stays narrow, it may still wait as long as any packet.
+                let queued = if new.bytes_per_s.is_some() && !is_link_new { QUEUE_MAX } else { Duration::ZERO };
+                let delay = new.draw_delay() + queued + new.time_for(transit.bytes);
+                due = transit.arrived.checked_add(delay).map_or(due, |sooner| sooner.min(due));
+            }
+            self.waiting.insert((due, number), transit);
+        }
+    }
+}
+
 /// The addresses and the ports of the sender and the receiver. An answer through a service or a port of a node has the address that
 /// was called, and only the node that has translated it knows the pod.
 fn true_ends(
@@ -229,35 +299,36 @@ fn true_ends(
     ([pod.map_or(from, |pod| *pod.ip()), to], ends.map(|(from, to)| [pod.unwrap_or(from).port(), to.port()]))
 }
 
-fn shape(tap: &Tap, mut conntrack: Option<Conntrack>, table: &watch::Receiver<Arc<FaultTable>>) {
+fn shape(tap: &Tap, mut conntrack: Option<Conntrack>, mut tables: watch::Receiver<Arc<FaultTable>>) {
     let mut buffer = vec![0; packet::BYTES_MAX];
-    let (mut waiting, mut waiting_bytes) = (BTreeMap::<(Instant, u64), Packet>::new(), 0);
-    let mut queues = Queues::default();
-    for number in 0_u64.. {
-        while let Some(due) = waiting.first_entry().filter(|first| first.key().0 <= Instant::now()) {
-            waiting_bytes -= due.get().len();
-            tap.back.send(due.remove());
+    let mut backlog = Backlog::new();
+    let mut table = Arc::clone(&tables.borrow_and_update());
+    loop {
+        let received = tap.receive(&mut buffer);
+        // After the packet was read, so that it meets every fault that has begun before it.
+        if tables.has_changed().is_ok_and(|has_changed| has_changed) {
+            table = Arc::clone(&tables.borrow_and_update());
+            backlog.follow(&table.faults);
         }
-        match tap.receive(&mut buffer) {
+        while let Some(packet) = backlog.pop_due(Instant::now()) {
+            tap.back.send(packet);
+        }
+        match received {
             Ok(Some(packet)) => {
-                let addresses = table.borrow().addresses;
-                let (ends, ports) = true_ends(&packet, addresses, conntrack.as_mut());
-                let ports = ports.as_slice().as_flattened();
-                let effect = table.borrow().effect(ends, ports);
+                let (ends, ports) = true_ends(&packet, table.addresses, conntrack.as_mut());
+                let effect = table.effect(ends, ports.as_slice().as_flattened());
                 let delay = effect.on_packet();
-                table.borrow().note_hits(ends, ports, delay.is_none());
-                let delay = delay
-                    .and_then(|delay| Some(delay + queues.enter(ends, effect.time_for(packet.len()), Instant::now())?));
-                let delay = delay.filter(|delay| delay.is_zero() || waiting_bytes < WAITING_BYTES_MAX);
-                if let Some(due) = delay.and_then(|delay| Instant::now().checked_add(delay)) {
-                    waiting_bytes += packet.len();
-                    waiting.insert((due, number), packet);
+                table.note_hits(ends, ports.as_slice().as_flattened(), delay.is_none());
+                if let Some(delay) = delay {
+                    let bytes = packet.len();
+                    let table = Arc::clone(&table);
+                    backlog.push(Transit { packet, bytes, arrived: Instant::now(), ends, ports, table, effect }, delay);
                 }
             }
             Ok(None) => {}
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                let left = waiting.keys().next().map(|(due, _)| due.saturating_duration_since(Instant::now()));
-                let timeout = left.and_then(|left| Timespec::try_from(left).ok());
+                let left = backlog.next_due().map(|due| due.saturating_duration_since(Instant::now()));
+                let timeout = left.and_then(|left| Timespec::try_from(left.min(LOOK_EVERY)).ok());
                 // A signal only ends the wait early.
                 let _ = poll(&mut [PollFd::new(&tap.arriving, PollFlags::IN)], timeout.as_ref());
             }
@@ -297,6 +368,58 @@ mod tests {
             let faults = [fault(1, Harm::Cut, port), fault(2, DELAY, port)];
             assert_eq!(recorded_hits(&faults, to, true), expected, "{port:?} to {to}");
         }
+    }
+
+    /// Adds a packet of 1,000 bytes from node 1 to node 2.
+    fn push(backlog: &mut Backlog<()>, faults: &[Fault], arrived: Instant) {
+        let (_dir, directory) = directory();
+        let addresses = Addresses::candidates()[0];
+        let table = Arc::new(FaultTable::new(addresses, faults, std::iter::empty(), &directory));
+        let ends = [addresses.node(1), addresses.node(2)];
+        let effect = table.effect(ends, &[]);
+        backlog
+            .push(Transit { packet: (), bytes: 1_000, arrived, ends, ports: None, table, effect }, effect.draw_delay());
+    }
+
+    fn faults_of(harms: &[Harm]) -> Vec<Fault> {
+        harms.iter().map(|harm| fault(1, *harm, None)).collect()
+    }
+
+    const HOUR: Harm = Harm::Delay { delay_ms: 3_600_000, jitter_ms: 0 };
+    const TRICKLE: Harm = Harm::Narrow { bytes_per_s: 1 };
+    const WIDE: Harm = Harm::Narrow { bytes_per_s: 1_000 };
+
+    #[test]
+    fn a_waiting_packet_follows_the_end_of_its_fault() {
+        let table: [(&[Harm], &[Harm], u64); 9] = [
+            (&[HOUR], &[], 0),
+            (&[HOUR], &[DELAY], 10),
+            (&[HOUR], &[HOUR, Harm::Cut], 3_600_000),
+            (&[DELAY], &[HOUR], 10),
+            (&[TRICKLE], &[], 0),
+            (&[TRICKLE], &[WIDE], 1_000),
+            (&[TRICKLE], &[TRICKLE], 1_000_000),
+            (&[TRICKLE, HOUR], &[HOUR], 3_600_000),
+            (&[WIDE, HOUR], &[WIDE], 2_000),
+        ];
+        for (before, after, due_ms) in table {
+            let now = Instant::now();
+            let mut backlog = Backlog::new();
+            push(&mut backlog, &faults_of(before), now);
+            backlog.follow(&faults_of(after));
+            assert_eq!(backlog.next_due(), Some(now + Duration::from_millis(due_ms)), "{before:?}, then {after:?}");
+        }
+    }
+
+    #[test]
+    fn an_ended_fault_does_not_occupy_the_next_narrow_link() {
+        let now = Instant::now();
+        let mut backlog = Backlog::new();
+        push(&mut backlog, &faults_of(&[TRICKLE]), now);
+        backlog.follow(&[]);
+        assert_eq!(backlog.pop_due(now), Some(()));
+        push(&mut backlog, &faults_of(&[WIDE]), now);
+        assert_eq!(backlog.next_due(), Some(now + Duration::from_secs(1)));
     }
 
     #[test]

@@ -291,6 +291,13 @@ fn a_volume_is_full_failing_or_slow_until_its_fault_ends() {
         let began = Instant::now();
         assert_eq!(shell(cluster, "sync log && cat log"), "synced\nfits\n");
         assert!(began.elapsed() >= Duration::from_secs(1));
+        for end in ["clear", "heal pod/web-0", "volume pod/web-0 slow 1ms"] {
+            ok(cluster, "fault volume pod/web-0 slow 1h");
+            let pid = shell(cluster, &format!("{START_SYNC} && echo $!"));
+            ok(cluster, &format!("fault {end}"));
+            let is_waiting = format!("grep -qs request_wait /proc/{}/wchan", pid.trim());
+            cluster.wait("the sync returns", || in_volume(cluster, "web-0", &is_waiting).code != Some(0));
+        }
         // A process that waits for its sync must not keep the cluster from stopping.
         ok(cluster, "fault volume pod/web-0 slow 1h");
         shell(cluster, START_SYNC);
