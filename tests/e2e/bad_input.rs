@@ -61,3 +61,45 @@ fn a_broken_manifest_is_refused_whole_and_its_faults_are_named() {
     assert!(said.contains("unmounted.yaml:") && said.contains("volumeMounts[0].name"), "{said}");
     assert_eq!(cluster.revision(), before, "nothing was applied");
 }
+
+#[test]
+fn an_error_about_a_file_or_a_directory_names_it() {
+    let place = Cluster::prepared(&[]);
+    place.file("plain.yaml", "steps: [{do: get pods}]");
+    for line in [
+        "apply -f @",
+        "apply -k @",
+        "create configmap a --from-file @",
+        "create configmap a --from-env-file @",
+        "patch pod a --patch-file @",
+        "get pods --token-file @",
+        "get pods --cluster @",
+        "get pods --run @",
+        "fault list --cluster @",
+        "down --data-dir @",
+        "recover --data-dir @",
+        "image load @",
+        "experiment run @",
+        "experiment run plain.yaml --cluster @",
+        "experiment random --cluster @",
+        "experiment search @",
+        "experiment simulate @",
+        "experiment judge --history @ --model set",
+        "experiment share @",
+        "check plain.yaml --recipe @",
+        "server --config @",
+    ] {
+        for path in ["missing/x", "plain.yaml/x"] {
+            let said = place.run(&line.replace('@', path).split(' ').collect::<Vec<_>>());
+            assert!(said.code != Some(0) && said.stderr.contains(path), "{line}: {said:#?}");
+        }
+    }
+}
+
+#[test]
+fn a_scenario_without_any_cluster_gets_both_remedies() {
+    let place = Cluster::prepared(&[]);
+    place.file("plain.yaml", "steps: [{do: get pods}]");
+    let said = place.refused(&["experiment", "run", "plain.yaml"]);
+    assert!(["no cluster found in", "holdfast up", "`cluster: {"].iter().all(|part| said.contains(part)), "{said}");
+}

@@ -62,6 +62,17 @@ enum Kind {
 /// A larger catalogue is refused.
 const CATALOGUE_MEBIBYTES_MAX: u64 = 16;
 
+const EXAMPLES: &settings::Examples = &[
+    ("", "images: [{match: [redis], run: [{host: redis-server}]}]"),
+    ("images", "[{match: [redis], run: [{host: redis-server}]}]"),
+    ("images.*.match", "[redis]"),
+    ("images.*.entrypoints", "[docker-entrypoint.sh]"),
+    ("images.*.defaultArgs", "[redis.conf]"),
+    ("images.*.workingDir", "/data"),
+    ("images.*.run", "[{host: redis-server}]"),
+    ("standIn", "['example.com/*']"),
+];
+
 /// The error for a catalogue that cannot be used.
 #[derive(Debug, Error)]
 pub enum CatalogueError {
@@ -80,7 +91,7 @@ pub enum CatalogueError {
 pub enum ImageNotFound {
     #[error(
         "image {image} is neither loaded (holdfast image pull NAME, holdfast image load FILE) nor in this node's image catalogue; \
-         start the cluster with --pull or --stand-in, or give the container a command, which runs on the host"
+         start the cluster with `holdfast up --pull` or `holdfast up --stand-in`, or give the container a command, which runs on the host"
     )]
     Unknown { image: String },
     #[error("image {image} needs {} on this node", needs.join(" or "))]
@@ -154,7 +165,8 @@ impl Catalogue {
 
     /// The catalogue in a text.
     pub fn parse(text: &str) -> Result<Self, CatalogueError> {
-        let file: CatalogueFile = settings::parse_as(text).map_err(|reason| CatalogueError::Parse { reason })?;
+        let file: CatalogueFile =
+            settings::parse_with_examples(text, EXAMPLES).map_err(|reason| CatalogueError::Parse { reason })?;
         let entries = file.images.into_iter().map(Entry::try_from).collect::<Result<_, _>>()?;
         Ok(Self { entries, stand_ins: file.stand_in })
     }

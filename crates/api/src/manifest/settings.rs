@@ -4,6 +4,7 @@
 use std::io::{self, Read};
 
 use serde::de::DeserializeOwned;
+use serde_path_to_error::{Segment, Track};
 use serde_saphyr::Error;
 
 use super::known::closest;
@@ -28,70 +29,152 @@ pub fn read_text(source: impl Read, mebibytes_max: u64) -> io::Result<String> {
     decode(bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
+/// Valid values for the fields of a file, which errors show. A field is written as its path, in which `*` stands for any name or
+/// index: `("steps.*.at", "5s")`. The first entry that matches counts, and the empty path stands for the whole file.
+pub type Examples = [(&'static str, &'static str)];
+
 /// Reads one document of YAML.
 ///
 /// # Errors
-/// The first mistake, with its line.
+/// The first mistake, with its line and its field.
 pub fn parse_as<T: DeserializeOwned>(text: &str) -> Result<T, String> {
-    serde_saphyr::from_str_with_options(text, serde_saphyr::options! { with_snippet: false }).map_err(|error| {
-        explain(text, &error).map_or_else(|| error.to_string(), |(line, cause)| format!("line {line}: {cause}"))
-    })
+    parse_with_examples(text, &[])
+}
+
+/// Reads one document of YAML.
+///
+/// # Errors
+/// The first mistake, with its line, its field, and the example for that field or for the nearest one around it.
+pub fn parse_with_examples<T: DeserializeOwned>(text: &str, examples: &Examples) -> Result<T, String> {
+    let mut track = Track::new();
+    let options = serde_saphyr::options! { with_snippet: false };
+    let parsed = serde_saphyr::with_deserializer_from_str_with_options(text, options, |yaml| {
+        T::deserialize(serde_path_to_error::Deserializer::new(yaml, &mut track))
+    });
+    parsed.map_err(|error| describe(text, &error, track.path().iter().collect(), examples))
 }
 
 /// The line and the cause of an error of the parser, if more is known about them than the parser says.
 #[must_use]
 pub fn explain(text: &str, error: &Error) -> Option<(u64, String)> {
-    let found =
-        syntax::damage_by_copying(text).or_else(|| reworded(error)).or_else(|| misplaced_blank(text)).or_else(|| {
-            syntax::split(text).into_iter().find_map(|chunk| {
-                let (nodes, findings) = syntax::read(&chunk.text);
-                let line = error.location()?.line().saturating_sub(chunk.lines_before);
-                let is_null = matches!(error.without_snippet(), Error::NullIntoString { .. });
-                let empty = || nodes.iter().filter(|_| is_null).find_map(|node| last_empty_key(node, line));
-                let empty =
-                    || empty().map(|key| Finding::at(key.place, format!("`{}` has no value", shown(&key.as_key()))));
-                let mut found = findings.into_iter().next().or_else(empty)?;
-                found.place.line += chunk.lines_before;
-                Some(found)
-            })
-        });
-    let found = found.or_else(|| wrong_type(error))?;
+    let (_, found) = find_mistake(text, error)?;
     Some((found.place.line, found.message))
 }
 
-/// The mistakes for which the parser has no advice, or advice for programmers.
-fn reworded(error: &Error) -> Option<Finding> {
-    let message = match error.without_snippet() {
-        Error::MultipleDocuments { .. } => "another document begins here, and the file can have only one".to_owned(),
-        Error::DuplicateMappingKey { key: Some(key), .. } => format!("duplicate field `{}`", shown(key)),
-        Error::SerdeUnknownField { field, expected, .. } if !field.contains(is_blank_of_web_pages) => {
-            match closest(field, expected.iter().copied()) {
-                Some(meant) => format!("unknown field `{}`, did you mean `{meant}`?", shown(field)),
-                None => format!("unknown field `{}`, expected one of {}", shown(field), expected.join(", ")),
-            }
+/// The error for a field that is none of the `expected` ones.
+#[must_use]
+pub fn unknown_field(field: &str, expected: &[&str]) -> String {
+    match closest(field, expected.iter().copied()) {
+        Some(meant) => format!("unknown field `{}`, did you mean `{meant}`?", shown(field)),
+        None => format!("unknown field `{}`, expected one of {}", shown(field), expected.join(", ")),
+    }
+}
+
+/// The part of a file that has a mistake.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Part {
+    Syntax,
+    /// The name of a field.
+    Key,
+    Value,
+}
+
+fn describe(text: &str, error: &Error, mut path: Vec<&Segment>, examples: &Examples) -> String {
+    let Some((part, Finding { place, message, .. })) = find_mistake(text, error) else { return error.to_string() };
+    match part {
+        Part::Syntax => path.clear(),
+        Part::Key => drop(path.pop()),
+        Part::Value => {}
+    }
+    // `Spanned` puts the item of a list into a field `value`, which the file does not have.
+    path.dedup_by(|next, previous| {
+        matches!((&**previous, &**next), (Segment::Seq { .. }, Segment::Map { key }) if key == "value")
+    });
+    let mut described = format!("line {}", place.line);
+    for segment in &path {
+        match segment {
+            Segment::Seq { index } if described.contains(':') => described += &format!("[{index}]"),
+            Segment::Seq { index } => described += &format!(": [{index}]"),
+            Segment::Map { key } | Segment::Enum { variant: key } => described += &format!(": {}", shown(key)),
+            Segment::Unknown => {}
         }
+    }
+    match example_for(&path, examples) {
+        Some(example) if part == Part::Value => format!("{described}: {message}, as in `{example}`"),
+        _ => format!("{described}: {message}"),
+    }
+}
+
+/// The example for a field with its name, or else that for the nearest field around it.
+fn example_for(path: &[&Segment], examples: &Examples) -> Option<String> {
+    let fits =
+        |(name, segment): (&str, &&Segment)| name == "*" || matches!(segment, Segment::Map { key } if key == name);
+    (0..=path.len()).rev().find_map(|len| {
+        let (_, value) = examples.iter().find(|(field, _)| {
+            field.split_terminator('.').count() == len && field.split_terminator('.').zip(path).all(fits)
+        })?;
+        Some(match path[..len].last() {
+            Some(Segment::Map { key }) => format!("{}: {value}", shown(key)),
+            _ => (*value).to_owned(),
+        })
+    })
+}
+
+fn find_mistake(text: &str, error: &Error) -> Option<(Part, Finding)> {
+    let of_syntax = |found| (Part::Syntax, found);
+    let found = syntax::damage_by_copying(text).map(of_syntax).or_else(|| reworded(error));
+    let found = found.or_else(|| misplaced_blank(text).map(of_syntax)).or_else(|| {
+        syntax::split(text).into_iter().find_map(|chunk| {
+            let (nodes, findings) = syntax::read(&chunk.text);
+            let line = error.location()?.line().saturating_sub(chunk.lines_before);
+            let is_null = matches!(error.without_snippet(), Error::NullIntoString { .. });
+            let empty = || {
+                let key = nodes.iter().filter(|_| is_null).find_map(|node| last_empty_key(node, line))?;
+                let message = format!("`{}` has no value: expected a text", shown(&key.as_key()));
+                Some((Part::Value, Finding::at(key.place, message)))
+            };
+            let (part, mut found) = findings.into_iter().next().map(of_syntax).or_else(empty)?;
+            found.place.line += chunk.lines_before;
+            Some((part, found))
+        })
+    });
+    found.or_else(|| Some((Part::Value, wrong_value(error)?)))
+}
+
+/// The mistakes for which the parser has no advice, or advice for programmers.
+fn reworded(error: &Error) -> Option<(Part, Finding)> {
+    let (part, message) = match cause(error) {
+        Error::MultipleDocuments { .. } => {
+            (Part::Syntax, "another document begins here, and the file can have only one".to_owned())
+        }
+        Error::DuplicateMappingKey { key: Some(key), .. } => (Part::Key, format!("duplicate field `{}`", shown(key))),
+        Error::SerdeUnknownField { field, expected, .. } if !field.contains(is_blank_of_web_pages) => {
+            (Part::Key, unknown_field(field, expected))
+        }
+        _ => return None,
+    };
+    Some((part, Finding::at(error.location()?.into(), message)))
+}
+
+/// The mistakes in a value. The parser describes most of them by the types of Rust.
+fn wrong_value(error: &Error) -> Option<Finding> {
+    let message = match cause(error) {
+        Error::InvalidScalar { ty: expected, .. } | Error::Unexpected { expected, .. } => {
+            format!("expected {}", in_plain_words(expected))
+        }
+        Error::SerdeInvalidType { expected, .. } | Error::SerdeInvalidValue { expected, .. } => {
+            format!("expected {}", in_plain_words(expected))
+        }
+        Error::SerdeUnknownVariant { variant, expected, .. } => {
+            format!("expected one of {}, not `{}`", expected.join(", "), shown(variant))
+        }
+        Error::ExternallyTaggedEnumExpectedScalarOrMapping { .. } => "expected a word".to_owned(),
+        Error::NullIntoString { .. } => "`null` and `~` are texts only in quotes: expected a text".to_owned(),
+        Error::SerdeMissingField { field, .. } => format!("missing field `{field}`"),
+        Error::Eof { .. } => "the file is empty: expected fields".to_owned(),
         _ => return None,
     };
     Some(Finding::at(error.location()?.into(), message))
-}
-
-/// The mistakes that the parser describes by the types of Rust.
-fn wrong_type(error: &Error) -> Option<Finding> {
-    let expected = match cause(error) {
-        Error::InvalidScalar { ty: expected, .. } | Error::Unexpected { expected, .. } => {
-            in_plain_words(expected).to_owned()
-        }
-        Error::SerdeInvalidType { expected, .. } | Error::SerdeInvalidValue { expected, .. } => {
-            in_plain_words(expected).to_owned()
-        }
-        Error::SerdeUnknownVariant { variant, expected, .. } => {
-            format!("one of {}, not `{}`", expected.join(", "), shown(variant))
-        }
-        Error::ExternallyTaggedEnumExpectedScalarOrMapping { .. } => "a word".to_owned(),
-        Error::NullIntoString { .. } => "a text; `null` and `~` are texts only in quotes".to_owned(),
-        _ => return None,
-    };
-    Some(Finding::at(error.location()?.into(), format!("expected {expected}")))
 }
 
 fn in_plain_words(expected: &str) -> &str {
@@ -144,9 +227,9 @@ mod tests {
         for (text, expected) in [
             ("a:\n\u{a0} b: c\n", "line 2: the line has a no-break space"),
             ("```yaml\na: {b: c}\n```\n", "line 1: the line is the fence"),
-            ("# note\n---\na:\n  b:\n  c: d\n", "line 4: `b` has no value"),
+            ("# note\n---\na:\n  b:\n  c: d\n", "line 4: a: b: `b` has no value"),
             ("a:\n\tb: c\n", "line 2: the line is indented with a tab"),
-            ("a: [b]\n", "line 1: expected a map"),
+            ("a: [b]\n", "line 1: a: expected a map"),
             ("a: {}\na: {}\n", "line 2: duplicate field `a`"),
             ("a: {}\n---\nb: {}\n", "the file can have only one"),
         ] {
@@ -165,6 +248,21 @@ mod tests {
         }
         let error = parse_as::<Settings>("about: |\n  a:\u{a0}b\nabuot: x\n").unwrap_err();
         assert_eq!(error, "line 3: unknown field `abuot`, did you mean `about`?");
+    }
+
+    #[test]
+    fn a_wrong_value_is_named_with_its_path_and_the_nearest_example() {
+        type File = BTreeMap<String, Vec<serde_saphyr::Spanned<BTreeMap<String, u8>>>>;
+        let examples = [("", "a: []"), ("a", "[{b: 1}]"), ("*.*.c", "2")];
+        for (text, expected) in [
+            ("x", "line 1: expected a map, as in `a: []`"),
+            ("a: x", "line 1: a: expected a list, as in `a: [{b: 1}]`"),
+            ("a:\n- {}\n- x", "line 3: a[1]: expected a map, as in `a: [{b: 1}]`"),
+            ("z: [{c: x}]", "line 1: z[0]: c: expected a whole number from 0 to 255, as in `c: 2`"),
+            ("a: [{b: 1, b: 2}]", "line 1: a[0]: duplicate field `b`"),
+        ] {
+            assert_eq!(parse_with_examples::<File>(text, &examples).unwrap_err(), expected);
+        }
     }
 
     #[test]

@@ -41,6 +41,7 @@ use crate::scenario::condition::TIMEOUT_MS_DEFAULT;
 use crate::scenario::confinement::{Confinement, check_pods};
 use crate::scenario::expectation::{Expectation, Mode};
 use crate::scenario::manifests::Applied;
+use crate::scenario::own_options::OwnOptions;
 use crate::scenario::{Scenario, Step, WARM_UP_MS};
 use crate::verdict::checks::Checks;
 
@@ -207,10 +208,18 @@ impl Experiment<'_> {
         if let Some(own) = self.own
             && let Err(error) = own.start(plan, self.confinement()).await
         {
-            course.abort = Some(error);
+            course.abort = Some(if self.is_staged { error } else { OwnOptions::in_fields(error) });
             return Ok(None);
         }
-        let client = Client::new(&ClusterAddress::Directory(self.dir.clone()));
+        let address = ClusterAddress::Directory(self.dir.clone());
+        address.servers().map_err(|error| match error {
+            client::Error::NoCluster(_) if plan.own_cluster.is_some() => CliError::refused(error.to_string())
+                .hint("without --cluster and HOLDFAST_CLUSTER, the scenario gets its own cluster"),
+            client::Error::NoCluster(_) => CliError::refused(error.to_string())
+                .hint("holdfast up starts one; with `cluster: {servers: 3, nodes: 3}`, a scenario gets its own"),
+            error => error.into(),
+        })?;
+        let client = Client::new(&address);
         let containers = Arc::new(Containers::of(&self.dir)?);
         let mut steps = Steps {
             client,

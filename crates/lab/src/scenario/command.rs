@@ -88,6 +88,10 @@ fn own_words(words: &[String]) -> Vec<String> {
 }
 
 impl StepCommand {
+    pub(super) fn is_verb(word: &str) -> bool {
+        PARSER.lock().unwrap_or_else(PoisonError::into_inner).find_subcommand(word).is_some()
+    }
+
     /// Parses the words of a step for a review.
     pub(super) fn with_usage(words: &[String]) -> Result<(Self, Usage), String> {
         let mut parser = PARSER.lock().unwrap_or_else(PoisonError::into_inner);
@@ -108,6 +112,9 @@ impl StepCommand {
 
     /// Parses the words of a step, for this value of `--cluster`.
     pub(crate) fn of(words: &[String], cluster: &str) -> Result<Self, String> {
+        if words.first().is_some_and(|first| first == "holdfast") {
+            return Err("expected the command without `holdfast`, such as `get pods`".to_owned());
+        }
         let words = own_words(words);
         let all = ["holdfast", "--cluster", cluster].into_iter().chain(words.iter().map(String::as_str));
         let found = PARSER.lock().unwrap_or_else(PoisonError::into_inner).try_get_matches_from_mut(all);

@@ -35,6 +35,8 @@ pub(crate) enum Condition {
     WorkloadRolledOut(Objects),
 }
 
+pub(super) const EXPECTED: &str = "expected `wait --for=…` or `rollout status`";
+
 /// A command line that is a condition.
 #[derive(Debug)]
 pub(crate) struct Asked {
@@ -45,7 +47,7 @@ pub(crate) struct Asked {
 
 impl Asked {
     pub(crate) fn new(text: String, command: StepCommand) -> Result<Self, String> {
-        let awaited = Awaited::of(&command)?.ok_or("expected `wait --for=…` or `rollout status`")?;
+        let awaited = Awaited::of(&command)?.ok_or(EXPECTED)?;
         Ok(Self { text, command, awaited })
     }
 }

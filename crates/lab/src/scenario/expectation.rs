@@ -258,6 +258,8 @@ impl FileExpectation {
         let find = |name: &String| steps.iter().position(|step| step.name.as_ref() == Some(name));
         let is = self.is.as_ref().map(|is| reader.fill(is));
         let level = is.as_ref().and_then(|is| is.parse::<Level>().ok());
+        let field = self.claim_field();
+        let in_field = |error: String| format!("{field}: {error}");
         let claim = match (is.as_deref(), reader.fill(&line)) {
             (Some(_), _) if mode != Mode::Always => return Err("`is` needs `always`".to_owned()),
             (None, name) if self.succeeds.is_some() => {
@@ -293,7 +295,7 @@ impl FileExpectation {
             (Some("linearizable"), name) => return Err(format!("{name:?} is no load with `model: register`")),
             (Some("never"), line_filled) => {
                 (mode, text) = (Mode::Never, format!("never: {line_filled}"));
-                Claim::read(&line, reader, loads)?
+                Claim::read(&line, reader, loads).map_err(in_field)?
             }
             (Some("acknowledged-kept"), name) if loads.iter().any(|load| load.name == name && load.is_built_in()) => {
                 text = format!("every acknowledged change of {name:?} is in the log");
@@ -302,16 +304,16 @@ impl FileExpectation {
             (Some("acknowledged-kept"), name) => {
                 return Err(format!("{name:?} is no built-in load, and none with `model: set`"));
             }
-            (Some(is @ ("kept" | "excused")), name) => Claim::checker(name, is == "excused")?,
+            (Some(is @ ("kept" | "excused")), name) => Claim::checker(name, is == "excused").map_err(in_field)?,
             (Some(other), _) => {
                 return Err(format!(
                     "is: expected never, kept, excused, acknowledged-kept or linearizable, not {other:?}"
                 ));
             }
             (None, name) if mode == Mode::Always && !name.contains(' ') && name != TWO_AT_ONCE => {
-                Claim::checker(name, false)?
+                Claim::checker(name, false).map_err(in_field)?
             }
-            (None, _) => Claim::read(&line, reader, loads)?,
+            (None, _) => Claim::read(&line, reader, loads).map_err(in_field)?,
         };
         let after = self
             .after
@@ -351,6 +353,12 @@ impl FileExpectation {
             }
             Some(_) => claim.check().map(|()| Some(claim)),
         }
+    }
+
+    /// The name of the field that has the claim.
+    fn claim_field(&self) -> &'static str {
+        let fields = [("always", &self.always), ("never", &self.never), ("ever", &self.ever), ("end", &self.end)];
+        fields.into_iter().find(|(_, text)| text.is_some()).map_or("that", |(name, _)| name)
     }
 
     /// The mode, its words, and the text of the claim.

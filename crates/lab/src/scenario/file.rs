@@ -11,7 +11,8 @@ use serde_saphyr::Spanned;
 use trace::source::Source;
 
 use super::command::StepCommand;
-use super::condition::Asked;
+use super::condition::{self, Asked};
+use super::examples;
 use super::expectation::{Claim, Expectation, FileExpectation};
 use super::load::{FileLoad, LOADS_MAX, Load};
 use super::model_load::{READY_MS_DEFAULT, SETTLE_MS_DEFAULT};
@@ -165,6 +166,9 @@ impl<'a> Reader<'a> {
 
     pub(super) fn condition(&mut self, text: &str) -> Result<Asked, String> {
         let words = self.words(text)?;
+        if words.first().is_none_or(|verb| !StepCommand::is_verb(verb) && !verb.starts_with('-')) {
+            return Err(format!("{}, not {:?}", condition::EXPECTED, self.fill(text)));
+        }
         Asked::new(self.fill(text), self.command_line(&words)?)
     }
 }
@@ -237,7 +241,7 @@ impl Scenario {
         if source.text.len() as u64 > FILE_BYTES_MAX {
             return Err(format!("a scenario has at most {} KiB", FILE_BYTES_MAX / 1024));
         }
-        let file: File = api::manifest::settings::parse_as(&source.text)?;
+        let file: File = api::manifest::settings::parse_with_examples(&source.text, examples::SCENARIO)?;
         file.check_counts()?;
         let mut reader = Reader { values: Values::new(file.with, &source.with)?, cluster };
         // These come before the picks, and so cannot use them.
@@ -415,17 +419,16 @@ rest: 3s
             ("steps: [{do: fault kill s1 --every 1s}]", "--every needs --times"),
             ("steps: [{name: a, do: fault clear}, {name: a, do: fault clear}]", "steps[1]: name: another step"),
             ("{steps: [], cluster: {}, nodes: 2}", "belong into it"),
-            ("{steps: [], cluster: {stand-ins: true}}", "cluster: unexpected argument '--stand-ins'"),
-            ("{steps: [], cluster: {network: wide}}", "cluster: invalid value 'wide'"),
+            ("{steps: [], cluster: {stand-ins: true}}", "cluster: unknown field `stand-ins`"),
             ("{steps: [], cluster: {data-dir: here}}", "cluster: data-dir: the run decides"),
             ("{steps: [], setup: [{do: fault clear}]}", "setup[0]: faults and `at` belong into `steps`"),
             ("steps: [{do: fault clear, retry: 1s}]", "not for faults"),
-            ("{steps: [], pick: {a: {pod: {label: a}}}}", "line 1: unknown field `label`"),
+            ("{steps: [], pick: {a: {pod: {label: a}}}}", "line 1: pick: a: pod: unknown field `label`"),
             ("rest: 1s", "holdfast experiment search"),
-            ("steps: [{do: 5}]", "line 1: expected a text"),
+            ("steps: [{do: 5}]", "line 1: steps[0]: do: expected a text"),
             ("steps: [{do: [exec, a, null]}]", "in quotes"),
-            ("{steps: [], pick: {a: [b]}}", "line 1: expected a selector"),
-            ("{steps: [], seed: -1}", "line 1: expected a whole number"),
+            ("{steps: [], pick: {a: [b]}}", "line 1: pick: a: expected a selector"),
+            ("{steps: [], seed: -1}", "line 1: seed: expected a whole number"),
             ("{steps: [], expect: [{succeeds: a}]}", "succeeds: no step is called \"a\""),
             ("{steps: [], load: [{name: a}], expect: [{always: a, is: linearizable}]}", "with `model: register`"),
             ("{steps: [], pick: {a: {pod: {in: pods}}}}", "pick: a: `in` needs `where`"),
@@ -465,6 +468,46 @@ rest: 3s
             let error = parse(text, "data").unwrap_err();
             assert!(error.contains(word), "{error}");
             assert!(error.lines().count() == 1, "{error}");
+        }
+    }
+
+    #[test]
+    fn a_wrong_shape_of_any_field_is_named_with_its_path_and_an_example() {
+        let places = examples::tests::check_every_field::<File>(examples::SCENARIO);
+        assert!(places > 130, "only {places} places were found");
+    }
+
+    #[test]
+    fn an_error_names_the_field_and_its_form() {
+        for (text, expected) in [
+            ("steps:\n- get pods", "line 2: steps[0]: expected a map, as in `steps: [{do: fault kill leader}]`"),
+            ("steps: []\napply: db.yaml", "line 2: apply: expected a list, as in `apply: [db.yaml]`"),
+            ("steps:\n- {at: 1s}", "line 2: steps[0]: missing field `do`, as in `steps: [{do: fault kill leader}]`"),
+            ("{apply: [&a [x]], rest: *a}", "line 1: rest: expected a text, as in `rest: 10s`"),
+            ("steps: [{do: holdfast get pods}]", "line 1: steps[0]: do: expected the command without `holdfast`"),
+            (
+                "steps: [{when: ready, do: get pods}]",
+                "line 1: steps[0]: when: expected `wait --for=…` or `rollout status`",
+            ),
+            ("steady: [ready]", "line 1: steady[0]: expected `wait --for=…` or `rollout status`"),
+            ("expect: [{end: ready}]", "line 1: expect[0]: end: expected `wait --for=…` or `rollout status`"),
+            ("expect: [{by: 1s, that: holds = x}]", "line 1: expect[0]: that: expected a number"),
+            ("with: {a b: c}", "with: invalid parameter"),
+            ("pick: {a b: leader}", "pick: invalid parameter"),
+            ("cluster: {storageClass: fuse}", "cluster: unknown field `storageClass`, did you mean `storage-class`?"),
+            ("cluster: {zzz: 1}", "cluster: unknown field `zzz`, expected one of servers, nodes, "),
+            ("cluster: {servers: x}", "cluster: servers: invalid value 'x': expected a whole number"),
+            ("cluster: {servers: [1, 2]}", "cluster: servers: expected a single value, as in `servers: COUNT`"),
+            ("cluster: {servers: true}", "cluster: servers: expected a single value, as in `servers: COUNT`"),
+            ("cluster: {zones: {a: b}}", "cluster: zones: expected a value or a list of values"),
+            ("cluster: {stand-in: x}", "cluster: stand-in: expected true or false"),
+            (
+                "cluster: {network: wide}",
+                "cluster: network: invalid value 'wide': expected one of auto, pods, host, netns",
+            ),
+        ] {
+            let error = parse(text, "data").unwrap_err();
+            assert!(error.starts_with(expected), "{text}: {error}");
         }
     }
 

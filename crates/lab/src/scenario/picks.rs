@@ -80,7 +80,8 @@ impl Picks {
                     UNKNOWN_POD.to_owned()
                 }
             };
-            values.add(name.clone(), picked.get(&name).cloned().unwrap_or(example))?;
+            let value = picked.get(&name).cloned().unwrap_or(example);
+            values.add(name, value).map_err(|error| format!("pick: {error}"))?;
         }
         picks.pods = in_order(picks.pods)?;
         Ok(picks)

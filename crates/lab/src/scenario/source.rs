@@ -92,7 +92,9 @@ impl Values {
                 .ok_or_else(|| format!("--with {name}: the scenario has no such parameter: {known}"))? = value.clone();
         }
         let mut values = Self::default();
-        declared.into_iter().try_for_each(|(name, value)| values.add(name, value))?;
+        for (name, value) in declared {
+            values.add(name, value).map_err(|error| format!("with: {error}"))?;
+        }
         Ok(values)
     }
 
