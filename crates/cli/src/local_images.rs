@@ -76,7 +76,7 @@ pub fn warn<'a>(address: &'a ClusterAddress, given: &'a [Manifest]) -> BoxFuture
             .for_each(|image| print::note(format!("image {image} is not loaded: its containers wait for it")));
         print::note(
             "get an image with `holdfast image pull IMAGE` or `docker save IMAGE | holdfast image load -`, or start the cluster with \
-             --pull or --stand-in",
+             `holdfast up --pull` or `holdfast up --stand-in`",
         );
     })
 }

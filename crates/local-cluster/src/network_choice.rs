@@ -13,7 +13,8 @@ use crate::up::UpOptions;
 use crate::{Refused, process, shell_word, stop};
 
 const ROUTES: &str = "/proc/net/route";
-const WITH_LOOPBACK: &str = "add --pod-addresses=loopback; --pull chooses private ones otherwise";
+const WITH_LOOPBACK: &str =
+    "--pull=false needs no private addresses; to pull without them: holdfast up --pod-addresses=loopback";
 
 /// The network of the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +84,7 @@ pub(crate) async fn choose(
                 }
                 Err(error) if is_private && !has_pods => {
                     let text = format!(
-                        "private addresses need --network=pods, which does not work on this machine: {error:#}"
+                        "private addresses need a network for each pod, which does not work on this machine: {error:#}"
                     );
                     return Err(Refused::new(text).hint(WITH_LOOPBACK).into());
                 }

@@ -32,7 +32,7 @@ impl NodeOptions {
         let pulls = self.pulls.unwrap_or(has_pulled);
         if has_registries && !pulls {
             return Err(Refused::new("--registry-mirror and --insecure-registry are for a cluster that pulls")
-                .hint("add --pull"));
+                .hint("give --pull=true"));
         }
         if pulls
             && let Some(flag) = WITHOUT_IMAGES.iter().find(|flag| agent_arguments.iter().any(|given| given == **flag))

@@ -48,7 +48,7 @@ impl Launcher {
                 Err(Refused::new(text).hint(format!("holdfast fault partition {target} --from {other}")))
             }
             (None, None) => {
-                Err(refused.hint("nodes have links to each other only with --network=pods or --network=netns"))
+                Err(refused.hint("nodes have links to each other only after `holdfast up --network=pods` or `holdfast up --network=netns`"))
             }
         }
     }

@@ -16,7 +16,7 @@ use super::pods::StartedPod;
 use crate::Refused;
 
 /// The hint for a volume that cannot have a fault.
-pub(super) const USE_FUSE: &str = "give its claim `storageClassName: fuse`, or start the cluster with `--storage-class fuse` \
+pub(super) const USE_FUSE: &str = "give its claim `storageClassName: fuse`, or start the cluster with `holdfast up --storage-class fuse` \
     (in a scenario, `storage-class: fuse` in `cluster`)";
 
 impl Launcher {

@@ -49,7 +49,7 @@ impl StorageClass {
 pub(super) async fn set(client: &Client, chosen: StorageClass, nodes: &[Object]) -> Result<(), CliError> {
     if let Some(reason) = chosen.obstacle(nodes) {
         return Err(
-            CliError::refused(reason).hint("--storage-class standard works everywhere, but has no faults of disks")
+            CliError::refused(reason).hint("--storage-class=standard works everywhere, but has no faults of disks")
         );
     }
     for mut class in objects::list(client, Resource::Class, "", "").await?.1 {

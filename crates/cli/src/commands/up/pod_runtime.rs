@@ -14,7 +14,10 @@ const NETWORK: &str = "network";
 pub(super) fn sentences(node: &str, features: &BTreeMap<String, String>) -> Vec<String> {
     let mut lines = vec![sandboxes(node, features.get(SANDBOX).map_or("", String::as_str))];
     if features.get(NETWORK).is_some_and(|state| state == agent::SHARED_NETWORK) {
-        lines.push("pods have their own addresses but share the ports of this machine (see --network)".to_owned());
+        lines.push(
+            "pods have their own addresses but share the ports of this machine (see `holdfast up --network`)"
+                .to_owned(),
+        );
     }
     let is_off =
         |(feature, state): &(&String, &String)| *feature != SANDBOX && matches!(Feature::parse(state), Feature::Off(_));
