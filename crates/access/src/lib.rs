@@ -15,6 +15,7 @@ pub mod liveness;
 pub mod private_file;
 pub mod rights;
 pub mod same_machine;
+pub mod text_file;
 pub mod token;
 
 pub use authority::{Authority, Fingerprint};

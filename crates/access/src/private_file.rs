@@ -7,6 +7,8 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use crate::text_file;
+
 /// The permissions of such a file.
 const MODE: u32 = 0o600;
 
@@ -15,8 +17,8 @@ const MODE: u32 = 0o600;
 /// # Errors
 /// If it cannot be read, or is no text.
 pub fn load(path: &Path) -> io::Result<Option<String>> {
-    match fs::read_to_string(path) {
-        Ok(text) => Ok(Some(text)),
+    match fs::read(path) {
+        Ok(bytes) => text_file::decode(bytes).map(Some),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),
     }

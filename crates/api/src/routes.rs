@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 /// # Errors
 /// The sentence that says which line is none.
 pub fn from_text(text: &str) -> Result<BTreeMap<u64, String>, String> {
-    text.lines().filter(|line| !line.trim().is_empty()).map(one_from_text).collect()
+    text.trim_start_matches('\u{feff}').lines().filter(|line| !line.trim().is_empty()).map(one_from_text).collect()
 }
 
 /// Understands one route.

@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use access::{Authority, Dialer, Token, authority};
+use access::{Authority, Dialer, Token, authority, text_file};
 use messages::cluster_file;
 
 use crate::address::{ClusterAddress, ROOT};
@@ -60,9 +60,9 @@ fn find(
 }
 
 fn read(path: &Path) -> io::Result<String> {
-    let mut text = String::new();
-    File::open(path)?.take(FILE_BYTES_MAX).read_to_string(&mut text)?;
-    Ok(text)
+    let mut bytes = Vec::new();
+    File::open(path)?.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
+    text_file::decode(bytes)
 }
 
 /// The caller of a cluster.
@@ -112,7 +112,7 @@ mod tests {
             fs::write(&path, text).unwrap();
             path
         };
-        let (of_flag, of_variable) = (write("flag", &format!("{flag}\n")), write("file", &file));
+        let (of_flag, of_variable) = (write("flag", &format!("\u{feff}{flag}\r\n")), write("file", &file));
         let environment = |token: &str, path: &Path| {
             let (token, path) = (OsString::from(token), path.as_os_str().to_owned());
             move |name: &str| Some(if name == TOKEN_VARIABLE { token.clone() } else { path.clone() })

@@ -47,7 +47,7 @@ impl Authorities {
         for path in self.files.iter().cloned().chain(self.dirs.iter().flat_map(|dir| files_in(dir))).chain(of_host) {
             let failed =
                 |error: io::Error| io::Error::new(error.kind(), format!("reading {}: {error}", path.display()));
-            pem.extend(fs::read(&path).map_err(failed)?);
+            pem.extend(access::text_file::read(&path).map_err(failed)?);
             pem.push(b'\n');
         }
         Ok(pem)
@@ -57,4 +57,17 @@ impl Authorities {
 /// Most of these directories do not exist, and only root may enter `/etc/docker` on some machines.
 fn files_in(dir: &Path) -> Vec<PathBuf> {
     fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()).filter(|path| path.is_file()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_byte_order_mark_does_not_hide_the_first_certificate() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, format!("\u{feff}{}", access::Authority::generate().unwrap().to_pem())).unwrap();
+        let authorities = Authorities { files: vec![file.path().to_owned()], ..Authorities::default() };
+        assert!(access::bundle::connector(&authorities.pem_for("db.example").unwrap()).is_ok());
+    }
 }

@@ -274,7 +274,7 @@ fn files_of_user() -> Vec<PathBuf> {
 }
 
 fn read(path: &Path) -> Result<ConfigFile, String> {
-    match std::fs::read(path) {
+    match access::text_file::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(ConfigFile::default()),
         Err(error) => Err(error.to_string()),
         Ok(bytes) if bytes.trim_ascii().is_empty() => Ok(ConfigFile::default()),
@@ -376,7 +376,7 @@ mod tests {
             "broken.example": {"auth": "secret!"},
         });
         let files = ["config.json", "broken.json", "missing.json"].map(|name| dir.path().join(name));
-        std::fs::write(&files[0], json!({"auths": auths}).to_string()).unwrap();
+        std::fs::write(&files[0], format!("\u{feff}{}", json!({"auths": auths}))).unwrap();
         std::fs::write(&files[1], r#"{"auths": "secret"}"#).unwrap();
         let registries = ["docker.io", "db.example", "db.example:5000", "broken.example"].map(String::from).into();
         let (logins, warnings) = Logins::of_files(&files, &registries).await;

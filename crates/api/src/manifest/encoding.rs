@@ -3,6 +3,8 @@
 //! A file is in UTF-8 or UTF-16. Other encodings, tabs, no-break spaces, Unicode line separators and code fences are
 //! rejected with their line.
 
+const UTF8_MARK: &[u8] = "\u{feff}".as_bytes();
+
 /// A file that is not a text in a known encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line} is not valid UTF-8: save the file in UTF-8")]
@@ -11,11 +13,14 @@ pub struct EncodingError {
     pub line: usize,
 }
 
-/// Reads UTF-8, or UTF-16 with or without a byte-order mark, as YAML allows. Lines end with `\n` afterwards.
+/// Reads UTF-8, or UTF-16 with or without a byte-order mark, as YAML allows. The text has no such mark, and its lines end with `\n`.
 ///
 /// # Errors
 /// If the bytes are in neither encoding.
-pub fn decode(bytes: Vec<u8>) -> Result<String, EncodingError> {
+pub fn decode(mut bytes: Vec<u8>) -> Result<String, EncodingError> {
+    if bytes.starts_with(UTF8_MARK) {
+        bytes.drain(..UTF8_MARK.len());
+    }
     let text = match bytes[..] {
         [0xff, 0xfe, ..] => decode_utf16(&bytes[2..], u16::from_le_bytes)?,
         [0xfe, 0xff, ..] => decode_utf16(&bytes[2..], u16::from_be_bytes)?,
@@ -55,6 +60,7 @@ mod tests {
         let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
         assert_eq!(decode(text.into()), read);
+        assert_eq!(decode([UTF8_MARK, text.as_bytes()].concat()), read);
         assert_eq!(decode([&[0xff, 0xfe], &little[..]].concat()), read);
         assert_eq!(decode([&[0xfe, 0xff], &big[..]].concat()), read);
         assert_eq!(decode(little), read);

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use access::text_file;
 use anyhow::{Context as _, Result, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -38,7 +39,7 @@ pub(crate) struct Config {
 
 impl Config {
     pub(crate) fn read(path: &Path) -> Result<Self> {
-        Self::parse(&fs::read_to_string(path)?, path.parent().unwrap_or(path))
+        Self::parse(&text_file::decode(fs::read(path)?)?, path.parent().unwrap_or(path))
     }
 
     /// Relative paths begin at `dir`.
@@ -101,7 +102,7 @@ fn data_or_file(entry: &Value, field: &str, dir: &Path) -> Result<Option<Vec<u8>
 
 fn read(dir: &Path, path: &str) -> Result<Vec<u8>> {
     let path = dir.join(path);
-    fs::read(&path).with_context(|| format!("reading {}", path.display()))
+    text_file::read(&path).with_context(|| format!("reading {}", path.display()))
 }
 
 #[cfg(test)]
@@ -122,7 +123,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let yaml = yaml.replace("$DIR", dir.path().to_str().unwrap());
         for (name, text) in [("config", &*yaml), ("ca", "CA"), ("crt", "CRT"), ("key", "KEY"), ("token", "sesame\n")] {
-            fs::write(dir.path().join(name), text).unwrap();
+            fs::write(dir.path().join(name), format!("\u{feff}{text}")).unwrap();
         }
         Config::read(&dir.path().join("config"))
     }

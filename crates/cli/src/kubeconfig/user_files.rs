@@ -62,7 +62,7 @@ impl UserFiles {
     pub(crate) fn mentioning(&self, name: &str) -> Result<Vec<(PathBuf, Kubeconfig)>, CliError> {
         let mut found = Vec::new();
         for path in self.0.iter().filter(|path| path.is_file()) {
-            let text = match fs::read(path) {
+            let text = match access::text_file::read(path) {
                 Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
                 // No merge of this user can have written it.
                 Err(error) if error.kind() == io::ErrorKind::PermissionDenied => continue,
@@ -162,7 +162,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("broken"), "a: [").unwrap();
         fs::write(dir.path().join("empty"), "").unwrap();
-        fs::write(dir.path().join("has"), "contexts: [{name: ours}]").unwrap();
+        let in_utf16 = "\u{feff}contexts: [{name: ours}]".encode_utf16().flat_map(u16::to_le_bytes);
+        fs::write(dir.path().join("has"), in_utf16.collect::<Vec<_>>()).unwrap();
         for (names, expected) in [
             (&[][..], ".kube/config"),
             (&["missing"], "missing"),

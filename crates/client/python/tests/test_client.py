@@ -22,6 +22,7 @@ from holdfast_client import (
     rpc,
     v1,
 )
+from holdfast_client._location import find_token
 from holdfast_client.testing import LocalCluster
 
 small = pytest.mark.holdfast("--servers=1", "--agents=1")
@@ -153,6 +154,16 @@ def test_a_change_without_an_answer_says_whether_it_may_be_done(cluster: LocalCl
     assert cluster.call(rpc.StatefulSets.Scale, request).object.spec.replicas == 1
     with cluster.kill("s1"), Client(cluster.data_dir, timeout=1) as other, pytest.raises(Unavailable):
         other.scale("web", 2)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_token_file_may_have_a_byte_order_mark(
+    encoding: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "token").write_text("hf1.a.b.c.d.e.f\r\n", encoding)
+    monkeypatch.delenv("HOLDFAST_TOKEN", raising=False)
+    monkeypatch.setenv("HOLDFAST_TOKEN_FILE", str(tmp_path / "token"))
+    assert find_token(None) == "hf1.a.b.c.d.e.f"
 
 
 @small

@@ -2,9 +2,10 @@
 
 use std::fmt::Display;
 use std::fs::File;
-use std::io::BufReader;
+use std::io::{self, BufRead, BufReader, Cursor};
 use std::path::{Path, PathBuf};
 
+use api::manifest::settings;
 use clap::Args;
 use consistency::{Conclusion, History, Level, Model};
 use console::error::{CliError, Failure};
@@ -16,6 +17,9 @@ use trace::logs::{Logs, read_logs};
 
 use crate::report::Outcome;
 use crate::verdict::checks::{Checks, check_run};
+
+/// The largest history in UTF-16, which is converted in memory.
+const UTF16_MIB_MAX: u64 = 1_024;
 
 #[derive(Debug, Args)]
 pub struct Judge {
@@ -64,11 +68,8 @@ pub(crate) fn run_history(args: &Judge, path: &Path, model: Model) -> Result<(),
         return Err(CliError::usage("--initial needs --model register"));
     }
     let unreadable = |reason: &dyn Display| CliError::usage(format!("{}: {reason}", path.display()));
-    let history = match path.to_str() {
-        Some("-") => History::read(model, std::io::stdin().lock()),
-        _ => History::read(model, BufReader::new(File::open(path).map_err(|error| unreadable(&error))?)),
-    };
-    let mut history = history.map_err(|error| unreadable(&error))?;
+    let input = open_history(path).map_err(|error| unreadable(&error))?;
+    let mut history = History::read(model, input).map_err(|error| unreadable(&error))?;
     if let Some(initial) = &args.initial {
         history = history.with_initial(initial).map_err(|error| CliError::usage(format!("--initial: {error}")))?;
     }
@@ -81,6 +82,19 @@ pub(crate) fn run_history(args: &Judge, path: &Path, model: Model) -> Result<(),
     print::sentence(&format!("{mark} {}", verdict.sentence));
     verdict.evidence.iter().chain(&verdict.clients).for_each(|line| print::sentence(&format!("    {line}")));
     outcome
+}
+
+/// Opens a file, or standard input for `-`, as a stream of UTF-8.
+fn open_history(path: &Path) -> io::Result<Box<dyn BufRead>> {
+    let mut input: Box<dyn BufRead> = match path.to_str() {
+        Some("-") => Box::new(io::stdin().lock()),
+        _ => Box::new(BufReader::new(File::open(path)?)),
+    };
+    // A byte order mark of UTF-16 begins with one of these bytes, which UTF-8 never has.
+    if matches!(input.fill_buf()?, [0xfe | 0xff, ..]) {
+        return Ok(Box::new(Cursor::new(settings::read_text(input, UTF16_MIB_MAX)?)));
+    }
+    Ok(input)
 }
 
 pub(crate) fn run(dir: &Path) -> Result<(), CliError> {

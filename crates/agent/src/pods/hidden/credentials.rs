@@ -172,13 +172,14 @@ impl Credentials {
 
 /// The files with keys and tokens that a kubeconfig names. One that cannot be read or parsed names none to kubectl either.
 fn named_in(kubeconfig: &Path) -> Vec<PathBuf> {
-    let mut text = String::new();
+    let mut bytes = Vec::new();
     // Opening a pipe would wait for its writer.
     let is_read = kubeconfig.is_file()
-        && File::open(kubeconfig).and_then(|file| file.take(KUBECONFIG_BYTES_MAX).read_to_string(&mut text)).is_ok();
+        && File::open(kubeconfig).and_then(|file| file.take(KUBECONFIG_BYTES_MAX).read_to_end(&mut bytes)).is_ok();
     if !is_read {
         return Vec::new();
     }
+    let text = api::manifest::decode(bytes).unwrap_or_default();
     let config = api::manifest::parse_value("kubeconfig", &text).unwrap_or_default();
     let users = config["users"].as_array().into_iter().flatten();
     let names = users.flat_map(|user| KUBECONFIG_FIELDS.map(|field| user["user"][field].as_str())).flatten();
@@ -247,5 +248,13 @@ mod tests {
         ] {
             assert_eq!(paths.iter().any(|hidden| top.join(path).starts_with(hidden)), is_hidden, "{path}");
         }
+    }
+
+    #[test]
+    fn a_kubeconfig_in_utf16_names_its_keys() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text = "\u{feff}users: [{user: {client-key: /keys/own}}]";
+        fs::write(&file, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
+        assert_eq!(named_in(file.path()), [Path::new("/keys/own")]);
     }
 }

@@ -1,6 +1,7 @@
 """Finds a cluster and the credentials for it, as the command line does."""
 
 import base64
+import codecs
 import hashlib
 import json
 import os
@@ -69,9 +70,11 @@ def find_token(given: str | None) -> str | None:
     token, file = given or os.environ.get("HOLDFAST_TOKEN"), os.environ.get("HOLDFAST_TOKEN_FILE")
     if not token and file:
         try:
-            token = Path(file).read_text(errors="replace")
+            content = Path(file).read_bytes()
         except OSError as error:
             raise NoCluster(f"cannot read a token from {file}: {error.strerror}") from error
+        is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+        token = content.decode("utf-16" if is_utf16 else "utf-8-sig", errors="replace")
     elif not token:
         return None
     # The text is not shown: it may be a token with a mistake.

@@ -1,0 +1,64 @@
+//! Reads files with credentials as editors and PowerShell save them: in UTF-8 or UTF-16, after a byte order mark.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+
+/// Reads a file as UTF-8 without a byte order mark.
+///
+/// # Errors
+/// If it cannot be read.
+pub fn read(path: &Path) -> io::Result<Vec<u8>> {
+    fs::read(path).map(without_mark)
+}
+
+/// Converts the content of a file to a string without a byte order mark.
+///
+/// # Errors
+/// If it is in neither encoding.
+pub fn decode(bytes: Vec<u8>) -> io::Result<String> {
+    String::from_utf8(without_mark(bytes))
+        .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.utf8_error()))
+}
+
+/// Invalid UTF-16 stays as it is. Its mark makes it invalid UTF-8, too.
+fn without_mark(bytes: Vec<u8>) -> Vec<u8> {
+    let converted = match bytes.as_slice() {
+        [0xef, 0xbb, 0xbf, rest @ ..] => Some(rest.to_vec()),
+        [0xff, 0xfe, rest @ ..] => from_utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => from_utf16(rest, u16::from_be_bytes),
+        _ => None,
+    };
+    converted.unwrap_or(bytes)
+}
+
+fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<Vec<u8>> {
+    let (pairs, []) = bytes.as_chunks::<2>() else { return None };
+    let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
+    String::from_utf16(&units).ok().map(String::into_bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_byte_order_mark_changes_nothing() {
+        let marked = "\u{feff}sésame\r\n";
+        let little = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let big = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for bytes in [Vec::from("sésame\r\n"), marked.into(), little, big] {
+            fs::write(&file, bytes).unwrap();
+            assert_eq!(read(file.path()).unwrap(), "sésame\r\n".as_bytes());
+            assert_eq!(crate::private_file::load(file.path()).unwrap().unwrap(), "sésame\r\n");
+        }
+    }
+
+    #[test]
+    fn other_encodings_are_rejected() {
+        for bytes in [&b"s\xe9same"[..], b"\xff\xfea\0b", b"\xff\xfe\0\xdc"] {
+            assert_eq!(decode(bytes.to_vec()).unwrap_err().kind(), io::ErrorKind::InvalidData);
+        }
+    }
+}
