@@ -267,3 +267,22 @@ fn what_get_prints_is_applied_without_a_change() {
     }
     assert_eq!(node(), before);
 }
+
+#[test]
+fn files_without_objects_are_skipped_as_by_kubectl() {
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
+    std::fs::create_dir(cluster.working_dir().join("all")).unwrap();
+    cluster.file("all/empty.json", "");
+    cluster.file("all/ingress.yaml", "\u{feff}# kind: Ingress\n---\n");
+    for verb in ["apply", "create", "up"] {
+        assert!(cluster.refused(&[verb, "-f", "all"]).contains("no objects found in all"), "{verb}");
+    }
+    for verb in ["delete", "diff"] {
+        assert_eq!(cluster.ok(&[verb, "-f", "all"]), "");
+    }
+    cluster.file("all/settings.yaml", "{apiVersion: v1, kind: ConfigMap, metadata: {name: settings}}");
+    for verb in ["apply", "create", "up"] {
+        cluster.ok(&[verb, "-f", "all"]);
+        assert!(cluster.ok(&["delete", "-f", "all"]).contains(r#""settings" deleted"#), "{verb}");
+    }
+}

@@ -151,8 +151,18 @@ impl Sources {
         self.files.is_empty() && self.kustomize.is_none()
     }
 
-    /// Reads all documents of all files. The error has the mistakes of all of them.
+    /// Reads all documents of all files. The error has the mistakes of all of them. As in kubectl, a file without objects is
+    /// skipped, but one of the files must have an object.
     pub fn read(&self, namespace: Option<&str>) -> Result<Manifests, CliError> {
+        let manifests = self.read_allowing_none(namespace)?;
+        if manifests.objects.is_empty() && !self.is_empty() {
+            return Err(no_objects(self.files.iter().chain(&self.kustomize)));
+        }
+        Ok(manifests)
+    }
+
+    /// Reads all documents of all files, even if none of them has an object.
+    pub fn read_allowing_none(&self, namespace: Option<&str>) -> Result<Manifests, CliError> {
         let built =
             self.kustomize.iter().map(|dir| Ok((format!("<kustomize {}>", dir.display()), kustomize::build(dir)?)));
         Manifests::of(
@@ -201,6 +211,16 @@ impl Manifests {
     pub fn print_warnings(&self) {
         self.warnings.iter().for_each(|line| print::note(format!("warning: {line}")));
     }
+}
+
+/// The error for files and directories of which none has an object.
+pub fn no_objects(paths: impl IntoIterator<Item = impl AsRef<Path>>) -> CliError {
+    let names = paths.into_iter().map(|path| display_name(path.as_ref()));
+    CliError::refused(format!("no objects found in {}", print::some_names(names)))
+}
+
+fn display_name(file: &Path) -> String {
+    if file == Path::new("-") { "<stdin>".to_owned() } else { file.display().to_string() }
 }
 
 /// The error for manifests with these mistakes.
@@ -298,7 +318,7 @@ pub fn read_text(file: &Path) -> Result<(String, String), CliError> {
             .hint(format!("curl -fsSL {name} | holdfast apply -f -")));
     }
     let bytes = if name == "-" { read_bytes(std::io::stdin()) } else { read_file(file) };
-    let name = if name == "-" { "<stdin>".to_owned() } else { name.clone() };
+    let name = display_name(file);
     let text = manifest::decode(bytes.map_err(failed)?);
     let text = text.map_err(|error| CliError::refused(format!("cannot read {name}: {error}")))?;
     Ok((name, text))

@@ -120,7 +120,7 @@ pub struct Content {
     pub objections: Vec<ManifestError>,
 }
 
-/// Reads all documents of a file.
+/// Reads all documents of a file, which may have none.
 #[must_use]
 pub fn read(file_name: &str, text: &str) -> Content {
     let mut all = Found::default();
@@ -141,9 +141,6 @@ pub fn read(file_name: &str, text: &str) -> Content {
         objections.extend(found.objections);
     }
     let Found { documents, mut findings, untyped, warnings, .. } = all;
-    if documents.is_empty() && findings.is_empty() && untyped.is_empty() && warnings.is_empty() {
-        findings.push(Finding::at(Place { line: 1, column: 1 }, "the file contains no object".to_owned()));
-    }
     if !findings.is_empty()
         && let Some(cause) = syntax::damage_by_copying(text)
     {

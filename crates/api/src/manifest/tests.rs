@@ -378,9 +378,9 @@ fn a_deep_definition_is_read() {
 }
 
 #[test]
-fn nothing_is_a_mistake() {
+fn a_file_may_have_no_object_but_no_other_values() {
     for text in ["", "# only a note\n", "---\n---\n"] {
-        assert_eq!(errors(text), ["f.yaml:1:1: the file contains no object"], "{text:?}");
+        assert_eq!(read("f.yaml", text), Content::default(), "{text:?}");
     }
     for text in ["just words\n", "- a\n"] {
         assert!(errors(text)[0].contains("an object must be a map with apiVersion and kind"), "{text:?}");

@@ -205,7 +205,10 @@ async fn named_objects(
     namespace: Option<&str>,
 ) -> Result<Vec<(Kind, String, String)>, CliError> {
     if !args.sources.is_empty() {
-        let given = args.sources.read(namespace)?;
+        let given = args.sources.read_allowing_none(namespace)?;
+        if given.objects.is_empty() {
+            print::note("No resources found");
+        }
         let mut served = Served::find(client, &given.objects).await?;
         served.print_skipped();
         // A namespace takes its objects along, and they would be reported as missing.

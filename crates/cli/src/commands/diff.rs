@@ -34,7 +34,7 @@ pub struct Diff {
 /// Prints the differences. If there are any, the result is an error without a message, for the exit code.
 pub(crate) async fn run(client: &Client, args: &Diff, namespace: Option<&str>) -> Result<(), CliError> {
     let mut is_same = true;
-    let manifests = args.sources.read(namespace)?;
+    let manifests = args.sources.read_allowing_none(namespace)?;
     let served = Served::find(client, &manifests.objects).await?;
     served.print_skipped();
     for given in &served.entries {

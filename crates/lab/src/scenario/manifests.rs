@@ -1,7 +1,7 @@
 //! The objects that a scenario applies before its first step.
 
 use cli::commands::example;
-use cli::manifests::{Manifest, Manifests, Sources};
+use cli::manifests::{Manifest, Manifests, Sources, no_objects};
 use console::error::CliError;
 use serde_json::{Value, json};
 use trace::source::Source;
@@ -32,7 +32,7 @@ impl Applied {
     }
 }
 
-/// Reads the manifests of `apply`. Files are relative to the scenario.
+/// Reads the manifests of `apply`. Files are relative to the scenario. Those without objects are skipped, unless all are.
 pub(crate) fn read(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>, CliError> {
     let mut objects = Vec::new();
     for (index, entry) in scenario.apply.iter().enumerate() {
@@ -46,11 +46,18 @@ pub(crate) fn read(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>
                 };
                 of_text(example::manifest_of(example).ok_or_else(missing)?.to_owned())?
             }
-            Some((file, None)) => Sources { files: vec![source.dir().join(file)], ..Sources::default() }.read(None)?,
+            Some((file, None)) => {
+                Sources { files: vec![source.dir().join(file)], ..Sources::default() }.read_allowing_none(None)?
+            }
+            None if entry.is_null() => return Err(CliError::refused(format!("{name}: expected a file or an object"))),
             None => of_text(entry.to_string())?,
         };
         manifests.print_warnings();
         objects.extend(manifests.objects);
+    }
+    let files: Vec<&str> = scenario.apply.iter().filter_map(Value::as_str).collect();
+    if objects.is_empty() && !files.is_empty() {
+        return Err(no_objects(files));
     }
     Ok(objects)
 }
