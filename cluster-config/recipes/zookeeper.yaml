@@ -1,5 +1,7 @@
 # Java starts slowly, so one zkCli.sh serves all requests of a client. Each value is a node /holdfast-VALUE.
 port: 2181
+# The server's options for Java may name another garbage collector, or an agent whose port is taken.
+env: {JAVA_TOOL_OPTIONS: null, JDK_JAVA_OPTIONS: null, _JAVA_OPTIONS: null}
 run: |
   while read -r request; do
     case $request in

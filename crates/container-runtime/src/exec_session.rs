@@ -1,6 +1,7 @@
 //! A command in a container whose streams are connected to a client. [`crate::exec`] explains how the command enters
 //! the container.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io;
@@ -28,6 +29,9 @@ use crate::terminal::{self, Terminal};
 const SIGNAL_BASE: i32 = 128;
 /// The pause between attempts to reap a command. A blocking wait would last as long as a hung volume or a debugger holds the process.
 const REAP_PAUSE: Duration = Duration::from_millis(20);
+
+/// Changes to the variables that a command inherits from its container. `None` removes a variable.
+pub type EnvChanges = BTreeMap<String, Option<String>>;
 
 /// A command and its streams.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,7 +117,7 @@ pub async fn start(
     container: Identity,
     spec: &ExecSpec,
 ) -> Result<(ExecProcess, ExecStreams), RuntimeError> {
-    start_through(runtime, &[], dir, container, spec).await
+    start_through(runtime, &[], dir, container, spec, &EnvChanges::new()).await
 }
 
 /// The same for a process that cannot enter the container's network as its agent does. `verb` is a hidden verb with its arguments,
@@ -124,9 +128,16 @@ pub async fn start_through(
     dir: &Path,
     container: Identity,
     spec: &ExecSpec,
+    env: &EnvChanges,
 ) -> Result<(ExecProcess, ExecStreams), RuntimeError> {
     let inspect = |source| RuntimeError::Inspect { dir: dir.to_owned(), source };
     let mut context = ExecContext::of(dir, runtime.exe()).map_err(inspect)?;
+    for (name, value) in env {
+        match value {
+            Some(value) => context.env.insert(name.clone(), value.clone()),
+            None => context.env.remove(name),
+        };
+    }
     if spec.has_terminal {
         context.env.entry("TERM".to_owned()).or_insert_with(|| "xterm".to_owned());
     }

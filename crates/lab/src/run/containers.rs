@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use container_runtime::container_dir::{RunFile, ShimFile};
-use container_runtime::exec_session::{self, ExecProcess, ExecSpec, ExecStreams};
+use container_runtime::exec_session::{self, EnvChanges, ExecProcess, ExecSpec, ExecStreams};
 use container_runtime::runtime::ContainerRuntime;
 use container_runtime::streams::Source;
 use fault_hooks::{FACTS, Observation};
@@ -161,11 +161,17 @@ impl Container {
     }
 
     /// Waits while the container is paused. After an error, the command has certainly not run.
-    pub(super) async fn start(&self, argv: Vec<String>, has_stdin: bool) -> anyhow::Result<(Running, ExecStreams)> {
+    pub(super) async fn start(
+        &self,
+        argv: Vec<String>,
+        env: &EnvChanges,
+        has_stdin: bool,
+    ) -> anyhow::Result<(Running, ExecStreams)> {
         let verb = self.entrance().await?;
         let spec = ExecSpec { argv, has_stdin, has_terminal: false, terminal_size: None };
         let started =
-            exec_session::start_through(&self.way_in.runtime, &verb, &self.dir, self.processes.container, &spec).await;
+            exec_session::start_through(&self.way_in.runtime, &verb, &self.dir, self.processes.container, &spec, env)
+                .await;
         Ok(started.map(|(process, streams)| (Running(Some(process)), streams))?)
     }
 
@@ -183,8 +189,19 @@ impl Container {
         variables: &[(&str, String)],
         limit: Duration,
     ) -> anyhow::Result<Output> {
+        self.run_with_env(command, variables, &EnvChanges::new(), limit).await
+    }
+
+    /// Runs a command to its end, with changes to the container's variables.
+    pub(super) async fn run_with_env(
+        &self,
+        command: &Words,
+        variables: &[(&str, String)],
+        env: &EnvChanges,
+        limit: Duration,
+    ) -> anyhow::Result<Output> {
         let running = async {
-            let (process, streams) = self.start(self.argv(command, variables), false).await?;
+            let (process, streams) = self.start(self.argv(command, variables), env, false).await?;
             Ok(process.output(streams).await?)
         };
         tokio::time::timeout(limit, running).await.context("the command does not end")?

@@ -9,8 +9,8 @@ use faults::{Endpoint, FaultKind, Injection, PodLinks, ProcessName, Selector, So
 use local_cluster::Request;
 
 use crate::scenario::condition::{Awaited, Condition};
-use crate::scenario::model_load::ModelLoad;
-use crate::scenario::recipe::Recipe;
+use crate::scenario::model_load::{ModelLoad, Way};
+use crate::scenario::recipe::{Recipe, expansion};
 use crate::scenario::{Scenario, Step};
 
 /// A number of pods that is enough for every shape of a partition.
@@ -44,9 +44,23 @@ pub(crate) fn check(scenario: &Scenario) -> Result<(), String> {
         if let Some(named) = load.model.as_ref().and_then(ModelLoad::recipe) {
             Recipe::open(&named.path).map_err(|error| format!("{}: recipe: {error}", load.place))?;
         }
+        if let Some(model) = &load.model {
+            check_variables(model).map_err(|error| format!("{}: {error}", load.place))?;
+        }
     }
     check_tools(&scenario.setup)?;
     check_tools(&scenario.steps)
+}
+
+/// Refuses the commands of a load if one of their variables cannot expand.
+fn check_variables(load: &ModelLoad) -> Result<(), String> {
+    let Way::Commands { lines, .. } = &load.way else { return Ok(()) };
+    for (function, command) in lines {
+        for name in ["KEY", "OLD", "VALUE"] {
+            expansion::check_expands(command, name).map_err(|reason| format!("{}: {reason}", function.as_str()))?;
+        }
+    }
+    Ok(())
 }
 
 pub(super) fn check_tools(steps: &[Step]) -> Result<(), String> {

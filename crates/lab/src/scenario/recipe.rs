@@ -1,9 +1,12 @@
 //! Recipes: the commands of a load for one kind of database, which use the programs in its image. docs/reference/recipes.md has
 //! the format.
 
+pub(crate) mod expansion;
+
 use std::path::{Path, PathBuf};
 
 use api::manifest::settings;
+use container_runtime::exec_session::EnvChanges;
 use regex_lite::Regex;
 use serde::{Deserialize, Deserializer};
 
@@ -13,6 +16,7 @@ use super::load::FileLoad;
 use super::words::Words;
 
 const FILE_MIB_MAX: u64 = 1;
+const VALUE: &str = "VALUE";
 
 /// Each with its text.
 pub(crate) const BUILT_IN: [(&str, &str); 3] = [
@@ -29,6 +33,9 @@ pub(crate) struct Recipe {
     pub(crate) logins: Vec<LoginRule>,
     /// Matches the error of a rejected login.
     pub(crate) denied: Option<Pattern>,
+    /// Applies to all commands.
+    #[serde(default)]
+    pub(crate) env: EnvChanges,
     pub(crate) add: Option<Words>,
     pub(crate) read: Option<Words>,
     #[serde(default)]
@@ -86,8 +93,36 @@ impl Recipe {
             return Err("`primaryPrints` needs `primary`".to_owned());
         }
         super::model_load::check_exit_codes(&recipe.fails_with)?;
+        recipe.check_variables().map_err(|(field, reason)| format!("{}: {reason}", place_of(field, text)))?;
         Ok(recipe)
     }
+
+    /// The error has the field, and the reason.
+    fn check_variables(&self) -> Result<(), (&'static str, String)> {
+        if let Some(add) = &self.add {
+            expansion::check_expands(add, VALUE).map_err(|reason| ("add", reason))?;
+        }
+        for (field, command) in [("read", &self.read), ("run", &self.run), ("primary", &self.primary)] {
+            if command.as_ref().is_some_and(|command| expansion::needs(command, VALUE)) {
+                return Err((field, format!("only `add` gets ${VALUE}")));
+            }
+        }
+        // The runtime finds the processes of a container by its own variables.
+        let is_invalid =
+            |name: &&String| name.is_empty() || name.contains(['=', '*', '\0']) || name.starts_with("HOLDFAST_");
+        match self.env.keys().find(is_invalid) {
+            Some(name) => {
+                Err(("env", format!("invalid name {name:?}: expected one variable, not beginning with HOLDFAST_")))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+/// A field at the top of a recipe, with its line if it begins one.
+fn place_of(field: &str, text: &str) -> String {
+    let index = text.lines().position(|line| line.strip_prefix(field).is_some_and(|rest| rest.starts_with(':')));
+    index.map_or_else(|| field.to_owned(), |index| format!("line {}: {field}", index + 1))
 }
 
 pub(crate) fn built_in(name: &Path) -> Option<&'static str> {
@@ -148,9 +183,27 @@ mod tests {
             ("run: p, primaryPrints: x", "needs `primary`"),
             ("run: p, denied: '('", "at line 1"),
             ("run: p, write: w", "write"),
+            ("run: p, env: {'A_*': null}", "env: invalid name"),
+            ("run: p, env: {HOLDFAST_A: b}", "env: invalid name"),
         ] {
             let error = Recipe::parse(&format!("{{port: 1, {fields}}}")).unwrap_err();
             assert!(error.contains(reason), "{fields}: {error}");
         }
+    }
+
+    #[test]
+    fn a_value_that_cannot_expand_is_refused_with_its_place() {
+        for (fields, expected) in [
+            ("read: get\nadd: put '$VALUE'", "line 3: add: $VALUE does not expand in single quotes"),
+            ("add: put 'key-$VALUE' $VALUE\nread: get", "line 2: add: $VALUE does not expand in single quotes"),
+            ("add: [put, key-$VALUE, $(VALUE)]\nread: get", "line 2: add: $VALUE does not expand in a list"),
+            ("add: put $(VALUE)\nread: get", "line 2: add: a shell would run $(VALUE)"),
+            ("add: put $VALUE\nread: get $VALUE", "line 3: read: only `add` gets $VALUE"),
+            ("run: [client, $(VALUE)]", "line 2: run: only `add` gets $VALUE"),
+        ] {
+            let error = Recipe::parse(&format!("port: 1\n{fields}")).unwrap_err();
+            assert!(error.starts_with(expected), "{fields}: {error}");
+        }
+        assert!(Recipe::parse("port: 1\nrun: while read VALUE; do put $VALUE; done").is_ok());
     }
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use consistency::{Function, Kind, Model};
-use container_runtime::exec_session::ExecStreams;
+use container_runtime::exec_session::{EnvChanges, ExecStreams};
 use db_clients::Settings;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -31,6 +31,8 @@ pub(super) struct Adapter<'a> {
     load: &'a ModelLoad,
     /// The settings of a ready-made client.
     settings: Option<&'a Settings>,
+    /// The `env` of a recipe.
+    env: &'a EnvChanges,
     pub(super) container: &'a Container,
     timeout: Duration,
     /// It is kept only while it answers: a late answer would be taken for that of the next operation.
@@ -73,10 +75,11 @@ impl<'a> Adapter<'a> {
     pub(super) const fn new(
         load: &'a ModelLoad,
         settings: Option<&'a Settings>,
+        env: &'a EnvChanges,
         container: &'a Container,
         timeout: Duration,
     ) -> Self {
-        Self { load, settings, container, timeout, program: None }
+        Self { load, settings, env, container, timeout, program: None }
     }
 
     pub(super) async fn perform(&mut self, request: &Request) -> Response {
@@ -126,7 +129,7 @@ impl<'a> Adapter<'a> {
         let numbers = [("KEY", &request.key), ("OLD", old), ("VALUE", value)].into_iter();
         let mut variables = self.load.variables.clone();
         variables.extend(numbers.filter_map(|(name, value)| Some((name, value.as_u64()?.to_string()))));
-        Ok(match self.container.start(self.container.argv(command, &variables), false).await {
+        Ok(match self.container.start(self.container.argv(command, &variables), self.env, false).await {
             Ok((process, streams)) => of_output(self.load.model, &process.output(streams).await?, fails_with),
             Err(error) => Answer::Failed(format!("{error:#}")),
         })
@@ -136,7 +139,7 @@ impl<'a> Adapter<'a> {
     async fn start(&self) -> anyhow::Result<Program> {
         let (process, streams) = match (&self.load.way, self.settings) {
             (Way::Program(words), _) => {
-                self.container.start(self.container.argv(words, &self.load.variables), true).await?
+                self.container.start(self.container.argv(words, &self.load.variables), self.env, true).await?
             }
             (_, settings) => {
                 let settings = settings.expect("invariant: the other long-running programs are ready-made clients");

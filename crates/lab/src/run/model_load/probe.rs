@@ -6,6 +6,7 @@ use anyhow::Context as _;
 use client::Client;
 use consistency::Function;
 use console::error::CliError;
+use container_runtime::exec_session::EnvChanges;
 use db_clients::Settings;
 use serde_json::Value;
 
@@ -19,6 +20,7 @@ use crate::scenario::recipe::{Recipe, RecipeUse};
 /// How long a program may take to start and to ask its server.
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 const PASSWORD_VARIABLE: &str = "DB_PASSWORD";
+static NO_CHANGES: EnvChanges = EnvChanges::new();
 
 #[derive(Clone, Debug)]
 pub(crate) struct Probe {
@@ -79,8 +81,9 @@ impl Probe {
         probe
     }
 
-    pub(super) const fn adapter<'a>(&'a self, container: &'a Container, timeout: Duration) -> Adapter<'a> {
-        Adapter::new(&self.model, self.settings.as_ref(), container, timeout)
+    pub(super) fn adapter<'a>(&'a self, container: &'a Container, timeout: Duration) -> Adapter<'a> {
+        let env = self.recipe.as_ref().map_or(&NO_CHANGES, |recipe| &recipe.env);
+        Adapter::new(&self.model, self.settings.as_ref(), env, container, timeout)
     }
 
     /// Logs in at the server of a container. A ready-made client returns its status, and a recipe reads the data.
@@ -104,7 +107,7 @@ impl Probe {
             return Ok(status["primary"] == true);
         };
         let command = recipe.primary.as_ref().context("the recipe has no field `primary`")?;
-        let output = container.run(command, &self.model.variables, ANSWER_WITHIN).await?;
+        let output = container.run_with_env(command, &self.model.variables, &recipe.env, ANSWER_WITHIN).await?;
         let Some(pattern) = &recipe.primary_prints else { return Ok(output.code == 0) };
         anyhow::ensure!(output.code == 0, self.without_password(output.reason()));
         Ok(pattern.0.is_match(&output.printed))
