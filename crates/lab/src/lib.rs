@@ -19,6 +19,7 @@ pub mod experiment;
 mod golden;
 mod report;
 pub mod run;
+mod save;
 pub mod scenario;
 mod search;
 pub mod sim;

@@ -134,6 +134,59 @@ rest: 0s";
 }
 
 #[test]
+fn save_overwrites_only_a_file_that_holdfast_has_saved() {
+    let place = Cluster::prepared(&[]);
+    let text = "cluster: {servers: 1, nodes: 1}\nsets: {web: 1}\nsteps: [{do: cordon n1}]\nexpect: [{end: holds = 1}]\nrest: 0s";
+    place.file("mine.yaml", text);
+    let saving = ["experiment simulate mine.yaml --shrink", "experiment random --dry-run", "sim --seed 1"];
+    for line in saving.into_iter().chain(["experiment run mine.yaml --shrink"]) {
+        place.file("notes.yaml", "steps: []");
+        let said = alone(&place, &format!("{line} --save notes.yaml"));
+        assert!(said.code == Some(2) && said.stderr.contains("notes.yaml exists"), "{line}: {said:#?}");
+        assert_eq!(read(&place, "notes.yaml"), "steps: []");
+    }
+    let mut before = String::new();
+    for line in saving.into_iter().cycle().take(4) {
+        let said = alone(&place, &format!("{line} --save saved.yaml"));
+        let saved = read(&place, "saved.yaml");
+        assert_ne!(saved, before, "{line}: {said:#?}");
+        before = saved;
+    }
+}
+
+#[test]
+fn a_scenario_skips_files_without_objects_unless_it_has_no_others() {
+    let place = Cluster::prepared(&[]);
+    place.file("empty.yaml", "# kind: Ingress\n");
+    place.file("web.yaml", &alone(&place, "example web").stdout);
+    for (files, code) in [("empty.yaml, web.yaml", 0), ("empty.yaml", 1)] {
+        place.file(
+            "mine.yaml",
+            &format!("cluster: {{servers: 1, nodes: 1}}\napply: [{files}]\nsteps: [{{do: cordon n1}}]"),
+        );
+        let said = alone(&place, "experiment simulate mine.yaml --seed 1");
+        assert_eq!(said.code, Some(code), "{said:#?}");
+        assert_eq!(said.stderr.contains("no objects found in empty.yaml"), code == 1, "{said:#?}");
+    }
+}
+
+#[test]
+fn a_history_may_be_in_utf16() {
+    let place = Cluster::prepared(&[]);
+    let entries = [("add", "1"), ("read", "[]")].map(|(function, value)| {
+        ["invoke", "ok"]
+            .map(|kind| format!(r#"{{"process": 0, "type": "{kind}", "f": "{function}", "value": {value}}}"#))
+    });
+    let text = entries.concat().join("\r\n");
+    let in_utf16 = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let [plain, marked] = [text.into_bytes(), in_utf16].map(|bytes| {
+        std::fs::write(place.working_dir().join("history.jsonl"), bytes).unwrap();
+        alone(&place, "experiment judge --history history.jsonl --model set")
+    });
+    assert!(marked.code == Some(1) && marked.stdout == plain.stdout, "{marked:#?}");
+}
+
+#[test]
 fn the_example_of_the_reference_passes_in_the_simulator() {
     let text = crate::transcripts::read("docs/reference/scenarios.md");
     let example = text.split("```yaml\n").nth(1).and_then(|rest| rest.split("```").next());

@@ -246,8 +246,10 @@ fn a_search_that_cannot_work_is_refused_before_it_starts() {
         (PADDED, "", "needs a load with a `model`"),
         (&STORE.replace("cluster:", "#"), "", "expected `cluster`"),
         (STORE, "--save mine.yaml", "it is the scenario itself"),
+        (&with_file, "--save web.yaml", "is not a scenario that holdfast has saved"),
         (STORE, "--save absent/a.yaml", "cannot be written"),
         (&with_file, "--save other/a.yaml", "must be beside the scenario"),
+        (&STORE.replace("$VALUE", "$(VALUE)"), "", "add: a shell would run $(VALUE)"),
         (STORE, "--with absent=1", "no such parameter"),
         (STORE, "--limit crash", "such as power-loss=1"),
     ] {

@@ -18,6 +18,7 @@ use sim::chance::{Chance, Stream};
 use trace::source::Source;
 
 use crate::run::rounds::{Options, Results, run_source};
+use crate::save::{self, ABOUT_RANDOM};
 use crate::scenario::planned::{PlannedStep, Time};
 use crate::scenario::writing;
 
@@ -84,6 +85,9 @@ struct Shape {
 pub(crate) async fn run(address: &ClusterAddress, args: &Random, is_named: bool) -> Result<(), CliError> {
     if FOR_MS_MAX < args.for_ms {
         return Err(CliError::usage("--for: expected 1h at most"));
+    }
+    if let Some(path) = &args.save {
+        save::check_place(path)?;
     }
     let dir = local_dir(address)?;
     let shape = if is_named || local_cluster::is_running(dir)? { Shape::of(address).await? } else { Shape::own() };
@@ -170,7 +174,7 @@ impl Random {
             planned_ms += after_ms;
         }
         let mut scenario = json!({
-            "about": format!("Random faults from seed {seed}, at most {} at a time.", self.at_most),
+            "about": format!("{ABOUT_RANDOM} {seed}, at most {} at a time.", self.at_most),
             "sets": shape.sets,
             "load": [{"name": "changes", "clients": 2}],
             "steady": steady,

@@ -1,7 +1,6 @@
 //! The user's scenario with other steps, and the file in which a finding is saved.
 
 use std::collections::BTreeMap;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use console::error::CliError;
@@ -10,6 +9,7 @@ use trace::source::Source;
 use super::runner::Plan;
 use crate::run::disks::CLASS_FIELD;
 use crate::run::{inputs, needs};
+use crate::save;
 use crate::scenario::document::Document;
 use crate::scenario::expectation::RECOVERS;
 use crate::scenario::planned::PlannedStep;
@@ -101,7 +101,7 @@ impl Draft {
     }
 
     pub(super) fn source_for(&self, plan: &Plan) -> Source {
-        let text = self.document.text_with(&plan.steps, plan.seed, &plan.fields);
+        let text = save::marked(&self.document.text_with(&plan.steps, plan.seed, &plan.fields));
         Source { path: self.path.clone(), text, with: BTreeMap::new() }
     }
 }
@@ -118,20 +118,10 @@ fn unused_path(first: &Path) -> PathBuf {
 /// A finding must not get lost for want of a place, so that is checked first.
 fn check_place(given: &Source, saved: &Source, scenario: &Scenario) -> Result<(), CliError> {
     let refusal = |reason: &str| Err(CliError::in_file(&saved.path, reason).hint("--save names another file"));
-    let written = if saved.path.exists() { &saved.path } else { saved.dir() };
-    if let Err(error) = rustix::fs::access(written, rustix::fs::Access::WRITE_OK) {
-        return refusal(&format!("it cannot be written: {error}"));
-    }
-    let user = rustix::process::geteuid();
-    if saved.path.metadata().is_ok_and(|file| file.is_file() && file.uid() != user.as_raw() && !user.is_root()) {
-        return refusal("it belongs to another user, and a finding may have Secrets");
-    }
-    if saved.path.is_dir() {
-        return refusal("it is a directory");
-    }
     if saved.path.exists() && saved.path.canonicalize().ok() == given.path.canonicalize().ok() {
         return refusal("it is the scenario itself");
     }
+    save::check_private_place(&saved.path)?;
     let has_command = scenario.operator.as_ref().is_some_and(|operator| operator.command.is_some());
     if has_command && given.dir().canonicalize().ok() != saved.dir().canonicalize().ok() {
         return refusal("it must be beside the scenario, in whose directory the operator's command runs");

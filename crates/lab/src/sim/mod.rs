@@ -25,6 +25,7 @@ use sim::scenario::Scenario;
 use trace::source;
 
 use crate::report::Out;
+use crate::save;
 use crate::scenario::{self, Parameters, writing};
 use crate::verdict::checks::Checks;
 use played::{NOT_AS_EXPECTED, Played, STEP_FAILED};
@@ -213,6 +214,9 @@ fn quietly<T>(simulate: impl FnOnce() -> T) -> T {
 }
 
 fn one(args: &Runs, source: &Source<'_>, seed: u64, keep: Option<&Out>) -> Result<(), CliError> {
+    if let Some(path) = &args.save {
+        save::check_place(path)?;
+    }
     let played = match source {
         Source::File(script) if args.shrink => shrunk_file(script, seed, args.save.as_deref())?.play(seed),
         Source::File(_) if args.save.is_some() => {
@@ -283,7 +287,7 @@ fn shrunk_file(script: &Script, seed: u64, path: Option<&Path>) -> Result<Script
     let (text, count) = saving::shrink(script, seed)?;
     let remain = format!("{count} of {} steps remain", script.plan.actions.len());
     if let Some(path) = path {
-        writing::save(path, &text)?;
+        writing::save(path, &save::marked(&text))?;
         print::note(format!("{remain}: they are saved in {}", path.display()));
     } else {
         print::note(format!("{remain}:"));

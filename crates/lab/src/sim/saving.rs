@@ -15,6 +15,7 @@ use trace::source::Source;
 
 use super::played::Played;
 use super::script::Script;
+use crate::save::ABOUT_SEED;
 use crate::scenario::document::Document;
 use crate::scenario::manifests::idle_set;
 use crate::scenario::planned::PlannedStep;
@@ -72,7 +73,7 @@ pub(super) fn to_file(scenario: &Scenario) -> (String, BTreeMap<String, usize>) 
     steps.iter_mut().for_each(PlannedStep::allow_failure);
     let Scenario { setup, .. } = scenario;
     let file = json!({
-        "about": format!("The steps of seed {} of the simulator.", setup.seed),
+        "about": format!("{ABOUT_SEED} {} of the simulator.", setup.seed),
         "seed": setup.seed,
         "cluster": {"servers": setup.servers, "nodes": setup.nodes},
         "apply": sets.into_values().map(|(first, _)| first).collect::<Vec<Value>>(),
