@@ -1,4 +1,7 @@
-//! Finds the possible logins of a database in the variables and the mounted Secrets of its container.
+//! Finds the possible logins of a database in the variables, the arguments and the mounted files of its container, and of the init
+//! containers of its pod.
+
+mod requirepass;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -50,6 +53,26 @@ impl Setting {
 }
 
 impl Login {
+    /// `echo` adds a newline to the value of a Secret. Some servers get it, and the entry points of others remove it.
+    fn with_and_without_line_ends(self) -> [Self; 2] {
+        let Self { user, password, database } = self.clone();
+        let [user, password, database] = [user, password, database].map(|part| part.map(without_line_end));
+        [self, Self { user, password, database }]
+    }
+
+    /// Splits a user of the form `NAME:PASSWORD`, as `ETCDCTL_USER` has it, unless there is another password.
+    fn split_user(self) -> Self {
+        let Some(Setting { value, source, .. }) = &self.user else { return self };
+        match value.split_once(':') {
+            Some((user, password)) if self.password.is_none() => Self {
+                user: Some(Setting::plain(user, source)),
+                password: Some(Setting::plain(password, source)),
+                database: self.database.clone(),
+            },
+            _ => self,
+        }
+    }
+
     pub(super) fn values(&self) -> [Option<&str>; 3] {
         [&self.user, &self.password, &self.database].map(|part| part.as_ref().map(|setting| setting.value.as_str()))
     }
@@ -70,11 +93,13 @@ struct Environment<'a> {
     objects: &'a Objects,
     namespace: &'a str,
     variables: BTreeMap<String, Setting>,
-    /// The files of its mounted Secrets.
+    /// Its command and its arguments.
+    words: Vec<&'a str>,
+    /// The files of its mounted Secrets and ConfigMaps.
     files: BTreeMap<PathBuf, Setting>,
 }
 
-/// The logins in the order in which they are tried: those of the rules, other passwords of the container, and no password.
+/// The logins in the order in which they are tried: those of the rules, `requirepass`, other passwords, and no password.
 pub(super) fn candidates(
     objects: &Objects,
     pod: &Value,
@@ -82,7 +107,10 @@ pub(super) fn candidates(
     rules: &[LoginRule],
     flags: &DatabaseFlags,
 ) -> Result<Vec<Login>, CliError> {
-    let environment = Environment::of(objects, pod, container);
+    let own = items(&pod["spec"]["containers"]).iter().filter(|one| one["name"] == container);
+    // An init container often writes the password into the configuration of the server.
+    let containers = own.chain(items(&pod["spec"]["initContainers"]));
+    let environments: Vec<_> = containers.map(|container| Environment::of(objects, pod, container)).collect();
     let given = |value: &Option<String>, flag| value.as_deref().map(|value| Setting::plain(value, flag));
     let given_password = match &flags.password_secret {
         Some(SecretKey { secret, key }) => {
@@ -95,16 +123,23 @@ pub(super) fn candidates(
         }
         None => given(&flags.password, "--password"),
     };
-    let of_rule = |rule: &LoginRule| {
-        let user = given(&flags.user, "--user").or_else(|| environment.first(rule.user.as_ref()?));
-        let database = given(&flags.database_name, "--database").or_else(|| environment.first(rule.database.as_ref()?));
-        (user.is_some() || rule.user.is_none()).then(|| Login {
-            user,
+    let of_rule = |rule: &LoginRule, environment: &Environment<'_>| {
+        let found = Login {
+            user: rule.user.as_ref().and_then(|entries| environment.first(entries)),
             password: environment.first(&rule.password),
-            database,
-        })
+            database: rule.database.as_ref().and_then(|entries| environment.first(entries)),
+        };
+        let Login { user, password, database } = found.split_user();
+        let user = given(&flags.user, "--user").or(user);
+        let database = given(&flags.database_name, "--database").or(database);
+        (user.is_some() || rule.user.is_none()).then_some(Login { user, password, database })
     };
-    let mut accounts: Vec<Login> = rules.iter().filter_map(of_rule).collect();
+    let mut accounts = Vec::new();
+    for (index, environment) in environments.iter().enumerate() {
+        let logins = rules.iter().filter_map(|rule| of_rule(rule, environment));
+        // Without a password, an init container adds only the defaults of the rules.
+        accounts.extend(logins.filter(|login| index == 0 || login.password.is_some()));
+    }
     if accounts.is_empty() {
         let database = given(&flags.database_name, "--database");
         accounts.push(Login { user: given(&flags.user, "--user"), password: None, database });
@@ -112,20 +147,31 @@ pub(super) fn candidates(
     let with = |password: Option<&Setting>| -> Vec<Login> {
         accounts.iter().map(|account| Login { password: password.cloned(), ..account.clone() }).collect()
     };
-    let all = if given_password.is_some() {
-        with(given_password.as_ref())
-    } else {
-        let by_rules = accounts.iter().filter(|login| login.password.is_some()).cloned();
-        let guessed = environment.passwords().filter(|_| !rules.is_empty()).flat_map(|password| with(Some(password)));
-        by_rules.chain(guessed).take(LOGINS_MAX.saturating_sub(accounts.len())).chain(with(None)).collect()
-    };
+    if given_password.is_some() {
+        return Ok(unique(with(given_password.as_ref()).into_iter().flat_map(Login::with_and_without_line_ends)));
+    }
+    let by_rules = accounts.iter().filter(|login| login.password.is_some()).cloned();
+    let mut others = Vec::new();
+    if !rules.is_empty() {
+        others.extend(environments.iter().flat_map(Environment::required_passwords));
+        others.extend(environments.iter().flat_map(Environment::passwords).cloned());
+    }
+    let others = others.iter().flat_map(|password| with(Some(password)));
+    let without_password = unique(with(None).into_iter());
+    let mut all = unique(by_rules.chain(others).flat_map(Login::with_and_without_line_ends));
+    all.truncate(LOGINS_MAX.saturating_sub(without_password.len()));
+    all.extend(without_password);
+    Ok(all)
+}
+
+fn unique(logins: impl Iterator<Item = Login>) -> Vec<Login> {
     let mut unique: Vec<Login> = Vec::new();
-    for login in all {
+    for login in logins {
         if unique.iter().all(|earlier| earlier.values() != login.values()) {
             unique.push(login);
         }
     }
-    Ok(unique)
+    unique
 }
 
 /// A line for each Secret of a namespace, with its keys.
@@ -144,12 +190,10 @@ pub(super) fn secret_keys(objects: &Objects, in_namespace: &str) -> Vec<String> 
 }
 
 impl<'a> Environment<'a> {
-    fn of(objects: &'a Objects, pod: &'a Value, container: &str) -> Self {
+    fn of(objects: &'a Objects, pod: &'a Value, container: &'a Value) -> Self {
+        let words = items(&container["command"]).iter().chain(items(&container["args"])).map(text).collect();
         let mut environment =
-            Self { objects, namespace: namespace(pod), variables: BTreeMap::new(), files: BTreeMap::new() };
-        let Some(container) = items(&pod["spec"]["containers"]).iter().find(|one| one["name"] == container) else {
-            return environment;
-        };
+            Self { objects, namespace: namespace(pod), variables: BTreeMap::new(), words, files: BTreeMap::new() };
         for source in items(&container["envFrom"]) {
             let of_secret = environment.settings(SECRET, text(&source["secretRef"]["name"]));
             let of_map = environment.settings(CONFIG_MAP, text(&source["configMapRef"]["name"]));
@@ -191,9 +235,12 @@ impl<'a> Environment<'a> {
     }
 
     fn mount(&mut self, volume: &Value, mount: &Value) {
-        let projected = items(&volume["projected"]["sources"]).iter().map(|source| (&source["secret"], "name"));
-        for (source, name_field) in projected.chain([(&volume["secret"], "secretName")]) {
-            for (key, setting) in self.settings(SECRET, text(&source[name_field])) {
+        let mut sources = vec![(SECRET, &volume["secret"], "secretName"), (CONFIG_MAP, &volume["configMap"], "name")];
+        for source in items(&volume["projected"]["sources"]) {
+            sources.extend([(SECRET, &source["secret"], "name"), (CONFIG_MAP, &source["configMap"], "name")]);
+        }
+        for (kind, source, name_field) in sources {
+            for (key, setting) in self.settings(kind, text(&source[name_field])) {
                 let chosen = items(&source["items"]);
                 let renamed = chosen.iter().find(|item| item["key"] == key).map(|item| text(&item["path"]));
                 let Some(path) = renamed.or(chosen.is_empty().then_some(key.as_str())) else { continue };
@@ -216,19 +263,47 @@ impl<'a> Environment<'a> {
         entries.texts().iter().find_map(setting)
     }
 
-    /// The values of Secrets whose keys look like those of passwords.
+    /// The values of Secrets whose keys, variables or files are named like passwords.
     fn passwords(&self) -> impl Iterator<Item = &Setting> {
-        let is_password = |setting: &&Setting| {
-            !setting.value.is_empty()
-                && setting.secret.as_ref().is_some_and(|one| one.key.to_lowercase().contains("pass"))
+        let variables = self.variables.iter().map(|(name, setting)| (name.as_str(), setting));
+        let files = self.files.iter().filter_map(|(path, setting)| Some((path.file_name()?.to_str()?, setting)));
+        variables.chain(files).filter_map(|(name, setting)| {
+            let names = [name, &setting.secret.as_ref()?.key];
+            let is_password = names.iter().any(|name| name.to_lowercase().contains("pass"));
+            (is_password && !setting.value.is_empty()).then_some(setting)
+        })
+    }
+
+    /// The values of Redis's `requirepass`, in the arguments, the variables and the files.
+    fn required_passwords(&self) -> Vec<Setting> {
+        let of_arguments = requirepass::in_arguments(&self.words).into_iter().map(|value| (value, "the command"));
+        let of_settings = self.variables.values().chain(self.files.values()).flat_map(|setting| {
+            requirepass::in_text(&setting.value).into_iter().map(|value| (value, setting.source.as_str()))
+        });
+        let setting = |(value, source): (String, &str)| {
+            self.referenced_by(&value)
+                .cloned()
+                .unwrap_or_else(|| Setting::plain(&value, source))
+                .through(requirepass::NAME)
         };
-        self.variables.values().chain(self.files.values()).filter(is_password)
+        of_arguments.chain(of_settings).map(setting).filter(|setting| !setting.value.is_empty()).collect()
+    }
+
+    /// The setting for which a word such as `$NAME`, `${NAME}`, `$(NAME)` or `$(cat FILE)` stands.
+    fn referenced_by(&self, word: &str) -> Option<&Setting> {
+        let inner = word.strip_prefix('$')?.trim_matches(['(', ')', '{', '}']);
+        let Some(file) = inner.strip_prefix("cat ").or_else(|| inner.strip_prefix('<')) else {
+            return self.variables.get(inner);
+        };
+        let file = file.trim().trim_matches(['"', '\'']);
+        let path = self.referenced_by(file).map_or(file, |setting| &setting.value);
+        self.files.get(Path::new(path))
     }
 }
 
 /// Entry points read a file as a shell does. The result is then no value of a Secret any more.
 fn without_line_end(setting: Setting) -> Setting {
-    match setting.value.trim_end_matches('\n') {
+    match setting.value.trim_end_matches(['\r', '\n']) {
         whole if whole == setting.value => setting,
         shorter => Setting::plain(shorter, setting.source.clone()),
     }
@@ -242,20 +317,33 @@ mod tests {
 
     /// The Secret `s` has `one` under `password`, `two` under `PGPASSWORD`, and `three` with a newline under `line`.
     fn logins(container: &str, flags: &DatabaseFlags) -> Result<Vec<String>, CliError> {
+        logins_with_init(container, "image: none", flags)
+    }
+
+    fn logins_with_init(container: &str, init: &str, flags: &DatabaseFlags) -> Result<Vec<String>, CliError> {
         let objects = Objects::of_yaml(&format!(
             "
 - {{kind: Secret, metadata: {{namespace: a, name: s}}, data: {{password: b25l, PGPASSWORD: dHdv, line: dGhyZWUK}}}}
 - {{kind: ConfigMap, metadata: {{namespace: a, name: m}}, data: {{DB: shop}}}}
+- {{kind: ConfigMap, metadata: {{namespace: a, name: c}}, data: {{redis.conf: requirepass four}}}}
 - kind: Pod
   metadata: {{namespace: a}}
   spec:
     containers: [{{name: db, {container}}}]
+    initContainers: [{{name: init, {init}}}]
     volumes:
+    - {{name: config, configMap: {{name: c}}}}
     - {{name: whole, secret: {{secretName: s}}}}
     - {{name: part, projected: {{sources: [{{secret: {{name: s, items: [{{key: line, path: x/y}}]}}}}]}}}}"
         ));
         let rules = &protocols::candidates(flags)?[0].logins;
         let all = candidates(&objects, objects.all(POD).next().unwrap(), "db", rules, flags)?;
+        for login in &all {
+            assert!(
+                ["one", "two", "three", "four"].iter().all(|password| !login.describe().contains(password)),
+                "{login:?}"
+            );
+        }
         Ok(all.iter().map(|login| login.values().map(Option::unwrap_or_default).join(":")).collect())
     }
 
@@ -307,5 +395,47 @@ mod tests {
         let password_secret = Some(SecretKey { secret: "s".into(), key: "pasword".into() });
         let error = logins(container, &DatabaseFlags { password_secret, ..of("redis") }).unwrap_err();
         assert_eq!(error.details, ["the Secret s has the keys PGPASSWORD, line, password"]);
+    }
+
+    #[test]
+    fn requirepass_is_found_in_a_container_and_in_an_init_container() {
+        let variable = "env: [{name: WORD, valueFrom: {secretKeyRef: {name: s, key: line}}}]";
+        let mount = "volumeMounts: [{name: part, mountPath: /s}]";
+        for (container, expected) in [
+            ("args: [--requirepass, four]".to_owned(), &[":four:"][..]),
+            ("env: [{name: REDIS_ARGS, value: --requirepass four --save 1}]".into(), &[":four:"]),
+            ("volumeMounts: [{name: config, mountPath: /etc}]".into(), &[":four:"]),
+            (format!("args: [--requirepass, $(WORD)], {variable}"), &[":three\n:", ":three:"]),
+            (format!("command: [sh, -c, 'echo \"requirepass ${{WORD}}\" > a'], {variable}"), &[":three\n:", ":three:"]),
+            (format!("args: ['redis --requirepass \"$(cat /s/x/y)\"'], {mount}"), &[":three\n:", ":three:"]),
+        ] {
+            let expected = [expected, &["::"]].concat();
+            assert_eq!(logins(&container, &of("redis")).unwrap(), expected, "{container}");
+            assert_eq!(logins_with_init("image: db", &container, &of("redis")).unwrap(), expected, "{container}");
+        }
+    }
+
+    #[test]
+    fn the_secrets_of_an_init_container_are_tried_after_those_of_the_server() {
+        let init = "env: [{name: DB_PASS, valueFrom: {secretKeyRef: {name: s, key: line}}}]";
+        let all = logins_with_init("env: [{name: AUTH, value: four}]", init, &of("redis")).unwrap();
+        assert_eq!(all, [":four:", ":three\n:", ":three:", "::"]);
+        let init = "env: [{name: MYSQL_USER, value: app}, {name: MYSQL_PASSWORD, value: four}]";
+        assert_eq!(logins_with_init("image: db", init, &of("mysql")).unwrap()[0], "app:four:holdfast");
+    }
+
+    #[test]
+    fn a_named_secret_is_also_tried_without_its_newline() {
+        let password_secret = Some(SecretKey { secret: "s".into(), key: "line".into() });
+        let flags = DatabaseFlags { password_secret, ..of("redis") };
+        assert_eq!(logins("image: db", &flags).unwrap(), [":three\n:", ":three:"]);
+    }
+
+    #[test]
+    fn the_user_of_etcdctl_may_contain_the_password() {
+        assert_eq!(
+            logins("env: [{name: ETCDCTL_USER, value: 'app:four'}]", &of("etcd")).unwrap(),
+            ["app:four:", "root::", "app::"]
+        );
     }
 }
