@@ -182,3 +182,77 @@ fn an_upgrade_that_removes_the_password_from_its_secret_does_not_pass() {
     assert!(said.stdout.contains("removes the key word of the Secret login"), "{said:#?}");
     assert_eq!(rows(&result(&place, "new-check-1")), ["upgrade undecided []"]);
 }
+
+#[test]
+fn a_password_in_a_configuration_file_is_found_and_hidden() {
+    let place = Cluster::prepared(&[]);
+    let set = FILES.replace("echo $WORD > word", "echo open-$0 > word").replace("100000']", "100000', sesame]");
+    let set = set.replace("env: [{name: WORD, value: open sesame}]", "").replace(
+        "/data}]\n",
+        "/data}, {name: config, mountPath: /config}]\n      volumes: [{name: config, configMap: {name: config}}]\n",
+    );
+    let config = "{apiVersion: v1, kind: ConfigMap, metadata: {name: config}, data: {a.conf: requirepass open-sesame}}";
+    place.file("files.yaml", &format!("{set}---\n{config}"));
+    place.file(
+        "recipe.yaml",
+        &format!("{RECIPE}env: {{HOME: null, A: b}}").replace("read: '", "read: '[ $A$HOME = b ] || exit; "),
+    );
+    place.file("accepted.txt", "\u{feff}# none\r\n");
+    let flags = "--pull=false --nodes 1 --events crash-primary --recipe recipe.yaml --accept-file accepted.txt";
+    let said = alone(&place, &format!("check files.yaml {flags} --show-config --markdown table.md"));
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    assert!(said.stderr.contains("password: accepted (requirepass, from the ConfigMap config)"), "{said:#?}");
+    let report = read(&place, "holdfast-runs/files-check-1/crash-primary/report.html");
+    assert!(report.contains("requirepass"), "{report}");
+    for text in [said.stdout, said.stderr, report, read(&place, "table.md")] {
+        assert!(!text.contains("open-sesame"), "{text}");
+    }
+}
+
+#[test]
+#[ignore = "needs helm-4, etcd and user namespaces"]
+fn the_variables_of_etcdctl_do_not_disturb_its_recipe() {
+    let place = place_with_charts();
+    let variables = ["API=2", "ENDPOINTS=localhost:1", "USER=a:b", "PASSWORD=", "COMMAND_TIMEOUT=1s", "WRITE_OUT=json"];
+    let variables = variables.map(|pair| format!("{{name: ETCDCTL_{}'}}", pair.replace('=', ", value: '")));
+    let file = std::fs::read_dir(place.working_dir().join("keys/templates")).unwrap().next().unwrap().unwrap().path();
+    let with_env = format!("image: etcd\n        env: [{}]", variables.join(", "));
+    std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace("image: etcd", &with_env)).unwrap();
+    let said = with_helm(&place, "check keys --pull=false --nodes 1 --events crash-primary");
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    assert_eq!(rows(&result(&place, "keys-check-1")), ["crash-primary passed []"]);
+}
+
+/// A chart with [`FILES`], and with a hook that cannot start, and that Helm deletes when it gives up.
+fn place_with_hook(hook: &str) -> Cluster {
+    let place = place_with_charts();
+    std::fs::create_dir_all(place.working_dir().join("files/templates")).expect("it can be made");
+    place.file("files/Chart.yaml", "{apiVersion: v2, name: files, version: 0.1.0}");
+    place.file("files/templates/set.yaml", FILES);
+    let job = "
+apiVersion: batch/v1
+kind: Job
+metadata: {name: schema, annotations: {helm.sh/hook: HOOK, helm.sh/hook-delete-policy: hook-failed}}
+spec:
+  template:
+    spec:
+      restartPolicy: Never
+      containers: [{name: main, image: busybox, command: ['true'], envFrom: [{secretRef: {name: absent}}]}]
+";
+    place.file("files/templates/hook.yaml", &job.replace("HOOK", hook));
+    place
+}
+
+fn names_the_hook(output: &str) -> bool {
+    output.lines().any(|line| line.contains("has not succeeded: pod schema-") && line.contains("absent"))
+}
+
+#[test]
+#[ignore = "needs helm-4"]
+fn a_hook_that_cannot_start_is_named_when_the_upgrade_times_out() {
+    let place = place_with_hook("pre-upgrade");
+    let flags = "--pull=false --nodes 1 --timeout 10s -o json";
+    let said = with_helm(&place, &format!("check files --upgrade-from files --events upgrade {flags}"));
+    assert!(said.code == Some(1) && names_the_hook(&said.stdout), "{said:#?}");
+    assert_eq!(read(&place, "holdfast-runs/files-check-1/upgrade.yaml").matches("../files --timeout 10s").count(), 2);
+}

@@ -13,6 +13,7 @@ use super::release::{Release, seen_from};
 use super::survey::Target;
 use super::{Job, dir_of};
 use crate::run::disks::CLASS_FIELD;
+pub(super) use crate::save::ABOUT_CHECK as ABOUT_ALL;
 use crate::scenario::database::SecretKey;
 use crate::scenario::expectation::RECOVERS;
 use crate::scenario::planned::{Action, PlannedStep, Time};
@@ -27,7 +28,6 @@ pub(super) const SEED: u64 = 1;
 pub(super) const WRITING_MS: u64 = 3_000;
 /// A program may end some seconds after its start.
 pub(super) const REST_MS: u64 = 5_000;
-pub(super) const ABOUT_ALL: &str = "The events of `holdfast check`, one after another.";
 /// The Secret for a password that no other one has.
 const OWN_SECRET: &str = "holdfast-check";
 const OWN_KEY: &str = "password";
@@ -77,7 +77,7 @@ fn installation(job: &Job<'_>, release: &Release, dir: &Path, later: &[PlannedSt
         cluster["allow-privileged"] = true.into();
     }
     let mut fields = Yaml::from(json!({"cluster": cluster, "steps": []})).into_fields();
-    let setup = [&Vec::from_iter(release.installation(dir)), later].concat();
+    let setup = [&Vec::from_iter(release.installation(dir, job.args.timeout_ms)), later].concat();
     fields.extend((!setup.is_empty()).then(|| ("setup".to_owned(), writing::steps(&setup))));
     fields.extend(release.applied(dir).map(|path| ("apply".to_owned(), json!([path]).into())));
     fields.extend(job.args.timeout_ms.map(|ms| ("ready".to_owned(), writing::time(ms).into())));
@@ -95,7 +95,7 @@ impl Blueprint<'_> {
     pub(super) fn of_stage(&self) -> Result<Source, CliError> {
         let mut picks = BTreeSet::from([main_pick(self.target), NODE]);
         picks.extend(self.target.has_replica().then_some(REPLICA));
-        let upgrade = self.job.former.iter().map(|_| self.job.release.upgrade(&self.job.dir));
+        let upgrade = self.job.former.iter().map(|_| self.job.release.upgrade(&self.job.dir, self.job.args.timeout_ms));
         let fields = self.fields(&self.job.dir, "", &picks, &upgrade.collect::<Vec<_>>())?;
         Ok(source(&self.job.dir.join("installation.yaml"), &fields))
     }
@@ -115,7 +115,7 @@ impl Blueprint<'_> {
             target: self.target,
             nodes: self.job.args.cluster.nodes,
             pod_ready_ms: self.pod_ready_ms(),
-            upgrade: self.job.release.upgrade(dir),
+            upgrade: self.job.release.upgrade(dir, self.job.args.timeout_ms),
         };
         script.steps(played)
     }

@@ -28,7 +28,7 @@ pub struct Check {
     /// Try only these events [default: all].
     #[arg(long, value_name = "EVENTS", value_enum, value_delimiter = ',')]
     pub(super) events: Vec<Event>,
-    /// How long the pods may take to become ready [default: 5m at the installation, and 1m without progress after an event].
+    /// How long the pods may take to become ready, and Helm may wait for a hook [default: 5m at the installation, and 1m without progress after an event].
     #[arg(long = "timeout", value_name = "TIME", value_parser = duration::parse_ms)]
     pub(super) timeout_ms: Option<u64>,
     /// The longest pause or partition. It ends earlier when other pods have taken over.
@@ -100,6 +100,12 @@ pub(super) struct HelmFlags {
     /// URL of the repository that has the chart.
     #[arg(long, value_name = "URL")]
     pub(super) repo: Option<String>,
+    /// Version of the chart of --upgrade-from [default: the latest].
+    #[arg(long, value_name = "VERSION", requires = "upgrade_from")]
+    pub(super) upgrade_from_version: Option<String>,
+    /// URL of the repository that has the chart of --upgrade-from [default: that of --repo].
+    #[arg(long, value_name = "URL", requires = "upgrade_from")]
+    pub(super) upgrade_from_repo: Option<String>,
     /// Get the chart from its registry by plain HTTP.
     #[arg(long)]
     pub(super) plain_http: bool,

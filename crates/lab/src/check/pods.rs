@@ -5,7 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::selector::Selector;
 use console::error::CliError;
 use console::print::some_names;
+use domain::ObjectKind;
+use domain::object::Phase;
+use domain::spec::RestartPolicy;
 use serde_json::Value;
+use trace::facts::Trace;
+use trace::spans::short;
 
 use super::flags::DatabaseFlags;
 use super::objects::{Objects, POD, SERVICE, SET, items, name, namespace, pairs, text, workload_name};
@@ -14,6 +19,8 @@ use super::survey::Found;
 use crate::scenario::pods::OF_SETS;
 
 const GRACE_S_DEFAULT: u64 = 30;
+/// A Job that fails makes one pod after another.
+const HOOKS_NAMED_MAX: usize = 3;
 const NAMING: &str = "--selector LABELS and -n NAMESPACE name the pods of one database";
 
 #[derive(Clone, Debug, Default)]
@@ -284,6 +291,32 @@ pub(super) fn check_is_one_database(objects: &Objects, pods: &DataPods, primarie
         return Err(finder.refusal("these primaries seem to belong to separate databases", &primaries));
     }
     Ok(())
+}
+
+/// A sentence for each pod of a hook or a Job that has not succeeded. Helm may have deleted the pod, so its last state before that
+/// counts.
+pub(super) fn failed_hooks(trace: &Trace) -> Vec<String> {
+    let states = trace.states();
+    let mut seen = BTreeSet::new();
+    let mut sentences = Vec::new();
+    for (_, state) in states.iter().rev() {
+        for (key, pod) in state.pods.iter() {
+            let runs_once = pod.template.restart != RestartPolicy::Always;
+            if !runs_once || pod.deletion.is_some() || pod.end.is_some() {
+                continue;
+            }
+            if !seen.insert(key) || pod.status.phase == Phase::Succeeded {
+                continue;
+            }
+            let reason = match domain::explain(state, ObjectKind::Pod, key) {
+                Some(explanation) if !pod.is_ready() => explanation.sentence,
+                _ => format!("pod {} still runs; --timeout gives it more time", short(&key.to_string())),
+            };
+            sentences.push(format!("a hook or a Job has not succeeded: {reason}"));
+        }
+    }
+    sentences.truncate(HOOKS_NAMED_MAX);
+    sentences
 }
 
 fn services_of<'a>(objects: &'a Objects, pod: &'a Value) -> impl Iterator<Item = &'a Value> {

@@ -8,7 +8,7 @@ use console::error::CliError;
 use super::flags::HelmFlags;
 use crate::run::needs::is_installed;
 use crate::scenario::planned::{Action, PlannedStep};
-use crate::scenario::without_dots;
+use crate::scenario::{without_dots, writing};
 
 const RELEASE_DEFAULT: &str = "db";
 const CHART_FILE: &str = "Chart.yaml";
@@ -25,13 +25,29 @@ pub(super) struct Release {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Form {
-    Chart,
+    LocalChart,
+    /// In a repository or a registry, or at a URL.
+    PublishedChart,
     Manifests,
     Kustomization,
 }
 
+impl Form {
+    const fn is_chart(self) -> bool {
+        matches!(self, Self::LocalChart | Self::PublishedChart)
+    }
+}
+
 impl Release {
     pub(super) fn new(reference: &str, helm: &HelmFlags, namespace: Option<&str>) -> Result<Self, CliError> {
+        let release = Self::find(reference, helm, namespace)?;
+        if release.form.is_chart() && !is_installed("helm") {
+            return Err(CliError::usage("helm is not in PATH, and a chart needs it"));
+        }
+        Ok(release)
+    }
+
+    fn find(reference: &str, helm: &HelmFlags, namespace: Option<&str>) -> Result<Self, CliError> {
         let path = Path::new(reference);
         let has_file = |names: &[&str]| names.iter().any(|name| path.join(name).is_file());
         let is_path =
@@ -40,18 +56,15 @@ impl Release {
             false if is_path && !reference.contains("://") => {
                 return Err(CliError::usage(format!("{reference}: there is no such chart, file or directory")));
             }
-            false => Form::Chart,
-            true if has_file(&[CHART_FILE]) || reference.ends_with(PACKAGE_ENDING) => Form::Chart,
+            false => Form::PublishedChart,
+            true if has_file(&[CHART_FILE]) || reference.ends_with(PACKAGE_ENDING) => Form::LocalChart,
             true if has_file(&cli::kustomize::FILE_NAMES) => Form::Kustomization,
             true => Form::Manifests,
         };
-        if form != Form::Chart && *helm != HelmFlags::default() {
+        if !form.is_chart() && *helm != HelmFlags::default() {
             return Err(CliError::usage(format!(
                 "the options of Helm need a chart, and {reference} has no {CHART_FILE}"
             )));
-        }
-        if form == Form::Chart && !is_installed("helm") {
-            return Err(CliError::usage("helm is not in PATH, and a chart needs it"));
         }
         if let Some(missing) = helm.values.iter().find(|file| !file.contains("://") && !Path::new(file).is_file()) {
             return Err(CliError::usage(format!(
@@ -63,22 +76,52 @@ impl Release {
 
     /// The release of `--upgrade-from`, which has the same values.
     pub(super) fn former(&self, given: &str) -> Result<Self, CliError> {
+        let HelmFlags { upgrade_from_version: own_version, upgrade_from_repo: own_repo, .. } = &self.helm;
         let is_version =
             given.trim_start_matches('v').starts_with(|first: char| first.is_ascii_digit()) && !given.contains('/');
-        if is_version && self.form == Form::Chart && !Path::new(given).exists() {
-            if Path::new(&self.reference).exists() {
+        let published = |reference: &str, chart_version, repo| Self {
+            reference: reference.to_owned(),
+            form: Form::PublishedChart,
+            helm: HelmFlags { chart_version, repo, ..self.helm.clone() },
+            namespace: self.namespace.clone(),
+        };
+        let repo = own_repo.clone().or_else(|| self.helm.repo.clone());
+        if is_version && self.form.is_chart() && !Path::new(given).exists() {
+            if self.form == Form::LocalChart {
                 return Err(CliError::usage(
                     "--upgrade-from: a local chart has only one version; name the previous chart",
-                ));
+                )
+                .hint("--upgrade-from NAME --upgrade-from-repo URL --upgrade-from-version VERSION"));
             }
-            let helm = HelmFlags { chart_version: Some(given.to_owned()), ..self.helm.clone() };
-            return Ok(Self { reference: without_tag(&self.reference).to_owned(), helm, ..self.clone() });
+            if own_version.is_some() {
+                return Err(CliError::usage("--upgrade-from-version: --upgrade-from already names a version"));
+            }
+            return Ok(published(without_tag(&self.reference), Some(given.to_owned()), repo));
         }
-        let former =
-            Self::new(given, &HelmFlags { chart_version: None, ..self.helm.clone() }, self.namespace.as_deref())?;
-        if (former.form == Form::Chart) != (self.form == Form::Chart) {
+        // A local chart has no use for --version and --repo, so they mean the previous one.
+        let is_local = self.form == Form::LocalChart;
+        let version = own_version.clone().or_else(|| self.helm.chart_version.clone().filter(|_| is_local));
+        let is_name = !given.contains('/') && !given.starts_with('.') && !given.ends_with(PACKAGE_ENDING);
+        // The directory of a local chart often has the name of the published one.
+        let is_of_repo = own_repo.is_some() || is_local || !Path::new(given).exists();
+        if self.form.is_chart() && is_name && is_of_repo && repo.is_some() {
+            return Ok(published(given, version, repo));
+        }
+        if own_repo.is_some() {
+            return Err(CliError::usage(format!(
+                "--upgrade-from-repo: expected the name of a chart in --upgrade-from, not {given}"
+            )));
+        }
+        let mut former = Self::find(given, &self.helm, self.namespace.as_deref())?;
+        if former.form.is_chart() != self.form.is_chart() {
             return Err(CliError::usage("--upgrade-from: expected two charts, or two sets of manifests"));
         }
+        let has_versions = former.form == Form::PublishedChart && !is_one_version(given);
+        if own_version.is_some() && !has_versions {
+            return Err(CliError::usage(format!("--upgrade-from-version: {given} has only one version")));
+        }
+        former.helm.chart_version = version.filter(|_| has_versions);
+        former.helm.repo = None;
         Ok(former)
     }
 
@@ -111,39 +154,44 @@ impl Release {
         (self.form == Form::Manifests && self.namespace.is_none()).then(|| seen_from(dir, &self.reference))
     }
 
-    pub(super) fn installation(&self, dir: &Path) -> Option<PlannedStep> {
-        self.applied(dir).is_none().then(|| self.step("install", dir))
+    pub(super) fn installation(&self, dir: &Path, timeout_ms: Option<u64>) -> Option<PlannedStep> {
+        self.applied(dir).is_none().then(|| self.step("install", dir, timeout_ms))
     }
 
-    pub(super) fn upgrade(&self, dir: &Path) -> PlannedStep {
-        self.step("upgrade", dir)
+    pub(super) fn upgrade(&self, dir: &Path, timeout_ms: Option<u64>) -> PlannedStep {
+        self.step("upgrade", dir, timeout_ms)
     }
 
-    fn step(&self, verb: &str, dir: &Path) -> PlannedStep {
+    fn step(&self, verb: &str, dir: &Path, timeout_ms: Option<u64>) -> PlannedStep {
         // Unlike Helm, the steps of Holdfast run in the present directory.
         let apply = |flag: &str| {
             let namespace = self.namespace.iter().flat_map(|name| ["-n", name]);
             ["apply", flag, &self.reference].into_iter().chain(namespace).map(str::to_owned).collect()
         };
         PlannedStep::new(Action::Other(match self.form {
-            Form::Chart => self.helm_words(verb, dir),
+            Form::LocalChart | Form::PublishedChart => self.helm_words(verb, dir, timeout_ms),
             Form::Manifests => apply("-f"),
             Form::Kustomization => apply("-k"),
         }))
     }
 
-    fn helm_words(&self, verb: &str, dir: &Path) -> Vec<String> {
+    fn helm_words(&self, verb: &str, dir: &Path, timeout_ms: Option<u64>) -> Vec<String> {
         let helm = &self.helm;
         let release = helm.release.as_deref().unwrap_or(RELEASE_DEFAULT);
-        let mut words = ["helm", verb, release, &seen_from(dir, &self.reference)].map(str::to_owned).to_vec();
+        let (chart, version, repo) = match self.form {
+            Form::PublishedChart => (self.reference.clone(), helm.chart_version.clone(), helm.repo.clone()),
+            _ => (seen_from(dir, &self.reference), None, None),
+        };
+        let mut words = ["helm", verb, release, &chart].map(str::to_owned).to_vec();
         let keyed_file = |text: &String| match text.split_once('=') {
             Some((key, file)) => format!("{key}={}", seen_from(dir, file)),
             None => text.clone(),
         };
         for (flag, values) in [
             ("--namespace", Vec::from_iter(self.namespace.clone())),
-            ("--version", Vec::from_iter(helm.chart_version.clone())),
-            ("--repo", Vec::from_iter(helm.repo.clone())),
+            ("--version", Vec::from_iter(version)),
+            ("--repo", Vec::from_iter(repo)),
+            ("--timeout", Vec::from_iter(timeout_ms.map(writing::time))),
             ("--values", helm.values.iter().map(|file| seen_from(dir, file)).collect()),
             ("--set", helm.set.clone()),
             ("--set-string", helm.set_string.clone()),
@@ -162,6 +210,11 @@ impl Release {
         words.extend(helm.others.iter().cloned());
         words
     }
+}
+
+/// Whether a reference is the URL of a package, or has a tag or a digest.
+fn is_one_version(reference: &str) -> bool {
+    reference.starts_with("http://") || reference.starts_with("https://") || without_tag(reference) != reference
 }
 
 /// A reference of a registry without its tag and its digest.
@@ -207,8 +260,12 @@ mod tests {
             ("src/", "src"),
             ("Cargo.toml", "Cargo"),
         ] {
-            let release =
-                Release { reference: reference.into(), form: Form::Chart, helm: HelmFlags::default(), namespace: None };
+            let release = Release {
+                reference: reference.into(),
+                form: Form::PublishedChart,
+                helm: HelmFlags::default(),
+                namespace: None,
+            };
             assert_eq!(release.name(), expected);
         }
     }
@@ -224,5 +281,67 @@ mod tests {
         ] {
             assert_eq!(seen_from(Path::new(dir), reference), expected);
         }
+    }
+
+    #[derive(clap::Parser)]
+    struct Line {
+        #[command(flatten)]
+        check: crate::check::Check,
+    }
+
+    /// The words after the name of the release in the installation and in the upgrade. `LOCAL` stands for a local chart.
+    fn helm_arguments(line: &str) -> Result<String, CliError> {
+        let chart = tempfile::tempdir().unwrap();
+        std::fs::write(chart.path().join(CHART_FILE), "").unwrap();
+        let local = chart.path().to_str().unwrap();
+        let Line { check } = clap::Parser::parse_from(format!("check {line}").replace("LOCAL", local).split(' '));
+        let new = Release::find(&check.chart, &check.helm, None)?;
+        let old = new.former(check.upgrade_from.as_deref().unwrap())?;
+        let words = |release: &Release, verb| release.helm_words(verb, Path::new("."), check.timeout_ms)[3..].join(" ");
+        Ok(format!("{} -> {}", words(&old, "install"), words(&new, "upgrade")).replace(local, "LOCAL"))
+    }
+
+    #[test]
+    fn each_chart_of_an_upgrade_gets_its_own_repository_and_version() {
+        for (line, expected) in [
+            ("LOCAL --upgrade-from db --repo R --version 1", "db --version 1 --repo R -> LOCAL"),
+            ("LOCAL --upgrade-from src --repo R", "src --repo R -> LOCAL"),
+            (
+                "LOCAL --upgrade-from db --upgrade-from-repo R --upgrade-from-version 1",
+                "db --version 1 --repo R -> LOCAL",
+            ),
+            ("LOCAL --upgrade-from r/db --version 1", "r/db --version 1 -> LOCAL"),
+            ("LOCAL --upgrade-from oci://r/db:1 --version 2", "oci://r/db:1 -> LOCAL"),
+            ("db --repo R --version 2 --upgrade-from 1", "db --version 1 --repo R -> db --version 2 --repo R"),
+            ("db --repo R --version 2 --upgrade-from old", "old --repo R -> db --version 2 --repo R"),
+            ("db --repo R --upgrade-from 1 --upgrade-from-repo O", "db --version 1 --repo O -> db --repo R"),
+            ("db --repo R --version 2 --upgrade-from LOCAL", "LOCAL -> db --version 2 --repo R"),
+            ("db --repo R --upgrade-from oci://r/db --upgrade-from-version 1", "oci://r/db --version 1 -> db --repo R"),
+            ("oci://r/db:2 --upgrade-from 1", "oci://r/db --version 1 -> oci://r/db:2"),
+        ] {
+            assert_eq!(helm_arguments(line).unwrap(), expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn a_flag_that_the_previous_chart_cannot_use_is_refused() {
+        for (line, reason) in [
+            ("LOCAL --upgrade-from 1", "a local chart has only one version"),
+            ("db --upgrade-from 1 --upgrade-from-version 1", "already names a version"),
+            ("db --upgrade-from LOCAL --upgrade-from-version 1", "has only one version"),
+            ("db --upgrade-from https://r/db-1.tgz --upgrade-from-version 1", "has only one version"),
+            ("db --upgrade-from oci://r/db --upgrade-from-repo R", "expected the name of a chart"),
+        ] {
+            let error = helm_arguments(line).unwrap_err();
+            assert!(error.message.contains(reason), "{line}: {error}");
+        }
+    }
+
+    #[test]
+    fn helm_gets_the_timeout_before_the_arguments_of_the_user() {
+        assert_eq!(
+            helm_arguments("db --upgrade-from old --timeout 10m -- --timeout=1h").unwrap(),
+            "old --timeout 600s --timeout=1h -> db --timeout 600s --timeout=1h"
+        );
     }
 }

@@ -13,6 +13,7 @@ use super::accepted::FailureKind;
 use super::events::{Event, Played};
 use super::measures::{self, Measure};
 use super::objects::{Objects, SECRET, SET, name, namespace, workload_name};
+use super::pods::failed_hooks;
 use super::survey::Target;
 use crate::report::{self, Outcome, PAGE_FILE};
 use crate::scenario::Scenario;
@@ -109,6 +110,9 @@ impl Row {
         row.notes.extend(wrong().map(|one| one.sentence.clone()));
         row.notes.extend(outcome.step_errors().map(|error| format!("a step has failed: {error}")));
         row.notes.extend(outcome.last_lines_of_failed_steps().map(|line| consistency::shorten(line, LINE_CHARS_MAX)));
+        if event == Event::Upgrade && outcome.step_errors().next().is_some() {
+            row.notes.extend(failed_hooks(&trace));
+        }
         if event == Event::Upgrade && effects.is_empty() {
             row.notes.push("the upgrade has replaced no pod".to_owned());
         } else {
