@@ -5,7 +5,7 @@ use crate::config::{ConfigKind, ConfigRef, ConfigSpec};
 use crate::event::Event;
 use crate::id::{Key, Name, Uid};
 use crate::lookup::ACCOUNT;
-use crate::object::Node;
+use crate::object::{Node, Service};
 use crate::object_kind::ObjectKind;
 use crate::spec::{
     EnvValue, FieldFile, KeyFile, Labels, LocalSource, LocalVolume, Mount, Projection, ServicePort, ServiceSpec,
@@ -22,6 +22,8 @@ pub const SERVICE: &str = "kubernetes";
 pub const ADDRESS: u32 = crate::address::SERVICES.first;
 /// Its port.
 pub const PORT: u16 = 443;
+/// The port of its Endpoints, at the same address. An agent without root can listen on it, and no common program does.
+pub const ENDPOINT_PORT: u16 = 17_443;
 /// The config map with the certificates of the authorities,
 pub const ROOT_CONFIG: &str = "kube-root-ca.crt";
 /// and its key.
@@ -63,6 +65,19 @@ pub fn volume_name(pod: Uid) -> Name {
 impl Node {
     pub(crate) fn gives_tokens(&self) -> bool {
         self.has_feature(FEATURE)
+    }
+}
+
+impl Service {
+    /// Whether it is the built-in service `kubernetes`.
+    pub(crate) const fn is_api(&self) -> bool {
+        self.address == ADDRESS || self.address == crate::address::PRIVATE_SERVICES.first
+    }
+
+    /// Whether the cluster derives its Endpoints and its EndpointSlice. Those of other services are written by clients.
+    #[must_use]
+    pub fn has_derived_endpoints(&self) -> bool {
+        !self.spec.selector.is_empty() || self.is_api()
     }
 }
 

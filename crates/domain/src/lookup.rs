@@ -170,7 +170,7 @@ impl State {
             return Owner { known: self.meta(revision, &key).map(|_| revision), ..owner.clone() };
         }
         if matches!(owner.known, Some(ObjectKind::Stored(StoredKind::Endpoints | StoredKind::EndpointSlice)))
-            && self.services.get(&key).is_some_and(|service| !service.spec.selector.is_empty())
+            && self.services.get(&key).is_some_and(|service| service.has_derived_endpoints())
         {
             return Owner { known: None, ..owner.clone() };
         }

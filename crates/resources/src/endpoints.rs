@@ -38,9 +38,14 @@ pub(crate) fn slice(bare: &State, key: &Key, service: &Service, named: &NamedSer
     let endpoint = |(pod, endpoint): (&Name, &Endpoint)| {
         let conditions = json!({"ready": endpoint.is_named, "serving": endpoint.is_named || endpoint.is_draining,
             "terminating": endpoint.is_draining});
+        let addresses = [address_text(endpoint.address)];
+        // The address of the API has no pod.
+        if endpoint.uid.0 == 0 {
+            return json!({"addresses": addresses, "conditions": conditions});
+        }
         let target = json!({"kind": "Pod", "namespace": key.namespace.as_str(), "name": pod.as_str(),
             "uid": uid_text(&bare.cluster, endpoint.uid)});
-        json!({"addresses": [address_text(endpoint.address)], "conditions": conditions, "nodeName": endpoint.node.as_str(),
+        json!({"addresses": addresses, "conditions": conditions, "nodeName": endpoint.node.as_str(),
             "hostname": endpoint.is_member.then_some(endpoint.host(pod).as_str()), "targetRef": target})
     };
     json!({"metadata": metadata, "addressType": "IPv4", "endpoints": named.pods.iter().map(endpoint).collect::<Value>(),

@@ -173,12 +173,11 @@ impl Item {
         }
     }
 
-    /// Whether clients see it. The Endpoints of a service without a selector are those that somebody writes, and the attachments
-    /// of a CSI driver are stored.
+    /// Whether clients see it. Not every service has derived Endpoints, and the attachments of a CSI driver are stored.
     #[must_use]
     pub fn is_shown(&self) -> bool {
         match self.value() {
-            Some(Value::Endpoints { service, .. }) => !service.spec.selector.is_empty(),
+            Some(Value::Endpoints { service, .. }) => service.has_derived_endpoints(),
             Some(Value::Attachment { volume, .. }) => !volume.is_csi(),
             _ => true,
         }

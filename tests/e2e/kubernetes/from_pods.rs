@@ -3,6 +3,7 @@
 use super::driver::{Kubectl, assert_has};
 use crate::harness::{Cluster, LONG_LEASE, SHORT_LEASE, SMALL, SMALL_WITHOUT_HOLDS};
 use crate::needs;
+use crate::pod_networks::outside::on_machine;
 use std::process::Command;
 use time_limit::CommandInTime as _;
 
@@ -55,6 +56,32 @@ fn a_pod_in_the_network_of_the_machine_reaches_the_api_too() {
     let cluster = Cluster::up_with(&[&SMALL[..], &["--network=host"]].concat());
     Kubectl::newest(&cluster).apply(CALLER);
     wait_answers(&cluster, "200 403 5432");
+}
+
+/// Applies the pod `caller`, which calls the address in the Endpoints `kubernetes` instead of that in its variables.
+fn call_the_endpoint(cluster: &Cluster) {
+    let field = |path: &str| cluster.ok(&["get", "endpoints", "kubernetes", "-o", &format!("jsonpath={{{path}}}")]);
+    let endpoint =
+        format!("{}:{}", field(".subsets[0].addresses[0].ip").trim(), field(".subsets[0].ports[0].port").trim());
+    let manifest = CALLER.replace("$KUBERNETES_SERVICE_HOST:$KUBERNETES_SERVICE_PORT", &endpoint);
+    assert_ne!(manifest, CALLER);
+    cluster.apply(&cluster.file("caller.yaml", &manifest));
+    wait_answers(cluster, "200 403 5432");
+}
+
+#[test]
+#[ignore = "needs root, user namespaces, python3, ip and curl"]
+fn pods_of_an_ordinary_user_reach_the_api_at_its_endpoint_in_each_network() {
+    needs::program("curl");
+    // All clusters of a machine that use its network have the same endpoint.
+    on_machine(&[&SMALL_WITHOUT_HOLDS[..], &["--network=host"]].concat(), call_the_endpoint);
+    for addresses in ["--pod-addresses=loopback", "--pod-addresses=private"] {
+        on_machine(&[&SMALL_WITHOUT_HOLDS[..], &["--network=pods", addresses]].concat(), |cluster| {
+            call_the_endpoint(cluster);
+            cluster.ok(&["fault", "partition", "pod/caller"]);
+            wait_answers(cluster, "000 000 5432");
+        });
+    }
 }
 
 #[test]

@@ -135,6 +135,14 @@ fn objects_of_kubectl_keep_their_form() {
 }
 
 #[test]
+fn the_service_of_the_api_gains_endpoints() {
+    let (_lock, cluster) = unpacked(&fixture());
+    cluster.up_again();
+    let address = cluster.field("svc", "kubernetes", "/spec/clusterIP").expect("the release has made it");
+    assert_eq!(cluster.field("endpoints", "kubernetes", "/subsets/0/addresses/0/ip"), Some(address));
+}
+
+#[test]
 fn a_backup_is_restored() {
     let (_lock, cluster) = unpacked(&fixture());
     restore(&cluster, &fixture());

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use container_runtime::files;
-use domain::api_access::{ADDRESS, PORT};
+use domain::api_access::{ADDRESS, ENDPOINT_PORT, PORT};
 use pod_network::addresses::Addresses;
 use pod_network::listeners::Protocol;
 use pod_network::relay::Relay;
@@ -67,16 +67,18 @@ pub(crate) fn own_port(data_dir: &Path) -> io::Result<SocketAddrV4> {
     Ok(SocketAddrV4::new(Ipv4Addr::LOCALHOST, port))
 }
 
-/// Passes the connections to `own` on, and if `has_service` those to the service, until the future is dropped.
+/// Passes the connections to `own` on, and if `has_service` those to the service and to its endpoint, until the future is dropped.
 pub(crate) fn serve(
     relay: &Arc<Relay>,
     own: SocketAddrV4,
     has_service: bool,
     mut servers: Servers,
 ) -> impl Future<Output = ()> + use<> {
-    let service = has_service.then(|| SocketAddrV4::new(*SERVICE.ip(), ports::effective(PORT)));
-    let open: Vec<_> =
-        service.into_iter().chain([own]).map(|at| relay.open(Protocol::Tcp, at.into(), Vec::new())).collect();
+    let mut addresses = vec![own];
+    if has_service {
+        addresses.extend([ports::effective(PORT), ENDPOINT_PORT].map(|port| SocketAddrV4::new(*SERVICE.ip(), port)));
+    }
+    let open: Vec<_> = addresses.into_iter().map(|at| relay.open(Protocol::Tcp, at.into(), Vec::new())).collect();
     async move {
         loop {
             let targets: Vec<SocketAddr> = servers.borrow_and_update().iter().map(|server| (*server).into()).collect();

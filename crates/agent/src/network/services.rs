@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::time::Duration;
 
 use domain::Names;
+use domain::api_access::ENDPOINT_PORT;
 use pod_network::addresses::Addresses;
 use pod_network::listeners::{Port, Protocol};
 use pod_network::redirects::{Redirect, Redirects};
@@ -63,7 +64,7 @@ pub(crate) async fn redirect(mut known: Known, mut servers: Servers, addresses: 
         let (names, api) = (known.names.borrow_and_update().clone(), to_api(&servers.borrow_and_update(), addresses));
         let setting = tokio::task::spawn_blocking(move || {
             let set =
-                redirects.set(ports(&names).iter().flat_map(|port| port.redirects(addresses)).chain([api]).collect());
+                redirects.set(ports(&names).iter().flat_map(|port| port.redirects(addresses)).chain(api).collect());
             (redirects, set)
         });
         // The task fails only when the agent is being stopped.
@@ -81,18 +82,18 @@ pub(crate) async fn redirect(mut known: Known, mut servers: Servers, addresses: 
     }
 }
 
-/// Leads the service `kubernetes` to servers. Pods have another address for the localhost of the machine.
-fn to_api(servers: &[SocketAddrV4], addresses: Addresses) -> Redirect {
+/// Leads the service `kubernetes` and its endpoint to servers. Pods have another address for the localhost of the machine.
+fn to_api(servers: &[SocketAddrV4], addresses: Addresses) -> [Redirect; 2] {
     let target = |server: &SocketAddrV4| match *server.ip() {
         Ipv4Addr::LOCALHOST => SocketAddrV4::new(addresses.machine(), server.port()),
         _ => *server,
     };
     let service = service_in(addresses);
-    Redirect {
+    [service.port(), ENDPOINT_PORT].map(|number| Redirect {
         addresses: *service.ip()..=*service.ip(),
-        port: Port { protocol: Protocol::Tcp, number: service.port() },
+        port: Port { protocol: Protocol::Tcp, number },
         targets: servers.iter().map(target).collect(),
-    }
+    })
 }
 
 impl ServicePort {

@@ -1,6 +1,7 @@
 //! Services and pods as far as names depend on them, and the rule by which a pod is behind a service.
 
 use super::in_namespace;
+use crate::api_access::{ENDPOINT_PORT, SERVICE};
 use crate::id::{Key, Name, NodeName, Uid};
 use crate::object::{Deletion, Phase, Pod, Service};
 use crate::spec::{Labels, ServicePort, TargetPort};
@@ -143,9 +144,15 @@ fn is_draining(pod: &Pod) -> bool {
 }
 
 impl NamedService {
-    /// A service with the list of the pods among these that are behind it.
+    /// A service with the list of the pods among these that are behind it. The service `kubernetes` lists its own address,
+    /// at which each agent leads to the servers.
     #[must_use]
     pub fn of(pods: &OrdMap<Key, Arc<Pod>>, key: &Key, service: &Service) -> Self {
+        if service.is_api() {
+            let ports = vec![ENDPOINT_PORT.into(); service.spec.ports.len()];
+            let api = Endpoint { address: service.address, is_named: true, ports, ..Endpoint::default() };
+            return Self::selecting(service).listing([(&Name::from(SERVICE), api)].into_iter());
+        }
         let service = Self::selecting(service);
         let selected = in_namespace(pods, &key.namespace).filter(|(_, pod)| service.selects(&pod.meta.labels));
         let endpoint = |pod| service.endpoint(key, &NamedPod::of(pod, |_| true)?);

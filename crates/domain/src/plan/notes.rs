@@ -6,6 +6,7 @@
 //! many services.
 
 use super::rosters::Rosters;
+use crate::api_access::service_key;
 use crate::budget::covers;
 use crate::driver::REASON_NOT_MADE;
 use crate::event::Event;
@@ -13,7 +14,7 @@ use crate::id::{Key, Name, NodeName, Uid, VolumeName};
 use crate::lookup::{ACCOUNT, DEFAULT_ACCOUNT};
 use crate::names::{NamedPod, NamedService, in_namespace, selects};
 use crate::object::{LeftBehind, Node, Pod};
-use crate::object_kind::ObjectKind;
+use crate::object_kind::{ObjectKind, StoredKind};
 use crate::state::State;
 use crate::status::{NOTED_SINCE, SetStatus, Status};
 use crate::workload::WorkloadKind;
@@ -39,6 +40,8 @@ pub(crate) struct Unnoted {
     /// The force-deleted pods before the batch, if it may have changed which of them can still run.
     left_behind: Option<OrdMap<(Key, Uid), LeftBehind>>,
     namespaces: BTreeSet<Name>,
+    /// Whether written endpoints, which only an earlier release accepts, no longer hide those of the service `kubernetes`.
+    reveals_api_endpoints: bool,
 }
 
 impl Unnoted {
@@ -95,6 +98,9 @@ impl Unnoted {
             // A higher level may add to the status of an ending namespace.
             (_, Event::EventLevelRaised { .. }) => {
                 self.objects.extend(state.keys(ObjectKind::Namespace, None).map(|key| (ObjectKind::Namespace, key)));
+            }
+            (_, Event::StoredRemoved { kind: StoredKind::Endpoints | StoredKind::EndpointSlice, .. }) => {
+                self.reveals_api_endpoints |= key == service_key();
             }
             (_, Event::NamespaceRemoved { .. }) => drop(self.namespaces.remove(&key.name)),
             (ObjectKind::Namespace, _) => {
@@ -156,6 +162,9 @@ impl Unnoted {
             .filter_map(|(kind, key)| Some((key.clone(), state.unnoted_status(rosters, *kind, key)?)));
         let noted = changed.chain(self.counted_sets(state)).chain(self.changed_endpoints(state));
         events.extend(noted.map(|(object, status)| Event::StatusNoted { object, status }));
+        if self.reveals_api_endpoints && state.services.get(&service_key()).is_some_and(|service| service.is_api()) {
+            events.push(Event::StatusNoted { object: service_key(), status: Status::Endpoints });
+        }
         events
     }
 

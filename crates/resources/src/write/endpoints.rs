@@ -1,5 +1,6 @@
-//! Writes of the Endpoints and the EndpointSlice of a service with a selector. In Kubernetes they succeed, and a controller restores
-//! the addresses and the labels, or the whole object. Here that happens at once, and the service stores the rest.
+//! Writes of the Endpoints and the EndpointSlice of a service with a selector, and of the service `kubernetes`. In Kubernetes they
+//! succeed, and a controller restores the addresses and the labels, or the whole object. Here that happens at once, and the service
+//! stores the rest.
 //!
 //! So, unlike in Kubernetes, the write changes the `resourceVersion` of the service, and does not conflict with pod
 //! changes. A watch sees a deletion as `MODIFIED`. Derived Endpoints disappear when the service loses its selector, but
@@ -37,7 +38,7 @@ impl Planning<'_> {
             if !has_same_body(&object, &live.normal) || written["labels"] != former["labels"] {
                 let name = &self.key.name;
                 plan.warnings.push(format!(
-                    "the addresses, ports and labels stay those of service {name}, which has a selector"
+                    "the addresses, ports and labels stay those of service {name}, from which they are derived"
                 ));
             }
             if WRITTEN.iter().all(|field| written[field] == former[field]) {

@@ -65,6 +65,8 @@ impl Snapshot {
             .filter(Item::is_shown)
             .peekable();
         Box::new(std::iter::from_fn(move || {
+            // A written object hides a derived one of its name.
+            derived.next_if(|one| written.peek().is_some_and(|other| one.key() == other.key()));
             derived.next_if(|one| written.peek().is_none_or(|other| one.key() < other.key())).or_else(|| written.next())
         }))
     }

@@ -42,6 +42,8 @@ fn patroni_fails_over_and_its_old_primary_returns_as_a_replica() {
     };
     kubectl.apply(include_str!("../manifests/patroni.yaml"));
     wait("both are ready", &|| cluster.is_ready("pg-0") && cluster.is_ready("pg-1"));
+    let log = cluster.ok(&["logs", "pg-0"]);
+    assert!(log.contains("Selected new K8s API server endpoint https://127.112.0.0:17443"), "{log}");
     wait("the primary takes a table", &|| {
         sql("pg-1", "pg-primary", "create table rows as select 1 as n").contains("SELECT 1")
     });
