@@ -17,6 +17,7 @@ mod deletion;
 pub mod deployments;
 mod fault_objects;
 pub mod globals;
+pub mod helmignore;
 pub mod kinds;
 mod kubeconfig;
 pub mod kustomize;

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use crate::helmignore::{FILE_NAME, Helmignore};
+
 /// A warning if the data directory is in a chart whose `.helmignore` does not name it.
 pub(super) fn warning(data_dir: &Path) -> Option<String> {
     let data_dir = data_dir.canonicalize().ok()?;
@@ -12,13 +14,10 @@ pub(super) fn warning(data_dir: &Path) -> Option<String> {
 
 /// The change that makes Helm ignore a directory in a chart, unless it does so already. Both paths are absolute.
 pub fn advice_to_ignore(chart: &Path, dir: &Path) -> Option<String> {
-    let (inner, file) = (dir.strip_prefix(chart).ok()?, chart.join(".helmignore"));
-    let names_it = |line: &str| {
-        let pattern = line.trim().trim_matches('/');
-        inner.ancestors().any(|dir| !pattern.is_empty() && (dir == Path::new(pattern) || dir.ends_with(pattern)))
-    };
-    let is_ignored = std::fs::read_to_string(&file).is_ok_and(|text| text.lines().any(names_it));
-    (!is_ignored).then(|| format!("add the line {}/ to {}", inner.display(), file.display()))
+    let inner = dir.strip_prefix(chart).ok()?;
+    // Helm reports an invalid file by itself.
+    let is_ignored = Helmignore::of_chart(chart).ok()?.ignores(inner, true);
+    (!is_ignored).then(|| format!("add the line {}/ to {}", inner.display(), chart.join(FILE_NAME).display()))
 }
 
 #[cfg(test)]
@@ -35,9 +34,14 @@ mod tests {
         assert_eq!(warning(&data_dir), None);
         fs::write(chart.path().join("Chart.yaml"), "").unwrap();
         assert!(warning(&data_dir).unwrap().contains("add the line tests/.holdfast/ to"));
-        for (text, is_ignored) in
-            [("\n# .holdfast\n/\n", false), (".git/\n.holdfast/\n", true), ("/tests", true), ("tests/.holdfast/", true)]
-        {
+        for (text, is_ignored) in [
+            ("\n# .holdfast\n/\n", false),
+            (".git/\n.holdfast/\n", true),
+            ("/tests", true),
+            ("\u{feff}.hold*\r\n", true),
+            ("/.holdfast", false),
+            ("tests/.holdfast/", true),
+        ] {
             fs::write(chart.path().join(".helmignore"), text).unwrap();
             assert_eq!(warning(&data_dir).is_none(), is_ignored, "{text}");
         }
