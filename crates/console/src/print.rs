@@ -3,6 +3,8 @@
 //! Names, messages and annotations come from users, pods and images. They must not control the terminal, nor look like a
 //! line of this program. So every function that takes text writes each line with its control characters [visible]. Only
 //! [`data`] and [`error_data`] pass bytes on as they are: for programs that read them, and for the output of containers.
+//!
+//! A verb that handles secrets sets a [filter](set_filter), which sees all output.
 
 use std::cell::{Cell, RefCell};
 use std::io::{self, Write as _};
@@ -20,11 +22,14 @@ use crate::error::CliError;
 const GAP: usize = 3;
 /// How many names a sentence lists.
 const NAMES_MAX: usize = 5;
+/// A longer line goes through the filter in parts.
+const LINE_BYTES_MAX: usize = 4 << 20;
 /// The text of an empty cell.
 pub const NONE: &str = "<none>";
 
 static IS_CLOSED: AtomicBool = AtomicBool::new(false);
 static FAILURE: OnceLock<String> = OnceLock::new();
+static FILTER: OnceLock<fn(&str) -> String> = OnceLock::new();
 
 tokio::task_local! {
     static IS_SILENT: ();
@@ -37,16 +42,84 @@ struct Record {
     bytes_max: usize,
     is_cut: Cell<bool>,
     is_shown: bool,
+    /// For each stream, the beginning of a line that waits for its end, because a secret may arrive in two parts.
+    unfinished: RefCell<[Vec<u8>; 2]>,
+}
+
+#[derive(Clone, Copy)]
+enum Stream {
+    Output,
+    Errors,
+}
+
+/// Passes all further output through a function. Records keep the original. The first call counts.
+pub fn set_filter(filter: fn(&str) -> String) {
+    FILTER.get_or_init(|| filter);
+}
+
+fn filtered(bytes: &[u8]) -> Vec<u8> {
+    let Some(filter) = FILTER.get() else { return bytes.to_vec() };
+    bytes.utf8_chunks().flat_map(|chunk| [filter(chunk.valid()).as_bytes(), chunk.invalid()].concat()).collect()
+}
+
+/// Adds bytes to an unfinished line, and takes out the whole lines.
+fn whole_lines(unfinished: &mut Vec<u8>, bytes: &[u8]) -> Vec<u8> {
+    let end = bytes.iter().rposition(|byte| b"\n\r".contains(byte)).map_or(0, |at| unfinished.len() + at + 1);
+    unfinished.extend(bytes);
+    let rest = if unfinished.len() - end > LINE_BYTES_MAX { Vec::new() } else { unfinished.split_off(end) };
+    std::mem::replace(unfinished, rest)
+}
+
+impl Stream {
+    fn show(self, bytes: &[u8]) {
+        if FILTER.get().is_none() {
+            return self.write(bytes);
+        }
+        let lines = RECORD.try_with(|record| whole_lines(&mut record.unfinished.borrow_mut()[self as usize], bytes));
+        self.write(&filtered(lines.as_deref().unwrap_or(bytes)));
+    }
+
+    fn write(self, bytes: &[u8]) {
+        if matches!(self, Self::Errors) {
+            // If stderr cannot be written to, there is no way to report that.
+            let _ = io::stderr().lock().write_all(bytes);
+            return;
+        }
+        let mut stdout = io::stdout().lock();
+        // A closed pipe is not an error: the reader wants no more. Endless verbs stop when `is_closed` says so.
+        if let Err(error) = stdout.write_all(bytes).and_then(|()| stdout.flush()) {
+            IS_CLOSED.store(true, Ordering::Relaxed);
+            if error.kind() != io::ErrorKind::BrokenPipe {
+                FAILURE.get_or_init(|| error.to_string());
+            }
+        }
+    }
 }
 
 /// Carries out a command, and also returns the end of its output, with a mark if that is not all.
 pub async fn recording<T>(command: impl Future<Output = T>, bytes_max: usize, is_shown: bool) -> (T, String) {
     let text = |record: &Record| {
+        for (stream, rest) in [Stream::Output, Stream::Errors].into_iter().zip(record.unfinished.take()) {
+            if !rest.is_empty() {
+                stream.write(&filtered(&rest));
+            }
+        }
         let mark = record.is_cut.get().then_some(consistency::CUT);
         mark.into_iter().chain(String::from_utf8_lossy(&record.bytes.borrow()).chars()).collect()
     };
     let recorded = async { (command.await, RECORD.with(text)) };
-    RECORD.scope(Record { bytes: RefCell::default(), bytes_max, is_cut: Cell::new(false), is_shown }, recorded).await
+    RECORD
+        .scope(
+            Record {
+                bytes: RefCell::default(),
+                bytes_max,
+                is_cut: Cell::new(false),
+                is_shown,
+                unfinished: RefCell::default(),
+            },
+            recorded,
+        )
+        .await
 }
 
 /// Adds bytes to the record, if there is one. Returns whether they are to be shown.
@@ -69,16 +142,15 @@ pub async fn silently<T>(command: impl Future<Output = T>) -> T {
 
 /// Writes data, as it is.
 pub fn data(bytes: &[u8]) {
-    if IS_SILENT.try_with(|()| ()).is_ok() || !record(bytes) {
-        return;
+    if IS_SILENT.try_with(|()| ()).is_err() && record(bytes) {
+        Stream::Output.show(bytes);
     }
-    let mut stdout = io::stdout().lock();
-    // A closed pipe is not an error: the reader wants no more. Endless verbs stop when `is_closed` says so.
-    if let Err(error) = stdout.write_all(bytes).and_then(|()| stdout.flush()) {
-        IS_CLOSED.store(true, Ordering::Relaxed);
-        if error.kind() != io::ErrorKind::BrokenPipe {
-            FAILURE.get_or_init(|| error.to_string());
-        }
+}
+
+/// Writes data past the filter, for a caller that has hidden the secrets in it.
+pub fn unfiltered_data(bytes: &[u8]) {
+    if IS_SILENT.try_with(|()| ()).is_err() && record(bytes) {
+        Stream::Output.write(bytes);
     }
 }
 
@@ -196,8 +268,12 @@ pub fn note(text: impl AsRef<str>) {
 
 /// Replaces the last line of the terminal on stderr. The text is cut at its edge, because only one line can be replaced.
 pub fn status_line(text: &str) {
-    let text: String = visible(text).chars().take(columns(io::stderr()) - 1).collect();
-    error_data(format!("\r\x1b[K{text}").as_bytes());
+    let text = FILTER.get().map_or_else(|| text.to_owned(), |filter| filter(text));
+    let text: String = visible(&text).chars().take(columns(io::stderr()) - 1).collect();
+    let line = format!("\r\x1b[K{text}");
+    if record(line.as_bytes()) {
+        Stream::Errors.write(line.as_bytes());
+    }
 }
 
 /// Writes each text to stderr as a warning.
@@ -208,8 +284,7 @@ pub fn warnings(texts: &[String]) {
 /// Writes to stderr, as it is.
 pub fn error_data(bytes: &[u8]) {
     if record(bytes) {
-        // If stderr cannot be written to, there is no way to report that.
-        let _ = io::stderr().lock().write_all(bytes);
+        Stream::Errors.show(bytes);
     }
 }
 
@@ -304,6 +379,14 @@ mod tests {
         let mut table = Table::new(["NAME"]);
         table.row(vec!["a\nb".into()]);
         assert_eq!(table.render(&table.widths(&[]), true), "NAME\na\\nb\n");
+    }
+
+    #[test]
+    fn the_filter_gets_whole_lines() {
+        let mut unfinished = Vec::new();
+        let lines = ["a\nsword", "fi", "sh\nb"].map(|part| whole_lines(&mut unfinished, part.as_bytes()));
+        assert_eq!(lines, ["a\n", "", "swordfish\n"].map(str::as_bytes));
+        assert_eq!(whole_lines(&mut unfinished, &vec![b'c'; LINE_BYTES_MAX]).len(), LINE_BYTES_MAX + 1);
     }
 
     #[test]
