@@ -19,6 +19,7 @@ use crate::commands::page::{self, Page};
 use crate::commands::requests::{self, Requests};
 use crate::commands::share::{self, Share};
 use crate::commands::{list, random, run};
+use crate::report::{output, secrets};
 use crate::scenario::built_in;
 use crate::search::{self, Search};
 use crate::sim::{self, Simulate};
@@ -148,6 +149,8 @@ impl LabVerb {
 /// Executes `check`, `fault` or `experiment`.
 pub fn run(verb: LabVerb, globals: &Globals) -> LocalBoxFuture<'_, Result<(), CliError>> {
     Box::pin(async move {
+        let words: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
+        output::learn(secrets::passwords_in_arguments(&words));
         match verb.canonical() {
             LabVerb::Fault(FaultVerb::Single(verb)) => {
                 let address = globals.find_cluster()?;

@@ -138,13 +138,16 @@ fn a_signal_ends_the_program_of_a_load_with_its_children() {
 #[test]
 fn the_results_of_a_scenario_that_cannot_be_read_quote_no_secret() {
     let place = Cluster::prepared(&[]);
-    for mistake in [
-        "apply: [{apiVersion: v1, kind: Secret, metadata: {name: a}, stringData: swordfish}], steps: [{do: get pods}]",
-        "steps: [{do: create secret generic a --from-literal=a=b --swordfish}]",
+    for (mistake, quoted) in [
+        (
+            "apply: [{apiVersion: v1, kind: Secret, metadata: {name: a}, stringData: swordfish}], steps: [{do: get pods}]",
+            "‹hidden›",
+        ),
+        ("steps: [{do: create secret generic a --from-literal=a=b --swordfish}]", "swordfish"),
     ] {
         place.file("mine.yaml", &format!("{{cluster: {{}}, {mistake}}}"));
         let said = alone(&place, "experiment run mine.yaml --junit results.xml");
-        assert!(said.code == Some(1) && said.stderr.contains("swordfish"), "{said:#?}");
+        assert!(said.code == Some(1) && said.stderr.contains(quoted), "{said:#?}");
         let results = read(&place, "results.xml");
         assert!(results.contains(r#"<error type="notStarted""#) && !results.contains("swordfish"), "{results}");
     }

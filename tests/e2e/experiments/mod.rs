@@ -18,6 +18,7 @@ mod pod_faults;
 mod power_loss;
 mod runs;
 mod search;
+mod secrecy;
 mod sharing;
 mod switches;
 mod verdicts;

@@ -55,12 +55,12 @@ steps:
 rest: 0s
 "#;
 
-fn files_below(dir: &Path) -> Vec<PathBuf> {
+pub(super) fn files_below(dir: &Path) -> Vec<PathBuf> {
     let paths = std::fs::read_dir(dir).expect("it is a directory").map(|entry| entry.expect("it can be read").path());
     paths.flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] }).collect()
 }
 
-fn unpack(place: &Cluster, run: &str) {
+pub(super) fn unpack(place: &Cluster, run: &str) {
     let mut tar = Command::new("tar");
     tar.args(["-xzf", &format!("{run}.tar.gz")]).current_dir(place.working_dir());
     let unpacked = tar.output_in_time().expect("tar starts");

@@ -37,9 +37,9 @@ use self::release::Release;
 use self::survey::Found;
 use self::survey::Target;
 use self::table::Table;
+use crate::report::output::{self, Document};
 use crate::report::{Out, PAGE_FILE, RESULT_FILE, junit};
 use crate::run::disks::{FUSE_CLASS, probe_fuse};
-use crate::run::rounds::write_result;
 use crate::scenario::writing;
 use crate::search::{self, Search, with_code};
 
@@ -131,27 +131,28 @@ impl<'a> Job<'a> {
     /// Writes the files of a check that has no table.
     fn write_refusal(&self, error: &CliError) -> Result<(), CliError> {
         let suite = junit::Suite::not_started(&self.release.name(), error);
-        self.write_named(&junit::to_xml(&[suite]), &table::markdown::of_refusal(&self.release.name(), error))
+        self.write_named(suite, &table::markdown::of_refusal(&self.release.name(), error))
     }
 
-    fn write_named(&self, xml: &str, markdown: &str) -> Result<(), CliError> {
-        let files = [(&self.args.junit, xml), (&self.args.markdown, markdown)];
-        files.into_iter().filter_map(|(path, text)| Some(write_result(path.as_ref()?, text))).collect()
+    fn write_named(&self, suite: junit::Suite, markdown: &str) -> Result<(), CliError> {
+        let suites = [suite];
+        let files = [(&self.args.junit, Document::Junit(&suites)), (&self.args.markdown, Document::Text(markdown))];
+        files.into_iter().filter_map(|(path, document)| Some(output::write(path.as_ref()?, document))).collect()
     }
 
     fn publish(&self, table: &Table) -> Result<(), CliError> {
         let json = serde_json::to_string_pretty(table)? + "\n";
         let markdown = table::markdown::of(table);
         if self.args.output.is_some() {
-            print::data(json.as_bytes());
+            output::print(Document::Json(&json));
         } else {
             table.print();
         }
-        for (name, text) in [(PAGE_FILE, &table::html::page(table)), (RESULT_FILE, &json), (MARKDOWN_FILE, &markdown)] {
-            write_result(&self.dir.join(name), text)?;
-        }
+        output::write(&self.dir.join(PAGE_FILE), Document::Html(&table::html::page(table)))?;
+        output::write(&self.dir.join(RESULT_FILE), Document::Json(&json))?;
+        output::write(&self.dir.join(MARKDOWN_FILE), Document::Text(&markdown))?;
         print::command(format!("table: {}", self.dir.join(PAGE_FILE).display()));
-        self.write_named(&junit::to_xml(&[table.to_suite()]), &markdown)
+        self.write_named(table.to_suite(), &markdown)
     }
 
     /// Writes one scenario with all events that were tried, and returns its path.

@@ -267,9 +267,8 @@ fn keep(job: &Job<'_>, name: &str, run: &Run) -> Result<Outcome, CliError> {
     let (scenario, checked) = check_run(run)?;
     let outcome = Outcome::of(run, &scenario, &checked, "").with_config(run, job.args.config);
     let dir = job.dir.join(name);
-    let write =
-        || std::fs::create_dir(&dir).and_then(|()| report::write(&outcome, &dir)).and_then(|()| run.write(&dir, None));
-    write().with_context(|| format!("writing {}", dir.display()))?;
+    report::write(&outcome, &dir)?;
+    run.write(&dir, None).with_context(|| format!("writing {}", dir.display()))?;
     writing::save_privately(&run.source)?;
     Ok(outcome)
 }

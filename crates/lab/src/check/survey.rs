@@ -1,6 +1,7 @@
 //! Waits for an installation, and finds its database: the pods, the protocol, a login that works, and the primary.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use console::duration;
@@ -11,6 +12,7 @@ use futures_util::future::join_all;
 use serde::Serialize;
 use serde_json::Value;
 use tokio::time::Instant;
+use trace::kept::SecretValue;
 
 use super::blueprint::{self, Blueprint};
 use super::logins::{self, Login};
@@ -18,7 +20,8 @@ use super::objects::{Objects, POD, items, name, namespace, workload_name};
 use super::pods::{self, DataPods};
 use super::release::Release;
 use super::{Job, progress};
-use crate::report::why_unready;
+use crate::report::secrets::{credentials_among, values_in_state};
+use crate::report::{output, why_unready};
 use crate::run::disks::DiskFaults;
 use crate::run::installed::{Installed, Probe};
 use crate::scenario::Scenario;
@@ -84,7 +87,7 @@ impl Survey<'_> {
     pub(super) async fn run(&self) -> Result<Target, CliError> {
         let Job { args, protocols, namespace, .. } = self.job;
         self.wait_until_ready().await?;
-        let state = self.installed.state()?;
+        let state = self.state()?;
         let objects = Objects::of_state(&state);
         let mut target = Target::default();
         target.pods = pods::find(&objects, &args.database, protocols, *namespace, &mut target.found)?;
@@ -110,6 +113,13 @@ impl Survey<'_> {
         Ok(target)
     }
 
+    /// The present state of the cluster. Its Secrets are hidden from now on, also if the check is interrupted.
+    fn state(&self) -> Result<Arc<State>, CliError> {
+        let state = self.installed.state()?;
+        output::learn(credentials_among(values_in_state(&state)));
+        Ok(state)
+    }
+
     async fn show(&self, found: &[Found]) {
         for Found { subject, value, source } in found.iter().filter(|_| self.is_shown) {
             progress(format!("{:<10}{value} ({source})", format!("{subject}:"))).await;
@@ -128,7 +138,7 @@ impl Survey<'_> {
             let pulling_since = Instant::now();
             print::recording(self.installed.wait_for_pulls(), 0, self.is_shown).await.0?;
             deadline = deadline.and_then(|at| at.checked_add(pulling_since.elapsed()));
-            let state = self.installed.state()?;
+            let state = self.state()?;
             let objects = Objects::of_state(&state);
             let awaited = awaited(&objects);
             if awaited.is_empty() {
@@ -190,6 +200,12 @@ impl Survey<'_> {
                 }
             }
         }
+        // A client may repeat a password that no Secret has.
+        output::learn(attempts.iter().filter_map(|(login, ..)| login.password.as_ref()).map(|password| SecretValue {
+            secret: password.source.clone(),
+            key: "password".to_owned(),
+            bytes: password.value.clone().into(),
+        }));
         let began = Instant::now();
         let mut reasons = BTreeMap::new();
         let mut open: Vec<usize> = (0..attempts.len()).collect();

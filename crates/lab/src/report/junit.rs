@@ -89,7 +89,7 @@ impl Suite {
         self.cases.iter().all(|case| case.conclusion == Conclusion::Passed)
     }
 
-    fn to_xml(&self) -> String {
+    fn to_xml(&self, escape: &dyn Fn(&str) -> String) -> String {
         let name = escape(&self.name);
         let property =
             |(name, value): &(&str, String)| format!("      <property name=\"{name}\" value=\"{}\"/>\n", escape(value));
@@ -98,13 +98,13 @@ impl Suite {
             counts(&self.cases),
             self.seconds,
             self.properties.iter().map(property).collect::<String>(),
-            self.cases.iter().map(|case| case.to_xml(&name)).collect::<String>(),
+            self.cases.iter().map(|case| case.to_xml(&name, escape)).collect::<String>(),
         )
     }
 }
 
 impl Case {
-    fn to_xml(&self, suite: &str) -> String {
+    fn to_xml(&self, suite: &str, escape: &dyn Fn(&str) -> String) -> String {
         let text = escape(&[std::slice::from_ref(&self.message), &self.details].concat().join("\n"));
         let attributes = format!(" type=\"{}\" message=\"{}\"", self.conclusion.as_str(), escape(&self.message));
         let (element, attributes) = match self.conclusion {
@@ -126,9 +126,10 @@ fn counts<'a>(cases: impl IntoIterator<Item = &'a Case>) -> String {
     format!("tests=\"{}\" failures=\"{wrong}\" errors=\"{}\"", conclusions.len(), conclusions.len() - passed - wrong)
 }
 
-pub(crate) fn to_xml(suites: &[Suite]) -> String {
+/// Applies `change` to each text.
+pub(super) fn to_xml(suites: &[Suite], change: &dyn Fn(&str) -> String) -> String {
     let counts = counts(suites.iter().flat_map(|suite| &suite.cases));
-    let suites: String = suites.iter().map(Suite::to_xml).collect();
+    let suites: String = suites.iter().map(|suite| suite.to_xml(&|text| escape(&change(text)))).collect();
     format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {counts}>\n{suites}</testsuites>\n")
 }
 
@@ -144,7 +145,7 @@ mod tests {
 
     #[test]
     fn the_text_of_a_user_stays_text() {
-        let xml = to_xml(&[Suite::not_started("a<b", &CliError::refused("\"x\" & ]]>\u{1b}[2J\n"))]);
+        let xml = to_xml(&[Suite::not_started("a<b", &CliError::refused("\"x\" & ]]>\u{1b}[2J\n"))], &str::to_owned);
         assert!(xml.contains(r#"<testsuite name="a&lt;b" tests="1" failures="0" errors="1""#), "{xml}");
         assert!(xml.contains("type=\"notStarted\" message=\"&quot;x&quot; &amp; ]]&gt;\u{fffd}[2J&#10;\""), "{xml}");
     }

@@ -12,6 +12,7 @@ mod images;
 pub(crate) mod junit;
 mod lanes;
 pub(crate) mod others;
+pub(crate) mod output;
 mod proof;
 pub(crate) mod requests;
 pub(crate) mod secrets;
@@ -39,6 +40,7 @@ use self::changes::Change;
 use self::config_maps::{ConfigMap, ShowConfig};
 use self::lanes::Lane;
 use self::others::Comparison;
+use self::output::Document;
 use self::secrets::{RunSecrets, Secrets};
 pub(crate) use self::summary::{Conclusion, restarts, why_unready};
 use self::summary::{Summary, Verdict};
@@ -172,6 +174,7 @@ impl Outcome {
 
     /// The outcome of a run, in which the given values are hidden.
     pub(crate) fn hiding(values: RunSecrets, run: &Run, scenario: &Scenario, checked: &Checked, cluster: &str) -> Self {
+        output::learn_run(&values);
         let trace = run.trace();
         let facts = &trace.facts;
         let of_secrets = Secrets::of(values.hidden.iter().map(|value| value.bytes.as_slice()));
@@ -453,17 +456,18 @@ fn steps(run: &Run, trace: &Trace, scenario: &Scenario, secrets: &Secrets) -> Ve
 }
 
 /// Writes the report into the directory of its run.
-pub(crate) fn write(outcome: &Outcome, dir: &Path) -> std::io::Result<()> {
-    std::fs::write(dir.join(PAGE_FILE), html::page(outcome))?;
-    std::fs::write(dir.join(RESULT_FILE), serde_json::to_vec(outcome)?)
+pub(crate) fn write(outcome: &Outcome, dir: &Path) -> anyhow::Result<()> {
+    output::write(&dir.join(PAGE_FILE), Document::Html(&html::page(outcome)))?;
+    Ok(output::write(&dir.join(RESULT_FILE), Document::Json(&serde_json::to_string(outcome)?))?)
 }
 
 /// Keeps a run with its report, and says where. The verdict does not depend on that, so a failure is a warning.
 pub(crate) fn keep(run: &Run, outcome: &Outcome, below: Option<&Path>, logs: Option<&Path>) -> Option<PathBuf> {
-    let write_all = || -> std::io::Result<_> {
+    let write_all = || -> anyhow::Result<_> {
         let dir = kept::create_dir(below, &outcome.name)?;
         write(outcome, &dir)?;
-        run.write(&dir, logs).map(|()| dir)
+        run.write(&dir, logs)?;
+        Ok(dir)
     };
     let written = write_all();
     match &written {

@@ -1,11 +1,15 @@
 //! Finds the values of Secrets in texts, in any spelling, and hides them. A report also hides those of ConfigMaps in the commands of
 //! steps, in their output, and in messages.
 
+mod config_files;
 mod helm;
+pub(super) mod markup;
 mod names;
 mod passwords;
 mod patterns;
+mod private_keys;
 mod spelling;
+mod urls;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,12 +21,16 @@ use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD
 use consistency::CUT;
 use local_cluster::shell_word;
 
-pub(crate) use self::helm::PART_PREFIX;
+pub(crate) use self::helm::{PART_PREFIX, settings as helm_settings, strings_in};
 pub(crate) use self::passwords::hide_passwords;
 use self::patterns::Patterns;
+pub(crate) use self::private_keys::{PRIVATE_KEY, private_keys_in};
 use self::spelling::Plain;
 use self::values::assigned;
-pub(crate) use self::values::{RunSecrets, config_values, values_in_log, values_in_manifest};
+pub(crate) use self::values::{
+    RunSecrets, all_steps, config_values, credentials_among, passwords_in_arguments, values_in_log, values_in_manifest,
+    values_in_state,
+};
 use crate::scenario::Step;
 use crate::verdict::evaluation::Finding;
 
@@ -107,9 +115,13 @@ impl Secrets {
     }
 
     /// Replaces each value. Values that overlap are replaced once, as the first and longest of them.
-    pub(crate) fn replace(&self, text: &str, mut by: impl FnMut(&Found, &str) -> String) -> String {
+    pub(crate) fn replace(&self, text: &str, by: impl FnMut(&Found, &str) -> String) -> String {
+        replace_places(text, self.find(text), by)
+    }
+
+    fn find(&self, text: &str) -> Vec<(Range<usize>, &Found)> {
         if self.exact.is_empty() {
-            return text.to_owned();
+            return Vec::new();
         }
         let plain = Plain::of(text);
         let mut places = self.exact.find(text);
@@ -119,21 +131,18 @@ impl Secrets {
                 self.plain.find_cut(&plain.text).into_iter().map(|place| (plain.original(place), &Found::Piece)),
             );
         }
-        places.sort_by_key(|(place, _)| (place.start, std::cmp::Reverse(place.end)));
-        let mut replaced = String::new();
-        let mut end = 0;
-        for (place, found) in places {
-            if place.start >= end {
-                replaced.push_str(&text[end..place.start]);
-                replaced.push_str(&by(found, &text[place.clone()]));
-            }
-            end = end.max(place.end);
-        }
-        replaced + &text[end..]
+        places
     }
 
     pub(crate) fn hide(&self, text: &str) -> String {
         self.replace(text, |_, _| HIDDEN.to_owned())
+    }
+
+    /// Spares a plain word within a longer name. With the password `postgres`, the pod `postgres-0` and the path of its report stay.
+    pub(super) fn hide_outside_of_names(&self, text: &str) -> String {
+        let mut places = self.find(text);
+        places.retain(|(place, _)| !is_within_name(text, place));
+        replace_places(text, places, |_, _| HIDDEN.to_owned())
     }
 
     pub(super) fn hide_in(&self, mut finding: Finding) -> Finding {
@@ -169,6 +178,33 @@ impl Secrets {
         };
         step.words.iter().enumerate().map(word).collect::<Vec<_>>().join(" ")
     }
+}
+
+fn replace_places(
+    text: &str,
+    mut places: Vec<(Range<usize>, &Found)>,
+    mut by: impl FnMut(&Found, &str) -> String,
+) -> String {
+    places.sort_by_key(|(place, _)| (place.start, std::cmp::Reverse(place.end)));
+    let mut replaced = String::new();
+    let mut end = 0;
+    for (place, found) in places {
+        if place.start >= end {
+            replaced.push_str(&text[end..place.start]);
+            replaced.push_str(&by(found, &text[place.clone()]));
+        }
+        end = end.max(place.end);
+    }
+    replaced + &text[end..]
+}
+
+fn is_within_name(text: &str, place: &Range<usize>) -> bool {
+    let is_of_name = |one: char| one.is_ascii_lowercase() || one.is_ascii_digit();
+    let after = &text[place.end..];
+    let continues = after.starts_with(is_of_name)
+        || after.strip_prefix(['-', '.', '/']).is_some_and(|rest| rest.starts_with(char::is_alphanumeric));
+    let follows = text[..place.start].strip_suffix('-').is_some_and(|before| before.ends_with(is_of_name));
+    (continues || follows) && text[place.clone()].chars().all(|one| one.is_ascii_lowercase() || one == '-')
 }
 
 /// The part of a value that is replaced. Quotes at its ends stay, because they cannot be told from those of the text around it.
@@ -236,6 +272,15 @@ mod tests {
         }
         let nested = Secrets::of(["sword", "sword&fish"].map(str::as_bytes));
         assert_eq!(nested.hide(r"sword\u0026fish"), HIDDEN, "one value is a part of the other");
+    }
+
+    #[test]
+    fn only_a_plain_word_stays_within_a_name() {
+        let secrets = Secrets::of(["postgres", "sesame7"].map(str::as_bytes));
+        let names = "postgresql pod/postgres-0 charts/postgres/README.md db-postgres postgres.yaml";
+        assert_eq!(secrets.hide_outside_of_names(names), names);
+        let hidden = secrets.hide_outside_of_names("-ppostgres u:postgres@db postgres. a-sesame7-0");
+        assert_eq!(hidden.replace(HIDDEN, "*"), "-p* u:*@db *. a-*-0");
     }
 
     #[test]

@@ -4,21 +4,26 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use anyhow::Context as _;
+use cli::helmignore::Helmignore;
 use cli::manifests::Manifest;
 use cli::verb::Verb;
 use console::error::CliError;
 use trace::kept::{self, Inputs, NamedFiles};
 use trace::source::Source;
 
-use super::helmignore::Helmignore;
 use super::kustomization;
-use crate::scenario::archive::Archive;
+use crate::report::output;
+use crate::report::secrets::RunSecrets;
+use crate::scenario::archive::{Archive, unpacking};
 use crate::scenario::manifests::{Applied, EXAMPLE};
 use crate::scenario::{Scenario, Step, recipe, without_dots};
 
 /// Further files are left out.
 const BYTES_MAX: u64 = 32 << 20;
 const FILES_MAX: usize = 2_000;
+/// How deep packed charts may lie within each other.
+const PACKED_DEPTH_MAX: usize = 8;
 /// The flags of `holdfast`, kubectl and Helm that name a file or a directory. Those for credentials are not among them.
 const FILE_FLAGS: [(&str, Keep); 9] = [
     ("-f", Keep::Manifests),
@@ -44,6 +49,22 @@ enum Keep {
     All,
 }
 
+/// Reads the manifests of a scenario. An error may quote a value, so it makes their Secrets known, too.
+pub(super) fn read_manifests(
+    source: &Source,
+    scenario: &Scenario,
+    is_own: bool,
+    archive: Option<&Archive>,
+) -> Result<Applied, CliError> {
+    Applied::read(source, scenario, is_own).or_else(|error| learn_secrets(source, scenario, archive).and(Err(error)))
+}
+
+/// Hides the secrets of a scenario and its files in all further output, even if its manifests are invalid.
+pub(crate) fn learn_secrets(source: &Source, scenario: &Scenario, archive: Option<&Archive>) -> Result<(), CliError> {
+    gather(source, scenario, &Applied { all: Vec::new() }, archive).map(drop)
+}
+
+/// The secrets of the scenario and its files are hidden in all further output.
 pub(super) fn gather(
     source: &Source,
     scenario: &Scenario,
@@ -58,14 +79,17 @@ pub(super) fn gather(
         .map(|(named, path, keep)| budget.read(named, &path, keep))
         .collect();
     let directories = [source.dir(), Path::new(".")].into_iter().filter_map(|dir| fs::canonicalize(dir).ok());
-    Ok(Inputs {
+    let inputs = Inputs {
         manifests: applied.all.iter().map(Manifest::to_json).collect::<Result<_, _>>()?,
         files,
         earlier_secrets: Vec::new(),
         directories: directories.chain(std::env::home_dir()).collect(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         machine: crate::report::machine(),
-    })
+    };
+    let run = kept::Run { source: source.clone(), inputs, ..kept::Run::default() };
+    output::learn_run(&RunSecrets::gather(&run, scenario, &[]));
+    Ok(run.inputs)
 }
 
 /// The files and directories that a scenario names, without links.
@@ -95,7 +119,6 @@ fn named_paths(source: &Source, scenario: &Scenario, steps_dir: &Path) -> BTreeS
         let dir = if step.command.is_tool() { source.dir() } else { steps_dir };
         let given = flagged_paths(step).chain(copied_path(step).map(|named| (named, Keep::All)));
         paths.extend(given.map(|(named, keep)| (named.to_owned(), dir.join(named), keep)));
-        // A packed chart is left out, but with a warning.
         let is_chart = |path: &Path| path.join("Chart.yaml").is_file() || path.extension() == Some("tgz".as_ref());
         let charts = step.words.iter().filter(|word| step.words[0] == "helm" && is_chart(&dir.join(word)));
         paths.extend(charts.map(|word| beside(word, Keep::Chart)));
@@ -159,18 +182,20 @@ impl Budget {
                 paths.extend(kustomization::files_of(&path).into_iter().map(|name| way.join(name)));
                 Ok(())
             } else if path.is_dir() && (is_top || matches!(keep, Keep::Chart | Keep::All) && !path.is_symlink()) {
-                if is_top && keep == Keep::Chart {
-                    helmignore = Helmignore::of_chart(top);
-                }
-                list(&path).map(|names| paths.extend(names.into_iter().map(|name| way.join(name))))
+                // Without its rules, no file of a chart is known to be harmless.
+                let rules =
+                    (is_top && keep == Keep::Chart).then(|| Helmignore::of_chart(top).map(|rules| helmignore = rules));
+                let names = rules.transpose().and_then(|_| list(&path));
+                names.map(|names| paths.extend(names.into_iter().map(|name| way.join(name))))
+            } else if keep == Keep::Chart && (is_top || is_packed_subchart(&below)) {
+                self.read_bytes(&path).and_then(|bytes| self.unpack_chart(&bytes, &below, 1, &mut read))
             } else if is_top || keep != Keep::Manifests || is_manifest {
-                self.read_text(&path).map(|text| drop(read.texts.insert(below.to_string_lossy().into_owned(), text)))
+                self.read_bytes(&path).and_then(|bytes| self.add_text(bytes, &below, &mut read))
             } else {
                 Ok(())
             };
             if let Err(error) = done {
-                read.left_out
-                    .push(format!("{}: {error}", Path::new(&read.named).join(&below).components().as_path().display()));
+                leave_out(&mut read, &below, &error);
             }
             if self.files == 0 && !paths.is_empty() {
                 read.left_out.push(format!("{}: a run keeps at most {FILES_MAX} files", read.named));
@@ -180,16 +205,63 @@ impl Budget {
         read
     }
 
-    fn read_text(&mut self, path: &Path) -> anyhow::Result<String> {
+    fn read_bytes(&mut self, path: &Path) -> anyhow::Result<Vec<u8>> {
         self.files = self.files.saturating_sub(1);
         let metadata = fs::metadata(path)?;
         anyhow::ensure!(metadata.is_file(), "it is not a regular file");
         anyhow::ensure!(metadata.len() <= self.bytes, "a run keeps at most {} MiB of files", BYTES_MAX >> 20);
-        let text = api::manifest::decode(fs::read(path)?).ok().filter(|text| !text.contains('\0'));
-        let text = text.ok_or_else(|| anyhow::anyhow!("it is not text, so it cannot be searched for secrets"))?;
-        self.bytes -= metadata.len();
-        Ok(text)
+        Ok(fs::read(path)?)
     }
+
+    fn add_text(&mut self, bytes: Vec<u8>, below: &Path, read: &mut NamedFiles) -> anyhow::Result<()> {
+        let text = text_of(bytes)?;
+        self.bytes = self.bytes.saturating_sub(text.len() as u64);
+        read.texts.insert(below.to_string_lossy().into_owned(), text);
+        Ok(())
+    }
+
+    /// Keeps a packed chart as a directory, which is the same to Helm. So its files are searched for secrets like all others.
+    fn unpack_chart(&mut self, packed: &[u8], path: &Path, depth: usize, read: &mut NamedFiles) -> anyhow::Result<()> {
+        anyhow::ensure!(depth <= PACKED_DEPTH_MAX, "it is packed within {PACKED_DEPTH_MAX} others");
+        // Helm takes a subchart whose name ends in `.tgz` for a file.
+        let dir =
+            path.to_string_lossy().strip_suffix(".tgz").map_or_else(PathBuf::new, |stem| format!("{stem}-tgz").into());
+        let mut files = Vec::new();
+        let unpacked = unpacking::read(packed, self.bytes, &mut |inner, file| {
+            let Some(file) = file else { return Ok(()) };
+            self.files = self.files.checked_sub(1).with_context(|| format!("a run keeps at most {FILES_MAX} files"))?;
+            self.bytes -= file.size;
+            let mut bytes = Vec::new();
+            file.content.read_to_end(&mut bytes)?;
+            files.push((dir.join(inner), bytes));
+            Ok(())
+        });
+        unpacked.context("the run cannot be repeated without this chart")?;
+        files.retain(|(below, _)| !below.iter().any(|name| name.to_string_lossy().starts_with('.')));
+        for (below, bytes) in files {
+            let done = if is_packed_subchart(&below) {
+                self.unpack_chart(&bytes, &below, depth + 1, read)
+            } else {
+                text_of(bytes).map(|text| drop(read.texts.insert(below.to_string_lossy().into_owned(), text)))
+            };
+            done.unwrap_or_else(|error| leave_out(read, &below, &error));
+        }
+        Ok(())
+    }
+}
+
+fn text_of(bytes: Vec<u8>) -> anyhow::Result<String> {
+    let text = api::manifest::decode(bytes).ok().filter(|text| !text.contains('\0'));
+    text.context("it is not text, so it cannot be searched for secrets")
+}
+
+fn is_packed_subchart(path: &Path) -> bool {
+    path.extension() == Some("tgz".as_ref()) && path.parent().is_some_and(|dir| dir.ends_with("charts"))
+}
+
+fn leave_out(read: &mut NamedFiles, below: &Path, reason: &anyhow::Error) {
+    let path = Path::new(&read.named).join(below);
+    read.left_out.push(format!("{}: {reason:#}", path.components().as_path().display()));
 }
 
 /// The names in a directory, without hidden ones such as `.git`, and without kept runs and clusters, which have Secrets and volumes.
@@ -213,10 +285,10 @@ mod tests {
     }
 
     #[test]
-    fn a_chart_is_kept_without_its_ignored_files_and_a_packed_one_gets_a_warning() {
+    fn a_chart_is_kept_without_its_ignored_files_and_a_damaged_one_gets_a_warning() {
         let dir = tempfile::tempdir().unwrap();
         for (path, text) in [
-            ("db/.helmignore", "secrets/\n*.key\nprod.yaml"),
+            ("db/.helmignore", "\u{feff}secrets/\r\n*.key\nprod.yaml"),
             ("db/Chart.yaml", ""),
             ("db/templates/all.yaml", ""),
             ("db/secrets/word", ""),
@@ -236,8 +308,52 @@ mod tests {
         let files: Vec<_> = named.into_iter().map(|(named, path, keep)| budget.read(named, &path, keep)).collect();
         let [chart, packed, values] = &files[..] else { panic!("{files:?}") };
         assert_eq!(chart.texts.keys().collect::<Vec<_>>(), ["Chart.yaml", "templates/all.yaml"]);
-        assert!(packed.left_out[0].starts_with("db-2.tgz: it is not text"), "{packed:?}");
+        assert!(packed.left_out[0].starts_with("db-2.tgz: the run cannot be repeated"), "{packed:?}");
         assert_eq!((values.named.as_str(), values.texts.len()), ("db/prod.yaml", 1));
+    }
+
+    fn packed(files: &[(&str, &[u8])]) -> Vec<u8> {
+        let mut archive = tar::Builder::new(flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast()));
+        for (path, bytes) in files {
+            let mut header = tar::Header::new_gnu();
+            header.set_size(bytes.len() as u64);
+            header.set_mode(0o644);
+            archive.append_data(&mut header, Path::new("top").join(path), *bytes).unwrap();
+        }
+        archive.into_inner().unwrap().finish().unwrap()
+    }
+
+    fn read_packed(bytes: &[u8], room: u64) -> NamedFiles {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, bytes).unwrap();
+        Budget { bytes: room, files: FILES_MAX, top: None }.read("db.tgz".to_owned(), file.path(), Keep::Chart)
+    }
+
+    #[test]
+    fn packed_charts_are_kept_as_directories() {
+        let inner = packed(&[("Chart.yaml", b"a"), (".env", b"b"), ("logo.png", b"\xff")]);
+        let read = read_packed(&packed(&[("Chart.yaml", b"c"), ("charts/sub-1.0.tgz", &inner)]), BYTES_MAX);
+        assert_eq!(read.texts.keys().collect::<Vec<_>>(), ["Chart.yaml", "charts/sub-1.0-tgz/Chart.yaml"]);
+        assert!(read.left_out.len() == 1 && read.left_out[0].contains("logo.png: it is not text"), "{read:?}");
+    }
+
+    #[test]
+    fn packed_charts_stay_within_the_limits() {
+        let large = read_packed(&packed(&[("values.yaml", &vec![b'a'; 2 << 20])]), 1 << 20);
+        let nest = |inner: Vec<u8>, _| packed(&[("charts/a.tgz", &inner)]);
+        let deep = read_packed(&(0..PACKED_DEPTH_MAX).fold(packed(&[("Chart.yaml", b"a")]), nest), BYTES_MAX);
+        for (read, reason) in [(large, "more than 1 MiB"), (deep, "within 8 others")] {
+            assert!(read.texts.is_empty() && read.left_out[0].contains(reason), "{read:?}");
+        }
+    }
+
+    #[test]
+    fn no_file_of_a_chart_is_kept_if_helm_rejects_its_helmignore() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(".helmignore"), "**/*.key").unwrap();
+        fs::write(dir.path().join("tls.key"), "").unwrap();
+        let read = Budget { bytes: BYTES_MAX, files: FILES_MAX, top: None }.read("db".into(), dir.path(), Keep::Chart);
+        assert!(read.texts.is_empty() && read.left_out[0].starts_with("db: .helmignore:1: "), "{read:?}");
     }
 
     #[test]

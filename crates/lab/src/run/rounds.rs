@@ -17,14 +17,14 @@ use trace::source::Source;
 use super::kept_volumes::KeepVolumes;
 use super::one_run::{Experiment, Interrupt};
 use super::own_cluster::OwnCluster;
-use super::{inputs, needs};
+use super::{inputs, needs, secret_watch};
 use crate::report::Out;
 use crate::report::config_maps::ShowConfig;
-use crate::report::junit::{self, Suite};
+use crate::report::junit::Suite;
+use crate::report::output::{self, Document};
 use crate::scenario::Scenario;
 use crate::scenario::archive::Archive;
 use crate::scenario::confinement::announce_rights;
-use crate::scenario::manifests::Applied;
 use crate::scenario::own_options::OwnOptions;
 
 /// What is kept of a run on a real cluster.
@@ -80,13 +80,7 @@ fn write_unfinished(results: &Results, source: &Source, finished: &[Suite]) -> R
 }
 
 pub(crate) fn write_junit(results: &Results, suites: &[Suite]) -> Result<(), CliError> {
-    results.junit.as_ref().map_or(Ok(()), |path| write_result(path, &junit::to_xml(suites)))
-}
-
-/// Writes a file that the user has named, and makes its directory.
-pub(crate) fn write_result(path: &Path, text: &str) -> Result<(), CliError> {
-    let written = path.parent().map_or(Ok(()), std::fs::create_dir_all).and_then(|()| std::fs::write(path, text));
-    written.map_err(|error| CliError::refused(format!("writing {}: {error}", path.display())))
+    results.junit.as_ref().map_or(Ok(()), |path| output::write(path, Document::Junit(suites)))
 }
 
 /// Refuses a scenario whose own cluster needs privileged pods, unless the user allows them.
@@ -131,8 +125,9 @@ async fn run_rounds(
     if is_own {
         check_privileged(source, &scenario, allows_privileged)?;
     }
-    let applied = Applied::read(source, &scenario, is_own).inspect_err(note_unreadable)?;
-    let inputs = inputs::gather(source, &scenario, &applied, options.archive.map(Arc::as_ref))?;
+    let archive = options.archive.map(Arc::as_ref);
+    let applied = inputs::read_manifests(source, &scenario, is_own, archive).inspect_err(note_unreadable)?;
+    let inputs = inputs::gather(source, &scenario, &applied, archive)?;
     match confinement {
         Some(confinement) => confinement.announce(),
         None => announce_rights(source, &scenario),
@@ -157,7 +152,9 @@ async fn run_rounds(
             is_staged: false,
             archive: options.archive,
         };
+        let watch = secret_watch::start(&experiment.dir);
         let ended = Box::pin(experiment.run(&scenario, &mut interrupt)).await;
+        drop(watch);
         if let Some(own) = own
             && let Err(left) = own.remove().await
         {

@@ -100,7 +100,7 @@ async fn run_in_own_cluster(
     }
     needs::check(&plan).and_then(|()| needs::check_tools(&plan.actions)).map_err(in_file)?;
     check_privileged(source, &plan, allows_privileged)?;
-    let applied = Applied::read(source, &plan, true)?;
+    let applied = super::inputs::read_manifests(source, &plan, true, None)?;
     let inputs = super::inputs::gather(source, &plan, &applied, None)?;
     let is_stopped = Cell::new(false);
     let mut interrupt: Interrupt<'_> = std::pin::pin!(async {

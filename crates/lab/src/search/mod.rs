@@ -26,6 +26,7 @@ mod tally;
 mod targets;
 mod trial;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -43,7 +44,8 @@ use self::shrinker::{Origin, TRIES};
 use self::targets::Targets;
 use crate::report::{Conclusion, Out};
 use crate::run::disks::{FUSE_CLASS, probe_fuse};
-use crate::scenario::{Parameters, open_source};
+use crate::run::inputs;
+use crate::scenario::{Parameters, Scenario, open_source};
 
 /// So many undecided runs are kept.
 const UNDECIDED_KEPT: usize = 3;
@@ -121,6 +123,13 @@ pub(crate) fn with_code(failure: Failure) -> impl Fn(CliError) -> CliError {
     move |error| if error.failure == Failure::Refused { CliError { failure, ..error } } else { error }
 }
 
+/// The errors and the notes about a draft may quote its secrets.
+fn open_draft(source: &Source, save: Option<&Path>, is_named: bool) -> Result<Draft, CliError> {
+    let scenario = Scenario::parse_draft(source, "", &BTreeMap::new());
+    inputs::learn_secrets(source, &scenario.map_err(|error| CliError::in_file(&source.path, error))?, None)?;
+    Draft::new(source, save, is_named)
+}
+
 /// Ends all runs. `has_found` is the result of the work with them.
 async fn conclude(runner: Runner, has_found: Result<bool, CliError>) -> Result<(), CliError> {
     runner.finish().await;
@@ -130,7 +139,7 @@ async fn conclude(runner: Runner, has_found: Result<bool, CliError>) -> Result<(
 /// `is_named`: whether the user has named a cluster.
 pub(crate) async fn run(args: &Search, namespace: &str, is_named: bool) -> Result<(), CliError> {
     args.job.write_unfinished(&args.file).map_err(with_code(Failure::Usage))?;
-    let open = || Draft::new(&open_source(&args.file, &args.parameters)?, args.shrinking.save.as_deref(), is_named);
+    let open = || open_draft(&open_source(&args.file, &args.parameters)?, args.shrinking.save.as_deref(), is_named);
     let mut draft = open().map_err(with_code(Failure::Usage))?;
     let out = args.out.out.as_deref();
     let runner_for =
@@ -189,7 +198,7 @@ pub(crate) async fn shrink(
     privileged: PrivilegedFlag,
 ) -> Result<(), CliError> {
     let prepare = || {
-        let draft = Draft::new(&source?, shrinking.save.as_deref(), is_named)?;
+        let draft = open_draft(&source?, shrinking.save.as_deref(), is_named)?;
         let plan = Plan::new(draft.steps().to_vec(), seed.or(draft.seed).map_or_else(draw_seed, Ok)?);
         draft.parse(&plan)?;
         if plan.steps.is_empty() {

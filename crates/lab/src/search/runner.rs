@@ -242,8 +242,8 @@ impl Runner {
     pub(super) fn keep(&self, trial: &Trial) -> Result<PathBuf, CliError> {
         let dir = kept::create_dir(self.out.as_deref(), &trial.run.source.name()).context("keeping a run")?;
         match &trial.run_dir {
-            Some(run_dir) => fs::rename(run_dir, &dir),
-            None => report::write(&trial.outcome()?, &dir).and_then(|()| trial.run.write(&dir, None)),
+            Some(run_dir) => fs::rename(run_dir, &dir).map_err(anyhow::Error::from),
+            None => report::write(&trial.outcome()?, &dir).and_then(|()| Ok(trial.run.write(&dir, None)?)),
         }
         .context("keeping a run")?;
         print::command(format!("report: {}", dir.join(PAGE_FILE).display()));

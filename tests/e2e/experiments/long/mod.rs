@@ -7,3 +7,4 @@ mod operator_search;
 mod page;
 mod programs;
 mod search;
+mod secrecy;

@@ -1,5 +1,6 @@
 //! `experiment share`: packs a kept run into one archive that is safe to send, and from which it can be repeated.
 
+mod charts;
 mod redaction;
 mod renewal;
 mod repetition;
@@ -7,21 +8,19 @@ mod scenario_files;
 #[cfg(test)]
 mod secrecy;
 
-use std::fs::{self, File};
-use std::io;
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::Args;
 use console::error::CliError;
-use console::{duration, print};
-use flate2::Compression;
-use flate2::write::GzEncoder;
+use console::print;
 use trace::{kept, runs};
 
 use self::redaction::Redaction;
 use self::scenario_files::ScenarioFiles;
 use crate::report::config_maps::{self, ShowConfig};
+use crate::report::output::{self, Document};
 use crate::report::{self, Outcome, PAGE_FILE, RESULT_FILE, secrets};
 use crate::scenario::Scenario;
 use crate::scenario::archive::index::{INDEX_FILE, README_FILE};
@@ -48,7 +47,7 @@ pub struct Share {
 pub(crate) fn run(args: &Share, past: Option<&Path>) -> Result<(), CliError> {
     let dir = runs::find(args.run.as_deref().or(past).unwrap_or(Path::new("last")))?;
     let missing = || CliError::refused(format!("{} is not a kept run", dir.display())).hint("holdfast experiment list");
-    let run = kept::read(&dir)?.ok_or_else(missing)?;
+    let mut run = kept::read(&dir)?.ok_or_else(missing)?;
     let (scenario, checked) = check_run(&run)?;
     let found = secrets::RunSecrets::gather(&run, &scenario, &args.public);
     if let Some(key) = args.public.iter().find(|key| found.readable.iter().all(|value| value.key != **key)) {
@@ -58,6 +57,7 @@ pub(crate) fn run(args: &Share, past: Option<&Path>) -> Result<(), CliError> {
     let mut values = std::mem::take(&mut outcome.secret_values);
     values.extend(renewal::parameters_within(&run.source, &values));
 
+    let unused = charts::remove_unused(&mut run, &scenario);
     let scenario_files = ScenarioFiles::of(&run, &values)?;
     let redaction = Redaction::new(&values, &run.inputs.directories);
     let name = fs::canonicalize(&dir).ok().and_then(|dir| Some(dir.file_name()?.to_string_lossy().into_owned()));
@@ -69,8 +69,8 @@ pub(crate) fn run(args: &Share, past: Option<&Path>) -> Result<(), CliError> {
     let mut files = vec![
         (INDEX_FILE.to_owned(), serde_json::to_string(&repetition::index(&run, &scenario_files, &redaction))?),
         (README_FILE.to_owned(), readme(&run, &outcome, &scenario, &scenario_files, &redaction)),
-        (PAGE_FILE.to_owned(), redaction.html(&report::html::page(&outcome))),
-        (RESULT_FILE.to_owned(), redaction.json(serde_json::to_value(&outcome)?).to_string()),
+        (PAGE_FILE.to_owned(), redaction.content(Document::Html(&report::html::page(&outcome)))),
+        (RESULT_FILE.to_owned(), redaction.content(Document::Json(&serde_json::to_string(&outcome)?))),
     ];
     for history in &run.facts.histories {
         let lines = history.entries.iter().map(|entry| Ok(format!("{}\n", redaction.entry(entry)?)));
@@ -79,12 +79,12 @@ pub(crate) fn run(args: &Share, past: Option<&Path>) -> Result<(), CliError> {
     for (index, log) in run.facts.container_logs.iter().enumerate() {
         let path = dir.join(log.file(index));
         let bytes = fs::read(&path).with_context(|| format!("reading {}", path.display()))?;
-        files.push((redaction.text(&log.file(index)), redaction.text(&String::from_utf8_lossy(&bytes))));
+        files.push(redaction.file(&log.file(index), Document::Text(&String::from_utf8_lossy(&bytes))));
     }
     let maps = config_maps::mounted(&run, &secrets::Secrets::of(values.iter().map(|value| value.bytes.as_slice())));
     for map in &maps {
         let file = |(key, text): (&String, &String)| {
-            (redaction.text(&format!("{CONFIG_DIR}/{}/{key}", map.name)), redaction.text(text))
+            redaction.file(&format!("{CONFIG_DIR}/{}/{key}", map.name), Document::Text(text))
         };
         files.extend(map.files.iter().map(file));
     }
@@ -93,15 +93,18 @@ pub(crate) fn run(args: &Share, past: Option<&Path>) -> Result<(), CliError> {
     }
     files.extend(scenario_files.texts);
 
-    write_archive(&archive, top, &files).with_context(|| format!("writing {}", archive.display()))?;
+    output::write_archive(&archive, top, &files).with_context(|| format!("writing {}", archive.display()))?;
     scenario_files.warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
+    if !unused.is_empty() {
+        print::note(format!("no template names these files, so they are not packed: {}", print::some_names(unused)));
+    }
     repetition::note_obstacles(&run, &archive);
     if !maps.is_empty() {
         let names: Vec<&str> = maps.iter().map(|map| map.name.as_str()).collect();
         print::note(format!("the archive has the ConfigMaps that pods mount, in {CONFIG_DIR}: {}", names.join(", ")));
     }
     print::note(
-        "only Secrets and recognised passwords are removed: look for other confidential data before you send it",
+        "only Secrets, private keys and recognised passwords are removed: look for other confidential data before you send it",
     );
     print::line(archive.display().to_string());
     Ok(())
@@ -147,19 +150,4 @@ In all other files, {} stands for such a value, or for one of a ConfigMap. Volum
         text += &format!("\nNote: {}.", redaction.text(&note));
     }
     text.trim_end().to_owned() + "\n"
-}
-
-/// All files are below the directory `top`, and have no owner.
-fn write_archive(path: &Path, top: &str, files: &[(String, String)]) -> io::Result<()> {
-    let mut archive = tar::Builder::new(GzEncoder::new(File::create(path)?, Compression::default()));
-    for (name, text) in files {
-        let mut header = tar::Header::new_gnu();
-        header.set_size(text.len() as u64);
-        header.set_mode(if text.starts_with("#!") { 0o755 } else { 0o644 });
-        header.set_uid(0);
-        header.set_gid(0);
-        header.set_mtime(duration::now_ms() / 1_000);
-        archive.append_data(&mut header, Path::new(top).join(name), text.as_bytes())?;
-    }
-    archive.into_inner()?.finish().map(drop)
 }

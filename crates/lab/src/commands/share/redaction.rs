@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use consistency::Entry;
-use serde_json::Value;
 use trace::kept::SecretValue;
 
-use crate::report::html::escape;
-use crate::report::secrets::Secrets;
+use crate::report::output::Document;
+use crate::report::secrets::{HIDDEN, Secrets, private_keys_in};
 
 const DIRECTORY: &str = "‹directory›";
 
@@ -29,49 +28,29 @@ impl Redaction {
     }
 
     pub(super) fn text(&self, text: &str) -> String {
-        self.directories.iter().fold(self.secrets.hide(text), |text, dir| text.replace(dir, DIRECTORY))
+        // A program may have made a key, and printed it.
+        let text =
+            private_keys_in(text).into_iter().fold(self.secrets.hide(text), |text, line| text.replace(line, HIDDEN));
+        self.directories.iter().fold(text, |text, dir| text.replace(dir, DIRECTORY))
     }
 
-    /// Changes only strings, so that the times and the counts stay true.
-    pub(super) fn json(&self, value: Value) -> Value {
-        match value {
-            Value::String(text) => self.text(&text).into(),
-            Value::Array(items) => items.into_iter().map(|item| self.json(item)).collect(),
-            Value::Object(fields) => fields.into_iter().map(|(name, field)| (name, self.json(field))).collect(),
-            other => other,
-        }
+    /// The name and the content of a file of the archive.
+    pub(super) fn file(&self, name: &str, document: Document<'_>) -> (String, String) {
+        (self.text(name), self.content(document))
     }
 
-    /// The line of a history.
+    pub(super) fn content(&self, document: Document<'_>) -> String {
+        document.render(&|text| self.text(text))
+    }
+
+    /// The line of a history. The names of its operations stay, so that it can be judged.
     pub(super) fn entry(&self, entry: &Entry) -> serde_json::Result<String> {
         let [value, client, error, server, role] =
             [&entry.value, &entry.client, &entry.error, &entry.server, &entry.role]
-                .map(|field| self.json(field.clone()));
-        serde_json::to_string(&Entry { value, client, error, server, role, ..entry.clone() })
-    }
-
-    /// Changes the texts, titles and links of a report, and leaves its markup alone. Each text of a user is escaped there, so every
-    /// angle bracket and single quote belongs to the markup.
-    pub(super) fn html(&self, page: &str) -> String {
-        let escaped = |html: &str| {
-            let entities =
-                [("&lt;", "<"), ("&gt;", ">"), ("&quot;", "\""), ("&#39;", "'"), ("&nbsp;", "\u{a0}"), ("&amp;", "&")];
-            escape(
-                &self.text(&entities.iter().fold(html.to_owned(), |text, (entity, plain)| text.replace(entity, plain))),
-            )
-        };
-        let mut redacted = String::new();
-        for (tag, text) in page.split('<').filter_map(|piece| piece.split_once('>')) {
-            let mut parts: Vec<String> = tag.split('\'').map(str::to_owned).collect();
-            for index in (1..parts.len()).step_by(2) {
-                if parts[index - 1].ends_with("title=") || parts[index - 1].ends_with("href=") {
-                    parts[index] = escaped(&parts[index]);
-                }
-            }
-            let text = if tag == "style" { text.to_owned() } else { escaped(text) };
-            redacted += &format!("<{}>{text}", parts.join("'"));
-        }
-        redacted
+                .map(|field| serde_json::from_str(&self.content(Document::Json(&field.to_string()))));
+        let entry =
+            Entry { value: value?, client: client?, error: error?, server: server?, role: role?, ..entry.clone() };
+        serde_json::to_string(&entry)
     }
 }
 
@@ -88,6 +67,6 @@ mod tests {
             "<style>.class > a {}</style><a class='class' title='a&lt;b&#39;c'>class &amp; /home/ann/work/x /tmp</a>";
         let expected =
             "<style>.class > a {}</style><a class='class' title='‹hidden›'>‹hidden› &amp; ‹directory›/x /tmp</a>";
-        assert_eq!(redaction.html(page), expected);
+        assert_eq!(redaction.content(Document::Html(page)), expected);
     }
 }

@@ -10,7 +10,7 @@ use trace::kept::{NamedFiles, Run, SecretValue};
 use trace::source::Source;
 
 use super::renewal::Renewal;
-use crate::report::secrets::{PART_PREFIX, Secrets};
+use crate::report::secrets::{PART_PREFIX, PRIVATE_KEY, Secrets, private_keys_in};
 use crate::scenario::{Scenario, without_dots};
 
 /// The name of a directory that is only there so that `..` does not lead out of the archive.
@@ -49,7 +49,9 @@ impl ScenarioFiles {
             }
             for (below, text) in &file.texts {
                 let path = without_dots(&Path::new(&place).join(below));
-                texts.insert(renewal.text(&path.to_string_lossy()), renewal.file(text)?);
+                let renewed = renewal.file(text)?;
+                warnings.extend(warning_of_private_key(&path, text, &renewed));
+                texts.insert(renewal.text(&path.to_string_lossy()), renewed);
             }
             warnings.extend(file.left_out.iter().map(|reason| format!("a file is left out: {reason}")));
         }
@@ -57,6 +59,7 @@ impl ScenarioFiles {
             warnings.push("an earlier version has kept this run, without the files that its scenario names".to_owned());
         }
         source.text = renewal.scenario(&source.text).map_err(|error| CliError::in_file(&source.path, error))?;
+        warnings.extend(warning_of_private_key(&source.path, &run.source.text, &source.text));
         source.with.values_mut().for_each(|value| *value = renewal.text(value));
         while texts.contains_key(&source.path.display().to_string()) {
             source.path = format!("scenario-{}", source.path.display()).into();
@@ -84,6 +87,16 @@ impl ScenarioFiles {
             warnings,
         })
     }
+}
+
+fn warning_of_private_key(path: &Path, old: &str, new: &str) -> Option<String> {
+    let lines = private_keys_in(old);
+    let fate = if lines.iter().any(|line| new.contains(line)) {
+        "which is packed as it is"
+    } else {
+        "which has random letters now; the recipient must make a new one"
+    };
+    (!lines.is_empty()).then(|| format!("{} has a private key, {fate}", path.display()))
 }
 
 /// A directory that is so deep that no path leads out of its top.
@@ -128,7 +141,7 @@ fn doubts(run: &Run, values: &BTreeSet<SecretValue>) -> Vec<String> {
             .chain([&run.source.text])
     };
     let mut doubts = BTreeSet::new();
-    for SecretValue { secret, key, bytes } in values {
+    for SecretValue { secret, key, bytes } in values.iter().filter(|value| value.key != PRIVATE_KEY) {
         let own = Secrets::of([bytes.as_slice()]);
         let mut count = 0;
         for text in files() {

@@ -1,5 +1,6 @@
 //! Tests of the secrets and the names in archives, which are made of runs without a cluster.
 
+use std::fs::File;
 use std::io::Read as _;
 use std::time::{Duration, Instant};
 
@@ -67,6 +68,7 @@ fn runs_with(password: &str) -> Vec<Run> {
     with_file.inputs.files.push(file("values.yaml", "", &format!("auth:\n  password: {quoted}")));
     let mut as_part = step("helm install db chart --set", &format!("seed={for_helm}"));
     as_part.inputs.earlier_secrets.push(value("conf", &format!("seed {quoted} 1")));
+    let config = format!("[client]\nuser=ann\npassword = {quoted}\n");
     let rule = format!("user ann on {} ~*", json!(format!(">{password}")));
     vec![
         step(create, password),
@@ -87,6 +89,10 @@ fn runs_with(password: &str) -> Vec<Run> {
         step("exec db-0 -- sh -c", &format!("PGPASSWORD={} psql", local_cluster::shell_word(Path::new(password)))),
         run_of(json!({"apply": [secret(&json!({"conf": json!({"apiKey": password}).to_string()}))]})),
         with_file,
+        run_of(
+            json!({"apply": [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "db"}, "data": {"my.cnf": config}}]}),
+        ),
+        run_of(json!({"apply": [secret(&json!({"my.cnf": config}))]})),
         as_part,
         login(json!({"username": "ann", "password": password})),
         login(json!({"auth": STANDARD.encode(format!("ann:{password}"))})),
@@ -117,6 +123,9 @@ fn the_password_of_a_url_or_one_like_a_variable_is_in_no_archive() {
         "kubectl exec db-0 -- psql postgres://ann:QZX1@db/shop?sslmode=disable",
         "helm repo add one https://ann:QZX1=@example.org",
         "helm install db chart --set 'auth.password=$QZXword'",
+        "helm install db chart -f https://QZX1@example.org/values.yaml",
+        "helm install db chart --values=https://example.org/values.yaml?ref=main&private_token=QZX1&t=QZX2",
+        "kubectl apply -f https://QZX1:x-oauth-basic@example.org/db.yaml?sig=QZX2%2B",
     ] {
         assert!(!archive(&run_of(json!({"steps": [{"do": step}]})), "it has failed", &[]).contains("QZX"), "{step}");
     }
@@ -150,6 +159,35 @@ fn the_unused_values_of_a_chart_lose_their_passwords() {
     let text = archive(&run, "it has failed", &[]);
     assert!(!text.contains("QZX") && !text.contains("sesame") && text.contains("image: postgres"), "{text}");
     assert!(archive(&run, "it has failed", &["helm-values"]).contains("QZX1"));
+}
+
+#[test]
+fn a_chart_is_packed_without_its_unused_files_and_its_private_keys_are_named() {
+    let key = |line: &str| format!("-----BEGIN PRIVATE KEY-----\n{line}\n-----END PRIVATE KEY-----\n");
+    let mut run = run_of(json!({"steps": [{"do": "helm install db chart"}]}));
+    let mut chart = file("chart", "Chart.yaml", "name: db");
+    let texts = [
+        ("templates/all.yaml", r#"{{ .Files.Get "tls.key" }} {{ .Files.Get "my.cnf" }}"#.to_owned()),
+        ("tls.key", key("QZX1abcdefgh")),
+        ("my.cnf", "[client]\npassword=QZX2\nsocket=kept".to_owned()),
+        ("values.yaml", json!({"pem": key("QZX3abcdefgh"), "conf": "[client]\npassword=QZX4"}).to_string()),
+        ("notes.txt", "QZX5".to_owned()),
+    ];
+    chart.texts.extend(texts.map(|(path, text)| (path.to_owned(), text)));
+    run.inputs.files.push(chart);
+    let text = archive(&run, "saw QZX1abcdefgh QZX2", &[]);
+    assert!(!text.contains("QZX") && text.contains("socket=kept") && text.contains("saw * *"), "{text}");
+    for name in ["tls.key", "values.yaml"] {
+        assert!(text.contains(&format!("chart/{name} has a private key, which has random letters")), "{text}");
+    }
+    assert!(archive(&run, "it has failed", &["private-key"]).contains("tls.key has a private key, which is packed"));
+}
+
+#[test]
+fn a_password_of_a_configuration_file_renames_nothing() {
+    let data = json!({"my.cnf": "[client]\npassword=mysql"});
+    let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "mysql-settings"}, "data": data});
+    assert!(archive(&run_of(json!({"apply": [map]})), "it has failed", &[]).contains("name: mysql-settings"));
 }
 
 #[test]

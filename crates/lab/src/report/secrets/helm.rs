@@ -22,7 +22,7 @@ const RELEASE: &str = "sh.helm.release.";
 const DISTINCT_BYTES_MIN: usize = 8;
 
 /// The path and the value of each setting in the flags of a step and in the files that they name.
-pub(super) fn settings(step: &Step, run: &Run) -> Vec<(String, String)> {
+pub(crate) fn settings(step: &Step, run: &Run) -> Vec<(String, String)> {
     if step.words[0] != "helm" {
         return Vec::new();
     }
@@ -76,12 +76,13 @@ pub(super) fn passwords_in_chart(step: &Step, run: &Run) -> Vec<SecretValue> {
 }
 
 fn is_values_file(path: &Path) -> bool {
-    path.extension().is_some_and(|ending| ending == "yaml" || ending == "yml")
+    path.extension().is_some_and(|ending| ["yaml", "yml", "json"].iter().any(|one| ending == *one))
+        && !path.ends_with("values.schema.json")
         && !path.iter().any(|name| name == "templates" || name == "crds")
 }
 
 /// Whether a text could be a number, or a name such as `redis-password` or `DB_PASSWORD`.
-fn is_plain_word(text: &str) -> bool {
+pub(super) fn is_plain_word(text: &str) -> bool {
     let letters = || text.chars().filter(|one| !"-_.".contains(*one));
     letters().all(char::is_lowercase) || letters().all(char::is_uppercase) || letters().all(char::is_numeric)
 }
@@ -107,6 +108,11 @@ pub(super) fn parts_of_secrets(step: &Step, run: &Run, secrets: &BTreeSet<Secret
     };
     let parts = settings(step, run).into_iter().chain(defaults).filter(|(_, value)| is_part(value));
     parts.map(|(path, value)| value_of_step(step, &format!("{PART_PREFIX}{path}"), &value)).collect()
+}
+
+/// The strings and numbers of a values file.
+pub(crate) fn strings_in(text: &str) -> impl Iterator<Item = String> {
+    parse_file(text).into_iter().map(|(_, value)| value)
 }
 
 fn parse_file(text: &str) -> Vec<(String, String)> {

@@ -27,6 +27,19 @@ pub(super) fn is_credential_key(key: &str) -> bool {
     is_password_name(&name) || CREDENTIAL_WORDS.iter().any(|word| name.contains(word))
 }
 
+/// Whether a value is a word under a key such as `username`.
+pub(super) fn is_name(value: &SecretValue) -> bool {
+    let key = value.key.to_ascii_lowercase();
+    as_word(value).is_some() && NAME_ENDINGS.iter().any(|ending| key.ends_with(ending))
+}
+
+/// The text of a value that is one word, unless its key is that of a credential.
+fn as_word(value: &SecretValue) -> Option<&str> {
+    let text = str::from_utf8(&value.bytes).unwrap_or_default().trim();
+    let is_word = !text.is_empty() && text.chars().all(|one| one.is_alphanumeric() || "._-@".contains(one));
+    (is_word && !is_credential_key(&value.key)).then_some(text)
+}
+
 /// The texts of a run outside of its Secrets. They are gathered when they are first needed.
 pub(super) struct OpenTexts<'a> {
     run: &'a Run,
@@ -34,30 +47,38 @@ pub(super) struct OpenTexts<'a> {
     scenario: &'a Scenario,
     manifests: OnceCell<String>,
     commands: OnceCell<String>,
+    names: OnceCell<String>,
 }
 
 impl<'a> OpenTexts<'a> {
     pub(super) const fn new(run: &'a Run, trace: &'a Trace, scenario: &'a Scenario) -> Self {
-        Self { run, trace, scenario, manifests: OnceCell::new(), commands: OnceCell::new() }
+        Self { run, trace, scenario, manifests: OnceCell::new(), commands: OnceCell::new(), names: OnceCell::new() }
     }
 
     /// Whether a value is a name that stands openly.
     pub(super) fn have_name(&self, value: &SecretValue) -> bool {
-        let text = str::from_utf8(&value.bytes).unwrap_or_default().trim();
-        let is_word = !text.is_empty() && text.chars().all(|one| one.is_alphanumeric() || "._-@".contains(one));
-        if !is_word || is_credential_key(&value.key) {
-            return false;
-        }
+        let Some(text) = as_word(value) else { return false };
         let is_in_manifests = || self.manifests.get_or_init(|| self.gather_manifests()).contains(text);
-        let key = value.key.to_ascii_lowercase();
-        if NAME_ENDINGS.iter().any(|ending| key.ends_with(ending)) {
+        if is_name(value) {
             return is_in_manifests() || self.commands.get_or_init(|| self.gather_commands()).contains(text);
         }
-        key.starts_with(PART_PREFIX) && is_in_manifests()
+        value.key.starts_with(PART_PREFIX) && is_in_manifests()
+    }
+
+    /// Whether a word is in the name of an object, an image or a field. A new value for it would rename those, too.
+    pub(super) fn have_in_names(&self, word: &str) -> bool {
+        let names = || {
+            let is_name = |path: &str| [".name", ".image", ".mountPath"].iter().any(|end| path.ends_with(end));
+            let fields = self.objects().into_iter().flat_map(|object| leaves("", &object));
+            let names =
+                fields.map(|(path, text)| if is_name(&path) { format!("{path} {text}\n") } else { path + "\n" });
+            names.chain(["password secret".to_owned()]).collect()
+        };
+        self.names.get_or_init(names).contains(word)
     }
 
     /// The applied manifests, and the workloads and services that a chart or an operator has made.
-    fn gather_manifests(&self) -> String {
+    fn objects(&self) -> Vec<Value> {
         let mut objects: Vec<Value> = self.run.inputs.manifests.iter().chain(&self.scenario.apply).cloned().collect();
         objects.retain(|object| object["kind"] != "Secret");
         let renderer = Renderer::default();
@@ -66,6 +87,11 @@ impl<'a> OpenTexts<'a> {
                 objects.extend(state.keys(kind, None).filter_map(|key| renderer.object(&state, kind, &key)));
             }
         }
+        objects
+    }
+
+    fn gather_manifests(&self) -> String {
+        let objects = self.objects();
         let fields = ["/metadata/name", "/metadata/namespace", "/metadata/labels", "/spec", "/data"];
         let parts = objects.iter().flat_map(|object| fields.into_iter().filter_map(|field| object.pointer(field)));
         let texts = parts.flat_map(|part| leaves("", part)).map(|(_, text)| text);

@@ -8,23 +8,28 @@ use base64::engine::general_purpose::STANDARD;
 use cli::targets::Targets;
 use cli::verb::Verb;
 use client::Resource;
-use domain::Event;
 use domain::config::{ConfigKind, ConfigSpec};
 use domain::id::Key;
+use domain::{Event, State};
 use serde_json::{Value, json};
 use trace::facts::Trace;
 use trace::kept::{NamedFiles, Run, SecretValue};
 use trace::spans::short;
 
+use super::config_files::passwords_in_config;
 use super::helm;
-use super::names::OpenTexts;
+use super::names::{OpenTexts, is_name};
 use super::passwords::{
-    is_password_name, is_placeholder, is_searchable, passwords_in, passwords_in_command,
+    is_password_name, is_placeholder, is_searchable, leaves, passwords_in, passwords_in_command,
     passwords_in_connection_string, passwords_in_setting, passwords_in_urls, redis_passwords,
 };
+use super::private_keys::{PRIVATE_KEY, private_keys_in};
+use super::urls::tokens_in_urls;
 use crate::scenario::{Scenario, Step, without_dots};
 
 const LITERAL: &str = "--from-literal";
+/// For `--public`, the passwords of configuration files have this key.
+const CONFIG_KEY: &str = "config-files";
 /// The Secrets of this type have the name of their namespace among their values.
 const ACCOUNT_TOKEN: &str = "kubernetes.io/service-account-token";
 
@@ -46,23 +51,30 @@ impl RunSecrets {
         let manifests: Vec<&Value> = run.inputs.manifests.iter().chain(&scenario.apply).chain(&in_files).collect();
         let mut stored = values_in_log(&trace);
         stored.extend(run.inputs.earlier_secrets.iter().cloned());
-        stored.extend(manifests.iter().copied().flat_map(values_in_manifest));
+        // A template may be valid YAML. Its expressions must stay.
+        let is_expression = |value: &SecretValue| value.bytes.starts_with(b"{{") && value.bytes.ends_with(b"}}");
+        stored.extend(manifests.iter().copied().flat_map(values_in_manifest).filter(|value| !is_expression(value)));
 
         let of_step = |step| [values_in_step(step, run), helm::passwords(step, run), passwords_in_flags(step)].concat();
         let mut further: Vec<SecretValue> = all_steps(scenario).flat_map(of_step).collect();
         further.extend(run.inputs.files.iter().flat_map(values_of_generators));
         further.extend(all_steps(scenario).flat_map(|step| passwords_for_container(step, &manifests)));
-        let parts = |value: &SecretValue| {
-            let passwords = passwords_in(str::from_utf8(&value.bytes).unwrap_or_default()).into_iter();
-            passwords.map(|text| SecretValue { bytes: text.into(), ..value.clone() }).collect::<Vec<_>>()
-        };
-        let mut passwords: Vec<SecretValue> = stored.iter().chain(&further).flat_map(parts).collect();
+        let mut passwords: Vec<SecretValue> = stored.iter().chain(&further).flat_map(passwords_within).collect();
         passwords.extend(passwords_in_config_maps(&trace, &manifests));
         let mut of_charts: Vec<_> =
             all_steps(scenario).flat_map(|step| helm::parts_of_secrets(step, run, &stored)).collect();
         of_charts.retain(|part| stored.iter().all(|value| value.bytes != part.bytes));
 
         let open = OpenTexts::new(run, &trace, scenario);
+        let mut of_files = secrets_in_files(run, &trace, &manifests, &open);
+        // One public key keeps a file that is in a Secret.
+        of_files.retain(|found| {
+            let line = String::from_utf8_lossy(&found.bytes);
+            let has_it = |value: &SecretValue| {
+                String::from_utf8_lossy(&value.bytes).contains(&*line) || STANDARD.encode(&value.bytes) == line
+            };
+            found.key != PRIVATE_KEY || !stored.iter().chain(&further).any(has_it)
+        });
         let (mut readable, mut values): (BTreeSet<_>, BTreeSet<_>) =
             stored.into_iter().partition(|value| open.have_name(value));
         for list in [&mut further, &mut of_charts] {
@@ -75,14 +87,68 @@ impl RunSecrets {
                 || is_password_name(&value.key) && !value.key.starts_with(helm::PART_PREFIX)
         };
         let in_charts = all_steps(scenario).flat_map(|step| helm::passwords_in_chart(step, run));
-        values.extend(further.into_iter().chain(passwords).chain(of_charts).chain(in_charts).filter(is_new));
+        values.extend(
+            further.into_iter().chain(passwords).chain(of_charts).chain(in_charts).chain(of_files).filter(is_new),
+        );
         let (public, hidden): (BTreeSet<_>, _) = values.into_iter().partition(|value| public_keys.contains(&value.key));
         readable.extend(public);
         Self { hidden, readable }
     }
 }
 
-pub(super) fn all_steps(scenario: &Scenario) -> impl Iterator<Item = &Step> {
+fn passwords_within(value: &SecretValue) -> Vec<SecretValue> {
+    let passwords = passwords_in(str::from_utf8(&value.bytes).unwrap_or_default()).into_iter();
+    passwords.map(|text| SecretValue { bytes: text.into(), ..value.clone() }).collect()
+}
+
+/// The values of Secrets and the passwords within them, for a run that is not over. Only its end shows whether a name stands openly.
+pub(crate) fn credentials_among(values: Vec<SecretValue>) -> Vec<SecretValue> {
+    let passwords: Vec<_> = values.iter().flat_map(passwords_within).collect();
+    values.into_iter().filter(|value| !is_name(value)).chain(passwords).collect()
+}
+
+/// The passwords and tokens in the command line of Holdfast itself.
+pub(crate) fn passwords_in_arguments(words: &[String]) -> Vec<SecretValue> {
+    let tokens = words.iter().flat_map(|word| tokens_in_urls(without_flag(word))).map(str::to_owned);
+    let value = |text: String| SecretValue { secret: String::new(), key: "argument".to_owned(), bytes: text.into() };
+    passwords_in_command(words).into_iter().chain(tokens).map(value).collect()
+}
+
+/// The value of `--flag=value`, or else the word itself.
+fn without_flag(word: &str) -> &str {
+    word.split_once('=').filter(|(flag, _)| flag.starts_with('-')).map_or(word, |(_, given)| given)
+}
+
+/// The private keys and the passwords of configuration files: in the files of a scenario, in their strings, and in ConfigMaps.
+fn secrets_in_files(run: &Run, trace: &Trace, documents: &[&Value], open: &OpenTexts<'_>) -> Vec<SecretValue> {
+    let mut values = Vec::new();
+    let mut search = |name: &str, text: &str| {
+        let value = |key: &str, text: &str| SecretValue {
+            secret: format!("in {name}"),
+            key: key.to_owned(),
+            bytes: text.into(),
+        };
+        values.extend(private_keys_in(text).into_iter().map(|line| value(PRIVATE_KEY, line)));
+        let mut passwords = passwords_in_config(name, text);
+        passwords.retain(|word| !(helm::is_plain_word(word) && open.have_in_names(word)));
+        values.extend(passwords.iter().map(|word| value(CONFIG_KEY, word)));
+    };
+    search("the scenario", &run.source.text);
+    for files in &run.inputs.files {
+        for (below, text) in &files.texts {
+            search(format!("{}/{below}", files.named).trim_end_matches('/'), text);
+        }
+    }
+    for (path, text) in documents.iter().filter(|one| one["kind"] != "Secret").flat_map(|one| leaves("", one)) {
+        search(&path, &text);
+    }
+    for (key, blob) in versions(trace, ConfigKind::ConfigMap).flat_map(|(_, spec)| &spec.data) {
+        search(key.as_str(), &String::from_utf8_lossy(&blob.0));
+    }
+    values
+}
+
+pub(crate) fn all_steps(scenario: &Scenario) -> impl Iterator<Item = &Step> {
     scenario.setup.iter().chain(&scenario.steps).chain(&scenario.actions)
 }
 
@@ -113,8 +179,17 @@ fn versions(trace: &Trace, wanted: ConfigKind) -> impl Iterator<Item = (&Key, &C
 }
 
 pub(crate) fn values_in_log(trace: &Trace) -> BTreeSet<SecretValue> {
+    values_in_specs(versions(trace, ConfigKind::Secret))
+}
+
+pub(crate) fn values_in_state(state: &State) -> Vec<SecretValue> {
+    let secrets = state.configs.iter().filter(|((kind, _), _)| *kind == ConfigKind::Secret);
+    Vec::from_iter(values_in_specs(secrets.map(|((_, key), config)| (key, &*config.spec))))
+}
+
+fn values_in_specs<'a>(secrets: impl Iterator<Item = (&'a Key, &'a ConfigSpec)>) -> BTreeSet<SecretValue> {
     let mut values = BTreeSet::new();
-    for (secret, spec) in versions(trace, ConfigKind::Secret) {
+    for (secret, spec) in secrets {
         for (key, blob) in spec.data.iter().chain(&spec.binary_data) {
             if (spec.type_name.as_str(), key.as_str()) != (ACCOUNT_TOKEN, "namespace") {
                 let secret = short(&secret.to_string()).to_owned();
@@ -140,6 +215,10 @@ pub(crate) fn values_in_manifest(document: &Value) -> Vec<SecretValue> {
 fn values_in_data(secret: &str, object: &Value) -> Vec<SecretValue> {
     let mut values = Vec::new();
     for field in ["data", "stringData"] {
+        // It must be a map, and the error quotes it.
+        if let Some(text) = object[field].as_str() {
+            values.push(SecretValue { secret: secret.to_owned(), key: field.to_owned(), bytes: text.into() });
+        }
         for (key, value) in object[field].as_object().into_iter().flatten().filter(|(_, value)| !value.is_null()) {
             let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             let decoded = STANDARD.decode(text.replace(['\n', '\r'], "")).ok().filter(|_| field == "data");
@@ -253,7 +332,8 @@ fn passwords_in_flags(step: &Step) -> Vec<SecretValue> {
     let mut values: Vec<_> = of_flags.map(|(flag, password)| value_of_step(step, flag, password)).collect();
     let has_variables = step.words[0] != "helm" && !names_secret(step);
     for word in step.words.iter().take_while(|word| *word != "--") {
-        let given = word.split_once('=').filter(|(flag, _)| flag.starts_with('-')).map_or(&**word, |(_, given)| given);
+        let given = without_flag(word);
+        values.extend(tokens_in_urls(given).into_iter().map(|token| value_of_step(step, "url", token)));
         let (key, passwords) = match given.split_once('=') {
             Some((name, value)) if has_variables && is_password_name(name) => (name, passwords_in_setting(name, value)),
             Some((_, value)) if has_variables => {

@@ -1,7 +1,7 @@
 //! An archive of `experiment share`, unpacked for a run.
 
 pub(crate) mod index;
-mod unpacking;
+pub(crate) mod unpacking;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Permissions};

@@ -37,6 +37,21 @@ impl<R: Read> Read for Limited<'_, R> {
 /// Writes the content of the archive's only top directory to `root`, which must not exist.
 pub(super) fn unpack(packed: impl Read, root: &Path) -> anyhow::Result<()> {
     fs::create_dir(root)?;
+    read(packed, BYTES_MAX, &mut |path, file| write(file, &root.join(path)))
+}
+
+/// A plain file of an archive.
+pub(crate) struct PackedFile<'a> {
+    pub(crate) content: &'a mut dyn Read,
+    pub(crate) size: u64,
+    is_executable: bool,
+}
+
+/// Takes a path, and its file unless it is a directory. It must read the file to its end.
+pub(crate) type Visitor<'a> = dyn FnMut(&Path, Option<PackedFile<'_>>) -> anyhow::Result<()> + 'a;
+
+/// Visits the content of the archive's only top directory, whose files may have `bytes_max` together.
+pub(crate) fn read(packed: impl Read, bytes_max: u64, visit: &mut Visitor<'_>) -> anyhow::Result<()> {
     let left = Cell::new(HEADER_BYTES_MAX);
     let mut archive = tar::Archive::new(Limited { inner: GzDecoder::new(packed.take(BYTES_MAX)), left: &left });
     let mut first_top = None;
@@ -51,13 +66,13 @@ pub(super) fn unpack(packed: impl Read, root: &Path) -> anyhow::Result<()> {
         dirs.extend(path.ancestors().skip(is_file.into()).map(Path::to_owned));
         ensure!(dirs.len() <= DIRECTORIES_MAX, "it has more than {DIRECTORIES_MAX} directories");
         bytes = bytes.saturating_add(entry.size());
-        ensure!(bytes <= BYTES_MAX, "its files have more than {} MiB", BYTES_MAX >> 20);
+        ensure!(bytes <= bytes_max, "its files have more than {} MiB", bytes_max >> 20);
         left.set(entry.size());
-        write(&mut entry, &root.join(&path)).with_context(|| top.join(&path).display().to_string())?;
+        visit_entry(&mut entry, &path, visit).with_context(|| top.join(&path).display().to_string())?;
         left.set(HEADER_BYTES_MAX);
     }
     // The checksum of gzip follows the padding of tar.
-    io::copy(&mut archive.into_inner().inner.take(BYTES_MAX - bytes), &mut io::sink())?;
+    io::copy(&mut archive.into_inner().inner.take(bytes_max - bytes), &mut io::sink())?;
     Ok(())
 }
 
@@ -71,16 +86,25 @@ fn split(path: &Path) -> anyhow::Result<(PathBuf, PathBuf)> {
     Ok((parts.next().into_iter().collect(), parts.collect()))
 }
 
-fn write(entry: &mut tar::Entry<'_, impl Read>, path: &Path) -> anyhow::Result<()> {
+fn visit_entry(entry: &mut tar::Entry<'_, impl Read>, path: &Path, visit: &mut Visitor<'_>) -> anyhow::Result<()> {
     let kind = entry.header().entry_type();
     if kind.is_dir() {
-        return Ok(fs::create_dir_all(path)?);
+        return visit(path, None);
     }
     ensure!(kind.is_file(), "expected a plain file or a directory");
+    let size = entry.size();
+    let is_executable = entry.header().mode()? & 0o100 != 0;
+    let mut content = entry.take(size);
+    visit(path, Some(PackedFile { content: &mut content, size, is_executable }))?;
+    ensure!(content.limit() == 0, "it is cut off");
+    Ok(())
+}
+
+fn write(packed: Option<PackedFile<'_>>, path: &Path) -> anyhow::Result<()> {
+    let Some(packed) = packed else { return Ok(fs::create_dir_all(path)?) };
     path.parent().map_or(Ok(()), fs::create_dir_all)?;
-    let mode = if entry.header().mode()? & 0o100 == 0 { 0o644 } else { 0o755 };
-    let mut file = File::options().write(true).create_new(true).mode(mode).open(path)?;
-    ensure!(io::copy(entry, &mut file)? == entry.size(), "it is cut off");
+    let mode = if packed.is_executable { 0o755 } else { 0o644 };
+    io::copy(packed.content, &mut File::options().write(true).create_new(true).mode(mode).open(path)?)?;
     Ok(())
 }
 

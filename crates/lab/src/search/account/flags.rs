@@ -8,8 +8,8 @@ use std::str::FromStr;
 use clap::Args;
 use console::error::CliError;
 
-use crate::report::junit::{self, Suite};
-use crate::run::rounds::write_result;
+use crate::report::junit::Suite;
+use crate::report::output::{self, Document};
 use crate::search::kinds::Kind;
 
 #[derive(Clone, Debug, Default, Args)]
@@ -30,7 +30,7 @@ pub(in crate::search) struct JobFlags {
 
 impl JobFlags {
     pub(super) fn write_junit(&self, suite: Suite) -> Result<(), CliError> {
-        self.junit.as_ref().map_or(Ok(()), |path| write_result(path, &junit::to_xml(&[suite])))
+        self.junit.as_ref().map_or(Ok(()), |path| output::write(path, Document::Junit(&[suite])))
     }
 
     /// Replaces the results of an earlier search.
