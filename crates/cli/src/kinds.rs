@@ -1,7 +1,5 @@
 //! Parses the kinds of objects that people type.
 
-use std::time::Duration;
-
 use api::kinds::Kinds;
 use api::manifest;
 use client::dynamic::ApiResource;
@@ -16,9 +14,6 @@ pub(crate) const ALL: [Resource; 3] = [Resource::Pod, Resource::Service, Resourc
 /// The kinds that it also means, if the cluster serves them and no names are given.
 const ALL_DYNAMIC: [&str; 5] =
     ["daemonsets.apps", "deployments.apps", "replicasets.apps", "cronjobs.batch", "jobs.batch"];
-
-/// How long a mistyped kind keeps a command waiting for a cluster that does not answer.
-const CUSTOM_KINDS_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// A kind of objects.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -123,25 +118,22 @@ pub(crate) struct Catalogue {
 }
 
 impl Catalogue {
-    /// Asks the cluster for its kinds, if one of the words may need them. Mistakes are found without a cluster, too.
+    /// Asks the cluster for its kinds, if one of the words may need them. Only the cluster knows that a kind does not exist.
     pub(crate) async fn for_words(client: &Client, words: &[String]) -> Result<Self, CliError> {
         let with_kinds = if words.iter().any(|word| word.contains('/')) { words } else { &words[..words.len().min(1)] };
         let kinds = with_kinds.iter().flat_map(|word| word.split('/').next().unwrap_or_default().split(','));
-        let untyped: Vec<&str> =
-            kinds.filter(|kind| !kind.is_empty() && Resource::of_word(&kind.to_ascii_lowercase()).is_none()).collect();
-        let is_known = |kind: &&str| {
-            *kind == "all" || kind.contains('.') || manifest::is_kind_elsewhere(kind) || is_served_as_json(kind)
-        };
-        if untyped.is_empty() || untyped.iter().any(is_known) {
-            return Ok(Self { served: if untyped.is_empty() { Vec::new() } else { ApiResource::all(client).await? } });
-        }
-        // The word is that of a custom kind, or a mistake.
-        match tokio::time::timeout(CUSTOM_KINDS_WAIT_MAX, ApiResource::all(client)).await {
-            Ok(Ok(served)) => Ok(Self { served }),
-            _ => Err(CliError {
-                details: vec!["the cluster has not said which custom kinds it has".to_owned()],
-                ..unknown_kind(untyped[0])
-            }),
+        let mut untyped =
+            kinds.filter(|kind| !kind.is_empty() && Resource::of_word(&kind.to_ascii_lowercase()).is_none());
+        let Some(first) = untyped.next() else { return Ok(Self::default()) };
+        match ApiResource::all(client).await {
+            Ok(served) => Ok(Self { served }),
+            Err(error) => {
+                let mut error = CliError::from(error);
+                if let Some(known) = closest_kind(first).filter(|known| !known.eq_ignore_ascii_case(first)) {
+                    error.details.push(format!("{first:?} may be a custom kind; or did you mean {known:?}?"));
+                }
+                Err(error)
+            }
         }
     }
 
@@ -161,7 +153,7 @@ impl Catalogue {
                  they have agreed on it"
             ))
             .inspect_with("holdfast status")),
-            None => Err(unknown_kind(text)),
+            None => Err(unknown_kind(text, format!("there is no kind {text:?}"))),
         }
     }
 
@@ -225,7 +217,7 @@ pub(crate) fn parse_kind(text: &str) -> Result<Resource, CliError> {
     match Resource::of_word(&text.to_ascii_lowercase()) {
         Some(resource) => Ok(resource),
         None if is_served_as_json(text) => Err(for_kubectl(text)),
-        None => Err(unknown_kind(text)),
+        None => Err(unknown_kind(text, format!("this command handles only built-in kinds, and {text:?} is not one"))),
     }
 }
 
@@ -235,19 +227,21 @@ pub(crate) fn for_kubectl(kind: &str) -> CliError {
         .hint("holdfast kubeconfig --help")
 }
 
-fn unknown_kind(text: &str) -> CliError {
-    let typed = text.to_ascii_lowercase();
-    if manifest::is_kind_elsewhere(&typed) {
+fn unknown_kind(text: &str, message: String) -> CliError {
+    if manifest::is_kind_elsewhere(&text.to_ascii_lowercase()) {
         return CliError::refused(format!("{text:?} is known to Kubernetes, not supported here"))
             .hint("holdfast get --help lists the kinds");
     }
+    let hint = closest_kind(text).map(|known| format!("did you mean {known:?}?"));
+    CliError::refused(message).hint(hint.unwrap_or_else(|| "holdfast get --help".to_owned()))
+}
+
+/// The name of a built-in kind that a word may be a misspelling of.
+fn closest_kind(text: &str) -> Option<String> {
+    let typed = text.to_ascii_lowercase();
     let known = built_in_rows().flat_map(|row| row.names()).chain(["all".to_owned()]);
-    let closest = known.map(|known| (strsim::damerau_levenshtein(&known, &typed), known)).min();
-    let error = CliError::refused(format!("there is no kind {text:?}"));
-    match closest {
-        Some((distance, known)) if distance <= 1 + typed.len() / 4 => error.hint(format!("did you mean {known:?}?")),
-        _ => error.hint("holdfast get --help"),
-    }
+    let (distance, known) = known.map(|known| (strsim::damerau_levenshtein(&known, &typed), known)).min()?;
+    (distance <= 1 + typed.len() / 4).then_some(known)
 }
 
 /// Parses kinds joined by commas. Each is in the result once.
@@ -274,6 +268,12 @@ mod tests {
         assert_eq!(error.hint.as_deref(), Some("did you mean \"statefulset\"?"));
         assert!(parse_kind("podz").unwrap_err().hint.unwrap().contains("pod"));
         assert_eq!(parse_kind("deploymnt").unwrap_err().hint.as_deref(), Some("did you mean \"deployment\"?"));
+    }
+
+    #[test]
+    fn only_the_list_of_a_cluster_shows_that_a_kind_does_not_exist() {
+        assert_eq!(Catalogue::default().parse("widgets").unwrap_err().message, "there is no kind \"widgets\"");
+        assert!(parse_kind("widgets").unwrap_err().message.contains("only built-in kinds"));
     }
 
     #[test]

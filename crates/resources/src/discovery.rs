@@ -68,6 +68,13 @@ pub fn document(resources: &[Arc<Resource>], path: &[&str], is_aggregated: bool)
     })
 }
 
+/// Whether a custom resource definition can change or create the document at a path.
+#[must_use]
+pub fn may_list_custom_kinds(path: &[String]) -> bool {
+    let path: Vec<&str> = path.iter().map(String::as_str).collect();
+    matches!(path.as_slice(), ["apis", ..] | ["openapi", "v2" | "v3"] | ["openapi", "v3", "apis", ..])
+}
+
 /// Clients keep a document of OpenAPI for ever under this text, so it changes with the kinds, their verbs and their definitions.
 fn openapi_hash(entries: &[Entry<'_>]) -> String {
     let verbs: usize = entries.iter().map(|entry| entry.verbs.len()).sum();

@@ -265,14 +265,14 @@ impl Call {
             return Ok(output::whole(StatusCode::OK, media::OPENAPI_V2, discovery::OPENAPI_V2.to_owned()));
         }
         let is_aggregated = (parts == ["api"] || parts == ["apis"]) && media::wants_aggregated(headers);
+        let state = self.state_for_discovery(&parts).await?;
         let (read, registry) = (self.kube.reads.take(1)?, self.kube.registry.clone());
         if is_read && parts == ["openapi", "v2"] {
-            let resources =
-                self.kube.renderer.run(move || registry.resources(&registry.forward().core().state())).await;
+            let resources = self.kube.renderer.run(move || registry.resources(&state)).await;
             return Ok(self.send(media::JSON, read, discovery::openapi_v2(resources)));
         }
         let make = move || {
-            let resources = registry.resources(&registry.forward().core().state());
+            let resources = registry.resources(&state);
             discovery::document(&resources, &parts.iter().map(String::as_str).collect::<Vec<_>>(), is_aggregated)
         };
         let document = self.kube.renderer.run(make).await.ok_or_else(Failure::no_route)?;
@@ -281,6 +281,19 @@ impl Call {
         }
         let media_type = if is_aggregated { media::AGGREGATED } else { media::JSON };
         Ok(self.send(media_type, read, std::iter::once_with(move || document.to_string())))
+    }
+
+    /// Clients conclude that a kind does not exist if discovery lacks it, and cache that. So a document that custom kinds may be
+    /// part of needs the present state.
+    async fn state_for_discovery(&self, parts: &[String]) -> Result<Arc<State>, Failure> {
+        let forward = self.kube.registry.forward();
+        if !discovery::may_list_custom_kinds(parts) {
+            return Ok(forward.core().state());
+        }
+        // The failure asks for no retry: kubectl would repeat the request until its time is over, and then not show the reason.
+        forward.read(false, self.context.deadline).await.map_err(|error| {
+            Failure::unavailable(format!("this server cannot tell which kinds the cluster has: {}", error.message()))
+        })
     }
 
     async fn answer_for(self, target: Target, request: &mut Request) -> Result<Response, Failure> {

@@ -41,18 +41,18 @@ pub(super) async fn resolve(
     check_exists(state, &account)?;
     match injection {
         Injection::Crash { after: Some(write), container, .. } => {
-            write.resource = resource_name(state, &write.resource, &write.subresource)?;
+            write.resource = resource_name(client, state, &write.resource, &write.subresource).await?;
             container.iter().try_for_each(|name| check_has_container(state, &account, name))?;
         }
         Injection::Fail { request, .. } => {
-            request.resource = resource_name(state, &request.resource, &request.subresource)?;
+            request.resource = resource_name(client, state, &request.resource, &request.subresource).await?;
             if !["", "status", "scale", "eviction"].contains(&request.subresource.as_str()) {
                 return Err(CliError::usage("--request: expected no subresource, or status, scale or eviction"));
             }
         }
-        Injection::Lag(view) => view.kind = resource_name(state, &view.kind, "")?,
+        Injection::Lag(view) => view.kind = resource_name(client, state, &view.kind, "").await?,
         Injection::Stale { view, at } => {
-            view.kind = resource_name(state, &view.kind, "")?;
+            view.kind = resource_name(client, state, &view.kind, "").await?;
             let moment = at.parse().map_err(|error| CliError::usage(format!("--at: {error}")))?;
             let revision = trace.state_after(trace.find(moment)?.count).revision.0;
             check_is_kept(client, &view.kind, revision).await?;
@@ -65,9 +65,13 @@ pub(super) async fn resolve(
 
 /// The name that requests have for the kind that a word names, such as `statefulsets.apps` for `sts`. The kind must have the
 /// subresource, unless that is empty.
-fn resource_name(state: &State, word: &str, subresource: &str) -> Result<String, CliError> {
+async fn resource_name(client: &Client, state: &State, word: &str, subresource: &str) -> Result<String, CliError> {
     let resource = Renderer::default().kind_named(state, word);
-    let resource = resource.ok_or_else(|| CliError::refused(format!("the cluster has no kind {word:?}")))?;
+    let Some(resource) = resource else {
+        // Without a leader, the files may lack a definition. This call then fails with the true cause.
+        client::dynamic::ApiResource::all(client).await?;
+        return Err(CliError::refused(format!("the cluster has no kind {word:?}")));
+    };
     let name = resource.row.qualify(&resource.row.plural);
     if !subresource.is_empty() && !resource.subresources().contains(&subresource) {
         return Err(CliError::refused(format!("{name} have no subresource {subresource:?}")));
