@@ -8,6 +8,7 @@ use crate::ledger::Ledger;
 use crate::lookout::LookoutPlan;
 use crate::message::{CloseCause, Config, Failure, Input, LivePod, Output};
 use crate::outbox::Outbox;
+use crate::patience::Patience;
 use crate::pod::{NodeFacts, Pod, REMOVE_RETRY_MS};
 use crate::pods::Pods;
 use crate::value_sources::ValueSources;
@@ -33,6 +34,11 @@ const SEEN_SAVE_MS: u64 = 300_000;
 /// may be slow. If they all gave up and connected again, none would get through. The lookout keeps the lease meanwhile.
 const REGISTRATION_MS_MAX: u64 = 15_000;
 
+/// A link is slow if the first response of a server takes so long.
+const SLOW_ANSWER_MS: u64 = 1_000;
+/// How long an agent with [extended patience](Patience) waits for that response.
+const SLOW_ANSWER_MS_MAX: u64 = 6_000;
+
 /// The control logic of an agent.
 #[derive(Clone, Debug)]
 pub struct AgentCore {
@@ -49,6 +55,12 @@ pub struct AgentCore {
     heartbeat_ms: u64,
     /// The present session does not time out before this time.
     waits_until_ms: u64,
+    /// When the present session was opened, until its server responds.
+    unanswered_since_ms: Option<u64>,
+    patience: Patience,
+    /// On a slow link, the time of the next heartbeat before the registration is confirmed. If the agent waited for that, both sides
+    /// would receive nothing for a round trip, and give up.
+    early_heartbeat_at_ms: Option<u64>,
     /// The pods that the last registration listed as running. The control plane waits for the end of those that are not
     /// assigned.
     registered_pods: BTreeSet<Uid>,
@@ -143,6 +155,9 @@ impl AgentCore {
             lookout: (ledger.incarnation != Incarnation::default())
                 .then(|| LookoutPlan::expecting(0, config.heartbeat_ms)),
             waits_until_ms: 0,
+            unanswered_since_ms: None,
+            patience: Patience::default(),
+            early_heartbeat_at_ms: None,
             config,
             ledger: Arc::new(ledger),
             pods,
@@ -170,11 +185,8 @@ impl AgentCore {
         let mut out = Vec::new();
         match input {
             Input::Tick => {}
-            Input::SessionOpened => {
-                self.session = SessionState::Open;
-                self.waits_until_ms = 0;
-            }
-            Input::ServerAnswered => self.waits_until_ms = now_ms + REGISTRATION_MS_MAX,
+            Input::SessionOpened => self.on_session_opened(now_ms),
+            Input::ServerAnswered => self.on_server_answered(now_ms),
             Input::SessionClosed => self.session = SessionState::Closed,
             Input::Receiving => {
                 if let SessionState::Registering { last_message_at_ms }
@@ -225,7 +237,9 @@ impl AgentCore {
         let removals = self.removals.values().filter(|r| !r.is_in_flight).map(|r| r.next_at_ms);
         let session = match self.session {
             SessionState::Closed | SessionState::Open => None,
-            SessionState::Registering { last_message_at_ms } => Some(self.times_out_at_ms(last_message_at_ms)),
+            SessionState::Registering { last_message_at_ms } => {
+                Some(self.times_out_at_ms(last_message_at_ms).min(self.early_heartbeat_at_ms.unwrap_or(u64::MAX)))
+            }
             SessionState::Registered { last_message_at_ms, heartbeat_at_ms, .. } => {
                 let resend = self.outbox.next_at_ms().unwrap_or(u64::MAX);
                 Some(self.times_out_at_ms(last_message_at_ms).min(heartbeat_at_ms).min(resend))
@@ -241,6 +255,21 @@ impl AgentCore {
             .chain(shutdown)
             .filter(|at_ms| self.stepped_at_ms < *at_ms)
             .min()
+    }
+
+    fn on_session_opened(&mut self, now_ms: u64) {
+        self.session = SessionState::Open;
+        self.waits_until_ms = if self.patience.is_extended() { now_ms + SLOW_ANSWER_MS_MAX } else { 0 };
+        self.unanswered_since_ms = Some(now_ms);
+        self.early_heartbeat_at_ms = None;
+    }
+
+    fn on_server_answered(&mut self, now_ms: u64) {
+        self.waits_until_ms = now_ms + REGISTRATION_MS_MAX;
+        let Some(since_ms) = self.unanswered_since_ms.take() else { return };
+        let is_slow = now_ms >= since_ms + SLOW_ANSWER_MS;
+        self.patience.note(is_slow);
+        self.early_heartbeat_at_ms = is_slow.then_some(now_ms + self.heartbeat_ms.max(1));
     }
 
     fn on_server(&mut self, now_ms: u64, message: ToAgent, out: &mut Vec<Output>) {
@@ -280,6 +309,7 @@ impl AgentCore {
             self.save_ledger(out);
         }
         self.waits_until_ms = 0;
+        self.unanswered_since_ms = None;
         self.outbox.on_session();
         self.lookout.get_or_insert(LookoutPlan::expecting(now_ms, self.heartbeat_ms));
         self.session = SessionState::Registered { last_message_at_ms: now_ms, heartbeat_at_ms: now_ms, assigned: None };
@@ -546,14 +576,15 @@ impl AgentCore {
         }
         match self.session {
             SessionState::Closed | SessionState::Open => {}
-            SessionState::Registering { last_message_at_ms } => self.close_if_silent(now_ms, last_message_at_ms, out),
+            SessionState::Registering { last_message_at_ms } => {
+                if self.early_heartbeat_at_ms.is_some_and(|at_ms| at_ms <= now_ms) {
+                    self.early_heartbeat_at_ms = Some(self.send_heartbeat(now_ms, out));
+                }
+                self.close_if_silent(now_ms, last_message_at_ms, out);
+            }
             SessionState::Registered { last_message_at_ms, heartbeat_at_ms, assigned } => {
                 if heartbeat_at_ms <= now_ms {
-                    let shutdown_within_ms = self.shutdown.map(|shutdown| shutdown.grace_ms);
-                    let heartbeat =
-                        FromAgent::Heartbeat { sent_at_ms: now_ms, shutdown_within_ms, looks_for_leader: true };
-                    out.push(Output::Send(heartbeat));
-                    let heartbeat_at_ms = now_ms + self.heartbeat_ms.max(1);
+                    let heartbeat_at_ms = self.send_heartbeat(now_ms, out);
                     self.session = SessionState::Registered { last_message_at_ms, heartbeat_at_ms, assigned };
                 }
                 if !delays_report {
@@ -562,6 +593,13 @@ impl AgentCore {
                 self.close_if_silent(now_ms, last_message_at_ms, out);
             }
         }
+    }
+
+    /// Returns the time of the next heartbeat.
+    fn send_heartbeat(&self, now_ms: u64, out: &mut Vec<Output>) -> u64 {
+        let shutdown_within_ms = self.shutdown.map(|shutdown| shutdown.grace_ms);
+        out.push(Output::Send(FromAgent::Heartbeat { sent_at_ms: now_ms, shutdown_within_ms, looks_for_leader: true }));
+        now_ms + self.heartbeat_ms.max(1)
     }
 
     fn register(&mut self, now_ms: u64, inventory: Option<Inventory>, out: &mut Vec<Output>) {
@@ -631,6 +669,9 @@ impl AgentCore {
 
     fn close_if_silent(&mut self, now_ms: u64, last_message_at_ms: u64, out: &mut Vec<Output>) {
         if self.times_out_at_ms(last_message_at_ms) <= now_ms {
+            if self.unanswered_since_ms.take().is_some() {
+                self.patience.note(true);
+            }
             self.close(None, format!("nothing heard for {} ms", now_ms - last_message_at_ms), out);
         }
     }

@@ -15,6 +15,7 @@ mod lookout;
 mod message;
 mod mounts;
 mod outbox;
+mod patience;
 mod pod;
 mod pods;
 mod pull;
@@ -37,6 +38,7 @@ pub use message::{
 };
 pub use mounts::{BLOCK_MS_MIN, is_lasting_block};
 pub use outbox::RESEND_AFTER_MS;
+pub use patience::Patience;
 pub use pod::{ATTACH_RETRY_MS, REASON_INITIALIZING, REMOVE_RETRY_MS};
 pub use pull::PULL_BACK_OFF_MS_FIRST;
 pub use search::LeaderSearch;

@@ -1,6 +1,7 @@
 //! Conversations with the core: inputs, and everything that comes out, in order.
 
 mod csi;
+mod slow_link;
 
 use agent_core::CloseCause;
 use agent_core::{

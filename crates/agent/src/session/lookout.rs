@@ -8,17 +8,22 @@ use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
 use access::Channel;
-use agent_core::{LookoutPlan, NewestTerm};
+use agent_core::{LookoutPlan, NewestTerm, Patience};
 use api::internal::agents_client::AgentsClient;
 use api::internal::{NodeHeartbeat, ServersFrame};
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
-use crate::session::connector;
 use crate::session::membership::Membership;
+use crate::session::{connecting, connector};
+
+/// So many heartbeats may wait for the responses of one server; further ones are skipped.
+const UNANSWERED_MAX: usize = 8;
 
 /// All simulated nodes of a process share the thread.
 static RUNTIME: LazyLock<io::Result<Runtime>> =
@@ -101,9 +106,10 @@ struct Contact {
 impl Contact {
     async fn keep(self, plan: LookoutPlan) {
         let mut backoff = plan.backoff();
+        let mut patience = Patience::default();
         loop {
             let (last, frames) = watch::channel(None);
-            if let Err(status) = self.call(&last).await {
+            if let Err(status) = self.call(&last, &mut patience).await {
                 tracing::debug!(server = self.address, %status, "the lookout cannot call a server");
             }
             if frames.borrow().is_some() {
@@ -114,10 +120,10 @@ impl Contact {
     }
 
     /// Uses one connection until it fails. `last` gets each frame of the server.
-    async fn call(&self, last: &watch::Sender<Option<ServersFrame>>) -> Result<(), Status> {
+    async fn call(&self, last: &watch::Sender<Option<ServersFrame>>, patience: &mut Patience) -> Result<(), Status> {
         let unavailable = |error: tonic::transport::Error| Status::unavailable(error.to_string());
         let connector = connector(&self.address, self.lookout.token_file.as_deref()).map_err(unavailable)?;
-        let client = AgentsClient::new(connector.connect().await.map_err(unavailable)?);
+        let client = AgentsClient::new(connecting::connect(&connector, patience).await.map_err(unavailable)?);
         tokio::select! {
             biased;
             result = self.send_heartbeats(client.clone(), last.subscribe()) => result,
@@ -125,27 +131,45 @@ impl Contact {
         }
     }
 
+    /// No heartbeat waits for the response to the one before it: a round trip may take longer than the lease.
     async fn send_heartbeats(
         &self,
-        mut client: AgentsClient<Channel>,
+        client: AgentsClient<Channel>,
         last: watch::Receiver<Option<ServersFrame>>,
     ) -> Result<(), Status> {
+        let mut unanswered = FuturesUnordered::new();
+        let mut next_at = Instant::now();
         loop {
-            let Some(plan) = *self.lookout.plans.borrow() else { return Ok(()) };
-            let next_at = Instant::now() + Duration::from_millis(plan.heartbeat_ms);
-            // Servers of earlier releases count only the heartbeats in a session.
-            if let Err(status) = client.heartbeat(self.lookout.membership.call(self.lookout.heartbeat.clone())).await
-                && status.code() != Code::Unimplemented
-            {
-                return Err(status);
+            tokio::select! {
+                () = tokio::time::sleep_until(next_at) => {
+                    let Some(plan) = *self.lookout.plans.borrow() else { return Ok(()) };
+                    next_at = Instant::now() + Duration::from_millis(plan.heartbeat_ms);
+                    if unanswered.len() < UNANSWERED_MAX {
+                        unanswered.push(self.send_heartbeat(client.clone(), &last));
+                    }
+                }
+                Some(result) = unanswered.next() => result?,
             }
-            // The session may have gone to a stalled server since. Only one address of a leader repeats its claim, or the session
-            // would move between them.
-            if let Some(frame) = last.borrow().as_ref().filter(|frame| frame.id == self.id) {
-                self.announce(frame);
-            }
-            tokio::time::sleep_until(next_at).await;
         }
+    }
+
+    async fn send_heartbeat(
+        &self,
+        mut client: AgentsClient<Channel>,
+        last: &watch::Receiver<Option<ServersFrame>>,
+    ) -> Result<(), Status> {
+        // Servers of earlier releases count only the heartbeats in a session.
+        if let Err(status) = client.heartbeat(self.lookout.membership.call(self.lookout.heartbeat.clone())).await
+            && status.code() != Code::Unimplemented
+        {
+            return Err(status);
+        }
+        // The session may have gone to a stalled server since. Only one address of a leader repeats its claim, or the session
+        // would move between them.
+        if let Some(frame) = last.borrow().as_ref().filter(|frame| frame.id == self.id) {
+            self.announce(frame);
+        }
+        Ok(())
     }
 
     async fn follow_role(

@@ -1,6 +1,7 @@
 //! The connection to the leader, which is opened again whenever it ends. `agent_core::LeaderSearch` chooses the servers
 //! to try.
 
+mod connecting;
 pub(crate) mod joining;
 pub(crate) mod lookout;
 pub(crate) mod membership;
@@ -16,7 +17,7 @@ use std::time::Duration;
 use access::dial::{Connector, DialError};
 use access::liveness::KeepAlive;
 use access::{Channel, Dialer};
-use agent_core::LeaderSearch;
+use agent_core::{LeaderSearch, Patience};
 use api::cluster::{Detail, SERVER_FRAME_BYTES_MAX};
 use api::internal::agents_client::AgentsClient;
 use api::internal::{AgentFrame, ServerFrame};
@@ -27,13 +28,13 @@ use tonic::transport::Endpoint;
 use tonic::{Code, Request, Status, Streaming};
 use tracing::Instrument as _;
 
+use self::connecting::CONNECT_TIMEOUT;
 use self::membership::Membership;
 use self::renewal::Renewal;
 use crate::monitor::Monitor;
 use crate::network::names::NamesReceiver;
 use crate::tunnel::Tunnels;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const KEEP_ALIVE: KeepAlive = KeepAlive { interval: Duration::from_secs(2), timeout: Duration::from_secs(3) };
 /// If so many bytes arrive in so much time, a long message is under way. Pings are far smaller.
 const TRANSFER: (u64, Duration) = (4_096, Duration::from_secs(1));
@@ -124,13 +125,15 @@ pub(crate) struct SessionConfig {
 /// Keeps a connection to a server, until the receiver of the events is dropped.
 pub(crate) async fn run(mut session_config: SessionConfig, mut endings: Endings, events: mpsc::Sender<SessionEvent>) {
     let (search, mut number, mut refusal) = (Search::default(), 0, None);
+    let mut patience = Patience::default();
     while !events.is_closed() {
         number += 1;
         let servers = session_config.membership.servers();
         let chosen = search.lock().next(&servers.keys().copied().collect::<Vec<_>>());
         if let Some(address) = chosen.and_then(|id| servers.get(&id)) {
             session_config.membership.begin_attempt(address);
-            match run_session(number, address, &mut session_config, &mut endings, &events, &search).await {
+            match run_session(number, address, &mut session_config, &mut endings, &events, &search, &mut patience).await
+            {
                 Ok(()) => tracing::info!(server = address, "session ended"),
                 Err(error) => {
                     session_config.monitor.note_failure(address, &error);
@@ -163,10 +166,11 @@ async fn run_session(
     endings: &mut Endings,
     events: &mpsc::Sender<SessionEvent>,
     search: &Search,
+    patience: &mut Patience,
 ) -> Result<(), tonic::transport::Error> {
     let way = connector(address, session_config.token_file.as_deref())?;
     let channel = tokio::select! {
-        channel = way.connect() => channel?,
+        channel = connecting::connect(&way, patience) => channel?,
         () = search.find_other(&mut endings.leaders) => return Ok(()),
     };
     // The channel is unbounded: the core closes a session in which it has received nothing for a few seconds, and
