@@ -42,8 +42,16 @@ pub struct Explanation {
     pub since_ms: Option<u64>,
     /// The known facts, one a line.
     pub evidence: Vec<String>,
-    /// The ways to end the wait.
+    /// The ways to end the wait, the safe ones first.
     pub exits: Vec<Exit>,
+}
+
+impl Explanation {
+    /// Moves the assertions behind the other exits, which may come from several objects.
+    fn with_safe_exits_first(mut self) -> Self {
+        self.exits.sort_by_key(Exit::is_assertion);
+        self
+    }
 }
 
 /// Something that would end a wait.
@@ -84,6 +92,18 @@ pub enum Exit {
 }
 
 impl Exit {
+    /// Whether it relies on a person's word, and so does harm if that is wrong.
+    const fn is_assertion(&self) -> bool {
+        matches!(
+            self,
+            Self::RemoveNode(_)
+                | Self::ForceDelete(_)
+                | Self::ForceUnmount(_)
+                | Self::RemoveFinalizers(..)
+                | Self::EndRollCall
+        )
+    }
+
     /// The command that does it, if a command does.
     #[must_use]
     pub fn command(&self) -> Option<String> {
@@ -200,7 +220,8 @@ pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation
         ObjectKind::PersistentVolumeClaim => deletion::with_dependents(state, kind, key, found?),
         _ => former::with_copies_of_workload(state, kind, key, found?),
     };
-    Some(images::with_replaced_images(state, kind, key, revoked::with_revoked_tokens(state, found)))
+    let found = images::with_replaced_images(state, kind, key, revoked::with_revoked_tokens(state, found));
+    Some(found.with_safe_exits_first())
 }
 
 fn explain_idle(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation> {

@@ -29,14 +29,14 @@ pub(crate) fn node(pod: &Pod) -> Option<&NodeName> {
 
 /// Why a pod is held, and the three exits.
 pub(crate) fn hold_message(key: &Key, node: &NodeName) -> String {
-    let exits = [Exit::RemoveNode(node.clone()), Exit::ForceDelete(key.clone()), Exit::RestartNode(node.clone())];
-    let [remove, force, restart] = exits.map(|exit| match exit.command() {
+    let exits = [Exit::RestartNode(node.clone()), Exit::RemoveNode(node.clone()), Exit::ForceDelete(key.clone())];
+    let [restart, remove, force] = exits.map(|exit| match exit.command() {
         Some(command) => format!("{} ({})", command.replacen("holdfast", "kubectl", 1), exit.meaning()),
         None => exit.meaning(),
     });
     format!(
         "node {node} is unreachable, and {} may still be running there and writing to its volumes. It stays until the node \
-         returns, or one of three exits: (1) {remove}; (2) {force}; (3) {restart}",
+         returns, or one of three exits: (1) {restart}; (2) {remove}; (3) {force}",
         key.name
     )
 }

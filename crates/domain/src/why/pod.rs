@@ -257,13 +257,13 @@ fn explain_hold(state: &State, key: &Key, pod: &Pod, hold: &Hold) -> Explanation
     }
 }
 
-/// The ways to end a hold: two assertions, and two kinds of evidence.
+/// The ways to end a hold: two kinds of evidence, and then two assertions.
 #[must_use]
 pub fn exits(pod: &Key, node: &NodeName) -> Vec<Exit> {
     vec![
+        Exit::Heal(node.clone()),
+        Exit::RestartNode(node.clone()),
         Exit::RemoveNode(node.clone()),
         Exit::ForceDelete(pod.clone()),
-        Exit::RestartNode(node.clone()),
-        Exit::Heal(node.clone()),
     ]
 }

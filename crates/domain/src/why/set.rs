@@ -61,7 +61,7 @@ pub fn obstacle(state: &State, key: &Key, set: &Set) -> Option<Explanation> {
     let unwell = state.members(key).filter(|(_, pod)| !pod::is_as_wanted(pod));
     let mut explained = unwell.map(|(key, pod)| (pod, pod::explain(state, key, pod)));
     if let Some((_, why)) = explained.find(|(pod, why)| is_stuck(pod, why)) {
-        return Some(why);
+        return Some(why.with_safe_exits_first());
     }
     let why = explain(state, key, set);
     match (why.reason, cause(&why)) {

@@ -8,6 +8,7 @@ use domain::object::{ContainerStatus, Phase, PodStatus};
 use domain::spec::{
     AccessModes, Amount, ClaimSpec, ClassSpec, Container, Labels, PodManagement, SetSpec, Template, UpdateStrategy,
 };
+use domain::why::Exit;
 use domain::{Command, Event, EventLevel, ObjectKind, Reason, explain, problems};
 use std::sync::Arc;
 
@@ -336,6 +337,22 @@ fn every_reason_has_a_story_that_ends_in_it() {
 }
 
 #[test]
+fn the_safe_ways_out_of_a_hold_come_first() {
+    let mut story = force_deleted("web-2");
+    let node = story.node_of("web-2");
+    story.partition(&node);
+    // The new copy is held, and the former one adds the ways to end it.
+    for (kind, name) in
+        [(ObjectKind::Pod, "web-2"), (ObjectKind::StatefulSet, "web"), (ObjectKind::Node, node.as_str())]
+    {
+        let exits = explain(story.draft.state(), kind, &key(name)).expect("it is there").exits;
+        let is_forced = |exit: &Exit| matches!(exit, Exit::RemoveNode(_) | Exit::ForceDelete(_));
+        assert_eq!(exits[..2], [Exit::Heal(node_name(&node)), Exit::RestartNode(node_name(&node))], "{name}");
+        assert!(exits.is_sorted_by_key(is_forced) && exits.last().is_some_and(is_forced), "{name}: {exits:?}");
+    }
+}
+
+#[test]
 fn a_set_is_stuck_only_if_the_cluster_cannot_go_on_by_itself() {
     let obstacle = |story: &Story| {
         let state = story.draft.state();
@@ -522,7 +539,7 @@ fn the_log_of_the_container_that_fails_is_offered() {
     for (exited, expected) in [("prepare", "holdfast logs web-0 -c prepare"), ("main", "holdfast logs web-0")] {
         report(&mut story, "web-0", failing(exited));
         let found = explain(story.draft.state(), ObjectKind::Pod, &key("web-0")).expect("it is there");
-        let commands: Vec<_> = found.exits.iter().filter_map(domain::why::Exit::command).collect();
+        let commands: Vec<_> = found.exits.iter().filter_map(Exit::command).collect();
         assert_eq!(commands, [expected]);
     }
     report(&mut story, "web-0", failing("prepare"));

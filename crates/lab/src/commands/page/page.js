@@ -94,6 +94,7 @@ function exitButtons(pod) {
   const { namespace, name, uid, node } = pod;
   const danger = 'If one still runs, two copies may write to the same volume.';
   return buttons(
+    button(`restart ${node}`, `restart ${node} --new-boot`),
     action('force-delete', `holdfast delete pod ${name} -n ${namespace} --force --grace-period=0`, {
       exit: JSON.stringify({ exit: 'forceDelete', namespace, name, uid }),
       question: `You assert that every process of ${targetOf(pod)} is dead. ${danger}`,
@@ -101,8 +102,7 @@ function exitButtons(pod) {
     action(`remove ${node}`, `holdfast delete node ${node}`, {
       exit: JSON.stringify({ exit: 'removeNode', name: node }),
       question: `You assert that node ${node} is permanently gone, and that all its pods are dead. ${danger}`,
-    }),
-    button(`restart ${node}`, `restart ${node} --new-boot`));
+    }));
 }
 
 function faultButtons(frame, pod) {
