@@ -127,7 +127,8 @@ impl Release {
 
     /// The last part of its reference, in characters that any file may have.
     pub(super) fn name(&self) -> String {
-        let path = Path::new(without_tag(&self.reference));
+        // The query of a URL may have a token.
+        let path = Path::new(without_tag(self.reference.split('?').next().unwrap_or_default()));
         let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let name = if path.is_file() { path.file_stem() } else { path.file_name() };
         let name = name.map_or("chart".into(), |name| name.to_string_lossy());
@@ -257,6 +258,7 @@ mod tests {
             ("oci://localhost:5000/charts/redis:1.4.0", "redis"),
             ("oci://localhost:5000/redis@sha256:ab", "redis"),
             ("repo/my chart", "my-chart"),
+            ("https://localhost/redis.tgz?token=sesame", "redis.tgz"),
             ("src/", "src"),
             ("Cargo.toml", "Cargo"),
         ] {
