@@ -4,6 +4,7 @@
 //! Each step records one input, then handles the pods that it concerns: it ends pods, starts others, and reports
 //! changes. Nothing is started while a pod of a former assignment is still running.
 
+use crate::csi_calls::{self, CsiEvent};
 use crate::ledger::Ledger;
 use crate::lookout::LookoutPlan;
 use crate::message::{CloseCause, Config, Failure, Input, LivePod, Output};
@@ -135,12 +136,14 @@ impl AgentCore {
         if ledger.boot_id != config.registration.boot_id {
             config.registration.former_boot.clone_from(&ledger.boot_id);
             ledger.note_ended_boot();
+            ledger.csi_calls.clear();
             // The pods of the former boot are not adopted: a new boot proves that their processes have ended.
             if !is_on(Mutant::FormerBootResumed) {
                 ledger.pods.clear();
                 ledger.configs.clear();
             }
         }
+        csi_calls::lose_running(&mut ledger.csi_calls);
         let mut pods = Pods::default();
         ledger.pods.values().for_each(|pod| pods.assign(pod));
         for found in live {
@@ -204,6 +207,7 @@ impl AgentCore {
                 registration.csi_drivers = drivers;
                 registration.labels = labels;
             }
+            Input::RecordCsiCalls { request, storage, events } => self.on_csi(request, &storage, &events, &mut out),
             Input::PodCleaned { uid } => self.on_pod_cleaned(now_ms, uid),
             _ => {
                 if let Some(pod) = input.pod().and_then(|uid| self.pods.wake(uid)) {
@@ -541,6 +545,19 @@ impl AgentCore {
             self.save_ledger(out);
         }
         self.outbox.put_removed_volume(volume);
+    }
+
+    fn on_csi(&mut self, request: u64, storage: &Name, events: &[CsiEvent], out: &mut Vec<Output>) {
+        let mut open = self.ledger.csi_calls.clone();
+        for event in events {
+            csi_calls::apply(&mut open, storage, event);
+        }
+        if open != self.ledger.csi_calls {
+            Arc::make_mut(&mut self.ledger).csi_calls.clone_from(&open);
+            self.save_ledger(out);
+        }
+        open.retain(|calls| calls.storage == *storage);
+        out.push(Output::CsiCallsRecorded { request, open });
     }
 
     fn on_pod_cleaned(&mut self, now_ms: u64, uid: Uid) {

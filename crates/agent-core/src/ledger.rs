@@ -3,6 +3,7 @@
 
 use crate::value_sources::Configs;
 use domain::agent::{AssignedConfig, AssignedPod, AssignmentChange, LedgerChange};
+use domain::csi::MountCalls;
 use domain::id::{BootId, Fence, Incarnation, Name, Revision, Uid, VolumeName};
 use domain::roll_call::{Inventory, Memory, Seen};
 use std::collections::BTreeMap;
@@ -31,6 +32,8 @@ pub struct Ledger {
     /// The objects to which the pods refer: a container that has to be restarted while no server is reachable needs
     /// them.
     pub configs: Configs,
+    /// The calls of CSI drivers that may still mount a volume.
+    pub csi_calls: Vec<MountCalls>,
 }
 
 /// How many ended boots a ledger remembers. The control plane may know the node in an earlier one if the node did not reach
@@ -80,6 +83,7 @@ impl Ledger {
                 self.directory_id.clone()
             },
             former_boots: if self.former_boots == former.former_boots { Vec::new() } else { self.former_boots.clone() },
+            csi_calls: self.csi_calls.clone(),
             assignment: AssignmentChange {
                 base: former.revision,
                 revision: self.revision,
@@ -98,6 +102,7 @@ impl Ledger {
         if change.is_whole {
             *self = Self::default();
         }
+        self.csi_calls = change.csi_calls;
         let LedgerChange { boot_id, incarnation, fences, gone_fences, directory_id, former_boots, assignment, .. } =
             change;
         if directory_id != Name::default() {
@@ -149,6 +154,7 @@ mod tests {
             boot_id: format!("b{number}").into(),
             former_boots: (0..=number).map(|former| format!("a{former}").into()).collect(),
             directory_id: format!("d{number}").into(),
+            csi_calls: (1..=number).map(|_| MountCalls { lost_count: 1, ..MountCalls::default() }).collect(),
             incarnation: Incarnation(number),
             revision: Revision(number),
             seen: Seen { revision: Revision(number), at_ms: number, joins: number },

@@ -1,9 +1,10 @@
 //! The inputs and outputs of the core. Plain data, no decisions.
 
+use crate::csi_calls::CsiEvent;
 use crate::ledger::Ledger;
 use domain::agent::{AssignedPod, AssignedVolume, FromAgent, ToAgent, VolumeRemoval};
 use domain::config::Blob;
-use domain::csi::NodeDriver;
+use domain::csi::{MountCalls, NodeDriver};
 use domain::event::Registration;
 use domain::id::{Name, NodeName, Uid, VolumeName};
 use domain::spec::{Hook, Labels, Probe};
@@ -234,6 +235,8 @@ pub enum Input {
     ShutDown { grace_ms: u64 },
     /// CSI drivers have registered or left. `labels` are all that the agent gives its node, with the topologies of drivers.
     DriversChanged { drivers: Vec<NodeDriver>, labels: Labels },
+    /// News about the calls for the volume of a CSI driver. Answered by [`Output::CsiCallsRecorded`], also without events.
+    RecordCsiCalls { request: u64, storage: Name, events: Vec<CsiEvent> },
     /// The result of [`Output::RemoveVolume`].
     VolumeRemoved { volume: VolumeName, result: Result<(), Failure> },
 }
@@ -266,6 +269,7 @@ impl Input {
             | Self::ShutDown { .. }
             | Self::FromServer(_)
             | Self::VolumeRemoved { .. }
+            | Self::RecordCsiCalls { .. }
             | Self::DriversChanged { .. } => None,
         }
     }
@@ -322,6 +326,9 @@ pub enum Output {
     /// Unmount the volumes of a pod that is being cleaned without waiting for their CSI drivers. [`Input::PodCleaned`] still comes only
     /// after the unmount.
     ForceUnmount { uid: Uid },
+    /// The ledger has the events of this request. `open` are the calls that may still mount the volume: its unmount is not complete
+    /// before they have ended.
+    CsiCallsRecorded { request: u64, open: Vec<MountCalls> },
     /// Remove the storage of a volume. Answered by [`Input::VolumeRemoved`].
     RemoveVolume(VolumeRemoval),
     /// The node is shut down as far as possible: the process of the agent may end.

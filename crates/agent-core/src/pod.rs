@@ -321,6 +321,7 @@ impl Pod {
             | Input::Receiving
             | Input::ShutDown { .. }
             | Input::DriversChanged { .. }
+            | Input::RecordCsiCalls { .. }
             | Input::FromServer(_)
             | Input::AttachDone { .. }
             | Input::Mounted { .. }

@@ -91,7 +91,7 @@ fn run_boxed<'a>(
         }
         // Deletes directories that a former agent had no time to delete. Failures are ignored: the next start tries again.
         let _ = files::remove_tree(&layout::removed_pods_dir(&data_dir));
-        let ledger = Ledger::clone(ledger_file.saved());
+        let mut ledger = Ledger::clone(ledger_file.saved());
         let (inputs, inbox) = mpsc::channel(INPUTS_MAX);
         let mut context = NodeContext::new(&config, data_dir, inputs)?;
         let mut leave = std::pin::pin!(leave);
@@ -133,6 +133,8 @@ fn run_boxed<'a>(
         let mut registration = identified(config.registration(&sandbox, &drivers, &features)?, &ledger)?;
         let is_new_boot = ledger.boot_id != registration.boot_id;
         privileged::prepare(&context, is_new_boot)?;
+        let imported = context.csi.import_calls(&mut ledger);
+        imported.map_err(|source| AgentError::Directory { path: context.data_dir.clone(), source })?;
         let _serving_csi = serve_csi(&context, &mut registration, is_new_boot);
         let context = Arc::new(context);
         let tunnels = Tunnels::new(Some(Arc::clone(&context)));
@@ -448,6 +450,7 @@ impl<R: Runtime> Node<R> {
             Output::CleanPod { uid } => self.pods.start_action(uid, PodAction::Clean),
             Output::ForceUnmount { uid } => self.pods.start_action(uid, PodAction::ForceUnmount),
             Output::ReleasePod { uid } => self.pods.start_action(uid, PodAction::Release),
+            Output::CsiCallsRecorded { request, open } => self.pods.on_csi_calls_recorded(request, open),
             Output::RemoveVolume(removal) => self.pods.remove_volume(removal),
             Output::End => self.is_over = true,
         }

@@ -104,8 +104,8 @@ impl NodeContext {
         let pulls =
             config.pull.clone().map(|options| Pulls::new(exe.clone(), pulled, options, is_local && !is_confined));
         let volumes = NodeVolumes::new(data_dir.clone(), storage_root, Vec::new());
-        let csi =
-            CsiVolumes::open(&data_dir).map_err(|source| AgentError::Directory { path: data_dir.clone(), source })?;
+        let csi = CsiVolumes::open(&data_dir, inputs.clone())
+            .map_err(|source| AgentError::Directory { path: data_dir.clone(), source })?;
         let start_runtime = || ContainerRuntime::new(exe.clone());
         let started =
             config.network.as_ref().map_or_else(start_runtime, |network| network.namespace.within(start_runtime));

@@ -10,6 +10,7 @@ use std::time::Duration;
 use agent_core::{AgentCore, Config, Input, Ledger, Milestones, ProbeResult};
 use container_runtime::sandbox_probe::Probed;
 use domain::agent::VolumeRemoval;
+use domain::csi::MountCalls;
 use domain::id::{Name, NodeName, Uid};
 use domain::spec::Resources;
 use futures_util::future::BoxFuture;
@@ -213,6 +214,9 @@ impl Runtime for NullRuntime {
             self.running.remove(&container);
         }
     }
+
+    /// A simulated node calls no drivers.
+    fn on_csi_calls_recorded(&mut self, _: u64, _: Vec<MountCalls>) {}
 
     fn remove_volume(&mut self, removal: VolumeRemoval) {
         self.send_input(Input::VolumeRemoved { volume: removal.volume, result: Ok(()) });

@@ -15,7 +15,7 @@ use domain::api_access::ApiAccess;
 use domain::command::{Command, PodReport, Request, VolumeSize};
 use domain::config::{Config, ConfigKind, ConfigRef, ConfigSpec};
 use domain::cron::{Concurrency, CronSpec, Schedule};
-use domain::csi::{CsiVolume, NodeDriver, VolumeWait};
+use domain::csi::{CsiVolume, MountCalls, NodeDriver, VolumeWait};
 use domain::event::{Batch, Event, Registration, RemovalCause};
 use domain::extra::{Details, Extra, Owner, Propagation, TemplateMeta};
 use domain::facts::{Backend, Backends, Facts};
@@ -532,7 +532,11 @@ record! {
     }
     LedgerChange {
         1: is_whole, 2: boot_id, 3: incarnation, 4: fences, 5: gone_fences, 6: assignment, 7: directory_id,
-        8: former_boots,
+        8: former_boots, 9: csi_calls,
+    }
+    MountCalls {
+        1: storage, 2: path, 3: process, 4: is_running, 5: lost_count, 6: is_deferred, 7: was_unmounted, 8: is_undone,
+        9: aborted_method,
     }
     AssignedConfig { 1: kind, 2: config, 3: spec }
     AssignedPod {

@@ -70,6 +70,11 @@ pub fn mounted_below(dir: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(mount_points()?.into_iter().filter(below).map(|mount| mount.path).rev().collect())
 }
 
+/// Whether there is a mount at or below a path.
+pub fn has_mounts_from(path: &Path) -> io::Result<bool> {
+    Ok(!mounts_from(path)?.is_empty())
+}
+
 /// Detaches all mounts at and below a path, also stacked ones and those whose FUSE program is dead. It is no error if there are none.
 /// A process that has files open in one of them can go on using these.
 pub fn unmount_below(path: &Path) -> io::Result<()> {

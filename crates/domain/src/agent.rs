@@ -3,7 +3,7 @@
 
 use crate::command::PodReport;
 use crate::config::{ConfigKind, ConfigSpec};
-use crate::csi::{CsiVolume, VolumeWait};
+use crate::csi::{CsiVolume, MountCalls, VolumeWait};
 use crate::event::Registration;
 use crate::id::{BootId, Fence, Incarnation, Key, Name, NodeName, Ordinal, Revision, Uid, VolumeName};
 use crate::roll_call::Seen;
@@ -149,6 +149,8 @@ pub struct LedgerChange {
     pub former_boots: Vec<BootId>,
     /// The change of the assignment, without the volumes to remove: the next agent receives these again.
     pub assignment: AssignmentChange,
+    /// All calls of CSI drivers that may still mount a volume.
+    pub csi_calls: Vec<MountCalls>,
 }
 
 /// A config map or a secret that pods refer to.

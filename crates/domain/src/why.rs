@@ -71,6 +71,8 @@ pub enum Exit {
     JoinAgain(NodeName),
     /// A CSI driver works on the node again, and unmounts its volumes.
     RepairDriver(Name, NodeName),
+    /// The process of a CSI driver on the node ends, and its calls with it.
+    RestartDriver(Name, NodeName),
     /// The agent unmounts the volumes of a pod without their CSI drivers.
     ForceUnmount(Key),
     /// A person ends the other uses of a disk on the node.
@@ -133,6 +135,7 @@ impl Exit {
             | Self::Heal(_)
             | Self::EndFormerCopies(_)
             | Self::RepairDriver(..)
+            | Self::RestartDriver(..)
             | Self::FreeDisk(_) => None,
         }
     }
@@ -163,6 +166,11 @@ impl Exit {
             }
             Self::RepairDriver(driver, node) => {
                 format!("start or repair driver {driver} on node {node}: it then unmounts the volume")
+            }
+            Self::RestartDriver(driver, node) => {
+                format!(
+                    "if the call does not finish, delete the pod of driver {driver} on node {node}: its calls end with it"
+                )
             }
             Self::ForceUnmount(_) => "the agent then unmounts the volume without its driver".to_owned(),
             Self::FreeDisk(node) => format!("on node {node}, end the mounts and processes that still use the disk"),

@@ -114,6 +114,10 @@ mutants! {
     CsiDetachOnTime = "csi-detach-on-time",
     /// A force-deleted pod leaves a reachable node that has not unmounted its volume of a CSI driver.
     CsiForceSkipsUnmount = "csi-force-skips-unmount",
+    /// A restarted agent forgets the calls that a CSI driver has not responded to.
+    CsiCallForgotten = "csi-call-forgotten",
+    /// A successful unmount by a CSI driver is taken for the end of an earlier call whose response was lost.
+    CsiUnmountEndsLostCall = "csi-unmount-ends-lost-call",
     /// A node that comes back with the same boot is taken for one that was restarted.
     OldBootAsRestart = "old-boot-as-restart",
     /// A boot that does not name the one that it follows is taken for the next one, however late its word comes.

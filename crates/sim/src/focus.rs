@@ -449,6 +449,26 @@ pub fn csi(seed: u64) -> Scenario {
     focus.done()
 }
 
+/// Agents restart while a CSI driver mounts the volumes of new pods, and these pods are deleted at once.
+#[must_use]
+pub fn csi_calls(seed: u64) -> Scenario {
+    let setup = Setup { has_csi: true, clients: 3, faults_ms: 90_000, ..Setup::plain(seed) };
+    let mut focus = Focus::new(setup, Stream::Csi);
+    for at_ms in (12_000..focus.setup.faults_ms).step_by(9_000) {
+        let restart_at_ms = at_ms + focus.chance.between(1_000..=3_000);
+        for set in SETS {
+            focus.ask(at_ms, Operation::Scale { set: set.to_owned(), replicas: 3 });
+            focus.ask(restart_at_ms, Operation::Scale { set: set.to_owned(), replicas: 0 });
+        }
+        for node in 1..=focus.setup.nodes {
+            let target = Process::Node(node);
+            focus.put(restart_at_ms, Action::Kill { target });
+            focus.put(restart_at_ms + 200, Action::Restart { target, new_boot: false });
+        }
+    }
+    focus.done()
+}
+
 /// Servers that stand still and go on, while people ask all the time: one that led may not know that another does.
 #[must_use]
 pub fn pauses(seed: u64) -> Scenario {

@@ -69,7 +69,8 @@ enum Kind {
 pub fn scenario(seed: u64) -> Scenario {
     // No seed of the corpus has these remainders, and none of them has late changes, objects, writers or backups.
     match seed % 128 {
-        71 | 79 => return focus::csi(seed),
+        71 => return focus::csi(seed),
+        79 => return focus::csi_calls(seed),
         68 | 76 | 77 | 84 | 85 | 114 => {
             let Scenario { setup, steps } = unfocused(seed);
             return Scenario { setup: Setup { has_csi: true, ..setup }, steps };

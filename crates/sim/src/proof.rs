@@ -97,6 +97,9 @@ fn judge(mutant: Mutant, seed: u64) -> Ended {
         | Mutant::UnblockedWithoutEvidence => judged(&focus::blocklists(seed), |_| {}).ended,
         Mutant::CsiDetachOnTime => judged(&focus::csi(seed), |_| {}).ended,
         Mutant::CsiForceSkipsUnmount => judged_by(vec![Box::<CsiOrder>::default()], &focus::csi(seed), |_| {}).ended,
+        Mutant::CsiCallForgotten | Mutant::CsiUnmountEndsLostCall => {
+            judged_by(vec![Box::<CsiOrder>::default()], &focus::csi_calls(seed), |_| {}).ended
+        }
         Mutant::VoteNotKept => judged(&focus::elections(seed), |_| {}).ended,
         Mutant::FormerBootUnchecked => judged(&focus::reboots(seed), |_| {}).ended,
         Mutant::SenderNotCompared | Mutant::AnyNumberAccepted | Mutant::AnyNodeRegistered => {

@@ -125,6 +125,11 @@ impl Mock {
         self.write(method, word);
     }
 
+    /// From now on, a call overtakes a running one for its volume.
+    pub(super) fn never_abort(&self) {
+        self.write("never-aborts", "");
+    }
+
     pub(super) fn end_failure(&self, method: &str) {
         self.remove(method);
     }

@@ -85,6 +85,40 @@ fn a_disk_stays_on_its_node_while_anything_may_have_it_mounted() {
 
 #[test]
 #[ignore = "needs root, loop devices, python3-grpcio and python3-protobuf"]
+fn a_call_of_a_former_agent_keeps_the_disk_on_its_node_although_the_driver_lets_others_overtake() {
+    let (mock, disk) = up();
+    let cluster = &mock.cluster;
+    mock.never_abort();
+    let lose_call = |pod: &str, node: &str| {
+        mock.inject("NodeStageVolume", Fault::HangBefore);
+        create(cluster, pod, node);
+        mock.wait_for_hang("NodeStageVolume");
+        ok(cluster, &format!("delete pod {pod} --wait=false"));
+        wait_shown(cluster, &format!("why pod/{pod}"), "has not responded to NodeStageVolume");
+        ok(cluster, &format!("fault restart {node}"));
+        wait_shown(cluster, &format!("why pod/{pod}"), "a call that may still mount the volume");
+    };
+
+    // The mount of the call shows its end.
+    lose_call("first", "n1");
+    create(cluster, "second", "n2");
+    wait_shown(cluster, "why pod/second", "delete the pod of driver");
+    mock.end_hang("NodeStageVolume");
+    wait_shown(cluster, "exec second -- cat /data/log", "second");
+    assert_eq!(mock.count("n1 NodeStageVolume done"), 1);
+    assert_eq!(disk.mounts(), ["n2 rw"]);
+    ok(cluster, "delete pod second");
+
+    // A call that hangs for ever ends with its driver.
+    lose_call("third", "n1");
+    ok(cluster, "delete pods -n kube-system -l app=driver --grace-period=1");
+    start(cluster, "fourth", "n2");
+    assert_eq!(disk.mounts(), ["n2 rw"]);
+    end(&mock, &disk);
+}
+
+#[test]
+#[ignore = "needs root, loop devices, python3-grpcio and python3-protobuf"]
 fn the_node_of_a_reader_does_not_stage_for_writing() {
     let (mock, disk) = up();
     let cluster = &mock.cluster;

@@ -205,6 +205,7 @@ impl World {
             | Output::SaveLedger(_)
             | Output::SaveMilestones { .. }
             | Output::ForceUnmount { .. }
+            | Output::CsiCallsRecorded { .. }
             | Output::End => return,
             Output::CloseSession { .. } => return self.pending.push(Input::SessionClosed),
         };

@@ -3,6 +3,7 @@
 //! Drivers are privileged pods. The paths that they receive begin with `/var/lib/kubelet`, and the agent finds them in the node's tree of
 //! host paths, into which the mounts of drivers propagate.
 
+mod call_log;
 mod disks;
 mod messages;
 mod registration;
@@ -15,7 +16,7 @@ mod volumes;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use domain::csi::DISK_IN_USE;
+use domain::csi::{DISK_IN_USE, STILL_MOUNTING};
 use domain::id::Name;
 use thiserror::Error;
 use tonic::Code;
@@ -40,6 +41,10 @@ pub(crate) enum CsiError {
     Final(String),
     #[error("it has not responded to {method} within {seconds} s")]
     TimedOut { method: &'static str, seconds: u64 },
+    #[error("the connection has ended before its response to {method}: {cause}")]
+    Disconnected { method: &'static str, cause: String },
+    #[error("the agent is stopping")]
+    AgentStopping,
     /// The last attempt has failed with this error, and the next one is not due yet.
     #[error("{0}")]
     BackingOff(String),
@@ -49,7 +54,7 @@ pub(crate) enum CsiError {
     NotMounted(String),
     #[error("{DISK_IN_USE} by {0}")]
     DiskInUse(String),
-    #[error("it has not finished a call that may still mount the volume; a restart of the driver ends that call")]
+    #[error("{STILL_MOUNTING}; a restart of the driver ends that call")]
     StillMounting,
     #[error("this node has it mounted read-only, so a writer waits until the pods that read it have ended")]
     StagedForReading,
@@ -68,12 +73,6 @@ pub(crate) enum CsiError {
 impl CsiError {
     fn io(doing: &'static str) -> impl FnOnce(io::Error) -> Self {
         move |cause| Self::Io { doing, cause }
-    }
-
-    /// Whether the driver has ended its work on the volume. After other errors it may go on with this call, or with an earlier one.
-    fn is_conclusive(&self) -> bool {
-        let open = [Code::Aborted, Code::Cancelled, Code::DeadlineExceeded, Code::ResourceExhausted, Code::Unavailable];
-        matches!(self, Self::Final(_)) || matches!(self, Self::Failed { code, .. } if !open.contains(code))
     }
 
     fn has_code(&self, wanted: Code) -> bool {

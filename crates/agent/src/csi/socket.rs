@@ -1,5 +1,6 @@
 //! Calls a driver or its registrar. Each call has a connection of its own, so a driver that was restarted needs no attention.
 
+use std::error::Error as _;
 use std::fs::{File, Metadata};
 use std::io;
 use std::os::fd::AsRawFd as _;
@@ -8,6 +9,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use container_runtime::errors::with_causes;
+use container_runtime::processes::Identity;
+use domain::id::Name;
 use hyper_util::rt::TokioIo;
 use prost::Message;
 use rustix::fs::{Mode, OFlags, ResolveFlags};
@@ -32,6 +35,8 @@ pub(super) struct Socket {
     tree: PathBuf,
     host_path: String,
     service: &'static str,
+    /// The only process that may receive the calls; `None` allows any.
+    pinned: Option<DriverProcess>,
 }
 
 /// Tells the files of one name apart. A process that is restarted makes a new socket.
@@ -47,9 +52,41 @@ impl SocketId {
     }
 }
 
+/// A process that listens at the socket of a driver.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct DriverProcess {
+    socket: SocketId,
+    /// `None` if the agent cannot see the process.
+    identity: Option<Identity>,
+}
+
+impl DriverProcess {
+    pub(super) const fn from_socket(socket: SocketId) -> Self {
+        Self { socket, identity: None }
+    }
+
+    /// Its name in the ledger.
+    pub(super) fn name(self) -> Name {
+        serde_json::to_string(&self).expect("invariant: it has only numbers").into()
+    }
+
+    pub(super) fn parse(name: &Name) -> Option<Self> {
+        serde_json::from_str(name.as_str()).ok()
+    }
+
+    /// A driver that shuts down removes its socket before it has finished its calls, so the process counts, too.
+    pub(super) async fn is_alive(self, present: Option<&Socket>) -> bool {
+        if self.identity.is_some_and(Identity::is_alive) {
+            return true;
+        }
+        let Some(present) = present else { return false };
+        present.id().is_ok_and(|id| id == self.socket) && !present.is_dead().await
+    }
+}
+
 impl Socket {
     pub(super) fn of_driver(data_dir: &Path, host_path: String) -> Self {
-        Self { tree: layout::host_paths_dir(data_dir), host_path, service: "csi.v1.Node" }
+        Self { tree: layout::host_paths_dir(data_dir), host_path, service: "csi.v1.Node", pinned: None }
     }
 
     pub(super) fn of_registrar(data_dir: &Path, host_path: String) -> Self {
@@ -70,6 +107,10 @@ impl Socket {
             request.set_timeout(limit + Duration::from_secs(1));
             match client.unary(request, path, ProstCodec::default()).await {
                 Ok(response) => Ok(response.into_inner()),
+                // A status that the driver has sent has no source.
+                Err(status) if status.source().is_some() => {
+                    Err(CsiError::Disconnected { method, cause: status.message().to_owned() })
+                }
                 Err(status) => {
                     Err(CsiError::Failed { method, code: status.code(), message: status.message().to_owned() })
                 }
@@ -80,6 +121,12 @@ impl Socket {
             () = tokio::time::sleep(limit) => Err(CsiError::TimedOut { method, seconds: limit.as_secs() }),
             result = Box::pin(call) => result,
         }
+    }
+
+    /// Returns the process that listens now, and sends all later calls only to it.
+    pub(super) async fn pin(&mut self) -> Result<DriverProcess, CsiError> {
+        let (_, process) = self.open().await.map_err(|error| self.unreachable(&error))?;
+        Ok(*self.pinned.insert(process))
     }
 
     /// Whether the process behind the socket has ended. One that is paused or busy has not.
@@ -103,14 +150,20 @@ impl Socket {
         Ok(rustix::fs::openat2(tree, &self.host_path, flags, Mode::empty(), ResolveFlags::IN_ROOT)?.into())
     }
 
-    async fn open(&self) -> io::Result<UnixStream> {
+    async fn open(&self) -> io::Result<(UnixStream, DriverProcess)> {
         // The whole path may be too long for the address of a socket.
         let file = self.file()?;
-        UnixStream::connect(format!("/proc/self/fd/{}", file.as_raw_fd())).await
+        let stream = UnixStream::connect(format!("/proc/self/fd/{}", file.as_raw_fd())).await?;
+        let identity = stream.peer_cred()?.pid().and_then(Identity::of);
+        Ok((stream, DriverProcess { socket: SocketId::of(&file.metadata()?), identity }))
     }
 
     async fn connect(&self) -> io::Result<Grpc<Channel>> {
-        let mut stream = Some(self.open().await?);
+        let (stream, process) = self.open().await?;
+        if self.pinned.is_some_and(|pinned| pinned != process) {
+            return Err(io::Error::other("the driver has restarted"));
+        }
+        let mut stream = Some(stream);
         let connector = tower::service_fn(move |_| {
             std::future::ready(stream.take().map(TokioIo::new).ok_or(io::Error::from(io::ErrorKind::ConnectionReset)))
         });
@@ -123,13 +176,50 @@ impl Socket {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::AsyncReadExt as _;
+    use tokio::net::UnixListener;
+
     use super::*;
+
+    fn listen(dir: &Path) -> (UnixListener, Socket) {
+        let listener = UnixListener::bind(dir.join("csi.sock")).unwrap();
+        let host_path = "/csi.sock".to_owned();
+        (listener, Socket { tree: dir.to_owned(), host_path, service: "csi.v1.Node", pinned: None })
+    }
+
+    #[tokio::test]
+    async fn a_broken_connection_is_not_taken_for_a_response() {
+        let dir = tempfile::tempdir().unwrap();
+        let (listener, socket) = listen(dir.path());
+        let hang_up = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut received = Vec::new();
+            while !received.windows(6).any(|part| part == b"marker") {
+                assert_ne!(stream.read_buf(&mut received).await.unwrap(), 0);
+            }
+        };
+        let (result, ()) = tokio::join!(socket.call::<()>("NodeStageVolume", "marker".to_owned(), ASK_WITHIN), hang_up);
+        assert!(matches!(result, Err(CsiError::Disconnected { .. })), "{result:?}");
+    }
+
+    #[tokio::test]
+    async fn a_driver_is_alive_after_it_has_removed_its_socket() {
+        let dir = tempfile::tempdir().unwrap();
+        let (listener, mut socket) = listen(dir.path());
+        let process = socket.pin().await.unwrap();
+        assert_eq!(DriverProcess::parse(&process.name()), Some(process));
+        let unseen = DriverProcess::from_socket(process.socket);
+        assert!(unseen.is_alive(Some(&socket)).await);
+        drop(listener);
+        std::fs::remove_file(dir.path().join("csi.sock")).unwrap();
+        assert!(process.is_alive(Some(&socket)).await);
+        assert!(!unseen.is_alive(Some(&socket)).await);
+    }
 
     #[tokio::test]
     async fn a_call_without_a_response_ends_at_its_time_limit() {
         let dir = tempfile::tempdir().unwrap();
-        let _silent = tokio::net::UnixListener::bind(dir.path().join("csi.sock")).unwrap();
-        let socket = Socket { tree: dir.path().to_owned(), host_path: "/csi.sock".to_owned(), service: "csi.v1.Node" };
+        let (_silent, socket) = listen(dir.path());
         let error = socket.call::<()>("NodeStageVolume", (), Duration::from_secs(1)).await.unwrap_err();
         assert_eq!(error.to_string(), "it has not responded to NodeStageVolume within 1 s");
     }

@@ -33,8 +33,8 @@ pub(super) struct Use {
     /// Whether several nodes may write to the volume.
     #[serde(default)]
     pub(super) has_many_writers: bool,
-    /// The process of the driver that may be executing a call which mounts the volume.
-    #[serde(default)]
+    /// The socket of a driver that may be executing a call which mounts the volume. Only earlier releases write it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) mounting: Option<SocketId>,
 }
 

@@ -4,10 +4,12 @@
 //! has released the disk, with or without the driver.
 //!
 //! If a driver stages a whole disk that is always mounted, its pods therefore cannot end; it has to bind a directory of
-//! the disk. A successful unpublish and unstage count as the end of the driver's earlier calls.
+//! the disk.
 //!
 //! A node that returns after an exit, or has pods that a restored backup lacks, unmounts their volumes without the
 //! driver. If that fails for 5 s, it logs a warning and continues.
+
+mod calls;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -16,15 +18,18 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use agent_core::Input;
 use container_runtime::mounts::{device_mounted_at, unmount_below};
 use domain::id::Uid;
 use futures_util::future::join_all;
+use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tonic::Code;
 
+use super::call_log::CallLog;
 use super::disks::Disk;
 use super::messages::{Capabilities, Capability, Stats, UNIT_BYTES, VolumeAtPath};
-use super::socket::{ASK_WITHIN, CHANGE_WITHIN, Socket};
+use super::socket::{ASK_WITHIN, CHANGE_WITHIN, DriverProcess, Socket};
 use super::turns::{Turn, Turns, Work};
 use super::uses::{Use, Uses, storage_name};
 use super::{CsiError, Drivers, Publication, blocking, on_machine};
@@ -42,6 +47,7 @@ const STAGING_DEPTH: usize = 2;
 pub(crate) struct CsiVolumes {
     data_dir: PathBuf,
     pub(crate) drivers: Arc<Drivers>,
+    pub(crate) calls: CallLog,
     uses: Uses,
     turns: Turns,
     /// The pods that are still here, and whose volumes the agent unmounts itself.
@@ -52,6 +58,7 @@ pub(crate) struct CsiVolumes {
 struct Caller<'a> {
     turn: &'a Turn<'a>,
     socket: Socket,
+    process: DriverProcess,
     capabilities: Capabilities,
 }
 
@@ -59,22 +66,15 @@ impl Caller<'_> {
     async fn change(&self, method: &'static str, request: impl prost::Message + 'static) -> Result<(), CsiError> {
         self.turn.call(&self.socket, method, request, CHANGE_WITHIN).await
     }
-
-    /// A driver that has deleted the volume meanwhile will never unmount it, so the agent goes on to do that.
-    async fn undo(&self, method: &'static str, record: &Use, path: String) -> Result<(), CsiError> {
-        match self.change(method, VolumeAtPath { volume_id: record.handle.clone(), path }).await {
-            Err(error) if error.has_code(Code::NotFound) => Ok(()),
-            result => result,
-        }
-    }
 }
 
 impl CsiVolumes {
-    pub(crate) fn open(data_dir: &Path) -> io::Result<Self> {
+    pub(crate) fn open(data_dir: &Path, inputs: mpsc::Sender<Input>) -> io::Result<Self> {
         let drivers = Arc::new(Drivers::load(data_dir.to_owned())?);
         Ok(Self {
             data_dir: data_dir.to_owned(),
             drivers,
+            calls: CallLog::new(inputs),
             uses: Uses::new(data_dir),
             turns: Turns::default(),
             forced: Mutex::default(),
@@ -122,11 +122,13 @@ impl CsiVolumes {
         let content = self.content(wanted);
         if driver.capabilities.has(Capability::Stage) && !is_staged {
             create_dir(on_machine(&self.data_dir, &record.staging())).await?;
-            self.call_mount(&driver, record, "NodeStageVolume", wanted.stage(&driver.capabilities)?).await?;
+            let request = wanted.stage(&driver.capabilities)?;
+            self.call_mount(&driver, record, "NodeStageVolume", &record.staging(), request).await?;
         }
         self.check_wanted(record)?;
         create_dir(content.parent().expect("invariant: a target is below a directory").to_owned()).await?;
-        self.call_mount(&driver, record, "NodePublishVolume", wanted.publish(&driver.capabilities)?).await?;
+        let request = wanted.publish(&driver.capabilities)?;
+        self.call_mount(&driver, record, "NodePublishVolume", &record.target, request).await?;
         // The pod would write into an empty directory, and lose that data.
         if !self.is_mounted(record)? {
             return Err(CsiError::NotMounted(record.target.clone()));
@@ -144,32 +146,9 @@ impl CsiVolumes {
         self.check_wanted(&wanted.record)?;
         let users = self.users(&wanted.record.storage())?;
         let wanted = users.first().map_or_else(|| Ok(wanted.clone()), |other| wanted.beside(other))?;
-        if users.iter().all(|user| user.pod != wanted.record.pod) {
-            self.save(wanted.record.clone()).await?;
-        }
+        // A repeated attempt is not ready, whatever an earlier one has achieved.
+        self.save(wanted.record.clone()).await?;
         Ok(wanted)
-    }
-
-    /// Makes a call that mounts the volume. The record shows it until the driver has ended it, also to the next agent.
-    async fn call_mount(
-        &self,
-        driver: &Caller<'_>,
-        record: &Use,
-        method: &'static str,
-        request: impl prost::Message + 'static,
-    ) -> Result<(), CsiError> {
-        {
-            let _records = self.turns.lock_records(record).await;
-            self.check_wanted(record)?;
-            self.save(Use { mounting: Some(driver.socket.id()?), ..record.clone() }).await?;
-        }
-        let result = driver.change(method, request).await;
-        let _records = self.turns.lock_records(record).await;
-        self.record_disks(record).await?;
-        if result.as_ref().err().is_none_or(CsiError::is_conclusive) {
-            self.save(record.clone()).await?;
-        }
-        result
     }
 
     /// Returns whether the volume has its new size.
@@ -240,7 +219,7 @@ impl CsiVolumes {
             self.unpublish_target(&driver, former).await?;
         }
         if driver.capabilities.has(Capability::Stage) {
-            driver.undo("NodeUnstageVolume", record, record.staging()).await?;
+            self.call_unmount(&driver, record, "NodeUnstageVolume", &record.staging()).await?;
             self.clear(&record.staging(), STAGING_DEPTH).await?;
             // As in the kubelet, a driver without staging is believed: it may bind a local disk that is always mounted.
             self.check_disks_are_free(record, &users).await?;
@@ -251,11 +230,7 @@ impl CsiVolumes {
     }
 
     async fn unpublish_target(&self, driver: &Caller<'_>, record: &Use) -> Result<(), CsiError> {
-        {
-            let _records = self.turns.lock_records(record).await;
-            self.record_disks(record).await?;
-        }
-        driver.undo("NodeUnpublishVolume", record, record.target.clone()).await?;
+        self.call_unmount(driver, record, "NodeUnpublishVolume", &record.target).await?;
         self.clear(&record.target, TARGET_DEPTH).await
     }
 
@@ -270,15 +245,12 @@ impl CsiVolumes {
         users.retain(|user| is_last || user.pod == record.pod);
         let mut is_mounting = false;
         for user in &users {
-            // This comes before the unmount, because a driver may mount just before it dies.
-            is_mounting |= self.is_mounting(user).await;
-            self.record_disks(user).await?;
-            self.clear(&user.target, 0).await?;
+            is_mounting |= self.force_unmount(user, &user.target).await?;
         }
         if !is_last {
             return Ok(());
         }
-        self.clear(&record.staging(), 0).await?;
+        is_mounting |= self.force_unmount(record, &record.staging()).await?;
         drop(records);
         if is_mounting {
             return Err(CsiError::StillMounting);
@@ -289,12 +261,6 @@ impl CsiVolumes {
     /// Whether no other pod will unmount the volume through its driver.
     fn is_last(&self, record: &Use, users: &[Use]) -> bool {
         users.iter().all(|user| user.pod == record.pod || self.is_abandoned(Uid(user.pod)))
-    }
-
-    /// Whether a process of the driver still runs that has not ended a call which mounts the volume.
-    async fn is_mounting(&self, record: &Use) -> bool {
-        let (Some(called), Ok(socket)) = (record.mounting, self.drivers.socket(&record.driver)) else { return false };
-        socket.id().is_ok_and(|present| present == called) && !socket.is_dead().await
     }
 
     /// Remembers the disks behind the mounts of a volume for one writer, which cannot be found after the unmount. The caller has locked
@@ -402,9 +368,10 @@ impl CsiVolumes {
     }
 
     async fn caller<'a>(&self, turn: &'a Turn<'a>, record: &Use) -> Result<Caller<'a>, CsiError> {
-        let socket = self.drivers.socket(&record.driver)?;
+        let mut socket = self.drivers.socket(&record.driver)?;
+        let process = socket.pin().await?;
         let capabilities = turn.call(&socket, "NodeGetCapabilities", (), ASK_WITHIN).await?;
-        Ok(Caller { turn, socket, capabilities })
+        Ok(Caller { turn, socket, process, capabilities })
     }
 
     fn users(&self, storage: &str) -> Result<Vec<Use>, CsiError> {

@@ -38,6 +38,7 @@ use container_runtime::errors::with_causes;
 use container_runtime::files;
 use container_runtime::runtime::{RuntimeError, WaitingShim};
 use domain::agent::{AssignedPod, AssignedVolume, VolumeRemoval};
+use domain::csi::MountCalls;
 use domain::driver::{DRIVER_FUSE, REASON_FENCE_PENDING, REASON_NOT_MADE, REASON_STORAGE_MISSING};
 use domain::id::{Name, Uid, VolumeName};
 use domain::spec::{Hook, Probe};
@@ -134,6 +135,9 @@ pub(crate) trait Runtime {
 
     /// Fences the clients of a deleted volume, and removes its storage unless that stays.
     fn remove_volume(&mut self, removal: VolumeRemoval);
+
+    /// Responds to the task that has sent [`Input::RecordCsiCalls`].
+    fn on_csi_calls_recorded(&mut self, request: u64, open: Vec<MountCalls>);
 }
 
 /// The pods that have a task.
@@ -232,6 +236,10 @@ impl Runtime for Pods {
     fn forget(&mut self, uid: Uid) {
         self.actions.remove(&uid);
         while self.tasks.try_join_next().is_some() {}
+    }
+
+    fn on_csi_calls_recorded(&mut self, request: u64, open: Vec<MountCalls>) {
+        self.context.csi.calls.respond(request, open);
     }
 
     fn remove_volume(&mut self, removal: VolumeRemoval) {

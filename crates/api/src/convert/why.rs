@@ -54,6 +54,7 @@ pub(super) fn exit_to_wire(exit: &Exit) -> v1::Exit {
         Exit::EndRollCall => "RollCallEnded",
         Exit::DeletePod(_)
         | Exit::RepairDriver(..)
+        | Exit::RestartDriver(..)
         | Exit::FreeDisk(_)
         | Exit::Uncordon(_)
         | Exit::ReadLogs(..)

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const CLOSED: u32 = 4;
 
 /// What agents and servers send each other, and what an agent stores. Each side skips fields that it does not know.
-const OF_AGENTS: [&str; 15] = [
+const OF_AGENTS: [&str; 16] = [
     "AssignedConfig",
     "AssignedPod",
     "AssignedVolume",
@@ -18,6 +18,7 @@ const OF_AGENTS: [&str; 15] = [
     "Endpoint",
     "FromAgent",
     "LedgerChange",
+    "MountCalls",
     "NamedPod",
     "NamedService",
     "NamesUpdate",

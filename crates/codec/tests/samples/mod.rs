@@ -978,6 +978,17 @@ pub(crate) fn ledger_change() -> LedgerChange {
         directory_id: "d1".into(),
         former_boots: vec!["b-1".into(), "b0".into()],
         assignment: change(),
+        csi_calls: vec![domain::csi::MountCalls {
+            storage: "disk".into(),
+            path: "/staging".into(),
+            process: "driver".into(),
+            is_running: true,
+            lost_count: 2,
+            is_deferred: true,
+            was_unmounted: true,
+            is_undone: true,
+            aborted_method: "NodeStageVolume".into(),
+        }],
     }
 }
 

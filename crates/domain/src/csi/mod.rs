@@ -2,11 +2,13 @@
 //! agent makes the calls of a node. CSI has no fence, so only the hold prevents a second writer.
 
 mod attachment;
+mod calls;
 mod exports;
 mod settings;
 mod volume;
 
 pub use attachment::CsiAttachment;
+pub use calls::MountCalls;
 pub use exports::VolumeOrigin;
 pub use volume::{CsiVolume, VolumeWait};
 
@@ -35,6 +37,8 @@ pub const DETACH_FENCES: &str = "holdfast.dev/detach-fences";
 
 /// The words with which an agent reports that something else than its pods keeps a disk mounted.
 pub const DISK_IN_USE: &str = "its disk is still in use";
+/// The words with which an agent reports that it waits for the end of one of its [`MountCalls`].
+pub const STILL_MOUNTING: &str = "it has not finished a call that may still mount the volume";
 
 /// The most drivers of one node.
 pub const DRIVERS_MAX: usize = 32;

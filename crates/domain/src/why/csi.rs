@@ -1,7 +1,7 @@
 //! The work that a CSI driver and its sidecars have yet to do.
 
 use super::{Exit, Explanation, Reason};
-use crate::csi::{ATTACHMENT, DISK_IN_USE, PROVISIONER};
+use crate::csi::{ATTACHMENT, DISK_IN_USE, PROVISIONER, STILL_MOUNTING};
 use crate::draft::display_name;
 use crate::id::{ClassName, Key, NodeName, VolumeName};
 use crate::object::{Claim, Class, Pod, VolumePhase};
@@ -42,8 +42,11 @@ pub(super) fn explain_unmount(
         drivers.insert(&volume.spec.driver);
     }
     let is_in_use = pod.status.message.as_str().contains(DISK_IN_USE);
+    let is_mounting = pod.status.message.as_str().contains(STILL_MOUNTING);
     if is_in_use {
         why.exits.push(Exit::FreeDisk(node.clone()));
+    } else if is_mounting {
+        why.exits.extend(drivers.into_iter().map(|driver| Exit::RestartDriver(driver.clone(), node.clone())));
     } else {
         why.exits.extend(drivers.into_iter().map(|driver| Exit::RepairDriver(driver.clone(), node.clone())));
     }
@@ -51,7 +54,7 @@ pub(super) fn explain_unmount(
     if is_forced {
         why.evidence.push(format!("its forced deletion becomes an exit only if node {node} becomes unreachable"));
     }
-    why.exits.push(if is_forced || is_in_use {
+    why.exits.push(if is_forced || is_in_use || is_mounting {
         Exit::RestartNode(node.clone())
     } else {
         Exit::ForceUnmount(key.clone())

@@ -244,6 +244,9 @@ fn a_force_delete_detaches_from_a_reachable_node_only_after_the_unmount() {
         fail_unmount(&mut story, "web-0", "no response");
         assert_eq!(exits(&story), [repair.clone(), Exit::ForceUnmount(key("web-0"))]);
         assert!(!assigned(&story).forces_unmount);
+        fail_unmount(&mut story, "web-0", domain::csi::STILL_MOUNTING);
+        assert_eq!(exits(&story), [Exit::RestartDriver(DRIVER.into(), "n1".into()), Exit::RestartNode("n1".into())]);
+        fail_unmount(&mut story, "web-0", "no response");
 
         story.force_delete("web-0");
         story.pass(86_400_000);

@@ -3,7 +3,7 @@
 //! * A stored attachment is deleted only after the pods of its node have left the volume. `replacement-needs-evidence` checks that
 //!   they leave only by a report of that node or by an exit.
 //! * A pod leaves a reachable node only after its volumes are unmounted there, also if it was force-deleted.
-//! * A pod mounts a volume only while its attachment says `attached`, unless a person has declared the pod dead.
+//! * A volume is mounted only for a pod that has not left its node, and while its attachment says `attached`, unless a person has declared the pod dead.
 //! * A volume for a single node has at most one attachment, including those that are being deleted.
 //! * A volume is released only without attachments.
 
@@ -36,6 +36,11 @@ impl Checker for CsiOrder {
             return Ok(());
         }
         self.judged_count += 1;
+        if state.pod(pod, *uid).is_none_or(|record| record.binding.is_none()) {
+            return Err(format!(
+                "volume {volume} was mounted on {node} for pod {pod} (uid {uid}), which has left that node"
+            ));
+        }
         if attachments(state)
             .any(|one| one.volume == *volume && one.node == *node && one.is_attached && !one.is_deleting)
         {
@@ -208,6 +213,20 @@ mod tests {
         let mut story = provisioned();
         story.attaches("web-0");
         story.is_broken("no attachment says attached");
+    }
+
+    #[test]
+    fn a_mount_after_the_end_of_its_pod_is_caught() {
+        let mut story = provisioned();
+        attach_and_run(&mut story);
+        let uid = story.uid("web-0");
+        let volume = story.volume("web-0");
+        story.scales("web", 0);
+        story.ends("web-0");
+        story.is_said_gone("web-0");
+        story.holds_so_far();
+        story.fact(What::Attached { node: "n1".into(), pod: key("web-0"), uid, volume, fence: Default::default() });
+        story.is_broken("which has left that node");
     }
 
     #[test]

@@ -6,7 +6,9 @@ use super::machine::Machine;
 use super::{Event, World};
 use crate::history::What;
 use crate::scenario::Process;
-use agent_core::{AgentCore, Config, HookKind, Input, LeaderSearch, Ledger, Output, ProbeKind};
+use agent_core::{
+    AgentCore, Config, CsiCall, CsiResponse, Failure, HookKind, Input, LeaderSearch, Ledger, Output, ProbeKind,
+};
 use agent_ledger::LedgerJournal;
 use control_core::FallbackHeartbeat;
 use domain::agent::{AssignedPod, AssignedVolume, HEARTBEAT_MS, ToAgent, VolumeRemoval};
@@ -32,6 +34,12 @@ pub(super) enum AgentEvent {
     /// The grace of a process is over.
     KillDue {
         pid: u32,
+    },
+    /// The call of a CSI driver has returned.
+    CsiReturned {
+        uid: Uid,
+        response: CsiResponse,
+        result: Result<(), Failure>,
     },
     /// The mounts of the pods are checked.
     CheckMounts,
@@ -96,6 +104,8 @@ pub(super) struct Task {
     /// Whether the pod was cleaned. Later actions for it are ignored.
     pub(super) is_over: bool,
     pub(super) unmount: super::csi::Unmount,
+    /// The call that the current action waits for.
+    pub(super) csi_call: Option<CsiCall>,
     /// The clients of the mounts that the core believes to be alive.
     pub(super) mounts: BTreeMap<VolumeName, Name>,
 }
@@ -149,6 +159,10 @@ impl Agent {
             connection: None,
             tasks,
         }
+    }
+
+    pub(super) const fn saved_ledger(&self) -> &Arc<Ledger> {
+        self.ledger_file.saved()
     }
 
     pub(super) fn heartbeat(&self) -> FallbackHeartbeat {
@@ -217,6 +231,7 @@ impl World<'_> {
             AgentEvent::Input(input) => self.give_agent(node, input),
             AgentEvent::ActionDone { uid } => self.finish_action(node, uid),
             AgentEvent::KillDue { pid } => self.kill_if_due(node, pid),
+            AgentEvent::CsiReturned { uid, response, result } => self.on_call_returned(node, uid, response, result),
             AgentEvent::CheckMounts => self.check_mounts(node, life),
             AgentEvent::Remove(removal) => self.remove_volume(node, removal),
             AgentEvent::Probe { uid, container, attempt, kind } => self.probe(node, uid, container, attempt, kind),
@@ -325,6 +340,7 @@ impl World<'_> {
             Output::CleanPod { uid } => self.hand(node, uid, PodAction::Clean),
             Output::ForceUnmount { uid } => self.force_unmount(node, uid),
             Output::ReleasePod { uid } => self.hand(node, uid, PodAction::Release),
+            Output::CsiCallsRecorded { request, .. } => self.on_calls_recorded(node, request),
             Output::RemoveVolume(removal) => self.begin_removal(node, removal),
             Output::End => self.power_off_in_order(node),
         }

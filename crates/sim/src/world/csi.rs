@@ -59,15 +59,17 @@ pub(super) enum Task {
     Attachment(Key),
 }
 
-/// An event of the sidecars.
+/// An event of the driver or its sidecars.
 #[derive(Debug)]
 pub(super) enum CsiEvent {
-    /// They read the state.
+    /// The sidecars read the state.
     Sync,
     /// They execute a task that they have found in this view.
     Execute(Task, Arc<State>),
     /// A deposed attacher executes all tasks of its view.
     Deposed(Arc<State>),
+    /// The driver on a node executes a call.
+    Publish { node: u64, call: u64 },
 }
 
 impl World<'_> {
@@ -153,6 +155,7 @@ impl World<'_> {
                 self.csi.scheduled.remove(&task);
                 self.execute_task(self.sidecar_client(), &task, &view);
             }
+            CsiEvent::Publish { node, call } => self.finish_mount_call(node, call),
             CsiEvent::Deposed(_) if self.is_calm => {}
             CsiEvent::Deposed(view) => {
                 for task in self.csi.attacher_tasks(&view) {
@@ -182,7 +185,7 @@ impl World<'_> {
         }
     }
 
-    fn draw_lateness(&mut self, permille: u32, tally: &'static str) -> Option<u64> {
+    pub(super) fn draw_lateness(&mut self, permille: u32, tally: &'static str) -> Option<u64> {
         if self.is_calm || !self.chances.csi.hits(permille) {
             return None;
         }

@@ -3,6 +3,7 @@
 
 use super::agent::Agent;
 use super::clock::Clock;
+use super::csi_calls::NodeService;
 use super::mounts::Mount;
 use super::{Event, World};
 use crate::history::What;
@@ -54,6 +55,7 @@ pub(super) struct Machine {
     /// The live mounts of storage that knows its clients.
     pub(super) mounts: BTreeMap<VolumeName, Mount>,
     has_blocklist: bool,
+    pub(super) csi: NodeService,
     /// The running processes.
     pub(super) processes: BTreeMap<u32, Running>,
     last_pid: u32,
@@ -206,6 +208,7 @@ impl World<'_> {
             pods: BTreeMap::new(),
             mounts: BTreeMap::new(),
             has_blocklist: self.setup.has_blocklist,
+            csi: NodeService::default(),
             processes: BTreeMap::new(),
             last_pid: 1_000,
         };
@@ -235,6 +238,7 @@ impl World<'_> {
         machine.agent = None;
         machine.disk.crash(seed);
         machine.mounts.clear();
+        machine.csi.power_off();
         for (_, process) in std::mem::take(&mut machine.processes) {
             machine.note_end(&process, KILLED_CODE);
         }

@@ -10,6 +10,7 @@ mod client;
 mod clock;
 mod connection;
 pub(crate) mod csi;
+mod csi_calls;
 mod directories;
 mod founding;
 mod informers;

@@ -51,7 +51,7 @@ impl World<'_> {
         self.agent(node)?.tasks.get_mut(&uid)
     }
 
-    fn go_on_with(&mut self, node: u64, uid: Uid) {
+    pub(super) fn go_on_with(&mut self, node: u64, uid: Uid) {
         let Some(life) = self.machines.get(&node).map(|machine| machine.life) else { return };
         while let Some(task) = self.task(node, uid)
             && task.current.is_none()
@@ -81,6 +81,9 @@ impl World<'_> {
     pub(super) fn finish_action(&mut self, node: u64, uid: Uid) {
         let Some(action) = self.task(node, uid).and_then(|task| task.current.take()) else { return };
         match action {
+            PodAction::Attach { pod, volume } if self.needs_mount_call(node, uid, &volume) => {
+                self.begin_mount_call(node, pod, volume);
+            }
             PodAction::Attach { pod, volume } => {
                 let result = self.attach(node, &pod, &volume).map(|()| volume.capacity_bytes);
                 self.give_agent(node, Input::AttachDone { uid, volume: volume.volume, result });
@@ -95,7 +98,9 @@ impl World<'_> {
             PodAction::Hook { container, attempt, kind } => {
                 self.give_agent(node, Input::HookDone { uid, container, attempt, kind, result: Ok(()) });
             }
-            PodAction::Release | PodAction::Clean if self.is_unmount_delayed(node, uid) => {
+            PodAction::Release | PodAction::Clean
+                if self.waits_for_calls(node, uid) || self.is_unmount_delayed(node, uid) =>
+            {
                 self.retry_unmount(node, uid, action);
             }
             PodAction::Release => self.release(node, uid),
@@ -111,7 +116,7 @@ impl World<'_> {
         self.chances.pods.hits(permille)
     }
 
-    fn attach(&mut self, node: u64, pod: &Arc<AssignedPod>, volume: &AssignedVolume) -> Result<(), Failure> {
+    pub(super) fn attach(&mut self, node: u64, pod: &Arc<AssignedPod>, volume: &AssignedVolume) -> Result<(), Failure> {
         if self.fails() {
             self.tally("attach failed");
             let message = "the storage does not answer".to_owned();
@@ -340,7 +345,8 @@ impl World<'_> {
     fn release(&mut self, node: u64, uid: Uid) {
         self.kill_pod(node, uid);
         self.unmount(node, uid, false);
-        let Some(machine) = self.machines.get(&node) else { return };
+        let Some(machine) = self.machines.get_mut(&node) else { return };
+        machine.csi.unmount_all(uid);
         let (name, life) = (machine.name.clone(), machine.life);
         self.tell(What::Cleaned { node: name, uid });
         self.after(0, Event::Agent(node, life, AgentEvent::Input(Input::PodReleased { uid })));
@@ -350,8 +356,12 @@ impl World<'_> {
     fn clean(&mut self, node: u64, uid: Uid, is_leftover: bool) {
         self.kill_pod(node, uid);
         self.unmount(node, uid, is_leftover);
+        if is_leftover {
+            self.end_calls_of(node, uid);
+        }
         let Some(machine) = self.machines.get_mut(&node) else { return };
         machine.pods.remove(&uid);
+        machine.csi.unmount_all(uid);
         let (name, life) = (machine.name.clone(), machine.life);
         self.tell(What::Cleaned { node: name, uid });
         if let Some(task) = self.task(node, uid) {

@@ -70,6 +70,8 @@ fn the_bugs_of_leases_writes_owners_workloads_and_fences_are_caught_by_their_own
         (Mutant::UnblockedWithoutEvidence, "client-fence"),
         (Mutant::CsiDetachOnTime, "csi-order"),
         (Mutant::CsiForceSkipsUnmount, "csi-order"),
+        (Mutant::CsiCallForgotten, "csi-order"),
+        (Mutant::CsiUnmountEndsLostCall, "csi-order"),
     ] {
         let known = corpus.iter().find(|(name, _)| *name == mutant.name()).map(|(_, seed)| *seed);
         let caught = proof::prove(mutant, known.into_iter().chain(1..=SEEDS_MAX)).caught.expect("the bug is caught");

@@ -184,6 +184,19 @@ fn csi_volumes_keep_every_promise_with_late_and_deposed_attachers() {
 }
 
 #[test]
+fn csi_calls_that_outlive_their_agents_mount_nothing_for_former_pods() {
+    let mut seen = BTreeSet::new();
+    for seed in 1..=6 {
+        let ended = judged(&focus::csi_calls(seed), |_| {}).ended;
+        assert_eq!(ended.violation, None, "seed {seed} of the calls of the CSI driver");
+        seen.extend(ended.tallies.into_keys());
+    }
+    for expected in ["CSI call outlived its agent", "unmount waits for a lost CSI call", "CSI driver restarted"] {
+        assert!(seen.contains(expected), "no seed has: {expected}");
+    }
+}
+
+#[test]
 fn ordinary_seeds_have_csi_volumes() {
     for seed in [68, 71, 84] {
         assert!(generate::scenario(seed).setup.has_csi, "seed {seed}");

@@ -1,6 +1,7 @@
 //! Pods with volumes of CSI drivers, and the pods of these drivers.
 
 use super::*;
+use agent_core::{CsiCall, CsiEvent};
 use domain::csi::{NodeDriver, VolumeWait};
 use domain::spec::{Labels, LocalSource, LocalVolume};
 
@@ -59,6 +60,19 @@ fn a_force_deleted_pod_is_reported_only_after_its_unmount() {
     let out = agent.exited(7, 0);
     assert!(out.contains(&force) && !is_gone(&out), "{out:?}");
     assert!(is_gone(&agent.cleaned(7)));
+}
+
+#[test]
+fn a_call_is_saved_before_it_is_sent_and_ends_with_its_boot() {
+    let request = |events| Input::RecordCsiCalls { request: 1, storage: "disk".into(), events };
+    let call = CsiCall { method: "NodeStageVolume".into(), path: "/staging".into(), process: "driver".into() };
+    let out = Agent::running(&user()).step(request(vec![CsiEvent::MountBegins { call, is_mounted: false }]));
+    let [Output::SaveLedger(saved), Output::CsiCallsRecorded { .. }] = &out[..] else { panic!("{out:?}") };
+    for (boot, expected) in [("b1", vec![1]), ("b2", vec![])] {
+        let out = Agent::new(boot, Ledger::clone(saved), Vec::new()).step(request(Vec::new()));
+        let Some(Output::CsiCallsRecorded { open, .. }) = out.first() else { panic!("{out:?}") };
+        assert_eq!(open.iter().map(|calls| calls.lost_count).collect::<Vec<_>>(), expected, "{boot}");
+    }
 }
 
 #[test]
