@@ -172,6 +172,7 @@ fn wrong_value(error: &Error) -> Option<Finding> {
         Error::NullIntoString { .. } => "`null` and `~` are texts only in quotes: expected a text".to_owned(),
         Error::SerdeMissingField { field, .. } => format!("missing field `{field}`"),
         Error::Eof { .. } => "the file is empty: expected fields".to_owned(),
+        Error::Message { msg, .. } => msg.clone(),
         _ => return None,
     };
     Some(Finding::at(error.location()?.into(), message))

@@ -37,7 +37,8 @@ struct FileRule {
 
 /// Reads a file of rules.
 pub(crate) fn parse(text: &str) -> Result<Vec<Rule>, String> {
-    let rules: Vec<FileRule> = api::manifest::settings::parse_as(text)?;
+    let examples = [("", "[{name: Mine, lostAfter: 30s, replace: true, source: my notes}]")];
+    let rules: Vec<FileRule> = api::manifest::settings::parse_with_examples(text, &examples)?;
     if RULES_MAX < rules.len() {
         return Err(format!("a file has at most {RULES_MAX} rules"));
     }

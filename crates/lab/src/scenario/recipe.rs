@@ -18,6 +18,24 @@ use super::words::Words;
 const FILE_MIB_MAX: u64 = 1;
 const VALUE: &str = "VALUE";
 
+const EXAMPLES: &settings::Examples = &[
+    ("", "{port: 6379, run: ./client}"),
+    ("port", "6379"),
+    ("logins", "[{password: $DB_PASSWORD}]"),
+    ("logins.*.user", "[$DB_USER, root]"),
+    ("logins.*.password", "$DB_PASSWORD"),
+    ("logins.*.database", "$DB_NAME"),
+    ("denied", "authentication failed"),
+    ("env", "{HOME: /tmp}"),
+    ("env.*", "/tmp"),
+    ("add", "redis-cli sadd all $VALUE"),
+    ("read", "redis-cli smembers all"),
+    ("failsWith", "[1]"),
+    ("run", "./client"),
+    ("primary", "redis-cli role"),
+    ("primaryPrints", "master"),
+];
+
 /// Each with its text.
 pub(crate) const BUILT_IN: [(&str, &str); 3] = [
     ("etcd", include_str!("../../../../cluster-config/recipes/etcd.yaml")),
@@ -79,7 +97,7 @@ impl Recipe {
     }
 
     fn parse(text: &str) -> Result<Self, String> {
-        let recipe: Self = settings::parse_as(text)?;
+        let recipe: Self = settings::parse_with_examples(text, EXAMPLES)?;
         match (&recipe.add, &recipe.read, &recipe.run) {
             (Some(_), Some(_), None) => {}
             (None, None, Some(_)) if recipe.fails_with.is_empty() => {}
@@ -173,6 +191,12 @@ mod tests {
     }
 
     #[test]
+    fn a_wrong_shape_of_any_field_is_named_with_its_path_and_an_example() {
+        use crate::scenario::examples::tests::check_every_field;
+        assert!(check_every_field::<Recipe>(EXAMPLES) > 15);
+    }
+
+    #[test]
     fn an_incomplete_recipe_is_refused() {
         for (fields, reason) in [
             ("add: a", "expected `add` and `read`"),
@@ -181,7 +205,7 @@ mod tests {
             ("add: a, read: r, failsWith: [137]", "from 1 to 125"),
             ("run: []", "empty list"),
             ("run: p, primaryPrints: x", "needs `primary`"),
-            ("run: p, denied: '('", "at line 1"),
+            ("run: p, denied: '('", "line 1: denied: "),
             ("run: p, write: w", "write"),
             ("run: p, env: {'A_*': null}", "env: invalid name"),
             ("run: p, env: {HOLDFAST_A: b}", "env: invalid name"),
