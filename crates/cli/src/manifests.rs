@@ -124,6 +124,8 @@ impl Manifest {
     }
 }
 
+const RECURSIVE_HINT: &str = "-R reads the directories below it, too";
+
 /// The flags that name manifests.
 #[derive(Clone, Debug, Default, Args)]
 pub struct Sources {
@@ -149,6 +151,16 @@ pub struct Manifests {
 impl Sources {
     pub(crate) const fn is_empty(&self) -> bool {
         self.files.is_empty() && self.kustomize.is_none()
+    }
+
+    /// Reads files for a command that has no flag for recursion. They may have no object.
+    pub fn read_files(files: Vec<PathBuf>, namespace: Option<&str>) -> Result<Manifests, CliError> {
+        Self { files, ..Self::default() }.read_allowing_none(namespace).map_err(|error| match error.hint.as_deref() {
+            Some(RECURSIVE_HINT) => {
+                CliError { hint: Some("name the directory that has the manifests itself".to_owned()), ..error }
+            }
+            _ => error,
+        })
     }
 
     /// Reads all documents of all files. The error has the mistakes of all of them. As in kubectl, a file without objects is
@@ -279,7 +291,7 @@ fn list_files(files: &[PathBuf], is_recursive: bool) -> Result<Vec<PathBuf>, Cli
         }
         if found.len() == before {
             let error = CliError::refused(format!("no .yaml, .yml or .json files found in {}", file.display()));
-            return Err(if is_recursive { error } else { error.hint("-R reads the directories below it, too") });
+            return Err(if is_recursive { error } else { error.hint(RECURSIVE_HINT) });
         }
     }
     Ok(found)

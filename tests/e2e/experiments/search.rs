@@ -96,7 +96,7 @@ fn operations_that_would_lose_a_pod_or_replace_none_are_left_out() {
     for part in [
         "left out: drain, restart (nothing would replace a bare pod)",
         "left out: rollout (needs ready pods of a Deployment, or of a set without OnDelete)",
-        "left out: torn, fail-sync, damage, scale, volume-loss (not named in --kinds)",
+        "left out: torn, fail-sync, damage, scale, volume-loss (not named in `experiment search --kinds`)",
     ] {
         assert!(said.stdout.contains(part), "{part}: {said:#?}");
     }
@@ -113,7 +113,7 @@ fn a_search_spares_the_files_of_other_pods_and_names_the_actions_that_it_has_not
          --limit partition=0,crash=0,delete=0,pause=0,rollout=0",
     );
     for part in [
-        "left out: drain, restart (not named in --kinds, and other pods without claims",
+        "left out: drain, restart (not named in `experiment search --kinds`, and other pods without claims",
         "action tidy. Passed",
         "not covered: action wipe (not tried",
     ] {

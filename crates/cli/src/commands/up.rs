@@ -191,7 +191,7 @@ impl From<Network> for NetworkChoice {
 pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&str>) -> Result<(), CliError> {
     let data_dir = data_dir(args.data_dir.as_ref(), address)?;
     // Errors in the manifests are reported before anything is started.
-    let manifests = Sources { files: args.files.clone(), ..Sources::default() }.read(namespace)?;
+    let manifests = Sources::read_files(args.files.clone(), namespace)?;
     manifests.print_warnings();
     let given = manifests.objects;
     // With --new-cluster, the directory may be a copy, which no other command accepts.

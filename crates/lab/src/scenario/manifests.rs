@@ -46,10 +46,7 @@ pub(crate) fn read(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>
                 };
                 of_text(example::manifest_of(example).ok_or_else(missing)?.to_owned())?
             }
-            Some((file, None)) => {
-                Sources { files: vec![source.dir().join(file)], ..Sources::default() }.read_allowing_none(None)?
-            }
-            None if entry.is_null() => return Err(CliError::refused(format!("{name}: expected a file or an object"))),
+            Some((file, None)) => Sources::read_files(vec![source.dir().join(file)], None)?,
             None => of_text(entry.to_string())?,
         };
         manifests.print_warnings();

@@ -165,9 +165,10 @@ impl Choice {
                 continue;
             }
             let is_wanted = limit > 0 && (is_named || self.kinds.is_empty() && !kind.needs_request());
-            let unwanted = if limit == 0 { "--limit is 0" } else { "not named in --kinds" };
-            let risk = (!is_named && targets.harms_spared_pods(kind))
-                .then_some("not named in --kinds, and other pods without claims would lose their files");
+            let unwanted = if limit == 0 { "--limit is 0" } else { "not named in `experiment search --kinds`" };
+            let risk = (!is_named && targets.harms_spared_pods(kind)).then_some(
+                "not named in `experiment search --kinds`, and other pods without claims would lose their files",
+            );
             match if is_wanted { targets.obstacle(kind, limit).or(risk) } else { Some(unwanted) } {
                 Some(reason) if is_named && is_wanted => {
                     return Err(CliError::usage(format!("--kinds {kind}: {reason}")));

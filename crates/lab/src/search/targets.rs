@@ -275,7 +275,7 @@ impl Targets {
             Kind::Ring if self.names.len() < 4 => "too few pods",
             _ if kind.is_of_disks() && self.claims.contains(&0) => "needs a claim in each pod",
             Kind::PowerLoss if self.disk_faults == DiskFaults::None => {
-                "needs the storage class fuse or loop; --kinds power-loss gives fuse to the claims that name none"
+                "needs the storage class fuse or loop; `experiment search --kinds power-loss` gives fuse to the claims that name none"
             }
             Kind::SlowVolume | Kind::Torn | Kind::FailSync if self.disk_faults != DiskFaults::All => {
                 "needs the storage class fuse"

@@ -113,7 +113,7 @@ fn a_search_finds_a_store_that_removes_its_log_before_its_table_is_synced() {
     with_machine(&[], |place| {
         place.file("store.yaml", &scenario("store", ""));
         let plain = alone(&place, "experiment search store.yaml --for 1s");
-        assert!(plain.stdout.contains("--kinds power-loss gives fuse"), "{plain:#?}");
+        assert!(plain.stdout.contains("--kinds power-loss` gives fuse"), "{plain:#?}");
         let said =
             alone(&place, "experiment search store.yaml --kinds power-loss --for 5m --repeats 1 --save found.yaml");
         assert_verdict(&said, 1, LOST);
