@@ -25,6 +25,8 @@ use crate::args::{Cli, Verb};
 mod args;
 mod commands;
 mod help;
+#[cfg(test)]
+mod hints;
 mod kubectl_hints;
 #[cfg(test)]
 mod released;
