@@ -64,8 +64,8 @@ fn a_mistake_is_refused_before_a_cluster_starts() {
         ("files.yaml --recipe files.yaml", "--recipe: files.yaml: "),
         ("files.yaml --accept crash:lost-writes", "unknown event"),
         ("files.yaml --events upgrade", "needs --upgrade-from"),
-        ("files.yaml --save missing/all.yaml", "--save: missing: "),
-        ("files.yaml --save files.yaml", "is not a scenario saved by check"),
+        ("files.yaml --save missing/all.yaml", "missing/all.yaml: it cannot be written"),
+        ("files.yaml --save files.yaml", "is not a scenario that holdfast has saved"),
     ] {
         let said = alone(&place, &format!("check {flags}"));
         assert!(said.code == Some(2) && said.stderr.contains(reason), "{flags}: {said:#?}");
@@ -255,4 +255,11 @@ fn a_hook_that_cannot_start_is_named_when_the_upgrade_times_out() {
     let said = with_helm(&place, &format!("check files --upgrade-from files --events upgrade {flags}"));
     assert!(said.code == Some(1) && names_the_hook(&said.stdout), "{said:#?}");
     assert_eq!(read(&place, "holdfast-runs/files-check-1/upgrade.yaml").matches("../files --timeout 10s").count(), 2);
+}
+
+#[test]
+#[ignore = "needs helm-4"]
+fn a_hook_that_cannot_start_is_named_when_the_installation_times_out() {
+    let said = with_helm(&place_with_hook("pre-install"), "check files --pull=false --nodes 1 --timeout 5s");
+    assert!(said.code == Some(3) && names_the_hook(&said.stderr), "{said:#?}");
 }

@@ -13,7 +13,7 @@ use super::release::{Release, seen_from};
 use super::survey::Target;
 use super::{Job, dir_of};
 use crate::run::disks::CLASS_FIELD;
-pub(super) use crate::save::ABOUT_CHECK as ABOUT_ALL;
+use crate::save::ABOUT_CHECK;
 use crate::scenario::database::SecretKey;
 use crate::scenario::expectation::RECOVERS;
 use crate::scenario::planned::{Action, PlannedStep, Time};
@@ -106,7 +106,7 @@ impl Blueprint<'_> {
     }
 
     pub(super) fn of_all(&self, path: &Path, played: &[Played]) -> Result<Source, CliError> {
-        self.of_events(path, ABOUT_ALL, played)
+        self.of_events(path, ABOUT_CHECK, played)
     }
 
     /// The steps of an event, for a scenario in `dir`.

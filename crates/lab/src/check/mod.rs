@@ -29,7 +29,7 @@ use console::print;
 use trace::kept::{self, RUNS_DIR};
 
 use self::accepted::Accepted;
-use self::blueprint::{ABOUT_ALL, Blueprint};
+use self::blueprint::Blueprint;
 use self::events::Event;
 pub(crate) use self::flags::Check;
 use self::protocols::Protocol;
@@ -40,6 +40,7 @@ use self::table::Table;
 use crate::report::output::{self, Document};
 use crate::report::{Out, PAGE_FILE, RESULT_FILE, junit};
 use crate::run::disks::{FUSE_CLASS, probe_fuse};
+use crate::save;
 use crate::scenario::writing;
 use crate::search::{self, Search, with_code};
 
@@ -109,7 +110,7 @@ impl<'a> Job<'a> {
         if args.events.contains(&Event::Upgrade) && former.is_none() {
             return Err(CliError::usage("--events upgrade needs --upgrade-from"));
         }
-        args.save.as_deref().map_or(Ok(()), check_place)?;
+        args.save.as_deref().map_or(Ok(()), save::check_private_place)?;
         let out = args.out.out.as_deref();
         for release in former.iter().chain([&release]) {
             release.check_room_for(out.unwrap_or(Path::new(RUNS_DIR)))?;
@@ -167,20 +168,6 @@ impl<'a> Job<'a> {
         }
         Ok(path)
     }
-}
-
-/// The scenario must not get lost for want of a place, nor take that of the user's values or manifests.
-fn check_place(file: &Path) -> Result<(), CliError> {
-    let dir = dir_of(file);
-    rustix::fs::access(dir, rustix::fs::Access::WRITE_OK)
-        .map_err(|error| CliError::usage(format!("--save: {}: {error}", dir.display())))?;
-    if file.exists() && !std::fs::read_to_string(file).is_ok_and(|text| text.is_empty() || text.contains(ABOUT_ALL)) {
-        return Err(CliError::usage(format!(
-            "--save: {} exists, and is not a scenario saved by check",
-            file.display()
-        )));
-    }
-    Ok(())
 }
 
 fn dir_of(file: &Path) -> &Path {

@@ -16,6 +16,7 @@ use trace::kept::Run;
 
 use super::blueprint::{self, Blueprint, LOAD, REST_MS, SEED, WRITING_MS, main_pick};
 use super::events::{Event, Played};
+use super::pods::failed_hooks;
 use super::release::Release;
 use super::row::{Conclusion, Row};
 use super::survey::{Survey, Target};
@@ -282,6 +283,7 @@ fn explain(job: &Job<'_>, run: &Run, mut error: CliError) -> Result<CliError, Cl
     if !lines.is_empty() {
         error.message = "the installation has failed".to_owned();
         error.details = lines[lines.len().saturating_sub(OUTPUT_LINES_MAX)..].iter().map(ToString::to_string).collect();
+        error.details.extend(failed_hooks(&run.trace()));
     } else if error.is_refusal() {
         container_logs::print_ends(&run.facts.container_logs);
     }
