@@ -36,6 +36,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} nodes are unreachable. Run holdfast get nodes."
+      - alert: HoldfastNodesStalled
+        expr: max without (instance) (holdfast_stalled_nodes and holdfast_raft_has_leader == 1) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The agents of {{ $value }} nodes only keep their leases, and restart no pod. Run holdfast why."
       - alert: HoldfastMemberUnreachable
         expr: holdfast_member_reachable == 0
         for: 2m

@@ -71,8 +71,18 @@ pub fn is_sidecar(pod: &v1::Pod, name: &str) -> bool {
 /// The node's status, as `get nodes` shows it.
 #[must_use]
 pub fn node_status(node: &v1::Node) -> String {
-    let is_ready = node.status.as_ref().is_some_and(|status| is_true(&status.conditions, "Ready"));
-    let ready = if is_ready { "Ready" } else { "NotReady" };
-    let is_cordoned = node.spec.as_ref().is_some_and(|spec| spec.unschedulable);
-    if is_cordoned { format!("{ready},SchedulingDisabled") } else { ready.to_owned() }
+    let has = |condition: &str| node.status.as_ref().is_some_and(|status| is_true(&status.conditions, condition));
+    node_status_from(has, node.spec.as_ref().is_some_and(|spec| spec.unschedulable))
+}
+
+/// The status of a node in any form. `has` says whether a condition of the node is true.
+pub fn node_status_from(has: impl Fn(&str) -> bool, is_cordoned: bool) -> String {
+    let mut words = vec![if has("Ready") { "Ready" } else { "NotReady" }];
+    if has(domain::object::Stall::CONDITION) {
+        words.push(domain::object::Stall::CONDITION);
+    }
+    if is_cordoned {
+        words.push("SchedulingDisabled");
+    }
+    words.join(",")
 }

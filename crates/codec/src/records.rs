@@ -24,8 +24,8 @@ use domain::job::{IndexRange, JobSpec, Run, Step, Verdict};
 use domain::names::{Endpoint, NamedPod, NamedService, NamesUpdate};
 use domain::object::{
     Attachment, Binding, Budget, Claim, Class, ContainerStatus, Deletion, Growth, Hold, LeftBehind, Meta, Namespace,
-    Node, Phase, Pod, PodClaim, PodEnd, PodStatus, Server, Service, Set, Shutdown, Stored, TemplateRevision, Unplaced,
-    Unreachable, Volume, VolumePhase, WrittenVolume,
+    Node, Phase, Pod, PodClaim, PodEnd, PodStatus, Server, Service, Set, Shutdown, Stall, Stored, TemplateRevision,
+    Unplaced, Unreachable, Volume, VolumePhase, WrittenVolume,
 };
 use domain::roll_call::{Inventory, Memory, Past, RollCall, Seen};
 use domain::security::{ContainerSecurity, PodSecurity, Sysctl};
@@ -160,6 +160,8 @@ variants! {
         112: NodeAnswered { 1: node, 2: joins } since 1,
         113: RollCallEnded { 1: is_asserted } since 1,
         114: NodeTainted { 1: node, 2: taints } since 2,
+        115: NodeStalled { 1: node } since 5,
+        116: NodeStallEnded { 1: node } since 5,
 
         120: ServersFounded { 1: servers },
         121: ServerAdded { 1: server, 2: address },
@@ -253,6 +255,7 @@ variants! {
         64: NoteShutdown { 1: node, 2: incarnation, 3: grace_ms },
         65: BeginRollCall { 1: since } since 1,
         66: EndRollCall since 1,
+        67: NoteStall { 1: node, 2: incarnation, 3: is_stalled } since 5,
 
         70: FoundServers { 1: servers },
         71: AddServer { 1: server, 2: address },
@@ -481,13 +484,14 @@ record! {
     Node {
         1: meta, 2: incarnation, 3: boot_id, 4: machine_id, 5: capacity, 6: reserved, 7: pod_count, 8: pods_max,
         9: taints, 10: is_cordoned, 11: unreachable, 12: leftovers, 13: info, 14: own_labels, 16: shutdown,
-        17: pod_range, 18: directory_id since 1, 19: own_taints since 2, 20: csi_drivers since 4;
+        17: pod_range, 18: directory_id since 1, 19: own_taints since 2, 20: csi_drivers since 4, 21: stall since 5;
         // The list of boots that had ended.
         skip 15
     }
     AddressRange { 1: first, 2: count }
     Unreachable { 1: since, 2: at_ms, 3: heard_at_ms }
     Shutdown { 1: since, 2: at_ms, 3: grace_ms }
+    Stall { 1: since, 2: at_ms }
     Past { 1: joins, 2: terms, 3: roll_call }
     RollCall { 1: since, 2: at_ms, 3: is_open, 4: awaited, 5: joins_known, 6: joins_seen, 7: found }
     Access { 1: is_required, 2: authorities, 3: tokens, 4: latest }

@@ -10,6 +10,9 @@ use std::collections::BTreeMap;
 
 /// All nodes together send at most so many heartbeats a second.
 const HEARTBEATS_PER_SECOND_MAX: u64 = 500;
+/// An agent counts as stalled after so long with only fallback heartbeats, plus the time in which it gives up a silent server. A
+/// working agent waits up to 15 s for its registration before it sends the next one.
+const AGENT_STALL_MS: u64 = 17_000;
 
 /// A point in time on both clocks: the monotonic one for durations, the wall clock for users.
 #[derive(Clone, Copy, Debug, Default)]
@@ -45,6 +48,11 @@ impl Timing {
         2 * silence_ms_max(self.heartbeat_ms)
     }
 
+    /// The time with only fallback heartbeats after which an agent counts as stalled.
+    const fn agent_stall_ms(self) -> u64 {
+        AGENT_STALL_MS + silence_ms_max(self.heartbeat_ms)
+    }
+
     /// The time in which an agent arrives that asks the other servers, after the election or after the agent before it.
     const fn arrival_ms(self) -> u64 {
         3 * answer_ms_max(self.heartbeat_ms) / 2
@@ -70,6 +78,15 @@ struct Lease {
     phase: Phase,
     /// The longest stall of this server since the last heartbeat of the node.
     extension_ms: u64,
+    /// `None` if the last sign of the agent came from its main loop.
+    fallback: Option<FallbackSpell>,
+}
+
+/// A time in which only fallback heartbeats have arrived from an agent.
+#[derive(Clone, Copy, Debug)]
+struct FallbackSpell {
+    last_at_ms: u64,
+    length_ms: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -99,13 +116,19 @@ impl Leases {
 
     /// Starts a lease for a node that may not have connected to this server yet.
     pub(crate) fn start(&mut self, node: &NodeName) {
-        self.by_node.entry(node.clone()).or_insert(Lease { phase: Phase::Inherited, extension_ms: self.stall_ms });
+        self.by_node.entry(node.clone()).or_insert(Lease {
+            phase: Phase::Inherited,
+            extension_ms: self.stall_ms,
+            fallback: None,
+        });
     }
 
     /// Notes that an agent wants to register this node.
     pub(crate) fn note_arrival(&mut self, node: &NodeName, now_ms: u64) {
-        if let Some(Lease { phase: phase @ Phase::Inherited, .. }) = self.by_node.get_mut(node) {
-            *phase = Phase::Arrived;
+        let Some(lease) = self.by_node.get_mut(node) else { return };
+        lease.fallback = None;
+        if matches!(lease.phase, Phase::Inherited) {
+            lease.phase = Phase::Arrived;
             self.arrived_at_ms = now_ms;
         }
     }
@@ -114,14 +137,18 @@ impl Leases {
     pub(crate) fn renew(&mut self, node: &NodeName, timing: Timing, now_ms: u64) {
         self.note_arrival(node, now_ms);
         let phase = Phase::Renewed { at_ms: now_ms, silence_max_ms: timing.silence_max_ms };
-        self.by_node.insert(node.clone(), Lease { phase, extension_ms: 0 });
+        self.by_node.insert(node.clone(), Lease { phase, extension_ms: 0, fallback: None });
     }
 
-    /// Ends the extension of a lease, because the node has sent a fallback heartbeat.
-    pub(crate) fn note_fallback(&mut self, node: &NodeName) {
-        if let Some(lease) = self.by_node.get_mut(node) {
-            lease.extension_ms = 0;
-        }
+    /// Ends the extension of a lease, because the node has sent a fallback heartbeat. Returns whether its agent is stalled.
+    pub(crate) fn note_fallback(&mut self, node: &NodeName, timing: Timing, now_ms: u64) -> bool {
+        let Some(lease) = self.by_node.get_mut(node) else { return false };
+        lease.extension_ms = 0;
+        let spell = lease.fallback.get_or_insert(FallbackSpell { last_at_ms: now_ms, length_ms: 0 });
+        // A long gap is a partition or a stall of this server, and says nothing about the agent's main loop.
+        spell.length_ms += now_ms.saturating_sub(spell.last_at_ms).min(silence_ms_max(timing.heartbeat_ms));
+        spell.last_at_ms = now_ms;
+        spell.length_ms >= timing.agent_stall_ms()
     }
 
     /// Extends the leases after a stall of this server: if its whole process was suspended, heartbeats still wait in its sockets.
@@ -213,10 +240,23 @@ mod tests {
         for phase in [Phase::Inherited, Phase::Arrived, Phase::Renewed { at_ms: 0, silence_max_ms: 2_500 }] {
             for led_at_ms in [None, Some(0)] {
                 let mut leases = Leases::new(USUAL, 0, led_at_ms);
-                leases.by_node.insert(node.clone(), Lease { phase, extension_ms: 5_000 });
-                leases.note_fallback(&node);
+                leases.by_node.insert(node.clone(), Lease { phase, extension_ms: 5_000, fallback: None });
+                leases.note_fallback(&node, USUAL, 20_000);
                 assert_eq!(end(&mut leases, USUAL, &heartbeats), (22_500, 2_500), "{phase:?}");
             }
+        }
+    }
+
+    #[test]
+    fn only_the_time_with_steady_fallback_heartbeats_counts_for_a_stall() {
+        let node = NodeName::new("n1");
+        let many = Timing { heartbeat_ms: 10_000, silence_max_ms: 20_500 };
+        for (timing, gap_ms, expected_ms) in [(USUAL, 1_000, 20_000), (USUAL, 60_000, 420_000), (many, 10_000, 50_000)]
+        {
+            let mut leases = Leases::new(timing, 0, None);
+            leases.start(&node);
+            let mut times = (0..100).map(|count| count * gap_ms);
+            assert_eq!(times.find(|now_ms| leases.note_fallback(&node, timing, *now_ms)), Some(expected_ms));
         }
     }
 

@@ -162,6 +162,8 @@ impl State {
             | Event::NodeUncordoned { .. }
             | Event::NodeShutdownBegan { .. }
             | Event::NodeShutdownEnded { .. }
+            | Event::NodeStalled { .. }
+            | Event::NodeStallEnded { .. }
             | Event::NodeMarked { .. }
             | Event::NodeTainted { .. }
             | Event::NodeRemoved { .. } => self.apply_node(event),

@@ -136,6 +136,8 @@ pub enum Command {
     NoteSilence { node: NodeName, incarnation: Incarnation, heard_at_ms: u64 },
     /// An agent's word on whether its node is being shut down; with how long the pods may take, it is.
     NoteShutdown { node: NodeName, incarnation: Incarnation, grace_ms: Option<u64> },
+    /// The leader's finding on whether the agent of a node sends only fallback heartbeats.
+    NoteStall { node: NodeName, incarnation: Incarnation, is_stalled: bool },
     /// Time passed.
     PassTime,
     /// The data went back in time: ask every node which pods it has, and go on with this revision.

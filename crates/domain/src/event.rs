@@ -283,6 +283,10 @@ pub enum Event {
     NodeShutdownBegan { node: NodeName, grace_ms: u64 },
     /// Its agent goes on.
     NodeShutdownEnded { node: NodeName },
+    /// Its agent sends only fallback heartbeats: the status of its pods may be outdated, and it gets no new ones.
+    NodeStalled { node: NodeName },
+    /// Its agent sends heartbeats in a session again.
+    NodeStallEnded { node: NodeName },
     /// The labels that people gave it, and its annotations, were changed as a whole.
     NodeMarked { node: NodeName, labels: Labels, annotations: Labels },
     /// The taints that people gave it were replaced.
@@ -550,6 +554,8 @@ impl Event {
             | Self::NodeUncordoned { node }
             | Self::NodeShutdownBegan { node, .. }
             | Self::NodeShutdownEnded { node }
+            | Self::NodeStalled { node }
+            | Self::NodeStallEnded { node }
             | Self::NodeRemoved { node } => (Kind::Node, Key::cluster_wide(node.shared())),
             Self::NamespaceCreated { namespace }
             | Self::NamespaceApplied { namespace, .. }

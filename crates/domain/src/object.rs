@@ -640,6 +640,8 @@ pub struct Node {
     pub directory_id: Name,
     /// The CSI drivers that have registered with its agent, in the order of their names.
     pub csi_drivers: Vec<crate::csi::NodeDriver>,
+    /// Set while it is reachable, but its agent sends only fallback heartbeats.
+    pub stall: Option<Stall>,
 }
 
 impl Node {
@@ -676,14 +678,16 @@ impl Node {
         self.taints.iter().chain(&self.own_taints)
     }
 
-    /// The taints by which Kubernetes shows that a node is cordoned, unreachable or shut down, each with its time if that is known.
+    /// The taints by which Kubernetes shows that a node is cordoned, unreachable or not ready, each with its time if that is known.
     /// Their effect is never `NoExecute`: the pods of an unreachable node are held, and no time evicts them.
     pub fn taints_of_state(&self) -> impl Iterator<Item = (Taint, Option<u64>)> {
         let cordon = self.is_cordoned.then_some(("node.kubernetes.io/unschedulable", None));
         let silence = self.unreachable.as_ref().map(|since| ("node.kubernetes.io/unreachable", Some(since.at_ms)));
-        let shutdown = self.shutdown.as_ref().map(|since| ("node.kubernetes.io/not-ready", Some(since.at_ms)));
+        let shutdown_at_ms = self.shutdown.as_ref().map(|since| since.at_ms);
+        let unready_at_ms = shutdown_at_ms.or_else(|| self.stall.as_ref().map(|since| since.at_ms));
+        let unready = unready_at_ms.map(|at_ms| ("node.kubernetes.io/not-ready", Some(at_ms)));
         let taint = |key: &str| Taint { key: key.into(), value: Name::default(), effect: "NoSchedule".into() };
-        [cordon, silence, shutdown].into_iter().flatten().map(move |(key, at_ms)| (taint(key), at_ms))
+        [cordon, silence, unready].into_iter().flatten().map(move |(key, at_ms)| (taint(key), at_ms))
     }
 
     /// The labels that its agent gives.
@@ -701,6 +705,22 @@ pub struct Unreachable {
     pub at_ms: u64,
     /// When it was last heard.
     pub heard_at_ms: u64,
+}
+
+/// That the agent of a node keeps its lease, but neither reports on its pods nor follows its assignment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Stall {
+    /// The revision that recorded it.
+    pub since: Revision,
+    /// The time of that revision.
+    pub at_ms: u64,
+}
+
+impl Stall {
+    /// The event level from which stalls are recorded.
+    pub const LEVEL: crate::EventLevel = crate::EventLevel(5);
+    /// The type of the node's condition, and the reason for which the node is not ready.
+    pub const CONDITION: &str = "AgentStalled";
 }
 
 /// That a node is being shut down, as its agent says.

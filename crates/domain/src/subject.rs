@@ -92,6 +92,8 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::NodeUncordoned { node }
         | Event::NodeShutdownBegan { node, .. }
         | Event::NodeShutdownEnded { node }
+        | Event::NodeStalled { node }
+        | Event::NodeStallEnded { node }
         | Event::NodeMarked { node, .. }
         | Event::NodeAnswered { node, .. }
         | Event::NodeRemoved { node } => state.nodes.get(node).map(|node| node.meta.uid),

@@ -15,6 +15,7 @@ mod reason;
 mod revoked;
 mod roll_call;
 mod set;
+mod stall;
 mod volume;
 mod workload;
 
@@ -69,6 +70,8 @@ pub enum Exit {
     EndFormerCopies(NodeName),
     /// The agent of the node gets a token in place of its revoked one, and is heard again.
     JoinAgain(NodeName),
+    /// The stalled agent of the node works again.
+    RepairAgent(NodeName),
     /// A CSI driver works on the node again, and unmounts its volumes.
     RepairDriver(Name, NodeName),
     /// The process of a CSI driver on the node ends, and its calls with it.
@@ -134,6 +137,7 @@ impl Exit {
             Self::RestartNode(_)
             | Self::Heal(_)
             | Self::EndFormerCopies(_)
+            | Self::RepairAgent(_)
             | Self::RepairDriver(..)
             | Self::RestartDriver(..)
             | Self::FreeDisk(_) => None,
@@ -162,6 +166,12 @@ impl Exit {
                 format!(
                     "heal the link to {node}: its agent ends the former copy before it starts anything (in a local cluster: \
                      holdfast fault heal {node})"
+                )
+            }
+            Self::RepairAgent(node) => {
+                format!(
+                    "check the disk and the log of the agent of {node}, and restart the agent if it hangs: its pods keep \
+                     running"
                 )
             }
             Self::RepairDriver(driver, node) => {
@@ -226,7 +236,7 @@ pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation
     let found = match kind {
         ObjectKind::Pod => former::with_copies_of_pod(state, key, deletion::with_dependents(state, kind, key, found?)),
         ObjectKind::PersistentVolumeClaim => deletion::with_dependents(state, kind, key, found?),
-        _ => former::with_copies_of_workload(state, kind, key, found?),
+        _ => former::with_copies_of_workload(state, kind, key, stall::with_pods_of_workload(state, kind, key, found?)),
     };
     let found = images::with_replaced_images(state, kind, key, revoked::with_revoked_tokens(state, found));
     Some(found.with_safe_exits_first())

@@ -414,9 +414,8 @@ fn endpoints(row: &Row<'_>) -> String {
 }
 
 fn node_status(row: &Row<'_>) -> String {
-    let is_ready = row.list("/status/conditions").any(|one| one["type"] == "Ready" && one["status"] == "True");
-    let cordon = if *row.at("/spec/unschedulable") == true { ",SchedulingDisabled" } else { "" };
-    format!("{}{cordon}", if is_ready { "Ready" } else { "NotReady" })
+    let has = |kind: &str| row.list("/status/conditions").any(|one| one["type"] == kind && one["status"] == "True");
+    api::status_column::node_status_from(has, *row.at("/spec/unschedulable") == true)
 }
 
 fn node_roles(row: &Row<'_>) -> String {

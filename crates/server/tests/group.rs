@@ -549,7 +549,7 @@ async fn monitoring_reads_each_server_over_plain_http() {
 }
 
 /// The metrics of the released program (docs/reference/compatibility.md).
-const METRICS: [&str; 21] = [
+const METRICS: [&str; 22] = [
     "commit_seconds_bucket{",
     "commit_seconds_count ",
     "commit_seconds_sum ",
@@ -571,6 +571,7 @@ const METRICS: [&str; 21] = [
     "volumes ",
     "nodes ",
     "unreachable_nodes ",
+    "stalled_nodes ",
 ];
 
 /// The answer to a client of HTTP/1.1.

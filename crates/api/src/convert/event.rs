@@ -197,6 +197,8 @@ pub fn sentence(event: &Event) -> String {
         | Event::NodeUncordoned { .. }
         | Event::NodeShutdownBegan { .. }
         | Event::NodeShutdownEnded { .. }
+        | Event::NodeStalled { .. }
+        | Event::NodeStallEnded { .. }
         | Event::NodeMarked { .. }
         | Event::NodeTainted { .. }
         | Event::NodeRemoved { .. } => node_sentence(&name, event),
@@ -342,6 +344,12 @@ fn node_sentence(name: &str, event: &Event) -> String {
             format!("node {name} is shutting down: its pods stop within {} s", grace_ms / 1000)
         }
         Event::NodeShutdownEnded { .. } => format!("node {name} is not shutting down any more"),
+        Event::NodeStalled { .. } => {
+            format!(
+                "the agent of node {name} is stalled: it only keeps its lease, so the status of its pods may be outdated"
+            )
+        }
+        Event::NodeStallEnded { .. } => format!("the agent of node {name} works again"),
         Event::NodeMarked { .. } => format!("the labels or annotations of node {name} were changed"),
         Event::NodeTainted { .. } => format!("the taints of node {name} were changed"),
         Event::NodeRemoved { .. } => format!("node {name} was removed by a user"),
@@ -535,6 +543,8 @@ fn details(event: &Event) -> BTreeMap<String, String> {
         | Event::NodeCordoned { .. }
         | Event::NodeUncordoned { .. }
         | Event::NodeShutdownEnded { .. }
+        | Event::NodeStalled { .. }
+        | Event::NodeStallEnded { .. }
         | Event::NodeRemoved { .. }
         | Event::TokenRevoked { .. }
         | Event::TokenUsed { .. }

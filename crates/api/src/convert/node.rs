@@ -7,7 +7,7 @@ use crate::time::format_ms;
 use crate::v1;
 use domain::State;
 use domain::id::{Name, NodeName};
-use domain::object::Node;
+use domain::object::{Node, Stall};
 use std::collections::BTreeMap;
 
 /// Writes a node. When a reachable node was last heard is the leader's to fill in.
@@ -64,7 +64,7 @@ fn status(name: &NodeName, node: &Node) -> v1::NodeStatus {
     v1::NodeStatus {
         allocatable: capacity.clone(),
         capacity,
-        conditions: vec![ready_condition(node)],
+        conditions: conditions(node),
         addresses,
         node_info: Some(v1::NodeSystemInfo {
             boot_id: node.boot_id.to_string(),
@@ -90,11 +90,24 @@ fn features(node: &Node) -> BTreeMap<String, String> {
     node.info.iter().filter_map(feature).collect()
 }
 
+fn conditions(node: &Node) -> Vec<v1::Condition> {
+    let mut conditions = vec![ready_condition(node)];
+    if let Some(stall) = &node.stall {
+        let message = "the agent keeps its lease, but starts, stops and reports no pod: check its disk and its log";
+        conditions.push(condition(Stall::CONDITION, "True", stall.at_ms, "OnlyFallbackHeartbeats", message));
+    }
+    conditions
+}
+
 fn ready_condition(node: &Node) -> v1::Condition {
     let Some(silence) = &node.unreachable else {
         if let Some(shutdown) = &node.shutdown {
             let message = "the node is shutting down: its pods stop, and it gets no new ones";
             return condition("Ready", "False", shutdown.at_ms, "NodeShutdown", message);
+        }
+        if let Some(stall) = &node.stall {
+            let message = "the status of the node's pods may be outdated, and it gets no new ones";
+            return condition("Ready", "False", stall.at_ms, Stall::CONDITION, message);
         }
         let message = match node.leftovers.len() {
             0 => "the agent sends heartbeats".to_owned(),

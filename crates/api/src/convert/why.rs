@@ -53,6 +53,7 @@ pub(super) fn exit_to_wire(exit: &Exit) -> v1::Exit {
         Exit::Heal(_) | Exit::EndFormerCopies(_) | Exit::JoinAgain(_) => "NodeReturned",
         Exit::EndRollCall => "RollCallEnded",
         Exit::DeletePod(_)
+        | Exit::RepairAgent(_)
         | Exit::RepairDriver(..)
         | Exit::RestartDriver(..)
         | Exit::FreeDisk(_)

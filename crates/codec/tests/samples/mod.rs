@@ -702,6 +702,8 @@ fn node_events() -> Vec<Event> {
         Event::NodeUncordoned { node: node.clone() },
         Event::NodeShutdownBegan { node: node.clone(), grace_ms: 30_000 },
         Event::NodeShutdownEnded { node: node.clone() },
+        Event::NodeStalled { node: node.clone() },
+        Event::NodeStallEnded { node: node.clone() },
         Event::NodeUpdated { node: node.clone(), registration: newer_registration() },
         Event::NodeMarked {
             node: node.clone(),
@@ -817,6 +819,7 @@ pub(crate) fn commands() -> Vec<Command> {
         },
         Command::NoteSilence { node: node.clone(), incarnation: Incarnation(2), heard_at_ms: 5 },
         Command::NoteShutdown { node: node.clone(), incarnation: Incarnation(2), grace_ms: Some(0) },
+        Command::NoteStall { node: node.clone(), incarnation: Incarnation(2), is_stalled: true },
         Command::NoteShutdown { node, incarnation: Incarnation(2), grace_ms: None },
         Command::PassTime,
         Command::BeginRollCall { since: Revision(1_000_000_042) },

@@ -1,12 +1,13 @@
-//! Handles the heartbeats of agents: renews leases, passes the heartbeats on to the other servers, and reports silence.
+//! Handles the heartbeats of agents: renews leases, passes the heartbeats on to the other servers, and reports silence and stalls.
 
 use super::Control;
 use crate::heartbeats::{FallbackHeartbeat, HeartbeatAges, SharedHeartbeats};
 use crate::io::{Output, Reply};
-use crate::leader::{Call, Waiter};
+use crate::leader::{Call, Leader, Waiter};
 use crate::lease::Timing;
 use domain::Command;
 use domain::id::NodeName;
+use domain::object::Stall;
 use mutants::{Mutant, is_on};
 
 impl Control {
@@ -29,6 +30,7 @@ impl Control {
 
     pub(super) fn on_heartbeat(&mut self, session: u64, node: &NodeName, sent_at_ms: u64, looks_for_leader: bool) {
         self.renew_lease(node);
+        self.note_agent_stall(node, false);
         if looks_for_leader {
             self.heartbeats.note(node, self.at.now_ms);
         } else {
@@ -71,11 +73,24 @@ impl Control {
             if !is_registered || is_on(Mutant::FallbackHeartbeatsIgnored) {
                 continue;
             }
-            if let Some(leader) = &mut self.leader {
-                leader.leases.note_fallback(&heartbeat.node);
+            let timing = self.timing();
+            if let Some(leader) = &mut self.leader
+                && leader.leases.note_fallback(&heartbeat.node, timing, self.at.now_ms)
+            {
+                self.note_agent_stall(&heartbeat.node, true);
             }
             self.congestion.note_fallback(&heartbeat.node);
             self.heartbeats.learn(heartbeat.node, 0, self.at.now_ms);
+        }
+    }
+
+    /// Only a change leads to a decision. The state keeps a stall, so the next leader need not find it again.
+    fn note_agent_stall(&mut self, node: &NodeName, is_stalled: bool) {
+        let Some(draft) = self.leader.as_ref().and_then(Leader::draft) else { return };
+        let Some(record) = draft.nodes.get(node) else { return };
+        if record.stall.is_some() != is_stalled && draft.event_level >= Stall::LEVEL {
+            let command = Command::NoteStall { node: node.clone(), incarnation: record.incarnation, is_stalled };
+            self.on_call(Call::own(self.config.id, "leases", command));
         }
     }
 

@@ -3,7 +3,7 @@
 use crate::config::Config;
 use crate::event::{Event, Registration};
 use crate::id::{Incarnation, NodeName, ServerId, Uid};
-use crate::object::{Budget, Class, Node, Server, Service, Shutdown, Unreachable};
+use crate::object::{Budget, Class, Node, Server, Service, Shutdown, Stall, Unreachable};
 use crate::spec::Labels;
 use crate::state::{State, load};
 use crate::status::NOTED_SINCE;
@@ -85,6 +85,7 @@ impl State {
                 let (since, at_ms) = (self.revision, self.at_ms);
                 self.node_mut(node, |n| {
                     n.unreachable = Some(Unreachable { since, at_ms, heard_at_ms: *heard_at_ms });
+                    n.stall = None;
                 });
             }
             Event::NodeReturned { node, leftovers } => {
@@ -105,6 +106,11 @@ impl State {
                 self.node_mut(node, |n| n.shutdown = Some(Shutdown { since, at_ms, grace_ms: *grace_ms }));
             }
             Event::NodeShutdownEnded { node } => self.node_mut(node, |n| n.shutdown = None),
+            Event::NodeStalled { node } => {
+                let stall = Stall { since: self.revision, at_ms: self.at_ms };
+                self.node_mut(node, |n| n.stall = Some(stall));
+            }
+            Event::NodeStallEnded { node } => self.node_mut(node, |n| n.stall = None),
             Event::NodeMarked { node, labels, annotations } => self.node_mut(node, |n| {
                 n.meta.labels.retain(|label, _| !n.own_labels.contains_key(label));
                 n.meta.labels.extend(labels.clone());

@@ -143,6 +143,9 @@ fn decide_command(state: &State, command: &Command, at_ms: u64) -> Decision {
         Command::NoteSilence { node, incarnation, heard_at_ms } => {
             Ok(node::note_silence(state, node, *incarnation, *heard_at_ms))
         }
+        Command::NoteStall { node, incarnation, is_stalled } => {
+            Ok(node::note_stall(state, node, *incarnation, *is_stalled))
+        }
         Command::NoteShutdown { node, incarnation, grace_ms } => {
             node::note_shutdown(state, node, *incarnation, *grace_ms)
         }
@@ -255,6 +258,7 @@ fn target(command: &Command) -> Option<(ObjectKind, Key)> {
         | Command::Report { .. }
         | Command::NoteSilence { .. }
         | Command::NoteShutdown { .. }
+        | Command::NoteStall { .. }
         | Command::PassTime
         | Command::BeginRollCall { .. }
         | Command::EndRollCall

@@ -9,7 +9,7 @@ use crate::command::{PodReport, Rejection};
 use crate::driver::REASON_NOT_CLEANED;
 use crate::event::{Event, Registration, RemovalCause};
 use crate::id::{BootId, Incarnation, Key, MachineId, Name, NodeName, Uid, VolumeName};
-use crate::object::{Node, Phase, Pod, PodStatus, Volume};
+use crate::object::{Node, Phase, Pod, PodStatus, Stall, Volume};
 use crate::spec::{Labels, Taint};
 use crate::state::State;
 use mutants::{Mutant, is_on};
@@ -232,6 +232,17 @@ pub(super) fn note_silence(state: &State, name: &NodeName, incarnation: Incarnat
         events.extend(here.map(|one| Event::DeletionRequested { kind: crate::csi::ATTACHMENT, object: one.key }));
     }
     events
+}
+
+/// Records the beginning or the end of a stall. It is no evidence about any process, so the pods of the node stay as they are.
+pub(super) fn note_stall(state: &State, name: &NodeName, incarnation: Incarnation, is_stalled: bool) -> Vec<Event> {
+    let Some(node) = state.nodes.get(name) else { return Vec::new() };
+    let is_outdated = node.incarnation != incarnation || node.unreachable.is_some();
+    if is_outdated || node.stall.is_some() == is_stalled || state.event_level < Stall::LEVEL {
+        return Vec::new();
+    }
+    let node = name.clone();
+    vec![if is_stalled { Event::NodeStalled { node } } else { Event::NodeStallEnded { node } }]
 }
 
 /// Handles the orderly shutdown of a node. Its pods are deleted as if by a user, so the reports of

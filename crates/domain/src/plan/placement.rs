@@ -344,6 +344,9 @@ impl<'a> Search<'a> {
         if node.shutdown.is_some() && !is_on(Mutant::LeavingNodeChosen) {
             return Some("node is being shut down".into());
         }
+        if node.stall.is_some() {
+            return Some("node has a stalled agent".into());
+        }
         if !node.leftovers.is_empty() && !is_on(Mutant::WorkDespiteLeftovers) {
             return Some("node still ends pods of a former assignment".into());
         }

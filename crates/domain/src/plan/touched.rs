@@ -247,6 +247,8 @@ impl Touched {
             | Event::StatusNoted { .. }
             | Event::LeftoversEnded { .. }
             | Event::NodeCordoned { .. }
+| Event::NodeStalled { .. }
+| Event::NodeStallEnded { .. }
             | Event::NodeUncordoned { .. }
             | Event::NodeMarked { .. }
             | Event::NodeAnswered { .. }

@@ -59,7 +59,7 @@ pub(super) fn with_copies_of_workload(
 }
 
 /// Whether a workload has a pod, directly or through a replica set or a job.
-fn belongs_to(state: &State, pod_key: &Key, pod: &Pod, kind: ObjectKind, key: &Key) -> bool {
+pub(super) fn belongs_to(state: &State, pod_key: &Key, pod: &Pod, kind: ObjectKind, key: &Key) -> bool {
     if kind == ObjectKind::StatefulSet {
         return pod.set_key(pod_key) == *key;
     }

@@ -1,6 +1,6 @@
 //! Why a node is as it is.
 
-use super::{Exit, Explanation, Reason, roll_call, seconds};
+use super::{Exit, Explanation, Reason, roll_call, seconds, stall};
 use crate::draft::display_name;
 use crate::id::NodeName;
 use crate::state::State;
@@ -53,6 +53,6 @@ pub(super) fn explain(state: &State, name: &NodeName) -> Option<Explanation> {
         },
         (None, None) => Explanation { sentence: format!("node {name} is Ready"), ..Explanation::default() },
     };
-    let found = roll_call::explain_node(state, name).unwrap_or(found);
+    let found = roll_call::explain_node(state, name).or_else(|| stall::explain_node(state, name)).unwrap_or(found);
     Some(Explanation { evidence: [found.evidence, former].concat(), ..found })
 }

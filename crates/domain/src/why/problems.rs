@@ -123,6 +123,9 @@ fn summary(state: &State, key: &Key, explanation: &Explanation) -> Option<String
         Reason::WaitsForDependent => "not deleted yet: waits until another object is gone".to_owned(),
         Reason::ClaimFinalizing | Reason::Finalizing => "not deleted yet: kept by its finalizers".to_owned(),
         Reason::NodeUnreachable => "unreachable".to_owned(),
+        // The node is listed itself.
+        Reason::NodeStalled if blocking.is_some() => return None,
+        Reason::NodeStalled => "its agent is stalled: the status of its pods may be outdated".to_owned(),
         Reason::NodeShuttingDown => "shutting down".to_owned(),
         Reason::NodeShutDown => "shut down".to_owned(),
         Reason::NodeEndsLeftovers => "stops old pods before it gets new ones".to_owned(),

@@ -105,6 +105,8 @@ reasons! {
     NodeCordoned,
     /// The node must stop the remaining pods of a former assignment before it gets new ones.
     NodeEndsLeftovers,
+    /// Its agent sends only fallback heartbeats. Its ready pods and their workloads have this reason, too.
+    NodeStalled,
 
     // Objects of any kind.
     /// It is to go, and its finalizers keep it.

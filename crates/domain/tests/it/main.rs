@@ -36,6 +36,7 @@ mod rollout;
 mod set;
 mod shutdown;
 mod spread;
+mod stalls;
 mod storage;
 mod storage_clients;
 mod stored_fence;

@@ -122,6 +122,7 @@ fn case(reason: Reason) -> Case {
         | Reason::NodeShuttingDown
         | Reason::NodeShutDown
         | Reason::NodeCordoned
+        | Reason::NodeStalled
         | Reason::NodeEndsLeftovers => node_case(reason),
         Reason::Finalizing | Reason::WaitsForDependent => deletion_case(reason),
         Reason::JobFailed | Reason::Suspended => {
@@ -316,6 +317,10 @@ fn node_case(reason: Reason) -> Case {
             shutting_down(&mut story, "n1");
             story.settle();
             story.partition("n1");
+        }
+        Reason::NodeStalled => {
+            story.ask(Command::RaiseEventLevel { level: EventLevel::NEWEST });
+            crate::stalls::note(&mut story, "n1", true);
         }
         Reason::NodeCordoned => drop(story.ask(Command::CordonNode { node: "n1".into() })),
         Reason::NodeEndsLeftovers => {

@@ -6,13 +6,14 @@
 use crate::json::{elements, put, text};
 use crate::pod::{FORMER_COPY, HELD};
 use domain::ObjectKind;
+use domain::object::Stall;
 use serde_json::Value;
 
 /// The types of the conditions that Holdfast gives to the objects of a kind.
 const fn own_conditions(kind: ObjectKind) -> &'static [&'static str] {
     match kind {
         ObjectKind::Pod => &["PodScheduled", "Initialized", "ContainersReady", "Ready", HELD, FORMER_COPY],
-        ObjectKind::Node => &["Ready", FORMER_COPY],
+        ObjectKind::Node => &["Ready", Stall::CONDITION, FORMER_COPY],
         ObjectKind::Deployment => &["Available", "Progressing", HELD],
         ObjectKind::DaemonSet | ObjectKind::ReplicaSet | ObjectKind::StatefulSet => &[HELD],
         ObjectKind::Job => crate::job::CONDITIONS,

@@ -107,7 +107,9 @@ impl Api {
             digest: String::new(),
             members: self.members(state),
             nodes: count(state.nodes.len()),
-            nodes_ready: count(state.nodes.values().filter(|node| node.unreachable.is_none()).count()),
+            nodes_ready: count(
+                state.nodes.values().filter(|node| node.unreachable.is_none() && node.stall.is_none()).count(),
+            ),
             pods: count(state.pods.len()),
             pods_ready: count(state.pods.values().filter(|pod| pod.is_ready()).count()),
             warnings: self.forward.core().metrics().observed().warnings.clone(),

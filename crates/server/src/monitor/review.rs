@@ -7,7 +7,7 @@ use domain::id::ServerId;
 use monitoring::{Line, Problems, REVIEW_INTERVAL, clock};
 use std::time::Instant;
 
-/// How many unreachable nodes a line names.
+/// How many nodes a line names.
 const NAMES_MAX: usize = 5;
 /// The time of the cluster may be ahead of this server's clock by this much without a warning.
 const AHEAD_SECONDS_MAX: f64 = 5.0;
@@ -54,6 +54,9 @@ impl Monitor {
         if let Some(sentence) = (leader == Some(self.id)).then(|| unreachable_nodes(&state)).flatten() {
             problems.note("unreachable-nodes", now, sentence);
         }
+        if let Some(sentence) = (leader == Some(self.id)).then(|| stalled_nodes(&state)).flatten() {
+            problems.note("stalled-nodes", now, sentence);
+        }
         if let Err(sentence) = self.health() {
             problems.note("stalled", now, sentence);
         }
@@ -83,4 +86,11 @@ fn unreachable_nodes(state: &State) -> Option<String> {
     let first = names.chunks(NAMES_MAX).next()?.join(", ");
     let (count, held) = (names.len(), state.held().count());
     Some(format!("unreachable nodes: {count} ({}); held pods: {held}; see holdfast why", first.escape_debug()))
+}
+
+fn stalled_nodes(state: &State) -> Option<String> {
+    let nodes = state.nodes.iter().filter(|(_, node)| node.stall.is_some());
+    let names: Vec<&str> = nodes.map(|(name, _)| name.as_str()).collect();
+    let first = names.chunks(NAMES_MAX).next()?.join(", ");
+    Some(format!("nodes with a stalled agent: {} ({}); see holdfast why", names.len(), first.escape_debug()))
 }

@@ -89,6 +89,8 @@ fn write_state(page: &mut Page, state: &State) {
     page.gauge("holdfast_volumes", "Volumes", state.volumes.len());
     page.gauge("holdfast_nodes", "Nodes", state.nodes.len());
     page.gauge("holdfast_unreachable_nodes", "Nodes whose lease has expired", unreachable);
+    let stalled = state.nodes.values().filter(|node| node.stall.is_some()).count();
+    page.gauge("holdfast_stalled_nodes", "Nodes whose agent only keeps its lease", stalled);
     let help = "How far the last change is stamped in the future";
     page.gauge("holdfast_cluster_time_ahead_seconds", help, review::seconds_ahead(state));
 }

@@ -50,6 +50,9 @@ fn judge(state: &State, key: &Key, name: &NodeName) -> Result<(), String> {
     if node.unreachable.is_some() {
         return Err("which is unreachable".to_owned());
     }
+    if node.stall.is_some() {
+        return Err("whose agent is stalled".to_owned());
+    }
     if node.shutdown.is_some() {
         return Err("which is being shut down".to_owned());
     }

@@ -157,6 +157,7 @@ fn takes(state: &State, name: &NodeName, node: &Node, key: &Key, pod: &Pod) -> b
     let is_open = node.unreachable.is_none()
         && !node.is_cordoned
         && node.shutdown.is_none()
+        && node.stall.is_none()
         && node.leftovers.is_empty()
         && fit::has_features(node, pod)
         && fit::objection(state, key, pod, name, node).is_none();

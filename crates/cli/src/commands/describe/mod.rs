@@ -73,10 +73,13 @@ pub(crate) async fn run(
 /// `address` is `None` for the past, of which neither launcher nor nodes know anything.
 async fn show(client: &Client, address: Option<&ClusterAddress>, object: &Object) -> Result<(), CliError> {
     match object {
-        Object::Pod(pod) => match address {
-            Some(address) => pod::show(pod, &pod::ways_from_machine(address, pod).await),
-            None => pod::show(pod, &[]),
-        },
+        Object::Pod(pod) => {
+            let ways = match address {
+                Some(address) => pod::ways_from_machine(address, pod).await,
+                None => Vec::new(),
+            };
+            pod::show(pod, &ways, is_node_stalled(client, pod).await?);
+        }
         Object::StatefulSet(set) => show_set(set),
         Object::PersistentVolumeClaim(claim) => show_claim(client, claim, address.is_some()).await?,
         Object::PersistentVolume(volume) => show_volume(volume),
@@ -98,6 +101,15 @@ fn show_fields(mut object: serde_json::Value) -> Result<(), CliError> {
         }
     }
     Ok(())
+}
+
+/// Whether the pod is on a node whose agent is stalled.
+async fn is_node_stalled(client: &Client, pod: &v1::Pod) -> Result<bool, CliError> {
+    let Some(name) = pod.spec.as_ref().map(|spec| &spec.node_name).filter(|name| !name.is_empty()) else {
+        return Ok(false);
+    };
+    let Some(Object::Node(node)) = objects::find(client, Resource::Node, "", name).await? else { return Ok(false) };
+    Ok(node.status.is_some_and(|status| status_column::is_true(&status.conditions, domain::object::Stall::CONDITION)))
 }
 
 fn field(name: &str, value: impl AsRef<str>) {

@@ -38,11 +38,14 @@ pub(super) async fn ways_from_machine(cluster: &ClusterAddress, pod: &v1::Pod) -
 }
 
 /// Prints everything about a pod but its metadata and its events.
-pub(super) fn show(pod: &v1::Pod, ways: &[String]) {
+pub(super) fn show(pod: &v1::Pod, ways: &[String], is_node_stalled: bool) {
     let spec = pod.spec.clone().unwrap_or_default();
     let status = pod.status.clone().unwrap_or_default();
     field("Node", &spec.node_name);
     field("Status", status_column::pod_status(pod));
+    if is_node_stalled {
+        field("Warning", format!("the agent of node {} is stalled, so the status may be outdated", spec.node_name));
+    }
     // A hold is described at length below.
     if !status.message.is_empty() && status.hold.is_none() {
         field("Message", &status.message);

@@ -2,6 +2,7 @@
 
 mod levels;
 mod members;
+mod stalls;
 mod world;
 
 use control_core::{AgentCaller, CallError, FallbackHeartbeat, Input, Output, Reply, SharedHeartbeats};
