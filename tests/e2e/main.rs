@@ -66,6 +66,7 @@ mod scratch;
 mod security;
 mod services;
 mod sets;
+mod sick_nodes;
 mod storage;
 mod stored_data;
 mod templates;

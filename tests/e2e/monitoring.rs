@@ -48,7 +48,7 @@ fn is_ok(address: &str, path: &str) -> bool {
 }
 
 /// The value of the first sample that begins in this way.
-fn metric(address: &str, sample: &str) -> Option<f64> {
+pub(crate) fn metric(address: &str, sample: &str) -> Option<f64> {
     let (_, text) = get(address, "/metrics", "*/*");
     text.lines().find(|line| line.starts_with(sample))?.rsplit(' ').next()?.parse().ok()
 }
