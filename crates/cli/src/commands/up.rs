@@ -193,6 +193,9 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
     // Errors in the manifests are reported before anything is started.
     let manifests = Sources::read_files(args.files.clone(), namespace)?;
     manifests.print_warnings();
+    if manifests.objects.is_empty() && !args.files.is_empty() {
+        return Err(crate::manifests::no_objects(&args.files));
+    }
     let given = manifests.objects;
     // With --new-cluster, the directory may be a copy, which no other command accepts.
     if !args.files.is_empty() && !args.new_cluster && local_cluster::is_running(data_dir)? {
