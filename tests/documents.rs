@@ -246,6 +246,7 @@ fn has_function(code: &str, name: &str) -> bool {
 #[test]
 fn every_step_of_a_command_through_the_code_is_there() {
     check_tour("\n## One command through the code");
+    check_tour("\n## One check through the code");
     check_tour("\n## One search through the code");
 }
 

@@ -24,7 +24,7 @@ pub use append::contention::NO_CONTENTION;
 pub use entry::{Entry, Function, Kind, Model};
 pub use level::Level;
 pub use reading::{CUT, History, Operation, ReadError, shorten};
-pub use verdict::{Conclusion, CycleStep, ProofStep, Verdict, WriteCounts};
+pub use verdict::{BEFORE_START, Conclusion, CycleStep, ProofStep, Verdict, WriteCounts};
 
 /// Judges a history. Times in the sentences count from `origin_ns`. Only [`Model::Append`] uses the `level`.
 #[must_use]

@@ -9,6 +9,8 @@ use crate::reading::{History, NULL, Operation, Symbol};
 
 /// How many values a sentence names.
 const VALUES_SHOWN: usize = 5;
+/// Follows a time that lies before the first step of a run.
+pub const BEFORE_START: &str = "before the start";
 pub(crate) const NO_LEVEL: &str = "the history keeps no level";
 
 /// Whether a history is one that its model allows.
@@ -175,7 +177,8 @@ impl Words<'_> {
         if !self.history.has_times {
             return self.history.place(number);
         }
-        format!("{}{:.3}s", if at_ns < self.origin_ns { '-' } else { '+' }, at_ns.abs_diff(self.origin_ns) as f64 / 1e9)
+        let seconds = at_ns.abs_diff(self.origin_ns) as f64 / 1e9;
+        if at_ns < self.origin_ns { format!("{seconds:.3}s {BEFORE_START}") } else { format!("+{seconds:.3}s") }
     }
 
     /// What an operation on a register did: `read 7`.

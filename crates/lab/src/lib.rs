@@ -17,6 +17,8 @@ mod commands;
 pub mod experiment;
 #[cfg(test)]
 mod golden;
+#[cfg(test)]
+mod layers;
 mod report;
 pub mod run;
 mod save;

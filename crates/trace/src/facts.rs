@@ -355,10 +355,14 @@ impl Trace {
         states
     }
 
-    /// A time as people read it in a run: `+2.5s`.
+    /// A time as people read it in a run: `+2.5s`, or `2.5s before the start`.
     pub fn time(&self, at_ms: u64) -> String {
-        let sign = if at_ms < self.facts.began_ms { '-' } else { '+' };
-        format!("{sign}{}", seconds(at_ms.abs_diff(self.facts.began_ms)))
+        let length = seconds(at_ms.abs_diff(self.facts.began_ms));
+        if at_ms < self.facts.began_ms {
+            format!("{length} {}", consistency::BEFORE_START)
+        } else {
+            format!("+{length}")
+        }
     }
 }
 

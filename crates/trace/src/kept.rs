@@ -40,6 +40,12 @@ pub struct Run {
     /// Whether it has failed before its load and its steps began.
     #[serde(default)]
     pub never_began: bool,
+    /// Whether a search has chosen its steps and its length, so that it may lack the period of an expectation.
+    #[serde(default)]
+    pub is_drawn: bool,
+    /// A violation that Holdfast's checkers have found while it ran. The kept logs may lack its cause.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub violation: Option<String>,
     #[serde(default)]
     pub inputs: Inputs,
     /// A sentence for its report that became known after it was kept. It has a file of its own.

@@ -44,7 +44,9 @@ pub(super) fn place_with_charts() -> Cluster {
 
 pub(super) fn with_helm(place: &Cluster, line: &str) -> Said {
     let path = format!("{}/bin:{}", place.working_dir().display(), std::env::var("PATH").expect("it is set"));
-    command_alone(place, line).env("PATH", path).output_in_time().expect("the binary starts").into()
+    let said = command_alone(place, line).env("PATH", path).output_in_time().expect("the binary starts").into();
+    super::agreement::assert_outputs_agree(place, line, &said);
+    said
 }
 
 /// The event, the conclusion and the failures of each row.
@@ -117,7 +119,7 @@ fn a_chart_that_loses_writes_fails_only_its_rows_and_can_be_accepted() {
     assert_eq!(rows(&table), ["crash-primary accepted [lost-writes]", "crash-replica passed []"]);
     assert_eq!(table["notes"][0], "crash-replica:lost-writes is accepted, but did not occur");
     let sentence = table["rows"][0]["sentence"].as_str().unwrap();
-    assert!(sentence.starts_with("Redis ") && sentence.ends_with("after a crash of its primary"), "{sentence}");
+    assert!(sentence.starts_with("Redis ") && sentence.ends_with("from before a crash of its primary"), "{sentence}");
 
     let run = "holdfast-runs/cache-check-1/crash-primary";
     assert!(!read(&place, &format!("{run}/report.html")).contains("appendonly no"));
@@ -158,14 +160,55 @@ fn an_upgrade_that_changes_the_secret_but_not_the_password_of_the_server_fails()
 }
 
 #[test]
-fn an_upgrade_that_only_holdfast_would_accept_does_not_pass() {
+fn an_upgrade_that_kubernetes_would_reject_fails() {
     let place = Cluster::prepared(&[]);
     place.file("old.yaml", FILES);
     place.file("new.yaml", &FILES.replace("16Mi", "32Mi"));
     let said = alone(&place, "check new.yaml --upgrade-from old.yaml --events upgrade --pull=false --nodes 1");
     assert!(said.stdout.contains("note: no Service selects the pods"), "{said:#?}");
-    assert!(said.stdout.contains("volumeClaimTemplates of sts/files, which"), "{said:#?}");
-    assert_eq!(rows(&result(&place, "new-check-1")), ["upgrade undecided []"]);
+    assert!(said.stdout.contains("would reject the change of the volumeClaimTemplates of sts/files"), "{said:#?}");
+    assert_eq!(rows(&result(&place, "new-check-1")), ["upgrade wrong [rejected]"]);
+}
+
+#[test]
+fn an_event_that_spares_the_database_is_not_tried() {
+    let place = Cluster::prepared(&[]);
+    let budget = "{apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {name: files},
+      spec: {minAvailable: 1, selector: {matchLabels: {app: files}}}}";
+    let neighbour = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: api}, spec: {selector: {matchLabels: {app: api}},
+      template: {metadata: {labels: {app: api}}, spec: {terminationGracePeriodSeconds: 1,
+      containers: [{name: main, image: busybox, command: [sleep, '100000']}]}}}}";
+    place.file("files.yaml", &format!("{FILES}---\n{budget}\n---\n{neighbour}"));
+    place.file("recipe.yaml", RECIPE);
+    let flags = "--pull=false --nodes 1 --recipe recipe.yaml --junit results.xml";
+    let said = alone(&place, &format!("check files.yaml --events drain {flags}"));
+    assert!(said.code == Some(3) && said.stdout.contains("the drain has evicted no pod with data"), "{said:#?}");
+    assert_eq!(rows(&result(&place, "files-check-1")), ["drain notTried []"]);
+}
+
+#[test]
+fn a_restart_that_spares_a_pod_says_so() {
+    let place = Cluster::prepared(&[]);
+    place.file("files.yaml", &FILES.replace("spec:\n  selector", "spec:\n  replicas: 2\n  updateStrategy: {rollingUpdate: {partition: 1}}\n  selector"));
+    let said = alone(&place, "check files.yaml --events rolling-restart --pull=false --nodes 1");
+    assert!(said.stdout.contains("not covered: these pods were not replaced: files-0"), "{said:#?}");
+}
+
+#[test]
+fn a_loss_of_all_earlier_writes_is_named_so_and_has_no_negative_time() {
+    let place = Cluster::prepared(&[]);
+    place.file("files.yaml", &FILES.replace("touch values", ": > values"));
+    place.file("recipe.yaml", RECIPE);
+    let said = alone(&place, "check files.yaml --events crash-primary --pull=false --nodes 1 --recipe recipe.yaml --junit a.xml");
+    assert_eq!(said.code, Some(1), "{said:#?}");
+    for part in ["acknowledged writes from before a crash of its only pod", "from before the fault are lost", "s before the start"] {
+        assert!(said.stdout.contains(part), "{part}: {said:#?}");
+    }
+    let report = read(&place, "holdfast-runs/files-check-1/crash-primary/report.html");
+    for text in [said.stdout, report] {
+        let mut times = text.split([' ', '>']).filter_map(|word| word.split('<').next()?.trim_end_matches(['.', ':']).strip_suffix('s'));
+        assert_eq!(times.find(|time| time.parse::<f64>().is_ok_and(f64::is_sign_negative)), None, "{text}");
+    }
 }
 
 #[test]
@@ -179,7 +222,7 @@ fn an_upgrade_that_removes_the_password_from_its_secret_does_not_pass() {
     place.file("recipe.yaml", RECIPE);
     let flags = "--pull=false --nodes 1 --recipe recipe.yaml";
     let said = alone(&place, &format!("check new.yaml --upgrade-from old.yaml --events upgrade {flags}"));
-    assert!(said.stdout.contains("removes the key word of the Secret login"), "{said:#?}");
+    assert!(said.stdout.contains("the key word of the Secret login is gone"), "{said:#?}");
     assert_eq!(rows(&result(&place, "new-check-1")), ["upgrade undecided []"]);
 }
 

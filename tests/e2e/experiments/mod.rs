@@ -1,6 +1,7 @@
 //! Experiments: faults, scenarios with expectations, their reports, the past, and the live page.
 
 mod accounts;
+mod agreement;
 mod built_in;
 mod check;
 mod confinement;
@@ -48,7 +49,9 @@ fn command_alone(place: &Cluster, line: &str) -> std::process::Command {
 }
 
 fn alone(place: &Cluster, line: &str) -> Said {
-    command_alone(place, line).output_in_time().expect("the binary starts").into()
+    let said = command_alone(place, line).output_in_time().expect("the binary starts").into();
+    agreement::assert_outputs_agree(place, line, &said);
+    said
 }
 
 /// The names in the directory of a test, in order.

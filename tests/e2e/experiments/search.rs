@@ -34,6 +34,32 @@ fn kept_runs(place: &Cluster) -> Vec<String> {
     entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).filter(|name| name != ".gitignore").collect()
 }
 
+/// A store that is empty after each start.
+const FORGETFUL: &str = "
+cluster: {servers: 1, nodes: 1}
+apply: [files.yaml]
+load: [{name: writes, in: pods -l app=files, recipe: recipe.yaml, password: {secret: login, key: word}, every: 200ms, settle: 2s}]
+rest: 1s
+";
+
+#[test]
+fn a_search_writes_junit_and_goes_on_after_an_accepted_failure() {
+    let place = place_with(FORGETFUL);
+    let secret = "{apiVersion: v1, kind: Secret, metadata: {name: login}, stringData: {word: open sesame}}";
+    place.file("files.yaml", &format!("{}---\n{secret}", super::check::FILES.replace("touch values", ": > values")));
+    place.file("recipe.yaml", super::check::RECIPE);
+    let search = "experiment search mine.yaml --kinds crash --faults 1 --for 1s --shrink-for 0s --repeats 0 --junit a.xml";
+    let said = alone(&place, &format!("{search} --accept crash:lost"));
+    assert!(said.code == Some(2) && said.stderr.contains("expected lost-writes, wrong-data"), "{said:#?}");
+
+    let said = alone(&place, search);
+    assert!(said.code == Some(1) && said.stderr.contains("--accept crash:lost-writes"), "{said:#?}");
+    assert!(read(&place, "a.xml").contains("again: holdfast experiment run mine-found.yaml"));
+
+    let said = alone(&place, &format!("{search} --accept crash:lost-writes"));
+    assert!(said.code == Some(0) && said.stdout.contains("nothing new found"), "{said:#?}");
+}
+
 #[test]
 fn a_run_says_that_its_pods_have_no_sandboxes() {
     let place = place_with("{cluster: {servers: 1, nodes: 1, runtime: process}, steps: [], rest: 0s}");

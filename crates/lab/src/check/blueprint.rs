@@ -8,7 +8,7 @@ use local_cluster::shell_word;
 use serde_json::{Value, json};
 use trace::source::Source;
 
-use super::events::{Event, POD_READY_MS_DEFAULT, Played, Script};
+use super::events::{POD_READY_MS_DEFAULT, Played, Script};
 use super::release::{Release, seen_from};
 use super::survey::Target;
 use super::{Job, dir_of};
@@ -143,9 +143,7 @@ impl Blueprint<'_> {
         expectations
             .extend(self.target.pods.protocol.as_ref().map(|_| json!({"always": LOAD, "is": "acknowledged-kept"})));
         expectations.push(json!({"end": RECOVERS}));
-        if played.iter().any(|one| one.event == Event::Upgrade) {
-            expectations.push(json!({"succeeds": Event::Upgrade}));
-        }
+        expectations.extend(played.iter().flat_map(|one| one.event.expectations(self.target)));
         fields.insert("expect".to_owned(), json!(expectations).into());
         Ok(source(path, &fields))
     }
@@ -201,10 +199,7 @@ impl Blueprint<'_> {
     fn load(&self, dir: &Path) -> Result<Option<Value>, CliError> {
         let Target { pods, login, .. } = self.target;
         let Some((protocol, port)) = &pods.protocol else { return Ok(None) };
-        let mut place = format!("pods -l {}", shell_word(pods.labels.as_ref()));
-        if pods.namespace != "default" {
-            place += &format!(" -n {}", pods.namespace);
-        }
+        let mut place = pods.as_words();
         place.extend(pods.container().map(|name| format!(" -c {name}")));
         let [user, _, database] = login.values();
         let mut load = if protocol.recipe.is_some() {

@@ -1,4 +1,4 @@
-//! The events of a check: when each can be tried, and its steps.
+//! The events of a check: when each can be tried, its steps, and the evidence that it needs to pass.
 
 use std::fmt;
 
@@ -6,10 +6,12 @@ use clap::ValueEnum;
 use faults::arguments::{Links, PowerCut, ProcessOrPod, Timing};
 use faults::{FaultLine, Injection, Selector, Share, SomePods, Targets};
 use serde::{Serialize, Serializer};
+use serde_json::{Value, json};
 
-use super::blueprint::{NODE, REPLICA, command_in, main_pick};
+use super::blueprint::{LOAD, NODE, REPLICA, command_in, main_pick};
 use super::survey::Target;
 use crate::run::disks::DiskFaults;
+use crate::scenario::expectation::{ANSWERED, KUBERNETES_ACCEPTS, LOGIN_KEPT};
 use crate::scenario::planned::{Action, PlannedStep, REMOVAL_MS, optional};
 use crate::scenario::writing;
 use crate::scenario::yaml::Yaml;
@@ -34,6 +36,9 @@ pub(super) enum Event {
     PartitionPrimary,
     PowerLoss,
     Upgrade,
+    /// The row of `--search`.
+    #[value(skip)]
+    Search,
 }
 
 /// An event as it was played.
@@ -46,7 +51,8 @@ pub(super) struct Played {
 
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.to_possible_value().as_ref().map_or("no-fault", |value| value.get_name()))
+        let hidden = if *self == Self::Search { "search" } else { "no-fault" };
+        f.write_str(self.to_possible_value().as_ref().map_or(hidden, |value| value.get_name()))
     }
 }
 
@@ -56,7 +62,17 @@ impl Serialize for Event {
     }
 }
 
+/// Validates `EVENT:FAILURE`.
+pub(super) fn validate_accepted(text: &str) -> Result<(), String> {
+    crate::accepted::validate_scoped::<Event>(text, "event", "crash-all:lost-writes")
+}
+
 impl Event {
+    /// The names under which its failures can be accepted.
+    pub(super) fn scopes(self) -> Vec<String> {
+        Vec::from_iter(self.to_possible_value().map(|_| self.to_string()))
+    }
+
     pub(super) const fn lasts(self) -> bool {
         matches!(self, Self::PausePrimary | Self::PartitionPrimary)
     }
@@ -81,6 +97,7 @@ impl Event {
             Self::PartitionPrimary => format!("partition of {pod}"),
             Self::PowerLoss => "power loss of a node".to_owned(),
             Self::Upgrade => "upgrade".to_owned(),
+            Self::Search => "search for faults".to_owned(),
         }
     }
 
@@ -106,6 +123,33 @@ impl Event {
             }
             _ => return None,
         })
+    }
+
+    /// The reason why it counts as not tried if it has hit no pod with data. Without one, such a row is undecided.
+    pub(super) const fn reason_for_miss(self, has_failed_step: bool) -> Option<&'static str> {
+        match (self, has_failed_step) {
+            (Self::Drain, _) => Some("the drain has evicted no pod with data"),
+            (Self::PartitionPrimary, false) => Some("the pod exchanges no packets with others"),
+            (Self::RollingRestart, false) => Some("the restart has replaced no pod with data"),
+            (Self::Upgrade, false) => Some("the upgrade has replaced no pod with data"),
+            _ => None,
+        }
+    }
+
+    /// Its expectations, besides those of every event.
+    pub(super) fn expectations(self, target: &Target) -> Vec<Value> {
+        let has_load = target.pods.protocol.is_some();
+        match self {
+            Self::NoFault if has_load => vec![json!({"always": LOAD, "is": ANSWERED})],
+            Self::Upgrade => {
+                let mut all = vec![json!({"succeeds": self}), json!({"always": KUBERNETES_ACCEPTS})];
+                if has_load && target.login.password.is_some() {
+                    all.push(json!({"always": LOAD, "is": LOGIN_KEPT}));
+                }
+                all
+            }
+            _ => Vec::new(),
+        }
     }
 
     /// The picks that its steps use.
@@ -146,7 +190,7 @@ impl Script<'_> {
         };
         let rolling = || pods.workloads.iter().filter(|(_, is_rolling)| **is_rolling).map(|(name, _)| name);
         let mut steps = match event {
-            Event::NoFault => vec![PlannedStep::idle()],
+            Event::NoFault | Event::Search => return vec![PlannedStep::idle()],
             Event::CrashPrimary => vec![crash(pod("", main))],
             Event::CrashReplica => vec![crash(pod("", REPLICA))],
             Event::CrashAll => {
@@ -184,6 +228,7 @@ impl Script<'_> {
         };
         let picks: Vec<Yaml> = event.picks(self.target).into_iter().map(|name| name.to_owned().into()).collect();
         steps[0].pick = (!picks.is_empty()).then_some(Yaml::List(picks));
+        steps[0].require_hit(pods.as_words());
         steps
     }
 
@@ -201,5 +246,26 @@ impl Script<'_> {
     fn rollout_status(&self, workload: &str) -> PlannedStep {
         let timeout = writing::time(self.target.pods.names.len() as u64 * self.replacement_ms());
         optional(command_in(&self.target.pods.namespace, &format!("rollout status {workload} --timeout {timeout}")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::accepted::parse_lines;
+
+    #[test]
+    fn a_file_names_failures_among_comments() {
+        let names =
+            parse_lines("# a cache\n\n crash-all:lost-writes # by design\r\nupgrade:rejected", validate_accepted);
+        assert_eq!(names.unwrap(), ["crash-all:lost-writes", "upgrade:rejected"]);
+        for (text, reason) in [
+            ("\ncrash-all", "line 2: expected EVENT:FAILURE"),
+            ("crash:lost-writes", "unknown event \"crash\": expected crash-primary, "),
+            ("no-fault:lost-writes", "unknown event"),
+            ("drain:broken-promise", "unknown failure"),
+        ] {
+            assert!(parse_lines(text, validate_accepted).unwrap_err().contains(reason), "{text}");
+        }
     }
 }

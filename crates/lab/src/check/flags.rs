@@ -7,7 +7,6 @@ use cli::privileged::PrivilegedFlag;
 use cli::registry_flags::RegistryFlags;
 use console::duration;
 
-use super::accepted::FailureName;
 use super::events::Event;
 use crate::report::Out;
 use crate::report::config_maps::ShowConfig;
@@ -36,7 +35,7 @@ pub struct Check {
     pub(super) longest_ms: u64,
     /// A failure that does not change the exit code, such as crash-all:lost-writes; can be repeated.
     #[arg(long, value_name = "EVENT:FAILURE", value_delimiter = ',')]
-    pub(super) accept: Vec<FailureName>,
+    pub(super) accept: Vec<String>,
     /// File with one accepted failure per line.
     #[arg(long, value_name = "FILE")]
     pub(super) accept_file: Option<PathBuf>,

@@ -4,7 +4,6 @@
 //! the cluster to find the `pods.rs` with data, their `protocols.rs` and their `logins.rs`. From these, `blueprint.rs` writes a scenario for each
 //! of the `events.rs`, which `player.rs` plays as episodes of a stage. Each gives a `row.rs` with its `measures.rs`, and `table/` prints them.
 
-mod accepted;
 mod blueprint;
 mod events;
 mod flags;
@@ -19,6 +18,7 @@ mod row;
 mod survey;
 mod table;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
@@ -28,14 +28,13 @@ use console::error::{CliError, Failure};
 use console::print;
 use trace::kept::{self, RUNS_DIR};
 
-use self::accepted::Accepted;
 use self::blueprint::Blueprint;
 use self::events::Event;
 pub(crate) use self::flags::Check;
 use self::protocols::Protocol;
 use self::release::Release;
-use self::survey::Found;
-use self::survey::Target;
+use self::row::Row;
+use self::survey::{Found, Target};
 use self::table::Table;
 use crate::report::output::{self, Document};
 use crate::report::{Out, PAGE_FILE, RESULT_FILE, junit};
@@ -59,7 +58,7 @@ struct Job<'a> {
     namespace: Option<&'a str>,
     /// The protocols among which the ports decide.
     protocols: Vec<Protocol>,
-    accepted: Accepted,
+    accepted: BTreeSet<String>,
     allows_privileged: bool,
     /// The storage class of the claims that name none.
     class: Found,
@@ -80,24 +79,22 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
     let result = async {
         let target = Box::pin(player::play_all(&job, &mut table)).await;
         let target = target.or_else(|error| job.write_refusal(&error).and(Err(error)))?;
-        table.accept(&job.accepted);
-        job.publish(&table)?;
-        job.save(&target, &table)
-    };
-    let saved = result.await.map_err(with_code(Failure::Unreachable))?;
-    let checked = table.result();
-    let Some(for_ms) = args.search_ms.filter(|_| table.can_be_searched()) else { return checked };
-    if let Err(error) = &checked {
-        print::error(error);
-    }
-    let search = Search::of_file(saved, for_ms, Out { out: Some(job.dir.clone()) }, args.privileged);
-    match (checked, Box::pin(search::run(&search, "default", false)).await) {
-        (Err(CliError { failure: Failure::Refused, .. }), Err(error)) => {
-            Err(CliError { failure: Failure::Refused, ..error })
+        let saved = job.save(&target, &table);
+        if let (Ok(saved), Some(for_ms)) = (&saved, args.search_ms.filter(|_| table.can_be_searched())) {
+            let search = Search::of_file(saved.clone(), for_ms, Out { out: Some(job.dir.clone()) }, args.privileged);
+            let cases = Box::pin(search::find(&search, "default", false)).await;
+            table.rows.push(Row::new(Event::Search, &target, |name| cases.to_case(name)));
         }
-        (_, Err(error)) => Err(error),
-        (checked, Ok(())) => checked.map_err(|error| CliError { failure: error.failure, ..CliError::quiet() }),
-    }
+        table.finish(&job.accepted);
+        job.publish(&table)?;
+        let saved = saved?;
+        if args.save.is_some() {
+            print::command(format!("scenario: {}", saved.display()));
+        }
+        Ok(())
+    };
+    result.await.map_err(with_code(Failure::Unreachable))?;
+    table.result()
 }
 
 impl<'a> Job<'a> {
@@ -117,7 +114,7 @@ impl<'a> Job<'a> {
         }
         Ok(Self {
             protocols: protocols::candidates(&args.database)?,
-            accepted: Accepted::read(&args.accept, args.accept_file.as_deref())?,
+            accepted: crate::accepted::read(&args.accept, args.accept_file.as_deref(), events::validate_accepted)?,
             class: default_class(args.cluster.storage_class),
             allows_privileged: args.privileged.consent()?,
             dir: kept::create_dir(out, &format!("{}-check", release.name()))
@@ -163,9 +160,6 @@ impl<'a> Job<'a> {
         let blueprint = Blueprint { job: self, release: &self.release, target };
         let source = blueprint.of_all(&path, &played.collect::<Vec<_>>())?;
         writing::save_privately(&source)?;
-        if self.args.save.is_some() {
-            print::command(format!("scenario: {}", path.display()));
-        }
         Ok(path)
     }
 }

@@ -18,7 +18,7 @@ use super::blueprint::{self, Blueprint, LOAD, REST_MS, SEED, WRITING_MS, main_pi
 use super::events::{Event, Played};
 use super::pods::failed_hooks;
 use super::release::Release;
-use super::row::{Conclusion, Row};
+use super::row::Row;
 use super::survey::{Survey, Target};
 use super::table::Table;
 use super::{Job, progress};
@@ -28,7 +28,7 @@ use crate::run::installed::Installed;
 use crate::run::stage::{self, Stage};
 use crate::scenario::writing;
 use crate::search::reaction::reaction;
-use crate::verdict::checks::check_run;
+use crate::verdict::{Case, Status};
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// The length of a pause when no other pod can take over, or no client could show that one has.
@@ -89,7 +89,7 @@ pub(super) async fn play_all(job: &Job<'_>, table: &mut Table) -> Result<Target,
             let note = format!(
                 "the load stayed with the pods {old}, but the new release has the pods {new}: do they get the data?"
             );
-            round.rows.iter_mut().for_each(|row| row.notes.push(note.clone()));
+            round.rows.iter_mut().for_each(|row| row.case.details.push(note.clone()));
         }
         table.rows.extend(round.rows);
     }
@@ -118,7 +118,7 @@ impl<'a> Round<'a> {
 
     fn give_up(&mut self, reason: &str) {
         let target = self.target.clone().unwrap_or_default();
-        let rows = self.pending.drain(..).map(|event| Row::without_run(event, &target, Conclusion::Undecided, reason));
+        let rows = self.pending.drain(..).map(|event| Row::new(event, &target, |name| Case::undecided(name, reason)));
         self.rows.extend(rows);
     }
 
@@ -155,7 +155,7 @@ impl<'a> Round<'a> {
         if let (Some(event), Some(target)) =
             (self.present.take().filter(|event| *event != Event::NoFault), &self.target)
         {
-            self.rows.push(Row::without_run(event, target, Conclusion::Undecided, &error.message));
+            self.rows.push(Row::new(event, target, |name| Case::undecided(name, &error.message)));
             return Ok(());
         }
         match closed.not_started {
@@ -166,11 +166,14 @@ impl<'a> Round<'a> {
 
     async fn play(&mut self, stage: &mut Stage<'_>, blueprint: &Blueprint<'_>) -> Result<(), CliError> {
         let target = blueprint.target;
-        let (quiet, run) = self.episode(stage, blueprint, Event::NoFault).await?;
-        if quiet.conclusion != Conclusion::Passed {
+        let (mut quiet, run) = self.episode(stage, blueprint, Event::NoFault).await?;
+        if quiet.status() != Status::PASSED {
+            if quiet.status() == Status::UNDECIDED {
+                quiet.case.details.push("--selector can leave out pods that are no part of the database".to_owned());
+            }
             progress(quiet.summary()).await;
             if self.pending.contains(&Event::Upgrade) {
-                self.give_up(&format!("the previous release does not pass without a fault: {}", quiet.sentence));
+                self.give_up(&format!("the previous release does not pass without a fault: {}", quiet.case.message));
                 return Ok(());
             }
             self.rows.push(quiet);
@@ -181,7 +184,7 @@ impl<'a> Round<'a> {
         let has_networks = run.facts.pod_links == PodLinks::All;
         for event in std::mem::take(&mut self.pending) {
             match event.obstacle(target, has_networks) {
-                Some(reason) => self.rows.push(Row::without_run(event, target, Conclusion::NotTried, reason)),
+                Some(reason) => self.rows.push(Row::new(event, target, |name| Case::not_tried(name, reason))),
                 None => self.pending.push_back(event),
             }
         }
@@ -189,7 +192,7 @@ impl<'a> Round<'a> {
             progress(format!("trying the {} ({} more to come)", event.title(target), self.pending.len())).await;
             let (row, run) = self.episode(stage, blueprint, event).await?;
             progress(format!("  {}", row.summary())).await;
-            let is_spoilt = !matches!(row.conclusion, Conclusion::Passed | Conclusion::NotTried);
+            let is_spoilt = !matches!(row.status(), Status::PASSED | Status::NotTried);
             self.rows.push(row);
             self.runs.push((event, run));
             if is_spoilt {
@@ -225,8 +228,8 @@ impl<'a> Round<'a> {
         let rest_ms = if event == Event::NoFault { 0 } else { REST_MS };
         let mut run = stage.finish(blueprint.of_event(played)?, rest_ms).await?;
         run.picked.retain(|name, _| event.picks(blueprint.target).contains(&name.as_str()));
-        let mut row = block_in_place(|| Row::of_run(played, blueprint.target, &run))?;
-        row.notes.extend(note);
+        let mut row = block_in_place(|| Row::from_run(played, blueprint.target, &run))?;
+        row.case.details.extend(note);
         self.present = None;
         Ok((row, run))
     }
@@ -265,8 +268,7 @@ fn can_show_takeover(target: &Target) -> bool {
 
 /// Writes the scenario of a run, and keeps the run with its report in the directory `name`.
 fn keep(job: &Job<'_>, name: &str, run: &Run) -> Result<Outcome, CliError> {
-    let (scenario, checked) = check_run(run)?;
-    let outcome = Outcome::of(run, &scenario, &checked, "").with_config(run, job.args.config);
+    let outcome = Outcome::from_kept(run)?.with_config(run, job.args.config);
     let dir = job.dir.join(name);
     report::write(&outcome, &dir)?;
     run.write(&dir, None).with_context(|| format!("writing {}", dir.display()))?;

@@ -45,6 +45,12 @@ pub(super) struct DataPods {
 }
 
 impl DataPods {
+    /// The pods as the fields `in` and `hits` of a scenario name them.
+    pub(super) fn as_words(&self) -> String {
+        let words = format!("pods -l {}", local_cluster::shell_word(self.labels.as_ref()));
+        if self.namespace == "default" { words } else { format!("{words} -n {}", self.namespace) }
+    }
+
     /// The name that the container has in all pods. If there is none, it is the first of each pod.
     pub(super) fn container(&self) -> Option<&str> {
         self.containers.first().filter(|first| self.containers.iter().all(|one| one == *first)).map(String::as_str)

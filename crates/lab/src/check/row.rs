@@ -1,61 +1,38 @@
-//! One row of the table: the conclusion of an episode, and its measures.
-
-use std::collections::BTreeSet;
+//! One row of the table: the case of an episode, and its measures.
 
 use console::error::CliError;
 use console::print::some_names;
-use serde::Serialize;
-use serde_json::Value;
-use trace::facts::{Trace, seconds};
+use serde::ser::SerializeStruct as _;
+use serde::{Serialize, Serializer};
+use trace::facts::seconds;
 use trace::kept::Run;
 
-use super::accepted::FailureKind;
 use super::events::{Event, Played};
 use super::measures::{self, Measure};
-use super::objects::{Objects, SECRET, SET, name, namespace, workload_name};
 use super::pods::failed_hooks;
 use super::survey::Target;
-use crate::report::{self, Outcome, PAGE_FILE};
-use crate::scenario::Scenario;
-use crate::scenario::database::SecretKey;
-use crate::scenario::expectation::Claim;
-use crate::verdict::checks::check_run;
-use crate::verdict::evaluation::Finding;
-use crate::verdict::evidence::{Effect, Evidence, faults};
+use crate::report::{Outcome, PAGE_FILE};
+use crate::verdict::{Case, Conclusion, Judgement, Status};
 
 /// The text of a cell without a value.
 const EMPTY: &str = "-";
 /// The longest line of a step's output in a note.
 const LINE_CHARS_MAX: usize = 500;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) enum Conclusion {
-    Passed,
-    Wrong,
-    /// It is wrong only in ways that the user accepts.
-    Accepted,
-    Undecided,
-    NotTried,
-}
-
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Row {
     pub(super) event: Event,
     pub(super) title: String,
-    pub(super) conclusion: Conclusion,
-    pub(super) failures: BTreeSet<FailureKind>,
-    /// The finding, or the reason why there is none.
-    pub(super) sentence: String,
+    /// Its details are the further findings, and the parts that the conclusion does not cover.
+    #[serde(flatten, serialize_with = "serialize_case")]
+    pub(super) case: Case,
     /// `None` if no data was checked.
     lost_writes: Option<usize>,
     /// Since the installation.
     acknowledged_writes: Option<usize>,
     longest_without_write: Option<Measure>,
     until_ready: Option<Measure>,
-    /// Further findings, and the parts that the conclusion does not cover.
-    pub(super) notes: Vec<String>,
     /// Their paths from the directory of the table.
     pub(super) report: Option<String>,
     pub(super) scenario: Option<String>,
@@ -63,66 +40,63 @@ pub(super) struct Row {
     pub(super) played: Option<Played>,
 }
 
+fn serialize_case<S: Serializer>(case: &Case, serializer: S) -> Result<S::Ok, S::Error> {
+    let mut fields = serializer.serialize_struct("Case", 4)?;
+    fields.serialize_field("conclusion", &case.status())?;
+    fields.serialize_field("failures", case.kinds())?;
+    fields.serialize_field("sentence", &case.message)?;
+    fields.serialize_field("notes", &case.details)?;
+    fields.end()
+}
+
 impl Row {
-    pub(super) fn without_run(event: Event, target: &Target, conclusion: Conclusion, reason: &str) -> Self {
+    /// A row without measures. `case` gets the name of the event.
+    pub(super) fn new(event: Event, target: &Target, case: impl FnOnce(&str) -> Case) -> Self {
         Self {
             event,
             title: event.title(target),
-            conclusion,
-            failures: BTreeSet::new(),
-            sentence: reason.to_owned(),
+            case: case(&event.to_string()),
             lost_writes: None,
             acknowledged_writes: None,
             longest_without_write: None,
             until_ready: None,
-            notes: Vec::new(),
             report: None,
             scenario: None,
             played: None,
         }
     }
 
-    pub(super) fn of_run(played: Played, target: &Target, run: &Run) -> Result<Self, CliError> {
+    pub(super) fn from_run(played: Played, target: &Target, run: &Run) -> Result<Self, CliError> {
         let event = played.event;
-        let (scenario, checked) = check_run(run)?;
-        let outcome = Outcome::of(run, &scenario, &checked, "");
+        let outcome = Outcome::from_kept(run)?;
+        let judgement = &outcome.judgement;
         let trace = run.trace();
-        let effects: Vec<Effect> = faults::of(&scenario, &trace).iter().map(|fault| fault.effect).collect();
-        let (conclusion, sentence) = match conclude(event, &outcome, &effects, target) {
-            (Conclusion::Passed, title) if event == Event::Upgrade => match doubt_of_upgrade(&trace, target) {
-                Some(reason) => (Conclusion::Undecided, reason),
-                None => (Conclusion::Passed, title),
-            },
-            concluded => concluded,
-        };
-        let mut row = Self::without_run(event, target, conclusion, &sentence);
+        let step_errors: Vec<String> = outcome.step_errors().map(str::to_owned).collect();
+        let mut row = Self::new(event, target, |name| {
+            let reason = event.reason_for_miss(!step_errors.is_empty());
+            let miss = reason.and_then(|reason| Case::from_miss(name, judgement, reason));
+            miss.unwrap_or_else(|| Case::from_run(name, judgement, &event.scopes()))
+        });
         row.report = Some(format!("{event}/{PAGE_FILE}"));
         row.scenario = Some(format!("{event}.yaml"));
-        if conclusion == Conclusion::NotTried {
-            row.notes.extend(outcome.step_errors().map(str::to_owned));
+        if row.status() == Status::NotTried {
+            row.case.details = step_errors;
             return Ok(row);
         }
         row.title.extend(
             played.for_ms.map(|_| measures::length_of_fault(&trace)).map(|ms| format!(", {}s", (ms + 500) / 1_000)),
         );
-        let writes = outcome.findings().find_map(|one| one.history.as_ref()?.verdict.writes);
-        let wrong = || outcome.findings().filter(|one| !one.is_met && !one.is_undecided);
-        row.notes.extend(wrong().map(|one| one.sentence.clone()));
-        row.notes.extend(outcome.step_errors().map(|error| format!("a step has failed: {error}")));
-        row.notes.extend(outcome.last_lines_of_failed_steps().map(|line| consistency::shorten(line, LINE_CHARS_MAX)));
-        if event == Event::Upgrade && outcome.step_errors().next().is_some() {
-            row.notes.extend(failed_hooks(&trace));
+        let mut details: Vec<String> = judgement.refuted().iter().map(|one| one.sentence.clone()).collect();
+        details.extend(step_errors.iter().map(|error| format!("a step has failed: {error}")));
+        details.extend(outcome.last_lines_of_failed_steps().map(|line| consistency::shorten(line, LINE_CHARS_MAX)));
+        if !step_errors.is_empty() {
+            details.extend(failed_hooks(&trace));
         }
-        if event == Event::Upgrade && effects.is_empty() {
-            row.notes.push("the upgrade has replaced no pod".to_owned());
-        } else {
-            row.notes.extend(
-                outcome.findings().flat_map(Finding::parts_not_covered).map(|part| format!("not covered: {part}")),
-            );
-        }
-        row.notes.extend(report::restarts(&trace));
+        details.extend(judgement.not_covered().map(|part| format!("not covered: {part}")));
+        details.extend(outcome.notes_of_run().iter().cloned());
+        let writes = judgement.findings().find_map(|one| one.history.as_ref()?.verdict.writes);
         Ok(Self {
-            failures: failures(&scenario, &outcome, checked.is_err()),
+            case: row.case.described(sentence(&outcome.title, judgement), details),
             lost_writes: writes.map(|counts| counts.lost),
             acknowledged_writes: writes.map(|counts| counts.acknowledged),
             longest_without_write: measures::longest_without_write(&trace),
@@ -130,6 +104,10 @@ impl Row {
             played: Some(played),
             ..row
         })
+    }
+
+    pub(super) const fn status(&self) -> Status {
+        self.case.status()
     }
 
     /// The cells of the measures.
@@ -145,95 +123,42 @@ impl Row {
 
     /// The conclusion in a few words.
     pub(super) fn result(&self) -> String {
-        let failures = some_names(self.failures.iter().map(|kind| kind.words()));
-        match self.conclusion {
-            Conclusion::Passed if self.lost_writes.is_none() => "recovers; no data was checked".to_owned(),
-            Conclusion::Passed if self.notes.is_empty() => "passed".to_owned(),
-            Conclusion::Passed => "passed, with a note".to_owned(),
-            Conclusion::Wrong => format!("FAILED: {failures}"),
-            Conclusion::Accepted => format!("accepted: {failures}"),
-            Conclusion::Undecided => "undecided".to_owned(),
-            Conclusion::NotTried => format!("not tried: {}", self.sentence),
+        let failures = some_names(self.case.kinds().iter().map(|kind| kind.words()));
+        match self.status() {
+            Status::PASSED if self.played.is_none() => format!("passed: {}", self.case.message),
+            Status::PASSED if self.lost_writes.is_none() => "recovers; no data was checked".to_owned(),
+            Status::PASSED if self.case.details.is_empty() => "passed".to_owned(),
+            Status::PASSED => "passed, with a note".to_owned(),
+            Status::WRONG => format!("FAILED: {failures}"),
+            Status::Accepted => format!("accepted: {failures}"),
+            Status::NotTried => format!("not tried: {}", self.case.message),
+            Status::Concluded(_) => "undecided".to_owned(),
         }
     }
 
     /// A line of the progress.
     pub(super) fn summary(&self) -> String {
-        match self.conclusion {
-            Conclusion::Wrong | Conclusion::Accepted | Conclusion::Undecided => {
-                format!("{}. {}", self.result(), self.sentence)
-            }
-            Conclusion::Passed | Conclusion::NotTried => self.result(),
+        match self.finding() {
+            Some(sentence) => format!("{}. {sentence}", self.result()),
+            None => self.result(),
         }
     }
 
     /// The sentences below the table.
     pub(super) fn details(&self) -> Vec<&str> {
-        let has_finding = !matches!(self.conclusion, Conclusion::Passed | Conclusion::NotTried);
-        has_finding.then_some(&self.sentence).into_iter().chain(&self.notes).map(String::as_str).collect()
+        self.finding().into_iter().chain(self.case.details.iter().map(String::as_str)).collect()
+    }
+
+    fn finding(&self) -> Option<&str> {
+        (!matches!(self.status(), Status::PASSED | Status::NotTried)).then_some(&self.case.message)
     }
 }
 
-/// Takes the conclusion of a run, unless its event has not happened. `effects` are those of its faults.
-fn conclude(event: Event, outcome: &Outcome, effects: &[Effect], target: &Target) -> (Conclusion, String) {
-    let has_met_nothing = !effects.iter().any(|effect| effect.is_possible());
-    let step_error = outcome.step_errors().next();
-    let silent: Vec<&str> = outcome.evidence.iter().flat_map(Evidence::silent_pods).collect();
-    let undecided = |reason: String| (Conclusion::Undecided, reason);
-    match (outcome.conclusion, event) {
-        (report::Conclusion::Wrong, _) => (Conclusion::Wrong, outcome.title.clone()),
-        (report::Conclusion::Passed, Event::Drain) if has_met_nothing && step_error.is_some() => {
-            (Conclusion::NotTried, "the drain has evicted no pod".to_owned())
-        }
-        (report::Conclusion::Passed, Event::PartitionPrimary) if effects == [Effect::NoPacket] => {
-            (Conclusion::NotTried, "the pod exchanges no packets with others".to_owned())
-        }
-        (report::Conclusion::Passed, Event::NoFault) if !silent.is_empty() => {
-            undecided(format!("no response came from {}; --selector can leave pods out", some_names(silent)))
-        }
-        (_, _) if has_met_nothing && !matches!(event, Event::NoFault | Event::Upgrade) => {
-            undecided(format!("the {} has not happened", event.title(target)))
-        }
-        (report::Conclusion::Passed, _) => (Conclusion::Passed, outcome.title.clone()),
-        _ => undecided(outcome.headline.trim_start_matches("Undecided: ").to_owned()),
-    }
-}
-
-/// The reason why an upgrade proves too little, although its clients have lost nothing.
-fn doubt_of_upgrade(trace: &Trace, target: &Target) -> Option<String> {
-    let [before, after] =
-        [trace.facts.began_ms, trace.facts.ended_ms].map(|at_ms| Objects::of_state(&trace.state_at(at_ms)));
-    let has_changed = |set: &&Value| {
-        let templates = |set: &Value| set["spec"]["volumeClaimTemplates"].clone();
-        after.find(SET, namespace(set), name(set)).is_some_and(|later| {
-            later["metadata"]["uid"] == set["metadata"]["uid"] && templates(later) != templates(set)
-        })
-    };
-    if let Some(set) = before.all(SET).find(has_changed).map(workload_name) {
-        return Some(format!(
-            "the upgrade changes the volumeClaimTemplates of {set}, which Holdfast allows and Kubernetes rejects"
-        ));
-    }
-    let SecretKey { secret, key } = target.login.password.as_ref()?.secret.as_ref()?;
-    let is_gone = !after.data(SECRET, &target.pods.namespace, secret).contains_key(key);
-    is_gone
-        .then(|| format!("the upgrade removes the key {key} of the Secret {secret}, so a new client has no password"))
-}
-
-fn failures(scenario: &Scenario, outcome: &Outcome, has_broken_promise: bool) -> BTreeSet<FailureKind> {
-    let mut kinds = BTreeSet::from_iter(has_broken_promise.then_some(FailureKind::BrokenPromise));
-    for (expectation, finding) in scenario.expectations.iter().zip(outcome.findings()) {
-        if finding.is_met || finding.is_undecided {
-            continue;
-        }
-        match (&expectation.claim, &finding.history) {
-            (_, Some(judged)) => {
-                kinds.extend(judged.verdict.writes.filter(|counts| counts.lost > 0).map(|_| FailureKind::LostWrites));
-                kinds.extend((!judged.verdict.is_only_loss).then_some(FailureKind::WrongData));
-            }
-            (Claim::Succeeded(_), None) => drop(kinds.insert(FailureKind::Rejected)),
-            (_, None) => drop(kinds.insert(FailureKind::NoRecovery)),
+fn sentence(title: &str, judgement: &Judgement) -> String {
+    match judgement.conclusion() {
+        Conclusion::Passed | Conclusion::Wrong => title.to_owned(),
+        Conclusion::Undecided | Conclusion::NotStarted => {
+            judgement.headline.trim_start_matches("Undecided: ").to_owned()
         }
     }
-    kinds
 }

@@ -20,14 +20,15 @@ use super::objects::{Objects, POD, items, name, namespace, workload_name};
 use super::pods::{self, DataPods};
 use super::release::Release;
 use super::{Job, progress};
+use crate::report::output;
 use crate::report::secrets::{credentials_among, values_in_state};
-use crate::report::{output, why_unready};
 use crate::run::disks::DiskFaults;
 use crate::run::installed::{Installed, Probe};
 use crate::scenario::Scenario;
 use crate::scenario::planned::PlannedStep;
 use crate::scenario::words::Words;
 use crate::scenario::writing;
+use crate::verdict::notes::why_unready;
 
 const READY_MS_DEFAULT: u64 = 300_000;
 const LOOK_EVERY: Duration = Duration::from_millis(500);

@@ -116,5 +116,5 @@ pub(crate) fn run(dir: &Path) -> Result<(), CliError> {
     let outcome = Outcome::of(&run, &scenario, &checked, "");
     outcome.print_findings();
     outcome.print_checkers(&checked);
-    outcome.error().map_or(Ok(()), Err)
+    outcome.judgement.error().map_or(Ok(()), Err)
 }

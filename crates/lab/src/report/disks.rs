@@ -7,7 +7,6 @@ use trace::facts::Trace;
 
 use super::relative;
 use super::secrets::Secrets;
-use crate::run::disks::fuse_caveat;
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -36,11 +35,4 @@ pub(super) fn from_trace(trace: &Trace, secrets: &Secrets) -> Vec<Disk> {
         })
     };
     trace.facts.disks.iter().filter_map(disk).collect()
-}
-
-/// The warning for a run whose volumes may have lost more than a real disk would.
-pub(super) fn caveat(trace: &Trace) -> Option<String> {
-    let loss = trace.facts.disks.iter().find(|event| matches!(event.effect, DiskEffect::Loss(_)))?;
-    let state = trace.state_at(loss.at_ms);
-    Some(format!("a real disk may lose less, because on this machine {}", fuse_caveat(&state)?))
 }

@@ -10,7 +10,8 @@ use trace::summary::Compared;
 
 use super::faults::{Acknowledged, Counts, FaultEffect};
 use super::story::capitalised;
-use super::{Conclusion, Outcome, cycle, others, proof, requests, time_line};
+use super::{Outcome, cycle, others, proof, requests, time_line};
+use crate::verdict::Conclusion;
 use crate::verdict::evaluation::Finding;
 
 /// A table, a list or a group of lanes shows at most so many rows; `result.json` has all.
@@ -44,7 +45,16 @@ pub(crate) fn escape(text: &str) -> String {
 }
 
 pub(super) fn time(at_ms: i64) -> String {
-    format!("{:+.1}s", at_ms as f64 / 1_000.0)
+    moment(at_ms as f64 / 1_000.0, 1)
+}
+
+/// `+2.5s`, or `2.5s before the start`.
+pub(super) fn moment(seconds: f64, decimals: usize) -> String {
+    if seconds < 0.0 {
+        format!("{:.decimals$}s {}", -seconds, consistency::BEFORE_START)
+    } else {
+        format!("+{seconds:.decimals$}s")
+    }
 }
 
 pub(crate) fn code(text: &str) -> String {
@@ -124,7 +134,7 @@ pub(crate) fn page(outcome: &Outcome) -> String {
         ("Requests around the fault", around_faults(outcome)),
         ("Timeline", time_line::draw(outcome) + &glossary(outcome)),
         ("What the disks lost", disks::losses(&outcome.disks)),
-        ("Evidence", evidence::tables(&outcome.evidence)),
+        ("Evidence", evidence::tables(&outcome.judgement.evidence)),
         ("Faults", faults(outcome)),
         ("Other expectations", findings(outcome, is_other)),
         ("What happened", story(outcome)),
@@ -157,29 +167,30 @@ pub(crate) fn document(origin: &str, title: &str, body: &str) -> String {
 
 /// What the reader has come for: the finding, everything else that was missed, and each verdict on a history.
 fn verdict(outcome: &Outcome) -> String {
-    let class = match outcome.conclusion {
+    let class = match outcome.judgement.conclusion() {
         Conclusion::Passed => "good",
         Conclusion::Wrong => "bad",
         Conclusion::Undecided | Conclusion::NotStarted => "unknown",
     };
-    let (count, missed) = (outcome.expectations.len(), outcome.expectations.iter().filter(|one| !one.is_met).count());
+    let (count, missed) =
+        (outcome.judgement.expectations.len(), outcome.judgement.expectations.iter().filter(|one| !one.is_met).count());
     let mut notes = Vec::new();
-    if outcome.conclusion == Conclusion::Wrong {
-        notes.extend(outcome.failure.iter().map(|failure| format!("the run was aborted: {failure}")));
+    if outcome.judgement.conclusion() == Conclusion::Wrong {
+        notes.extend(outcome.judgement.failure.iter().map(|failure| format!("the run was aborted: {failure}")));
         notes.extend((count > 1 && missed > 0).then(|| format!("{missed} of {count} expectations are not met")));
     }
     let note = |note: &String| format!("<p>{}.</p>", escape(capitalised(note).trim_end_matches('.')));
     format!(
         "<p class='verdict {class}'>{}</p>\n{}{}",
-        escape(&outcome.headline),
-        findings(outcome, |one| outcome.has_begun() && (!one.is_met || one.history.is_some())),
-        notes.iter().chain(&outcome.notes).map(note).collect::<String>()
+        escape(&outcome.judgement.headline),
+        findings(outcome, |one| outcome.judgement.has_begun() && (!one.is_met || one.history.is_some())),
+        notes.iter().chain(&outcome.judgement.notes).map(note).collect::<String>()
     )
 }
 
 fn findings(outcome: &Outcome, is_shown: impl Fn(&Finding) -> bool) -> String {
-    let mut all: Vec<_> = outcome.expectations.iter().chain([&outcome.checkers]).collect();
-    all.retain(|one| outcome.shows(one) && is_shown(one));
+    let mut all: Vec<_> = outcome.judgement.expectations.iter().chain([&outcome.judgement.checkers]).collect();
+    all.retain(|one| outcome.judgement.shows(one) && is_shown(one));
     if all.is_empty() {
         return String::new();
     }
@@ -200,12 +211,12 @@ fn findings(outcome: &Outcome, is_shown: impl Fn(&Finding) -> bool) -> String {
         });
         let sentence = match &one.history {
             // The headline has its verdict.
-            Some(judged) if outcome.headline.ends_with(&one.sentence) && !judged.verdict.evidence.is_empty() => {
+            Some(judged) if outcome.judgement.headline.ends_with(&one.sentence) && !judged.verdict.evidence.is_empty() => {
                 format!("Expected: {}", prose(&one.text))
             }
             // The verdict on a history quotes the values of a program, which must stay exact.
             Some(_) => escape(&one.sentence),
-            None if outcome.headline.ends_with(&one.sentence) && !one.place.is_empty() => {
+            None if outcome.judgement.headline.ends_with(&one.sentence) && !one.place.is_empty() => {
                 format!("Expected: {} ({})", prose(&one.text), escape(&one.place))
             }
             None => prose(&one.sentence),

@@ -1,82 +1,53 @@
-//! The results of runs as JUnit XML: a suite for each run, and a case for each expectation. Nothing is `skipped`, because CI
-//! services show that as a success.
+//! Renders lists of cases as JUnit XML. A file has a failure or an error exactly if its command does not end with 0.
 
 use std::path::Path;
 
 use console::error::CliError;
 
-use super::{Conclusion, Outcome, PAGE_FILE};
-use crate::verdict::evaluation::Finding;
-
-const STEPS: &str = "the steps are carried out";
+use super::output::{self, Document};
+use super::{Outcome, PAGE_FILE};
+use crate::verdict::{Case, Cases, Conclusion, Status};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Suite {
     name: String,
     seconds: f64,
+    conclusion: Conclusion,
     properties: Vec<(&'static str, String)>,
     cases: Vec<Case>,
 }
 
-#[derive(Clone, Debug)]
-pub(crate) struct Case {
-    pub(crate) name: String,
-    pub(crate) conclusion: Conclusion,
-    pub(crate) message: String,
-    pub(crate) details: Vec<String>,
-}
-
 impl Suite {
-    pub(crate) const fn new(
-        name: String,
-        seconds: f64,
-        properties: Vec<(&'static str, String)>,
-        cases: Vec<Case>,
-    ) -> Self {
-        Self { name, seconds, properties, cases }
+    /// A case that was not tried is left out, because CI services show a skipped one as a success.
+    pub(crate) fn new(name: &str, seconds: f64, cases: &Cases) -> Self {
+        let conclusion = cases.conclusion();
+        Self {
+            name: name.to_owned(),
+            seconds,
+            conclusion,
+            properties: vec![("conclusion", conclusion.as_str().to_owned())],
+            cases: cases.iter().filter(|case| case.status() != Status::NotTried).cloned().collect(),
+        }
+    }
+
+    /// The suite of a search, whose first case says whether it has ended with a result.
+    pub(crate) fn from_search(name: &str, seconds: f64, cases: &Cases, progress: &str) -> Self {
+        let mut suite = Self::new(name, seconds, cases);
+        suite.cases.insert(0, cases.completeness("the search ends with a result", progress));
+        suite
     }
 
     /// `dir` is the directory in which the run is kept.
-    pub(crate) fn of(outcome: &Outcome, dir: Option<&Path>) -> Self {
-        let has_begun = outcome.conclusion != Conclusion::NotStarted;
-        let undecided = if has_begun { Conclusion::Undecided } else { Conclusion::NotStarted };
-        let case = |finding: &Finding| Case {
-            name: finding.text.clone(),
-            conclusion: match (finding.is_met, finding.is_undecided || finding.is_premise) {
-                (true, _) => Conclusion::Passed,
-                (false, true) => undecided,
-                (false, false) => Conclusion::Wrong,
-            },
-            message: finding.sentence.clone(),
-            details: finding.evidence(),
-        };
-        let steps = Case {
-            name: STEPS.to_owned(),
-            conclusion: if outcome.failure.is_none() && has_begun { Conclusion::Passed } else { undecided },
-            message: outcome.failure.clone().unwrap_or_default(),
-            details: outcome.notes.clone(),
-        };
-        let findings = outcome.expectations.iter().chain([&outcome.checkers]).filter(|one| outcome.shows(one));
-        let mut properties =
-            vec![("conclusion", outcome.conclusion.as_str().to_owned()), ("again", outcome.again.clone())];
-        properties.extend(dir.map(|dir| ("report", dir.join(PAGE_FILE).display().to_string())));
-        Self {
-            name: dir
-                .and_then(Path::file_name)
-                .map_or_else(|| outcome.name.clone(), |name| name.to_string_lossy().into_owned()),
-            seconds: outcome.until_ms as f64 / 1_000.0,
-            properties,
-            cases: std::iter::once(steps).chain(findings.map(case)).collect(),
-        }
+    pub(crate) fn from_run(outcome: &Outcome, dir: Option<&Path>) -> Self {
+        let name = dir.and_then(Path::file_name).map_or(outcome.name.as_str().into(), |name| name.to_string_lossy());
+        Self::new(&name, outcome.until_ms as f64 / 1_000.0, &Cases::from_parts(&outcome.judgement))
+            .with_properties([("again", outcome.again.clone())])
+            .with_properties(dir.map(|dir| ("report", dir.join(PAGE_FILE).display().to_string())))
     }
 
     /// For a scenario that was refused.
     pub(crate) fn not_started(name: &str, error: &CliError) -> Self {
-        let conclusion = Conclusion::NotStarted;
-        let case =
-            Case { name: STEPS.to_owned(), conclusion, message: error.message.clone(), details: error.details.clone() };
-        let properties = vec![("conclusion", conclusion.as_str().to_owned())];
-        Self { name: name.to_owned(), seconds: 0.0, properties, cases: vec![case] }
+        Self::new(name, 0.0, &Cases::from_refusal(error))
     }
 
     /// For a scenario with a mistake in its files. The reason quotes them, and their Secrets are not known.
@@ -85,50 +56,73 @@ impl Suite {
         Self::not_started(name, &CliError::refused(text))
     }
 
+    pub(crate) fn with_properties(mut self, properties: impl IntoIterator<Item = (&'static str, String)>) -> Self {
+        self.properties.extend(properties);
+        self
+    }
+
+    pub(crate) fn with_case(mut self, case: Option<Case>) -> Self {
+        self.cases.extend(case);
+        self
+    }
+
     pub(crate) fn has_passed(&self) -> bool {
-        self.cases.iter().all(|case| case.conclusion == Conclusion::Passed)
+        self.conclusion == Conclusion::Passed
+    }
+
+    /// The name of the element in a case. A search passes although a few of its runs are undecided.
+    fn element(&self, case: &Case) -> &'static str {
+        match case.status() {
+            Status::PASSED | Status::Accepted => "system-out",
+            Status::WRONG => "failure",
+            _ if self.has_passed() => "skipped",
+            _ => "error",
+        }
     }
 
     fn to_xml(&self, escape: &dyn Fn(&str) -> String) -> String {
         let name = escape(&self.name);
         let property =
             |(name, value): &(&str, String)| format!("      <property name=\"{name}\" value=\"{}\"/>\n", escape(value));
+        let case = |case: &Case| {
+            let element = self.element(case);
+            let message = escape(&case.message);
+            let attributes = match case.status() {
+                Status::Concluded(conclusion) if conclusion != Conclusion::Passed => {
+                    format!(" type=\"{}\" message=\"{message}\"", conclusion.as_str())
+                }
+                _ => String::new(),
+            };
+            let text = escape(&[std::slice::from_ref(&case.message), &case.details].concat().join("\n"));
+            format!(
+                "    <testcase classname=\"{name}\" name=\"{}\">\n      <{element}{attributes}>{text}</{element}>\n    </testcase>\n",
+                escape(&case.name)
+            )
+        };
         format!(
             "  <testsuite name=\"{name}\" {} time=\"{:.3}\">\n    <properties>\n{}    </properties>\n{}  </testsuite>\n",
-            counts(&self.cases),
+            counts(std::slice::from_ref(self)),
             self.seconds,
             self.properties.iter().map(property).collect::<String>(),
-            self.cases.iter().map(|case| case.to_xml(&name, escape)).collect::<String>(),
+            self.cases.iter().map(case).collect::<String>(),
         )
     }
 }
 
-impl Case {
-    fn to_xml(&self, suite: &str, escape: &dyn Fn(&str) -> String) -> String {
-        let text = escape(&[std::slice::from_ref(&self.message), &self.details].concat().join("\n"));
-        let attributes = format!(" type=\"{}\" message=\"{}\"", self.conclusion.as_str(), escape(&self.message));
-        let (element, attributes) = match self.conclusion {
-            Conclusion::Passed => ("system-out", ""),
-            Conclusion::Wrong => ("failure", attributes.as_str()),
-            Conclusion::Undecided | Conclusion::NotStarted => ("error", attributes.as_str()),
-        };
-        let name = escape(&self.name);
-        format!(
-            "    <testcase classname=\"{suite}\" name=\"{name}\">\n      <{element}{attributes}>{text}</{element}>\n    </testcase>\n"
-        )
-    }
+/// Writes the file of `--junit`, if there is one.
+pub(crate) fn write(path: Option<&Path>, suites: &[Suite]) -> Result<(), CliError> {
+    path.map_or(Ok(()), |path| output::write(path, Document::Junit(suites)))
 }
 
-fn counts<'a>(cases: impl IntoIterator<Item = &'a Case>) -> String {
-    let conclusions: Vec<Conclusion> = cases.into_iter().map(|case| case.conclusion).collect();
-    let [passed, wrong] =
-        [Conclusion::Passed, Conclusion::Wrong].map(|one| conclusions.iter().filter(|own| **own == one).count());
-    format!("tests=\"{}\" failures=\"{wrong}\" errors=\"{}\"", conclusions.len(), conclusions.len() - passed - wrong)
+fn counts(suites: &[Suite]) -> String {
+    let elements: Vec<_> = suites.iter().flat_map(|suite| suite.cases.iter().map(|case| suite.element(case))).collect();
+    let [failures, errors] = ["failure", "error"].map(|name| elements.iter().filter(|one| **one == name).count());
+    format!("tests=\"{}\" failures=\"{failures}\" errors=\"{errors}\"", elements.len())
 }
 
 /// Applies `change` to each text.
 pub(super) fn to_xml(suites: &[Suite], change: &dyn Fn(&str) -> String) -> String {
-    let counts = counts(suites.iter().flat_map(|suite| &suite.cases));
+    let counts = counts(suites);
     let suites: String = suites.iter().map(|suite| suite.to_xml(&|text| escape(&change(text)))).collect();
     format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {counts}>\n{suites}</testsuites>\n")
 }

@@ -18,7 +18,6 @@ pub(crate) mod requests;
 pub(crate) mod secrets;
 mod story;
 mod subject;
-mod summary;
 mod time_line;
 mod title;
 mod writes;
@@ -42,17 +41,12 @@ use self::lanes::Lane;
 use self::others::Comparison;
 use self::output::Document;
 use self::secrets::{RunSecrets, Secrets};
-pub(crate) use self::summary::{Conclusion, restarts, why_unready};
-use self::summary::{Summary, Verdict};
 use crate::scenario::Scenario;
-use crate::verdict::checks::Checked;
-use crate::verdict::evaluation::{Cause, Finding, evaluate};
-use crate::verdict::evidence::Evidence;
+use crate::verdict::checks::{Checked, check_run};
+use crate::verdict::{Judgement, judge};
 
 pub(crate) const PAGE_FILE: &str = "report.html";
 pub(crate) const RESULT_FILE: &str = "result.json";
-/// The text of the expectation that every run has.
-pub(crate) const PROMISES: &str = "Holdfast keeps its promises";
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct Out {
@@ -69,23 +63,15 @@ pub(crate) struct Outcome {
     /// The program, its result and the faults, in a few words; or else the name.
     pub(crate) title: String,
     about: String,
-    verdict: Verdict,
-    pub(crate) conclusion: Conclusion,
-    /// The finding in one sentence.
-    pub(crate) headline: String,
-    /// What else the reader must know to trust it.
-    notes: Vec<String>,
-    /// Why the steps ended early.
-    failure: Option<String>,
+    verdict: &'static str,
+    #[serde(flatten)]
+    pub(crate) judgement: Judgement,
+    /// The further notes are about the images, which are the same in all runs of a cluster.
     #[serde(skip)]
-    is_broken_off: bool,
+    run_note_count: usize,
     /// Whether the run has judged neither a program nor an operator, or Holdfast has broken a promise.
     #[serde(skip)]
     is_about_holdfast: bool,
-    expectations: Vec<Finding>,
-    checkers: Finding,
-    /// For each load with a model.
-    pub(crate) evidence: Vec<Evidence>,
     /// The time of day at which the first step was due, which the logs of containers have. `None` in the simulator.
     began_at: Option<String>,
     /// The time that the report covers.
@@ -172,6 +158,12 @@ impl Outcome {
         Self::hiding(RunSecrets::gather(run, scenario, &[]), run, scenario, checked, cluster)
     }
 
+    /// The outcome of a kept run.
+    pub(crate) fn from_kept(run: &Run) -> Result<Self, CliError> {
+        let (scenario, checked) = check_run(run)?;
+        Ok(Self::of(run, &scenario, &checked, ""))
+    }
+
     /// The outcome of a run, in which the given values are hidden.
     pub(crate) fn hiding(values: RunSecrets, run: &Run, scenario: &Scenario, checked: &Checked, cluster: &str) -> Self {
         output::learn_run(&values);
@@ -179,35 +171,16 @@ impl Outcome {
         let facts = &trace.facts;
         let of_secrets = Secrets::of(values.hidden.iter().map(|value| value.bytes.as_slice()));
         let secrets = Secrets::with_config_values(&values, &secrets::config_values(&trace, scenario));
-        // The simulator stops at the first violation.
-        let is_broken_off = run.failure.is_some() || (run.is_simulated && checked.is_err());
-        let finding = |mut finding: Finding| {
-            if run.never_began {
-                finding.withdraw("the run did not begin");
-            } else if is_broken_off {
-                finding.withdraw_unless_final();
-            }
-            secrets.hide_in(finding)
-        };
-        let expectations: Vec<Finding> = evaluate(scenario, &trace, checked).into_iter().map(finding).collect();
-        let checkers = secrets.hide_in(finding_of_checkers(checked));
-        let failure = run.failure.as_deref().map(|failure| secrets.hide(failure));
-        let Summary { verdict, conclusion, mut headline } =
-            Summary::of(&expectations, &checkers, failure.as_deref(), run.never_began);
+        let mut judgement =
+            judge(scenario, run, checked).map_texts(|one| secrets.hide_in(one), |text| secrets.hide(text));
         let steps = steps(run, &trace, scenario, &secrets);
         let activity = writes::of(&trace, &of_secrets);
         let endings = endings::of(&trace, &secrets);
-        let changes = changes::of(&trace, &expectations);
+        let changes = changes::of(&trace, &judgement.expectations);
         let story = story::tell(&trace, &steps, &activity.writes, &endings, &changes);
         let images = if run.is_simulated { Vec::new() } else { images::of(&trace) };
-        let mut notes: Vec<_> =
-            summary::notes(&trace, scenario, run.never_began).iter().map(|note| secrets.hide(note)).collect();
-        notes.extend(images::note(&images));
-        notes.extend(run.note.clone());
-        if let Some(caveat) = disks::caveat(&trace) {
-            headline = format!("{headline}; {caveat}");
-            notes.push(caveat);
-        }
+        let run_note_count = judgement.notes.len();
+        judgement.notes.extend(images::note(&images));
         let has_program = scenario.loads.iter().any(|load| load.model.is_some())
             || !activity.statuses.is_empty()
             || activity.writes.iter().any(|write| write.account().is_some());
@@ -219,20 +192,14 @@ impl Outcome {
         let since_ms = facts.changes.first().map_or(0, |change| time(change.at_ms)).min(-until_ms / 25);
         Self {
             name: run.source.name(),
-            title: title::of(conclusion, &expectations, scenario, &trace).unwrap_or_else(|| run.source.name()),
+            title: title::of(&judgement, scenario, &trace).unwrap_or_else(|| run.source.name()),
             about: secrets.hide(&scenario.about),
-            verdict,
-            conclusion,
-            headline,
-            notes,
-            failure,
-            is_broken_off,
+            verdict: judgement.conclusion().verdict(),
             is_about_holdfast: !has_program || checked.is_err(),
             faults: faults::of(&trace, &changes),
             changes,
-            evidence: evidence(&expectations),
-            expectations,
-            checkers,
+            judgement,
+            run_note_count,
             began_at: (!run.is_simulated).then(|| api::time::format_with_ms(facts.began_ms)),
             since_ms,
             until_ms,
@@ -271,17 +238,9 @@ impl Outcome {
         self
     }
 
-    /// Those of the expectations, and that of the checkers.
-    pub(crate) fn findings(&self) -> impl Iterator<Item = &Finding> {
-        self.expectations.iter().chain([&self.checkers])
-    }
-
-    /// The texts of the expectations whose periods the run does not have, if everything else has passed.
-    pub(crate) fn missing_periods(&self) -> BTreeSet<String> {
-        let is_otherwise_right = self.conclusion == Conclusion::Undecided
-            && self.failure.is_none()
-            && self.findings().all(|one| one.is_met || one.lacks_period);
-        self.findings().filter(|one| is_otherwise_right && !one.is_met).map(|one| one.text.clone()).collect()
+    /// The notes, without those about the images.
+    pub(crate) fn notes_of_run(&self) -> &[String] {
+        &self.judgement.notes[..self.run_note_count]
     }
 
     /// The output of the last step if that has failed, without the values of Secrets.
@@ -298,21 +257,10 @@ impl Outcome {
         self.steps.iter().filter_map(|step| step.error.as_deref())
     }
 
-    /// Whether the run has got as far as its steady state.
-    fn has_begun(&self) -> bool {
-        self.conclusion != Conclusion::NotStarted
-            || self.expectations.iter().any(|one| one.is_premise && !one.is_undecided)
-    }
-
-    /// Whether people get to see a finding. A run that broke off shows no success.
-    const fn shows(&self, finding: &Finding) -> bool {
-        !(self.is_broken_off && finding.is_met)
-    }
-
-    /// Prints that the checkers found no violation. A violation is the [error](Self::error) of the run.
+    /// Prints that the checkers found no violation. A violation is the [error](Judgement::error) of the run.
     pub(crate) fn print_checkers(&self, checked: &Checked) {
         if let Ok(checks) = checked
-            && !self.is_broken_off
+            && !self.judgement.is_aborted
         {
             print::sentence(&checks.sentence);
         }
@@ -320,68 +268,18 @@ impl Outcome {
 
     /// Prints one line for each expectation.
     pub(crate) fn print_findings(&self) {
-        for finding in self.expectations.iter().filter(|one| self.has_begun() && self.shows(one)) {
+        let judgement = &self.judgement;
+        for finding in judgement.expectations.iter().filter(|one| judgement.has_begun() && judgement.shows(one)) {
             print::sentence(&format!("{} {}", finding.mark(), finding.sentence));
             let clients = finding.history.iter().filter_map(|judged| judged.verdict.clients.first());
             finding.evidence().iter().chain(clients).for_each(|detail| print::sentence(&format!("    {detail}")));
         }
-        self.notes.iter().for_each(|note| print::note(format!("note: {note}")));
+        judgement.notes.iter().for_each(|note| print::note(format!("note: {note}")));
     }
 
     /// The requests and the log of an operator around its faults.
     pub(crate) fn lines_around_faults(&self) -> Vec<String> {
         self.around_faults.iter().flat_map(requests::Around::to_lines).collect()
-    }
-
-    /// The error of a run that has not passed.
-    pub(crate) fn error(&self) -> Option<CliError> {
-        let missed = self.expectations.iter().filter(|one| !one.is_met);
-        let missed: Vec<String> = missed.map(|one| format!("{} ({})", one.text, one.place)).collect();
-        Some(CliError::refused(match (self.verdict, &self.failure) {
-            (Verdict::Passed, _) => return None,
-            _ if !self.checkers.is_met => self.checkers.seen.clone(),
-            (_, Some(failure)) => failure.clone(),
-            (Verdict::None, _) => {
-                "there is no verdict, because the cluster was not steady before the first step".to_owned()
-            }
-            (Verdict::Failed, _) => format!(
-                "{} of {} expectations are not met: {}",
-                missed.len(),
-                self.expectations.len(),
-                print::some_names(missed)
-            ),
-        }))
-    }
-}
-
-/// Several expectations may be about one load.
-fn evidence(findings: &[Finding]) -> Vec<Evidence> {
-    let mut loads = BTreeSet::new();
-    let judged = findings.iter().filter_map(|finding| finding.history.as_ref());
-    judged.filter(|judged| loads.insert(&judged.load)).map(|judged| judged.evidence.clone()).collect()
-}
-
-fn finding_of_checkers(checked: &Checked) -> Finding {
-    let text = PROMISES;
-    let seen = checked.as_ref().map_or_else(ToString::to_string, |checks| checks.sentence.clone());
-    Finding {
-        place: String::new(),
-        text: text.to_owned(),
-        is_met: checked.is_ok(),
-        is_undecided: false,
-        sentence: format!(
-            "{} ({seen})",
-            if checked.is_ok() { text } else { "Holdfast violated one of its invariants" }
-        ),
-        seen,
-        not_covered: Vec::new(),
-        details: Vec::new(),
-        history: None,
-        is_premise: false,
-        is_refuted: checked.is_err(),
-        cause: checked.as_ref().err().map(|violation| Cause::Checker(violation.checker)),
-        undecided_reason: None,
-        lacks_period: false,
     }
 }
 

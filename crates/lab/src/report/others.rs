@@ -109,7 +109,7 @@ impl Decision {
             self.rule.clone(),
             self.replaces_after_ms.map_or_else(|| never.to_owned(), duration::format_ms),
             self.second_copy_ms
-                .map_or_else(|| "none".to_owned(), |at_ms| format!("{about}{:+.1}s", at_ms as f64 / 1_000.0)),
+                .map_or_else(|| "none".to_owned(), |at_ms| format!("{about}{}", super::html::time(at_ms))),
             seconds(self.two_at_once_ms),
             seconds(self.away_ms),
         ]
@@ -125,9 +125,9 @@ impl Comparison {
             "kept running there".to_owned()
         };
         format!(
-            "{node} was silent for {} after its last heartbeat at {:+.1}s; {pod} {ran}",
+            "{node} was silent for {} after its last heartbeat at {}; {pod} {ran}",
             seconds(self.silent_ms),
-            self.since_ms as f64 / 1_000.0
+            super::html::time(self.since_ms)
         )
     }
 }

@@ -7,7 +7,7 @@ use super::time_line::lane_name;
 
 /// `+1.250s to +1.300s`. An operation of unknown outcome has no end.
 pub(super) fn period(began_ns: i64, ended_ns: Option<i64>) -> String {
-    let seconds = |at_ns: i64| format!("{:+.3}s", at_ns as f64 / 1e9);
+    let seconds = |at_ns: i64| super::html::moment(at_ns as f64 / 1e9, 3);
     format!("{} to {}", seconds(began_ns), ended_ns.map_or_else(|| "unknown".to_owned(), seconds))
 }
 

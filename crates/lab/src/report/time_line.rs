@@ -144,7 +144,7 @@ impl Axis {
             self.lane(&format!("{load}, {client}"), &self.changes(changes))
         };
         let (lanes, more) = limited(clients.iter().map(lane));
-        let judged = outcome.expectations.iter().filter_map(|one| one.history.as_ref());
+        let judged = outcome.judgement.expectations.iter().filter_map(|one| one.history.as_ref());
         let cycles: String = judged.filter(|one| !one.verdict.cycle.is_empty()).map(|one| self.cycle(one)).collect();
         let used: BTreeSet<_> = outcome.changes.iter().map(|change| (change.outcome, change.is_read)).collect();
         let keys = OUTCOMES.iter().filter(|(outcome, is_read, ..)| used.contains(&(*outcome, *is_read)));

@@ -7,20 +7,20 @@ use console::print::some_names;
 use trace::facts::Trace;
 use trace::spans::short;
 
-use super::Conclusion;
 use crate::scenario::Scenario;
-use crate::scenario::expectation::Claim;
 use crate::verdict::evaluation::{Finding, Judged};
 use crate::verdict::evidence::{FaultEvidence, faults};
+use crate::verdict::{Conclusion, FailureKind, Judgement};
 
 /// More faults are only counted.
 const FAULTS_NAMED_MAX: usize = 2;
 /// A role was last seen at most so long before a fault that has ended it.
 pub(super) const ROLE_SEEN_WITHIN_MS: u64 = 3_500;
 
-/// `None` if the run has nothing to say that its name does not. `findings` are those of the expectations.
-pub(super) fn of(conclusion: Conclusion, findings: &[Finding], scenario: &Scenario, trace: &Trace) -> Option<String> {
-    let is_wrong = |one: &&Finding| !one.is_met && !one.is_undecided;
+/// `None` if the run has nothing to say that its name does not.
+pub(super) fn of(judgement: &Judgement, scenario: &Scenario, trace: &Trace) -> Option<String> {
+    let findings = &judgement.expectations;
+    let is_wrong = |one: &&Finding| one.is_wrong();
     let histories = || findings.iter().filter(|one| one.history.is_some());
     let first = histories().find(is_wrong).or_else(|| histories().next());
     let judged = first.and_then(|one| one.history.as_ref());
@@ -32,14 +32,16 @@ pub(super) fn of(conclusion: Conclusion, findings: &[Finding], scenario: &Scenar
         .collect();
     let subject = judged.and_then(|judged| subject(judged, &with_data, trace));
     let subject = subject.as_deref().unwrap_or("The program");
-    let is_stuck = |(one, finding): (&crate::scenario::expectation::Expectation, &Finding)| {
-        matches!(one.claim, Claim::Recovers) && is_wrong(&finding)
-    };
-    let result = match (conclusion, judged.and_then(|one| one.verdict.writes)) {
+    let mut preposition = "after";
+    let result = match (judgement.conclusion(), judged.and_then(|one| one.verdict.writes)) {
         (Conclusion::Passed, Some(WriteCounts { acknowledged, .. })) => {
             format!("{subject} kept all {acknowledged} acknowledged writes")
         }
         (Conclusion::Passed, None) if judged.is_some() => format!("{subject} gave no wrong response"),
+        (Conclusion::Wrong, Some(WriteCounts { lost, .. })) if judged.is_some_and(|one| one.is_total_loss) => {
+            preposition = "from before";
+            format!("{subject} lost all {lost} acknowledged writes")
+        }
         (Conclusion::Wrong, Some(WriteCounts { acknowledged, lost: lost @ 1.. })) => {
             format!("{subject} lost {lost} of {acknowledged} acknowledged writes")
         }
@@ -47,7 +49,7 @@ pub(super) fn of(conclusion: Conclusion, findings: &[Finding], scenario: &Scenar
             Some(anomaly) => format!("{subject} showed the anomaly {anomaly}"),
             None => format!("{subject} gave inconsistent responses"),
         },
-        (Conclusion::Wrong, _) if scenario.expectations.iter().zip(findings).any(is_stuck) => {
+        (Conclusion::Wrong, _) if judgement.failures().contains(&FailureKind::NoRecovery) => {
             format!("{subject} did not recover")
         }
         (Conclusion::Wrong, _) => match findings.iter().filter(is_wrong).count() {
@@ -57,7 +59,7 @@ pub(super) fn of(conclusion: Conclusion, findings: &[Finding], scenario: &Scenar
         },
         _ => return None,
     };
-    Some(format!("{result}{}", causes(scenario, trace, &with_data)))
+    Some(format!("{result}{}", causes(scenario, trace, &with_data, preposition)))
 }
 
 /// The version that the servers have told their clients, or else the set of the pods with data.
@@ -73,7 +75,7 @@ fn subject(judged: &Judged, with_data: &BTreeSet<&str>, trace: &Trace) -> Option
 }
 
 /// Such as ` after a crash of its primary`.
-fn causes(scenario: &Scenario, trace: &Trace, with_data: &BTreeSet<&str>) -> String {
+fn causes(scenario: &Scenario, trace: &Trace, with_data: &BTreeSet<&str>, preposition: &str) -> String {
     let mut all = faults::of(scenario, trace);
     all.retain(|fault| fault.period.is_some());
     let upgrades = scenario.steps.iter().any(|step| step.words[0] == "helm" && step.has_verb("upgrade"));
@@ -83,8 +85,8 @@ fn causes(scenario: &Scenario, trace: &Trace, with_data: &BTreeSet<&str>) -> Str
     names.extend(upgrades.then(|| "an upgrade".to_owned()));
     match names.len() {
         0 => " without any fault".to_owned(),
-        1..=FAULTS_NAMED_MAX => format!(" after {}", names.join(" and ")),
-        count => format!(" after {count} faults"),
+        1..=FAULTS_NAMED_MAX => format!(" {preposition} {}", names.join(" and ")),
+        count => format!(" {preposition} {count} faults"),
     }
 }
 

@@ -4,13 +4,11 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use agent::volume::FUSE_FEATURE;
 use cli::commands::up::StorageClass;
 use disk_fs::{Support, Volume};
 use disk_model::Pattern;
 use domain::State;
 use domain::driver::{DRIVER_FUSE, DRIVER_LOOP};
-use domain::feature::Feature;
 
 /// The field of a scenario's `cluster` that chooses the default storage class.
 pub(crate) const CLASS_FIELD: &str = "storage-class";
@@ -42,14 +40,6 @@ impl DiskFaults {
 /// Tests whether a new cluster of this user could have the class `fuse`.
 pub(crate) fn probe_fuse() -> io::Result<Support> {
     disk_fs::probe(Path::new("/proc/self/exe"))
-}
-
-/// The reason why volumes of the class `fuse` lose more than a real disk in this cluster.
-pub(crate) fn fuse_caveat(state: &State) -> Option<&str> {
-    state.nodes.values().find_map(|node| match Feature::parse(node.info.get(&FUSE_FEATURE.into())?.as_str()) {
-        Feature::On(caveat) if !caveat.is_empty() => Some(caveat),
-        _ => None,
-    })
 }
 
 /// Counts the operations in the volumes of the class `fuse` since the last such call.

@@ -168,21 +168,18 @@ impl Clients {
         self.with_models.iter().any(|load| load.is_silent(pod, since_ms))
     }
 
-    /// Ends all loads with a model, and reads their data for the last time.
-    pub(super) async fn read_last(&mut self) -> Result<(), CliError> {
-        self.must_stop.send_replace(true);
-        self.finish_models(Pace::Calm).await
-    }
-
-    async fn finish_models(&mut self, pace: Pace) -> Result<(), CliError> {
+    /// Stops the loads with a model, and reads their data. The other loads go on after an episode, whose pace is quick.
+    pub(super) async fn read_last(&mut self, pace: Pace) -> Result<(), CliError> {
+        if matches!(pace, Pace::Calm) {
+            self.must_stop.send_replace(true);
+        }
         self.with_models.iter().for_each(ModelClients::stop);
         join_all(self.with_models.iter_mut().map(|load| load.finish(pace))).await.into_iter().collect()
     }
 
-    /// Stops the loads with a model, reads their data, and copies the results so far to `facts`. The other loads go on. Their changes
-    /// are compared with the log of the episode, so only those from `since_ms` on count.
-    pub(super) async fn end_episode(&mut self, facts: &mut Facts, since_ms: u64) -> Result<(), CliError> {
-        let finished = self.finish_models(Pace::Quick).await;
+    /// Copies the results so far to `facts`. The changes of the loads without a model are compared with the log of the episode, so only
+    /// those from `since_ms` on count.
+    pub(super) fn end_episode(&mut self, facts: &mut Facts, since_ms: u64) -> Result<(), CliError> {
         facts.roles = self.primaries();
         facts.changes = std::mem::take(&mut *self.changes.lock().unwrap_or_else(PoisonError::into_inner));
         facts.changes.retain(|change| change.at_ms >= since_ms);
@@ -194,7 +191,7 @@ impl Clients {
         while let Some(ended) = self.tasks.try_join_next() {
             ended.map_err(anyhow::Error::from)??;
         }
-        finished
+        Ok(())
     }
 
     /// Starts the loads with a model again after [`Self::end_episode`].

@@ -7,6 +7,7 @@ pub(crate) mod container_logs;
 mod containers;
 pub mod copy_volume;
 pub(crate) mod disks;
+mod ending;
 pub mod enter;
 mod events;
 mod explanation;

@@ -24,8 +24,10 @@ use trace::source::Source;
 
 use super::container_logs::{self, Collector};
 use super::containers::Containers;
+use super::ending::{self, wait_for};
 use super::kept_volumes::{self, KeepVolumes};
 use super::load::Clients;
+use super::model_load::Pace;
 use super::operator::Waiter;
 use super::operator_command::OperatorCommand;
 use super::own_cluster::OwnCluster;
@@ -37,7 +39,6 @@ use super::steps::{Before, Steps};
 use crate::report::junit::Suite;
 use crate::report::{self, Outcome, secrets};
 use crate::scenario::archive::Archive;
-use crate::scenario::condition::TIMEOUT_MS_DEFAULT;
 use crate::scenario::confinement::{Confinement, check_pods};
 use crate::scenario::expectation::{Expectation, Mode};
 use crate::scenario::manifests::Applied;
@@ -290,44 +291,34 @@ impl Experiment<'_> {
         course: &mut Course,
         interrupt: &mut Interrupt<'_>,
     ) -> Result<(), CliError> {
-        let Prepared { steps, logs, .. } = prepared;
-        let mut live = self.watch(steps, course)?;
+        let mut live = self.watch(&mut prepared.steps, course)?;
         let outcome = unless_interrupted(interrupt, async {
+            let Prepared { steps, logs, .. } = &mut *prepared;
             let done = match Box::pin(self.begin(steps, &mut live, course)).await? {
                 Ok(()) => steps.run(self.parse(&course.picked)?.steps, live.watcher(logs)).await,
                 unsteady => unsteady,
             };
-            if done.is_ok() {
+            let rest_ms = done.is_ok().then_some(live.scenario.rest_ms);
+            if let Some(rest) = rest_ms.map(duration::format_ms) {
                 steps.before.wait_for_ends(&self.dir).await?;
                 // The write for which a crash waits may still come.
                 steps.let_operator_rest().await?;
+                print::note(format!("the faults of the scenario are ended; waiting {rest} before the check"));
             }
-            Ok(done)
+            let read = Box::pin(ending::end(prepared, &mut live, rest_ms, Pace::Calm, &mut course.facts)).await?;
+            Ok(done.and(read))
         })
         .await;
-        let outcome = match steps.before.end_others(&self.dir).await.and(outcome) {
-            Ok(Ok(())) => {
-                let resting = async {
-                    let watcher = live.watcher(logs);
-                    rest(&steps.client, &live.scenario).await;
-                    if let Some(watcher) = watcher {
-                        course.facts.recovery = watcher.wait().await?;
-                    }
-                    course.facts.operator_unrest = steps.let_operator_rest().await?;
-                    Ok(())
-                };
-                unless_interrupted(interrupt, resting).await.map(Ok)
-            }
-            outcome => outcome,
-        };
-        course.facts.loads_ended_ms = Some(duration::now_ms());
+        let steps = &mut prepared.steps;
         let outcome = match outcome {
-            Ok(done) => unless_interrupted(interrupt, async { Ok(done.and(live.clients.read_last().await)) }).await,
-            Err(error) => Err(error),
+            Ok(done) => Ok(done),
+            Err(error) => {
+                let ended = steps.before.end_others(&self.dir).await;
+                course.facts.loads_ended_ms.get_or_insert_with(duration::now_ms);
+                live.clients.abort().await;
+                ended.and(Err(error))
+            }
         };
-        if outcome.is_err() {
-            live.clients.abort().await;
-        }
         let load_failure = live.stop(&mut course.facts).await.err();
         course.facts.steps = steps.take_done();
         if self.own.is_none()
@@ -471,12 +462,13 @@ impl Experiment<'_> {
     /// Judges a run, and keeps it. It has no containers if it has not got past the checks of its cluster.
     async fn conclude(&self, mut course: Course, containers: Option<&Containers>) -> Result<Ended, CliError> {
         let scenario = self.parse(&course.picked)?;
-        let Recorded { run, logs } = block_in_place(|| self.record(&mut course));
+        let Recorded { mut run, logs } = block_in_place(|| self.record(&mut course));
         let excused = Expectation::excused(&scenario.expectations);
         let checked = match logs {
             Some((logs, began)) => block_in_place(|| Checks::of_logs(&logs, &excused, began)),
             None => Ok(Checks::default()),
         };
+        run.violation = checked.as_ref().err().map(ToString::to_string);
         let cluster = if self.own.is_some() { String::new() } else { cli::local::cluster_flag(&self.dir, "--cluster") };
         let mut outcome = Outcome::of(&run, &scenario, &checked, &cluster).with_config(&run, self.results.config);
         if let Some(archive) = self.archive {
@@ -486,7 +478,7 @@ impl Experiment<'_> {
         let logs = self.layout().ok().map(|layout| layout.logs());
         let kept = report::keep(&run, &outcome, self.results.out.out.as_deref(), logs.as_deref());
         let is_aborted = course.abort.is_some();
-        let error = course.abort.or_else(|| Some(self.in_file(course.failure.or_else(|| outcome.error())?)));
+        let error = course.abort.or_else(|| Some(self.in_file(course.failure.or_else(|| outcome.judgement.error())?)));
         let keeps_volumes = match self.results.keep_volumes.unwrap_or(KeepVolumes::Failed) {
             KeepVolumes::Failed => error.is_some(),
             KeepVolumes::Always => true,
@@ -498,33 +490,12 @@ impl Experiment<'_> {
             print::note(format!("warning: the volumes could not be kept: {error:#}"));
         }
         outcome.print_checkers(&checked);
-        Ok(Ended { error, is_aborted, suite: Suite::of(&outcome, kept.as_deref()) })
+        Ok(Ended { error, is_aborted, suite: Suite::from_run(&outcome, kept.as_deref()) })
     }
-}
-
-async fn rest(client: &Client, scenario: &Scenario) {
-    let rest = duration::format_ms(scenario.rest_ms);
-    print::note(format!("the faults of the scenario are ended; waiting {rest} before the check"));
-    tokio::time::sleep(Duration::from_millis(scenario.rest_ms)).await;
-    wait_for_end_conditions(client, scenario).await;
-}
-
-/// Returns whether they are met. One that stays false is reported with the other expectations.
-pub(super) async fn wait_for_end_conditions(client: &Client, scenario: &Scenario) -> bool {
-    wait_for(client, scenario, &[Mode::SteadyAfter, Mode::End], None).await.is_ok()
 }
 
 /// The part of each server's log that follows a revision, if the server has reached it.
 fn logs_after(logs: &[(u64, Recording)], revision: Revision) -> Vec<(u64, Recording)> {
     let parts = logs.iter().map(|(server, log)| (*server, log.after(revision)));
     parts.filter(|(_, log)| revision <= log.start.revision).collect()
-}
-
-/// Waits for the conditions of these modes, each as long as its timeout says, but at least `least_ms`.
-async fn wait_for(client: &Client, scenario: &Scenario, modes: &[Mode], least_ms: Option<u64>) -> Result<(), CliError> {
-    for asked in scenario.expectations.iter().filter_map(|one| one.awaited_in(modes)) {
-        let within_ms = asked.awaited.timeout_ms.max(least_ms).unwrap_or(TIMEOUT_MS_DEFAULT);
-        asked.wait(client, Instant::now() + Duration::from_millis(within_ms)).await?;
-    }
-    Ok(())
 }

@@ -20,8 +20,7 @@ use super::own_cluster::OwnCluster;
 use super::{inputs, needs, secret_watch};
 use crate::report::Out;
 use crate::report::config_maps::ShowConfig;
-use crate::report::junit::Suite;
-use crate::report::output::{self, Document};
+use crate::report::junit::{self, Suite};
 use crate::scenario::Scenario;
 use crate::scenario::archive::Archive;
 use crate::scenario::confinement::announce_rights;
@@ -80,7 +79,7 @@ fn write_unfinished(results: &Results, source: &Source, finished: &[Suite]) -> R
 }
 
 pub(crate) fn write_junit(results: &Results, suites: &[Suite]) -> Result<(), CliError> {
-    results.junit.as_ref().map_or(Ok(()), |path| output::write(path, Document::Junit(suites)))
+    junit::write(results.junit.as_deref(), suites)
 }
 
 /// Refuses a scenario whose own cluster needs privileged pods, unless the user allows them.

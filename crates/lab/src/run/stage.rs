@@ -16,14 +16,14 @@ use trace::source::Source;
 
 use super::disks::{OperationCounts, take_operation_counts};
 use super::installed::Installed;
+use super::model_load::Pace;
 pub(crate) use super::model_load::writes::{Write, WriteOutcome};
-use super::needs;
-use super::one_run::{Course, Experiment, Interrupt, Live, Prepared, unless_interrupted, wait_for_end_conditions};
+use super::one_run::{Course, Experiment, Interrupt, Live, Prepared, unless_interrupted};
 use super::own_cluster::{LeftBehind, OwnCluster};
 use super::rounds::{Results, check_privileged};
 pub(crate) use super::sightings::{Seen, Sighting};
 use super::steps::Steps;
-use crate::scenario::expectation::{Expectation, Mode};
+use super::{ending, needs};
 use crate::scenario::manifests::Applied;
 use crate::scenario::planned::PlannedStep;
 use crate::scenario::step::STEPS;
@@ -265,11 +265,11 @@ impl Stage<'_> {
     /// Ends the episode, and returns it as a run of `source`, which has the executed steps in their order. The histories
     /// of the run reach back to the start of the cluster, so that the loss of an old write is seen.
     pub(crate) async fn finish(&mut self, source: Source, rest_ms: u64) -> Result<kept::Run, CliError> {
-        self.end_faults().await?;
-        Box::pin(self.recover(rest_ms)).await?;
+        self.repetitions.shutdown().await;
         let mut episode = std::mem::take(&mut self.episode);
-        episode.facts.loads_ended_ms = Some(duration::now_ms());
-        episode.failure = Box::pin(self.live.clients.end_episode(&mut episode.facts, episode.since_ms)).await.err();
+        let read =
+            Box::pin(ending::end(self.prepared, self.live, Some(rest_ms), Pace::Quick, &mut episode.facts)).await?;
+        episode.failure = self.live.clients.end_episode(&mut episode.facts, episode.since_ms).and(read).err();
         episode.facts.roles.extend(self.live.roles.since(episode.since_ms));
         episode.facts.steps = self.prepared.steps.take_done();
         self.resumed_ms = duration::now_ms();
@@ -281,26 +281,6 @@ impl Stage<'_> {
             Some(error) => Err(error),
             None => self.with_source(run, source),
         }
-    }
-
-    async fn recover(&mut self, rest_ms: u64) -> Result<(), CliError> {
-        let Prepared { steps, logs, .. } = &*self.prepared;
-        let scenario = &self.live.scenario;
-        let watcher = self.live.watcher(logs).expect("invariant: a stage has a baseline");
-        tokio::time::sleep(Duration::from_millis(rest_ms)).await;
-        let were_met = wait_for_end_conditions(&steps.client, scenario).await;
-        self.episode.facts.recovery = watcher.wait().await?;
-        // Right after a fault, the servers may not have known of it.
-        if were_met {
-            wait_for_end_conditions(&steps.client, scenario).await;
-        }
-        self.episode.facts.operator_unrest = steps.let_operator_rest().await?;
-        let measures_last_second =
-            |one: &Expectation| one.mode == Mode::SteadyAfter && one.awaited_in(&[one.mode]).is_none();
-        if scenario.expectations.iter().any(measures_last_second) {
-            tokio::time::sleep(Duration::from_millis(WARM_UP_MS)).await;
-        }
-        Ok(())
     }
 
     /// Gives a run its text, and each fault the line that its step has there.

@@ -90,6 +90,7 @@ pub(super) const SCENARIO: &Examples = &[
     ("*.*.when", "rollout status sts/db"),
     ("*.*.within", "30s"),
     ("*.*.do", "get pods"),
+    ("*.*.hits", "pods -l app=db"),
     ("*.*.prints", "Running"),
     ("*.*.retry", "30s"),
     ("*.*.timeout", "10s"),

@@ -10,12 +10,18 @@ use serde_json::Value;
 use trace::facts::seconds;
 
 use super::condition::Asked;
+use super::database::SecretKey;
 use super::file::Reader;
 use super::object_claim::{ObjectClaim, text_of};
+use super::pods::Pods;
 use super::{Load, Step};
 
 const TWO_AT_ONCE: &str = "two-at-once";
 pub(crate) const RECOVERS: &str = "recovers";
+pub(crate) const ANSWERED: &str = "answered";
+pub(crate) const LOGIN_KEPT: &str = "login-kept";
+pub(crate) const KUBERNETES_ACCEPTS: &str = "kubernetes-accepts";
+pub(crate) const WHOLE_LOG: &str = "whole-log";
 pub(crate) const OPERATOR_STAYS_UP: &str = "the operator does not crash by itself";
 pub(crate) const OPERATOR_RESTS: &str = "the operator comes to rest";
 /// The names that a load cannot have.
@@ -58,13 +64,30 @@ pub(crate) enum Claim {
     OperatorRests,
     /// None of its containers ends without a fault.
     OperatorStaysUp,
-    /// The fault of an account that the step in this line begins has hit a request.
-    FaultHits(u64),
+    /// The run has this evidence. Without it the run is undecided, and never wrong.
+    Observed(Requirement),
+    /// No step has made a change that Holdfast allows and Kubernetes rejects.
+    KubernetesAccepts,
     /// A checker finds no violation, or is not asked.
     Checker {
         name: String,
         is_excused: bool,
     },
+}
+
+/// Evidence without which a run must not pass.
+#[derive(Debug)]
+pub(crate) enum Requirement {
+    /// The fault of an account that the step in this line begins has hit a request.
+    RequestHit(u64),
+    /// The step with this index has hit one of these pods.
+    PodsHit(usize, Pods),
+    /// Each pod of this load has responded before the first fault.
+    Answered(String),
+    /// The password of a load is still in its Secret, in this namespace.
+    LoginKept(String, SecretKey),
+    /// The servers have dropped no event of the run.
+    WholeLog,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -190,8 +213,8 @@ impl Expectation {
         Ok(())
     }
 
-    /// A fault of an account may hit nothing, and a run must not pass for that reason.
-    pub(super) fn add_for_accounts(all: &mut Vec<Self>, has_operator: bool, steps: &[Step]) {
+    /// Adds those that an operator and the steps imply. A fault may hit nothing, and a run must not pass for that reason.
+    pub(super) fn add_implied(all: &mut Vec<Self>, has_operator: bool, steps: &[Step]) {
         let mut add = |place: &str, text: &str, claim| {
             all.push(Self { place: place.to_owned(), text: text.to_owned(), claim, mode: Mode::End, after: None });
         };
@@ -202,8 +225,12 @@ impl Expectation {
         for Step { place, command, .. } in steps.iter().filter(|step| !step.may_fail) {
             if command.injection().is_some_and(Injection::is_of_account) {
                 let text = format!("the fault of line {} hits a request", place.line);
-                add(&place.to_string(), &text, Claim::FaultHits(place.line));
+                add(&place.to_string(), &text, Claim::Observed(Requirement::RequestHit(place.line)));
             }
+        }
+        for (place, pods) in steps.iter().filter_map(|step| Some((step.place, step.hits.clone()?))) {
+            let text = format!("the step of line {} hits a {pods}", place.line);
+            add(&place.to_string(), &text, Claim::Observed(Requirement::PodsHit(place.index, pods)));
         }
     }
 
@@ -288,6 +315,16 @@ impl FileExpectation {
                 text = model.map(|model| text_of_history(&name, model, level)).unwrap_or_default();
                 Claim::History(name, level)
             }
+            (Some(is @ (ANSWERED | LOGIN_KEPT)), name) => {
+                let requirement;
+                (requirement, text) = Requirement::of_load(is, &name, loads)?;
+                Claim::Observed(requirement)
+            }
+            (None, word) if mode == Mode::Always && [KUBERNETES_ACCEPTS, WHOLE_LOG].contains(&word.as_str()) => {
+                let claim;
+                (claim, text) = Claim::of_run(&word);
+                claim
+            }
             (Some(other), _) if model == Some(Model::Append) => {
                 return Err(format!("is: expected one of {}, not {other:?}", Level::ALL.map(Level::as_str).join(", ")));
             }
@@ -307,7 +344,7 @@ impl FileExpectation {
             (Some(is @ ("kept" | "excused")), name) => Claim::checker(name, is == "excused").map_err(in_field)?,
             (Some(other), _) => {
                 return Err(format!(
-                    "is: expected never, kept, excused, acknowledged-kept or linearizable, not {other:?}"
+                    "is: expected never, kept, excused, acknowledged-kept, linearizable, answered or login-kept, not {other:?}"
                 ));
             }
             (None, name) if mode == Mode::Always && !name.contains(' ') && name != TWO_AT_ONCE => {
@@ -400,7 +437,30 @@ impl FileExpectation {
     }
 }
 
+impl Requirement {
+    /// Reads `is: answered` or `is: login-kept`, and returns its text, too.
+    fn of_load(is: &str, name: &str, loads: &[Load]) -> Result<(Self, String), String> {
+        let model = loads.iter().find(|load| load.name == name).and_then(|load| load.model.as_ref());
+        let model = model.ok_or_else(|| format!("{name:?} is no load with a model"))?;
+        if is == ANSWERED {
+            return Ok((Self::Answered(name.to_owned()), format!("each pod of {name:?} responds")));
+        }
+        let password = model.password().ok_or_else(|| format!("{name:?} is no load with a `password`"))?;
+        let text = format!("the password of {name:?} stays in its Secret");
+        Ok((Self::LoginKept(model.pods.namespace.clone(), password.clone()), text))
+    }
+}
+
 impl Claim {
+    /// Reads `kubernetes-accepts` or `whole-log`, and returns its text, too.
+    fn of_run(word: &str) -> (Self, String) {
+        if word == WHOLE_LOG {
+            (Self::Observed(Requirement::WholeLog), "the log has all events of the run".to_owned())
+        } else {
+            (Self::KubernetesAccepts, "Kubernetes would accept the changes of the steps".to_owned())
+        }
+    }
+
     fn checker(name: String, is_excused: bool) -> Result<Self, String> {
         let is_known = sim::checker::all().iter().any(|checker| checker.name() == name);
         if !is_known && (is_excused || name != sim::judge::ONE_HISTORY) {

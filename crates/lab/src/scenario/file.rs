@@ -285,7 +285,7 @@ impl Scenario {
         Expectation::add_for_models(&mut expectations, &loads)?;
         let operator = file.operator.map(|given| given.read(&reader));
         let operator = operator.transpose().map_err(|error| format!("operator: {error}"))?;
-        Expectation::add_for_accounts(&mut expectations, operator.is_some(), &steps);
+        Expectation::add_implied(&mut expectations, operator.is_some(), &steps);
         let size = own_cluster.as_ref().map_or((file.servers, file.nodes), OwnOptions::size);
         Ok(Self {
             about: reader.fill(file.about.trim()),

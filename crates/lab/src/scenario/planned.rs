@@ -44,7 +44,7 @@ pub(crate) struct PlannedStep {
     pub(crate) when: Option<Yaml>,
     pub(crate) within: Option<Time>,
     pub(crate) action: Action,
-    /// `prints`, `retry`, `timeout` and `mayFail`.
+    /// `hits`, `prints`, `retry`, `timeout` and `mayFail`.
     pub(super) checks: Fields,
     pub(super) typed: Option<Typed>,
 }
@@ -138,6 +138,11 @@ impl PlannedStep {
     pub(crate) fn retry_for(mut self, ms: u64) -> Self {
         self.checks.insert("retry".to_owned(), Time::of_ms(ms).0);
         self
+    }
+
+    /// `pods` has the form `pods -l LABELS`.
+    pub(crate) fn require_hit(&mut self, pods: String) {
+        self.checks.insert("hits".to_owned(), pods.into());
     }
 
     pub(crate) fn allow_failure(&mut self) {

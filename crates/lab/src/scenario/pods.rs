@@ -58,6 +58,14 @@ impl Pods {
         }
     }
 
+    /// Parses the words of a step's field `hits`.
+    pub(super) fn parse_hits(words: Vec<String>) -> Result<Self, String> {
+        let pods = Self::parse(words).ok().filter(|pods| pods.container.is_none());
+        let pods = pods.ok_or("expected `pods -l LABELS`, which may have `-n NAMESPACE`")?;
+        api::selector::Selector::parse(&pods.selector).map_err(|error| error.to_string())?;
+        Ok(pods)
+    }
+
     /// Each by its `NAMESPACE/NAME`.
     pub(crate) async fn list(&self, client: &Client) -> Result<BTreeMap<String, Member>, CliError> {
         let (_, found) = objects::list(client, Resource::Pod, &self.namespace, &self.selector).await?;

@@ -15,7 +15,7 @@ use super::command::StepCommand;
 use super::condition::Asked;
 use super::file::Reader;
 use super::names::ObjectName;
-use super::pods::UNKNOWN_POD;
+use super::pods::{Pods, UNKNOWN_POD};
 use super::source::Values;
 use super::when::{EVENT_POD_IN_BRACES, Event, Trigger, When};
 use super::words::Words;
@@ -48,6 +48,8 @@ pub(crate) struct Step {
     pub(crate) command: StepCommand,
     /// The index of the step that its `fault stale --at` names.
     pub(crate) stale_at: Option<usize>,
+    /// The pods of which it must hit one, or else the run is undecided.
+    pub(crate) hits: Option<Pods>,
     /// A text without which its output means that it has failed.
     pub(crate) prints: Option<String>,
     /// For so long it is tried again while it fails.
@@ -151,6 +153,7 @@ pub(super) struct FileStep {
     /// A command line without the binary's name.
     #[serde(rename = "do")]
     words: Words,
+    hits: Option<String>,
     prints: Option<String>,
     retry: Option<String>,
     timeout: Option<String>,
@@ -204,6 +207,11 @@ impl FileStep {
         if place.field == ACTIONS {
             self.check_action()?;
         }
+        if place.field != STEPS && self.hits.is_some() {
+            return Err("`hits` belongs into `steps`".to_owned());
+        }
+        let hits = self.hits.as_ref().map(|text| reader.words(text).and_then(Pods::parse_hits)).transpose();
+        let hits = hits.map_err(|error| format!("hits: {error}"))?;
         let given = Box::new(self.clone());
         let at_ms = reader.time("at", self.at.as_ref())?;
         let after_ms = reader.time("after", self.after.as_ref())?.unwrap_or(0);
@@ -258,6 +266,7 @@ impl FileStep {
         Ok(Step {
             picks: self.pick.iter().flat_map(Words::texts).cloned().collect(),
             stale_at: None,
+            hits,
             prints,
             retry_ms,
             timeout_ms,

@@ -15,7 +15,7 @@ use super::planned::{Action, PlannedStep, Time};
 use super::yaml::{Fields, Yaml, is_plain};
 
 /// The order of the fields that scenarios have. Others follow by name.
-const ORDER: [&str; 36] = [
+const ORDER: [&str; 37] = [
     "apiVersion",
     "kind",
     "metadata",
@@ -47,6 +47,7 @@ const ORDER: [&str; 36] = [
     "when",
     "within",
     "do",
+    "hits",
     "by",
     "during",
     "that",

@@ -18,11 +18,11 @@ use super::roles::{Cast, Holders};
 use super::runner::Plan;
 use super::targets::Targets;
 use super::trial::Trial;
-use crate::report::Conclusion;
 use crate::report::secrets::Secrets;
 use crate::run::disks::OperationCounts;
 use crate::run::stage::{self, Sighting, Stage};
 use crate::scenario::planned::PlannedStep;
+use crate::verdict::Conclusion;
 
 /// How long the load runs without faults in a new cluster.
 const QUIET_MS: u64 = 3_000;
@@ -113,7 +113,7 @@ impl Cluster {
     }
 
     fn judge(&self, plan: Plan, run: kept::Run) -> Result<Trial, CliError> {
-        Trial::of(plan, run, &self.draft.original).map(Trial::excuse_missing_periods)
+        Trial::of(plan, kept::Run { is_drawn: true, ..run }, &self.draft.original)
     }
 
     async fn send(&self, message: Message) {
@@ -143,7 +143,7 @@ impl Cluster {
         let operations = if has_volumes { stage.take_operation_counts()? } else { OperationCounts::new() };
         stage.execute(&PlannedStep::idle()).await?;
         let trial = self.finish(stage, vec![PlannedStep::idle().at_ms(quiet_ms)], 0).await?;
-        if !trial.has_judged_loads || trial.conclusion == Conclusion::Wrong || trial.silence().is_some() {
+        if !trial.has_judged_loads || trial.conclusion() == Conclusion::Wrong || trial.silence().is_some() {
             return Ok(Ending::Unfit(Box::new(trial)));
         }
         let (holders, sightings) = (stage.holders(), stage.sightings_since(0));
@@ -166,20 +166,20 @@ impl Cluster {
             }
             let mut episode = episode::play(stage, &targets, &order, cast).await?;
             let trial = self.finish(stage, steps_of(&episode.acts, &targets), episode.rest_ms).await?;
-            if trial.conclusion == Conclusion::Passed {
+            if trial.conclusion() == Conclusion::Passed {
                 let longest_ms = if order.is_new { u64::MAX } else { order.aftermath_ms * 5 / 4 };
                 linger(stage, &targets, episode.healed_ms, longest_ms).await;
             }
             sightings = targets.own_sightings(stage.sightings_since(episode.began_ms));
             let secrets = Secrets::of(trial.secret_values.iter().map(|value| value.bytes.as_slice()));
-            if trial.conclusion == Conclusion::Wrong {
+            if trial.conclusion() == Conclusion::Wrong {
                 episode.last_line = last_line(&episode, &trial, &sightings, &targets, &secrets);
             }
             episodes.push(episode.clone());
             // The limit of damage is for one episode, but the damage stays.
             let is_spoilt = episode.acts.iter().any(|act| matches!(act.kind, Kind::Damage | Kind::FailSync));
             let played = Played { order, episode, trial, events: targets.usual.anchors(&sightings, &secrets) };
-            if played.trial.conclusion != Conclusion::Passed {
+            if played.trial.conclusion() != Conclusion::Passed {
                 return Ok(Ending::Failed(Box::new(played), episodes));
             }
             self.send(Message::Passed(Box::new(played))).await;

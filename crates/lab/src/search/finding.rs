@@ -12,9 +12,9 @@ use super::Shrinking;
 use super::runner::{Plan, Runner};
 use super::shrinker::{Origin, Shrinker};
 use super::trial::{FailureKey, Trial};
-use crate::report::{self, Conclusion, Outcome};
+use crate::report::{self, Outcome};
 use crate::scenario::writing;
-use crate::verdict::checks::check_run;
+use crate::verdict::Conclusion;
 
 const SHRINK_MS_DEFAULT: u64 = 600_000;
 const REPEATS_DEFAULT: u8 = 5;
@@ -34,13 +34,14 @@ struct Finding<'a> {
     failed: usize,
 }
 
-/// `first` has failed. The finding is kept also after a signal, or if a further run cannot be made.
+/// `first` has failed. The finding is kept also after a signal, or if a further run cannot be made. Returns the
+/// directory of its run.
 pub(super) async fn report(
     runner: &mut Runner,
     first: Trial,
     origin: Origin,
     flags: &Shrinking,
-) -> Result<(), CliError> {
+) -> Result<PathBuf, CliError> {
     let failure = first.failures.first().cloned().expect("invariant: a wrong run has a finding");
     let mut finding =
         Finding { runner, best: first, first: None, failure, other_failures: BTreeSet::new(), repeats: 0, failed: 0 };
@@ -49,7 +50,7 @@ pub(super) async fn report(
         if flags.shrink_ms == Some(0) && flags.repeats == Some(0) {
             return Ok(());
         }
-        finding.best.outcome()?.print_findings();
+        Outcome::from_kept(&finding.best.run)?.print_findings();
         finding.print_steps();
         finding.shrink(origin, flags.shrink_ms.unwrap_or(SHRINK_MS_DEFAULT)).await?;
         finding.choose(flags.repeats.unwrap_or(REPEATS_DEFAULT).into()).await
@@ -68,7 +69,7 @@ impl Finding<'_> {
     }
 
     fn fails_alike(&self, trial: &Trial) -> bool {
-        trial.conclusion == Conclusion::Wrong && trial.failures.contains(&self.failure)
+        trial.conclusion() == Conclusion::Wrong && trial.failures.contains(&self.failure)
     }
 
     /// Takes a run as the best one if it has failed in the same way. Returns whether it has.
@@ -191,7 +192,7 @@ impl Finding<'_> {
     }
 
     /// Adds the count of the repeats to the report, keeps the run, and prints the result.
-    fn keep(self) -> Result<(), CliError> {
+    fn keep(self) -> Result<PathBuf, CliError> {
         let Self { repeats, failed, .. } = self;
         let note = match repeats {
             0 => "this scenario has failed once, and was not run again".to_owned(),
@@ -200,7 +201,7 @@ impl Finding<'_> {
         let dir = publish(self.runner, &self.best, &note)?;
         self.print_steps();
         print_sharing(&dir);
-        Ok(())
+        Ok(dir)
     }
 }
 
@@ -209,8 +210,7 @@ pub(super) fn publish(runner: &Runner, trial: &Trial, note: &str) -> Result<Path
     let dir = runner.keep(trial)?;
     kept::write_note(&dir, note).context("writing the report")?;
     let run = kept::read(&dir)?.context("the kept run is gone")?;
-    let (scenario, checked) = check_run(&run)?;
-    let outcome = Outcome::of(&run, &scenario, &checked, "");
+    let outcome = Outcome::from_kept(&run)?;
     report::write(&outcome, &dir).context("writing the report")?;
     outcome.print_findings();
     Ok(dir)

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use console::error::CliError;
 use console::print;
+use local_cluster::shell_word;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
@@ -12,15 +13,17 @@ use super::cluster::{Cluster, Ending, Message, Played};
 use super::episode::Episode;
 use super::kinds::Kind;
 use super::pace::Pace;
+use super::results::Results;
 use super::runner::{Plan, Runner};
 use super::shrinker::Origin;
 use super::tally::Tally;
 use super::targets::Targets;
 use super::trial::Trial;
 use super::{Search, Shrinking, UNDECIDED_KEPT, finding, replay};
-use crate::report::Conclusion;
+use crate::report::PAGE_FILE;
 use crate::scenario::writing;
 use crate::verdict::evidence::FaultEvidence;
+use crate::verdict::{Case, Cases, Status};
 
 /// The search ends when so many clusters in a row have not passed without faults.
 const UNFIT_MAX: usize = 3;
@@ -29,6 +32,7 @@ const SEARCHING: &str = "searching";
 struct Hunt<'a> {
     args: &'a Search,
     runner: &'a mut Runner,
+    cases: &'a mut Cases,
     targets: Arc<Targets>,
     seed: u64,
     /// `None` until the first cluster has shown its pods.
@@ -36,30 +40,45 @@ struct Hunt<'a> {
     unfit_in_a_row: usize,
 }
 
+/// A run that has failed in a new cluster, and its case.
+type Confirmed = (Trial, Case);
+
 struct Game {
     dealer: Dealer,
     pace: Pace,
     tally: Tally,
 }
 
-/// Returns whether something was found.
-pub(super) async fn run(args: &Search, runner: &mut Runner, targets: Targets, seed: u64) -> Result<bool, CliError> {
+/// Adds a case for each episode to `results`. An error is the reason why these prove too little.
+pub(super) async fn run(
+    args: &Search,
+    runner: &mut Runner,
+    results: &mut Results<'_>,
+    targets: Targets,
+    seed: u64,
+) -> Result<(), CliError> {
     runner.begin("checking the load", None);
-    let mut hunt = Hunt { args, runner, targets: Arc::new(targets), seed, game: None, unfit_in_a_row: 0 };
+    results.properties.push(("seed", seed.to_string()));
+    let cases = &mut results.cases;
+    let mut hunt = Hunt { args, runner, cases, targets: Arc::new(targets), seed, game: None, unfit_in_a_row: 0 };
     let mut threads = JoinSet::new();
     let found = hunt.find(&mut threads).await;
     threads.join_all().await;
     let Hunt { runner, game, .. } = hunt;
+    results.progress = format!("{} runs with faults were judged", results.cases.count_good());
     match (found, game) {
-        (Ok(Some(trial)), game) => {
+        (Ok(Some((trial, case))), game) => {
+            results.cases.add(case);
+            let written = results.write_unfinished(results.cases.clone());
             let shrink_ms = if game.is_some() { args.shrinking.shrink_ms } else { Some(0) };
-            finding::report(runner, trial, Origin::Drawn, &Shrinking { shrink_ms, ..args.shrinking.clone() })
-                .await
-                .map(|()| true)
+            let flags = Shrinking { shrink_ms, ..args.shrinking.clone() };
+            let dir = finding::report(runner, trial, Origin::Drawn, &flags).await?;
+            results.cases.add_detail(format!("report: {}", dir.join(PAGE_FILE).display()));
+            written
         }
         (nothing, Some(Game { dealer, tally, .. })) => {
-            tally.print(dealer.coverage());
-            nothing.and_then(|_| tally.doubt().map_or(Ok(false), Err))
+            tally.print(&results.cases, dealer.coverage());
+            nothing.and_then(|_| tally.doubt(&results.cases).map_or(Ok(()), Err))
         }
         (nothing, None) => nothing.and(Err(interrupted())),
     }
@@ -71,7 +90,7 @@ fn interrupted() -> CliError {
 
 impl Hunt<'_> {
     /// Returns a run that has failed in a new cluster. Its return stops all clusters in `threads`.
-    async fn find(&mut self, threads: &mut JoinSet<()>) -> Result<Option<Trial>, CliError> {
+    async fn find(&mut self, threads: &mut JoinSet<()>) -> Result<Option<Confirmed>, CliError> {
         let (_alive, lifeline) = watch::channel(());
         let (messages, mut inbox) = mpsc::channel(1);
         let allows_privileged = self.runner.allows_privileged;
@@ -124,7 +143,10 @@ impl Hunt<'_> {
                     let _ = reply.send(pace.order(card, seed));
                 }
                 Message::Next(_) => {}
-                Message::Passed(mut played) => self.count(&mut played),
+                Message::Passed(mut played) => {
+                    let case = self.count(&mut played);
+                    self.cases.add(case);
+                }
                 Message::Ended(ending) => {
                     running -= 1;
                     if let Some(found) = self.on_end(ending?).await? {
@@ -183,13 +205,15 @@ impl Hunt<'_> {
         self.runner.print_run(trial, &format!("{faults}. {}", trial.headline));
     }
 
-    fn count(&mut self, Played { order, episode, trial, events }: &mut Played) {
+    /// Notes what an episode has covered, and returns its case.
+    fn count(&mut self, Played { order, episode, trial, events }: &mut Played) -> Case {
         let acts: Vec<String> = episode.acts.iter().map(|act| self.targets.describe(act)).collect();
         let faults = match (&order.card.second, acts.get(1)) {
             (Some((anchor, _)), Some(second)) => format!("{}, and {anchor} {second}", acts[0]),
             _ => acts.concat(),
         };
         self.print(trial, &faults);
+        let case = self.case(&format!("run {}: {faults}", trial.number), trial, &scopes(episode));
         let Game { dealer, pace, tally } = self.game();
         if episode.acts[0].kind == Kind::Action {
             tally.add_action(episode.acts[0].index, episode.acts[0].is_done);
@@ -197,47 +221,62 @@ impl Hunt<'_> {
             events.retain(|(_, at_ms)| *at_ms >= episode.healed_ms);
         }
         trial.step_errors.iter().for_each(|error| print::note(format!("note: a step has failed: {error}")));
-        let effective = tally.add(trial, episode);
+        let effective = tally.add(trial, episode, case.status().is_good());
         if effective == 2 {
             dealer.cover(&order.card);
         } else if episode.acts.len() == 1 && episode.acts[0].is_done {
             pace.learn(&order.card.first, episode, events);
             dealer.learn(&order.card.first, events.drain(..).map(|(event, _)| event));
         }
+        case
     }
 
-    async fn on_end(&mut self, ending: Ending) -> Result<Option<Trial>, CliError> {
+    fn case(&self, name: &str, trial: &Trial, scopes: &[String]) -> Case {
+        let mut case = Case::from_run(name, &trial.judgement, scopes);
+        case.details.extend(trial.not_covered.iter().map(|part| format!("not covered: {part}")));
+        case.details.extend(trial.restarts.iter().cloned());
+        self.cases.apply_accepted(case)
+    }
+
+    async fn on_end(&mut self, ending: Ending) -> Result<Option<Confirmed>, CliError> {
         match ending {
             Ending::Plain => Ok(None),
             Ending::Unfit(mut trial) => {
                 self.print(&mut trial, "no fault");
+                let name = format!("run {}: no fault", trial.number);
                 if trial.is_grave {
-                    if let Some(found) = self.confirm(&trial, vec![trial.plan.clone(); 2]).await? {
+                    if let Some(found) = self.confirm(&name, &trial, &[], vec![trial.plan.clone(); 2]).await? {
                         print::sentence("the scenario fails without any fault");
                         return Ok(Some(found));
                     }
                 } else {
                     self.runner.keep(&trial)?;
+                    self.cases.add(Case::undecided(&name, &trial.headline));
                 }
                 self.unfit_in_a_row += 1;
-                match (trial.silence().filter(|_| trial.has_judged_loads), &mut self.game) {
+                match (trial.silence().filter(|_| trial.has_judged_loads), &self.game) {
                     (Some(silence), _) => return Err(silence),
-                    (None, Some(game)) if self.unfit_in_a_row < UNFIT_MAX => game.tally.undecided += 1,
+                    (None, Some(_)) if self.unfit_in_a_row < UNFIT_MAX => {}
                     (None, _) => return Err(trial.refusal("the run without faults must pass first")),
                 }
                 Ok(None)
             }
             Ending::Failed(mut played, episodes) => {
-                self.count(&mut played);
-                if played.trial.conclusion == Conclusion::Wrong {
+                let case = self.count(&mut played);
+                if case.status() == Status::WRONG {
                     let mut plans = self.replays(&episodes);
                     // The first attempt keeps the user's `rest`, which is enough for most findings.
                     for plan in plans.iter_mut().skip(1).filter(|_| played.episode.rest_ms > self.targets.rest_ms) {
                         plan.fields.insert("rest".to_owned(), writing::time(played.episode.rest_ms).into());
                     }
-                    return self.confirm(&played.trial, plans).await;
+                    return self.confirm(&case.name, &played.trial, &scopes(&played.episode), plans).await;
                 }
-                if self.game().tally.undecided <= UNDECIDED_KEPT {
+                let status = case.status();
+                if status == Status::Accepted {
+                    print::sentence(&format!("the failure of run {} is accepted", played.trial.number));
+                }
+                self.cases.add(case);
+                if status != Status::Accepted && self.cases.count(status) <= UNDECIDED_KEPT {
                     self.runner.keep(&played.trial)?;
                 }
                 Ok(None)
@@ -262,27 +301,49 @@ impl Hunt<'_> {
     }
 
     /// Returns the first of these runs that fails. The suspect episode is kept unless that has refuted the same expectation.
-    async fn confirm(&mut self, suspect: &Trial, plans: Vec<Plan>) -> Result<Option<Trial>, CliError> {
+    async fn confirm(
+        &mut self,
+        name: &str,
+        suspect: &Trial,
+        scopes: &[String],
+        plans: Vec<Plan>,
+    ) -> Result<Option<Confirmed>, CliError> {
         self.runner.rename_phase("confirming");
-        let found = self.first_failure(plans).await;
+        let found = self.first_failure(name, scopes, plans).await;
         self.runner.rename_phase(SEARCHING);
-        if !matches!(&found, Ok(Some(trial)) if trial.refuted.contains(&suspect.refuted[0])) {
-            print::note(format!("note: no new cluster has confirmed the failure of run {}", suspect.number));
+        if !matches!(&found, Ok(Some((trial, _))) if trial.refuted.contains(&suspect.refuted[0])) {
+            let note = format!("no new cluster has confirmed the failure of run {}", suspect.number);
+            print::note(format!("note: {note}"));
             self.game.iter_mut().for_each(|game| game.tally.unconfirmed += 1);
+            self.cases.add(Case::undecided(name, "").described(note, vec![suspect.headline.clone()]));
             self.runner.keep(suspect)?;
         }
         found
     }
 
-    async fn first_failure(&mut self, plans: Vec<Plan>) -> Result<Option<Trial>, CliError> {
+    async fn first_failure(
+        &mut self,
+        name: &str,
+        scopes: &[String],
+        plans: Vec<Plan>,
+    ) -> Result<Option<Confirmed>, CliError> {
         for plan in plans {
             self.runner.start(plan)?;
-            let trial = self.runner.next().await?.ok_or_else(interrupted)?;
-            if trial.conclusion == Conclusion::Wrong {
-                return Ok(Some(trial));
+            let mut trial = self.runner.next().await?.ok_or_else(interrupted)?;
+            let mut case = self.case(name, &trial, scopes);
+            if case.status() == Status::WRONG {
+                let accepted = self.cases.accepted();
+                trial.prefer_failures(|kind| scopes.iter().all(|scope| !accepted.contains(&format!("{scope}:{kind}"))));
+                case.details.push(format!("again: holdfast experiment run {}", shell_word(&trial.run.source.path)));
+                return Ok(Some((trial, case)));
             }
             trial.remove()?;
         }
         Ok(None)
     }
+}
+
+/// A failure of an episode can be accepted under the kind of any of its faults.
+fn scopes(episode: &Episode) -> Vec<String> {
+    episode.acts.iter().map(|act| act.kind.to_string()).collect()
 }

@@ -43,6 +43,11 @@ pub(super) enum Kind {
     Isolate,
 }
 
+/// Validates `KIND:FAILURE`.
+pub(super) fn validate_accepted(text: &str) -> Result<(), String> {
+    crate::accepted::validate_scoped::<Kind>(text, "kind", "crash:lost-writes")
+}
+
 impl Kind {
     /// The kinds for `--account`, the likeliest to find a bug first.
     pub(super) const OF_ACCOUNTS: [Self; 6] =

@@ -19,6 +19,7 @@ mod lines;
 mod pace;
 pub(crate) mod reaction;
 mod replay;
+mod results;
 mod roles;
 mod runner;
 mod shrinker;
@@ -39,13 +40,15 @@ use trace::source::Source;
 
 use self::draft::Draft;
 use self::kinds::{Choice, Kind};
+use self::results::{ResultFlags, Results};
 use self::runner::{Plan, Runner};
 use self::shrinker::{Origin, TRIES};
 use self::targets::Targets;
-use crate::report::{Conclusion, Out};
+use crate::report::Out;
 use crate::run::disks::{FUSE_CLASS, probe_fuse};
 use crate::run::inputs;
 use crate::scenario::{Parameters, Scenario, open_source};
+use crate::verdict::{Case, Cases, Conclusion};
 
 /// So many undecided runs are kept.
 const UNDECIDED_KEPT: usize = 3;
@@ -73,7 +76,10 @@ pub struct Search {
     #[command(flatten)]
     choice: Choice,
     #[command(flatten)]
-    job: account::JobFlags,
+    results: ResultFlags,
+    /// With --account: run only one part of the plans, such as 2/4.
+    #[arg(long, value_name = "PART/PARTS", requires = "account")]
+    shard: Option<account::Shard>,
     #[command(flatten)]
     shrinking: Shrinking,
     #[command(flatten)]
@@ -93,7 +99,8 @@ impl Search {
             seed: None,
             selector: None,
             choice: Choice::default(),
-            job: account::JobFlags::default(),
+            results: ResultFlags::default(),
+            shard: None,
             shrinking: Shrinking::default(),
             out,
             privileged,
@@ -130,44 +137,50 @@ fn open_draft(source: &Source, save: Option<&Path>, is_named: bool) -> Result<Dr
     Draft::new(source, save, is_named)
 }
 
-/// Ends all runs. `has_found` is the result of the work with them.
-async fn conclude(runner: Runner, has_found: Result<bool, CliError>) -> Result<(), CliError> {
-    runner.finish().await;
-    if has_found.map_err(with_code(Failure::Unreachable))? { Err(CliError::quiet()) } else { Ok(()) }
-}
-
 /// `is_named`: whether the user has named a cluster.
 pub(crate) async fn run(args: &Search, namespace: &str, is_named: bool) -> Result<(), CliError> {
-    args.job.write_unfinished(&args.file).map_err(with_code(Failure::Usage))?;
-    let open = || open_draft(&open_source(&args.file, &args.parameters)?, args.shrinking.save.as_deref(), is_named);
-    let mut draft = open().map_err(with_code(Failure::Usage))?;
-    let out = args.out.out.as_deref();
-    let runner_for =
-        |draft| Runner::new(draft, &args.shrinking, out, args.privileged).map_err(with_code(Failure::Usage));
-    if let Some(account) = &args.account {
-        let order = account::Order::new(args, account, namespace, &draft).map_err(with_code(Failure::Usage))?;
-        let mut runner = runner_for(draft)?;
-        let has_found = Box::pin(account::search(&order, &mut runner)).await;
-        return conclude(runner, has_found).await;
+    Box::pin(find(args, namespace, is_named)).await.result()
+}
+
+/// Searches, and returns the results of its runs.
+pub(crate) async fn find(args: &Search, namespace: &str, is_named: bool) -> Cases {
+    let mut results = Results::new(&args.results, &args.file);
+    if let Err(refusal) = Box::pin(start(args, namespace, is_named, &mut results)).await {
+        results.cases.add_doubt(with_code(Failure::Usage)(refusal));
     }
-    let prepare = || {
-        let scenario = draft.without_steps()?;
-        let targets = Targets::new(&scenario, &draft.document, args.selector.as_deref(), namespace)?;
-        if !scenario.expects_recovery() {
-            draft.expect_recovery();
-        }
-        if let Some(kind) = args.choice.named_disk_fault() {
-            choose_fuse(&mut draft, kind)?;
-        }
-        if !draft.steps().is_empty() {
-            print::note("note: the search draws its own steps, and leaves out those of the scenario");
-        }
-        Ok((runner_for(draft)?, targets))
-    };
+    results.cases
+}
+
+/// An error means that no run has been made.
+async fn start(args: &Search, namespace: &str, is_named: bool, results: &mut Results<'_>) -> Result<(), CliError> {
+    results.begin(if args.account.is_some() { account::validate_accepted } else { kinds::validate_accepted })?;
+    let mut draft = Draft::new(&open_source(&args.file, &args.parameters)?, args.shrinking.save.as_deref(), is_named)?;
+    let runner_for = |draft| Runner::new(draft, &args.shrinking, args.out.out.as_deref(), args.privileged);
+    if let Some(account) = &args.account {
+        let order = account::Order::new(args, account, namespace, &draft)?;
+        let mut runner = runner_for(draft)?;
+        let ended = Box::pin(account::search(&order, &mut runner, results)).await;
+        results.finish(ended);
+        runner.finish().await;
+        return Ok(());
+    }
+    let scenario = draft.without_steps()?;
+    let targets = Targets::new(&scenario, &draft.document, args.selector.as_deref(), namespace)?;
+    if !scenario.expects_recovery() {
+        draft.expect_recovery();
+    }
+    if let Some(kind) = args.choice.named_disk_fault() {
+        choose_fuse(&mut draft, kind)?;
+    }
+    if !draft.steps().is_empty() {
+        print::note("note: the search draws its own steps, and leaves out those of the scenario");
+    }
     let seed = args.seed.map_or_else(draw_seed, Ok).map_err(with_code(Failure::Unreachable))?;
-    let (mut runner, targets) = prepare().map_err(with_code(Failure::Usage))?;
-    let has_found = Box::pin(hunt::run(args, &mut runner, targets, seed)).await;
-    conclude(runner, has_found).await
+    let mut runner = runner_for(draft)?;
+    let ended = Box::pin(hunt::run(args, &mut runner, results, targets, seed)).await;
+    results.finish(ended);
+    runner.finish().await;
+    Ok(())
 }
 
 /// Gives the class `fuse` to the claims that name none.
@@ -207,19 +220,24 @@ pub(crate) async fn shrink(
         Ok((Runner::new(draft, shrinking, out, privileged)?, plan))
     };
     let (mut runner, plan) = prepare().map_err(with_code(Failure::Usage))?;
-    let has_found = reproduce(&mut runner, &plan, shrinking).await;
-    conclude(runner, has_found).await
+    let mut cases = Cases::default();
+    if let Err(error) = reproduce(&mut runner, &plan, shrinking, &mut cases).await {
+        cases.add_doubt(error);
+    }
+    runner.finish().await;
+    cases.result()
 }
 
-async fn reproduce(runner: &mut Runner, plan: &Plan, shrinking: &Shrinking) -> Result<bool, CliError> {
+async fn reproduce(runner: &mut Runner, plan: &Plan, shrinking: &Shrinking, cases: &mut Cases) -> Result<(), CliError> {
     runner.begin("reproducing", None);
     let mut undecided = 0;
     for _ in 0..TRIES {
         runner.start(plan.clone())?;
         let trial = runner.next().await?.ok_or_else(|| CliError::refused("interrupted"))?;
-        match trial.conclusion {
+        match trial.conclusion() {
             Conclusion::Wrong => {
-                return finding::report(runner, trial, Origin::Written, shrinking).await.map(|()| true);
+                cases.add(Case::from_run("the scenario", &trial.judgement, &[]));
+                return finding::report(runner, trial, Origin::Written, shrinking).await.map(drop);
             }
             Conclusion::Passed => trial.remove()?,
             _ => {
@@ -234,5 +252,5 @@ async fn reproduce(runner: &mut Runner, plan: &Plan, shrinking: &Shrinking) -> R
             .hint("a step that is the test needs `name`, `mayFail: true` and `expect: [{succeeds: NAME}]`"));
     }
     print::sentence(&format!("the scenario has passed {TRIES} times, so there is nothing to shrink"));
-    Ok(false)
+    Ok(())
 }

@@ -20,7 +20,7 @@ use trace::kept;
 use super::Shrinking;
 use super::draft::Draft;
 use super::trial::{OUTPUT_FILE, Trial};
-use crate::report::{self, PAGE_FILE};
+use crate::report::{self, Outcome, PAGE_FILE};
 use crate::run::own_cluster::LeftBehind;
 use crate::scenario::planned::PlannedStep;
 use crate::scenario::yaml::Fields;
@@ -243,7 +243,9 @@ impl Runner {
         let dir = kept::create_dir(self.out.as_deref(), &trial.run.source.name()).context("keeping a run")?;
         match &trial.run_dir {
             Some(run_dir) => fs::rename(run_dir, &dir).map_err(anyhow::Error::from),
-            None => report::write(&trial.outcome()?, &dir).and_then(|()| Ok(trial.run.write(&dir, None)?)),
+            None => {
+                report::write(&Outcome::from_kept(&trial.run)?, &dir).and_then(|()| Ok(trial.run.write(&dir, None)?))
+            }
         }
         .context("keeping a run")?;
         print::command(format!("report: {}", dir.join(PAGE_FILE).display()));

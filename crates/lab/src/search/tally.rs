@@ -10,11 +10,9 @@ use super::episode::Episode;
 use super::kinds::Kind;
 use super::roles::Roles;
 use super::trial::Trial;
-use crate::report::Conclusion;
+use crate::verdict::{Cases, Status};
 
 pub(super) struct Tally {
-    judged: usize,
-    pub(super) undecided: usize,
     /// The episodes that have failed, but not again in a new cluster.
     pub(super) unconfirmed: usize,
     /// The name of each action, and whether it has ever succeeded; `None` until it is tried.
@@ -44,8 +42,6 @@ impl Tally {
     pub(super) fn new(kinds: impl Iterator<Item = Kind>, actions: impl Iterator<Item = String>, roles: Roles) -> Self {
         let kinds = kinds.map(|kind| (kind, Coverage::NotTried)).collect();
         Self {
-            judged: 0,
-            undecided: 0,
             unconfirmed: 0,
             actions: actions.map(|action| (action, None)).collect(),
             missing_periods: None,
@@ -67,14 +63,14 @@ impl Tally {
     }
 
     /// Returns how many of its acts have met something, if it was judged.
-    pub(super) fn add(&mut self, trial: &Trial, episode: &Episode) -> usize {
+    pub(super) fn add(&mut self, trial: &Trial, episode: &Episode, is_judged: bool) -> usize {
         let mut faults = trial.faults.iter();
         let has_met = |act: &Act| match act.kind {
             Kind::Action | Kind::Scale | Kind::VolumeLoss => act.is_done,
             kind => faults.find(|fault| fault.verb == kind.verb()).is_some_and(|fault| fault.effect.is_possible()),
         };
         let acts: Vec<(&Act, bool)> = episode.acts.iter().zip(episode.acts.iter().map(has_met)).collect();
-        self.count(trial.conclusion == Conclusion::Passed, acts.iter().map(|(act, has_met)| (act.kind, *has_met)));
+        self.count(is_judged, acts.iter().map(|(act, has_met)| (act.kind, *has_met)));
         let effective = || acts.iter().filter(|(_, has_met)| *has_met);
         let mut cells = Vec::new();
         for (act, _) in effective() {
@@ -84,10 +80,10 @@ impl Tally {
             cells.extend(roles.into_iter().map(|role| (act.kind, role)));
         }
         self.tried.extend(cells.iter().cloned());
-        if trial.conclusion != Conclusion::Passed {
+        if !is_judged {
             return 0;
         }
-        self.add_missing_periods(&trial.missing_periods);
+        self.add_missing_periods(&trial.judgement.missing_periods());
         self.writes +=
             trial.run.facts.changes.iter().filter(|write| write.is_done && write.at_ms >= episode.began_ms).count();
         for cell in cells {
@@ -124,7 +120,6 @@ impl Tally {
 
     /// Each kind comes with whether it has met something.
     fn count(&mut self, is_judged: bool, faults: impl Iterator<Item = (Kind, bool)>) {
-        *(if is_judged { &mut self.judged } else { &mut self.undecided }) += 1;
         for (kind, has_met) in faults {
             let shown = match (has_met, is_judged) {
                 (true, true) => Coverage::Judged,
@@ -142,7 +137,7 @@ impl Tally {
     }
 
     /// The error if the search proves too little. Runs with harmless faults do not make up for those with another kind.
-    pub(super) fn doubt(&self) -> Option<CliError> {
+    pub(super) fn doubt(&self, cases: &Cases) -> Option<CliError> {
         if self.unconfirmed > 0 {
             return Some(refusal(&format!(
                 "{} of its runs failed, but not again in a new cluster; they are kept",
@@ -157,12 +152,18 @@ impl Tally {
             (None, None) => Some(refusal("none of its faults has met anything")),
             (None, Some(_)) => None,
         };
-        doubt(self.judged, self.undecided).or_else(of_kinds)
+        doubt(cases).or_else(of_kinds)
     }
 
-    pub(super) fn print(&self, (covered, pairs): (usize, usize)) {
-        let Self { judged, undecided, writes, .. } = self;
-        let result = if self.unconfirmed == 0 { "nothing found" } else { "nothing confirmed" };
+    pub(super) fn print(&self, cases: &Cases, (covered, pairs): (usize, usize)) {
+        let judged = cases.count_good();
+        let undecided = cases.count(Status::UNDECIDED);
+        let writes = self.writes;
+        let result = match cases.count(Status::Accepted) {
+            _ if self.unconfirmed > 0 => "nothing confirmed".to_owned(),
+            0 => "nothing found".to_owned(),
+            count => format!("nothing new found, and the failures of {count} runs are accepted"),
+        };
         print::sentence(&format!(
             "{result}. Runs with faults: {judged} judged, {undecided} undecided. The judged ones had {writes} \
              acknowledged writes, and their faults have hit:"
@@ -185,9 +186,10 @@ impl Tally {
 }
 
 /// The error of a search that has found nothing, and proves too little with so many runs.
-pub(super) fn doubt(judged: usize, undecided: usize) -> Option<CliError> {
+pub(super) fn doubt(cases: &Cases) -> Option<CliError> {
+    let judged = cases.count_good();
     let reason = match judged {
-        _ if undecided > judged => "most of its runs were undecided",
+        _ if cases.iter().count() - judged > judged => "most of its runs were undecided",
         0 => "its time was over before the first run with faults",
         _ => return None,
     };
@@ -201,6 +203,8 @@ pub(super) fn refusal(reason: &str) -> CliError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::verdict::Case;
+    use crate::verdict::tests::{MET, WITHOUT_PERIOD, judged};
 
     #[test]
     fn harmless_kinds_do_not_outvote_a_fatal_one() {
@@ -219,9 +223,14 @@ mod tests {
                 std::iter::empty(),
                 Roles::default(),
             );
-            runs.iter().for_each(|&(is_judged, kind, has_met)| tally.count(is_judged, [(kind, has_met)].into_iter()));
+            let mut cases = Cases::default();
+            for &(is_judged, kind, has_met) in runs {
+                tally.count(is_judged, [(kind, has_met)].into_iter());
+                let judgement = judged("do: get pods", &[if is_judged { MET } else { WITHOUT_PERIOD }], |_| {});
+                cases.add(Case::from_run("", &judgement, &[]));
+            }
             assert_eq!(
-                tally.doubt().map(|error| error.message.ends_with(doubt.unwrap())),
+                tally.doubt(&cases).map(|error| error.message.ends_with(doubt.unwrap())),
                 doubt.map(|_| true),
                 "{runs:?}"
             );

@@ -11,10 +11,11 @@ use console::print::some_names;
 use trace::kept;
 
 use super::runner::Plan;
-use crate::report::{self, Conclusion, Outcome};
+use crate::report::Outcome;
 use crate::verdict::checks::check_run;
-use crate::verdict::evaluation::{Cause, Finding};
+use crate::verdict::evaluation::Cause;
 use crate::verdict::evidence::{Evidence, FaultEvidence, faults};
+use crate::verdict::{Conclusion, FailureKind, Judgement, notes};
 
 /// Has the standard error of the run.
 pub(super) const OUTPUT_FILE: &str = "output";
@@ -28,11 +29,9 @@ pub(super) struct Trial {
     /// `None` for an episode, which has no files.
     pub(super) run_dir: Option<PathBuf>,
     dir: Option<PathBuf>,
-    pub(super) conclusion: Conclusion,
+    pub(super) judgement: Judgement,
     /// The lines `not covered:` of its findings.
     pub(super) not_covered: Vec<String>,
-    /// The expectations about periods that it does not have, if nothing else keeps it from passing.
-    pub(super) missing_periods: BTreeSet<String>,
     /// The notes about containers that have ended without a fault.
     pub(super) restarts: Vec<String>,
     /// The pods whose clients had no answer before the first fault.
@@ -77,11 +76,13 @@ impl Trial {
             let details = output.lines().map(str::to_owned).collect();
             return Err(CliError { details, ..CliError::refused(format!("run {number} has left no result")) });
         };
-        let mut trial = Self { number, run_dir: Some(run_dir), dir: Some(dir), ..Self::of(plan, run, original)? };
-        // The run has also checked the log of its setup, which is not kept.
-        if trial.conclusion == Conclusion::Passed && !status.success() {
-            trial.conclusion = Conclusion::Undecided;
-            "Undecided: the run has ended with an error".clone_into(&mut trial.headline);
+        let trial = Self { number, run_dir: Some(run_dir), dir: Some(dir), ..Self::of(plan, run, original)? };
+        if trial.conclusion() == Conclusion::Passed && !status.success() {
+            let details = output.lines().map(str::to_owned).collect();
+            return Err(CliError {
+                details,
+                ..CliError::refused(format!("run {number} has passed, and then ended with {status}"))
+            });
         }
         Ok(trial)
     }
@@ -92,49 +93,46 @@ impl Trial {
         let (scenario, checked) = check_run(&run)?;
         let trace = run.trace();
         let outcome = Outcome::of(&run, &scenario, &checked, "");
-        let mut wrong: Vec<_> = outcome.findings().filter(|one| !one.is_met && !one.is_undecided).collect();
-        wrong.sort_by_key(|one| one.history.is_none());
+        let judgement = &outcome.judgement;
+        let wrong = judgement.refuted();
         Ok(Self {
             is_grave: checked.is_err() || wrong.iter().any(|one| one.history.is_some()),
             number: 0,
             plan,
             run_dir: None,
             dir: None,
-            conclusion: outcome.conclusion,
-            not_covered: outcome.findings().flat_map(Finding::parts_not_covered).collect(),
-            restarts: report::restarts(&trace),
-            silent_pods: outcome.evidence.iter().flat_map(Evidence::silent_pods).map(str::to_owned).collect(),
+            not_covered: judgement.not_covered().collect(),
+            restarts: notes::restarts(&trace),
+            silent_pods: judgement.evidence.iter().flat_map(Evidence::silent_pods).map(str::to_owned).collect(),
             has_judged_loads: run.failure.is_none()
-                && outcome.conclusion != Conclusion::NotStarted
-                && outcome.findings().all(|one| one.history.is_none() || one.is_met),
+                && judgement.conclusion() != Conclusion::NotStarted
+                && judgement.findings().all(|one| one.history.is_none() || one.is_met),
             refuted: wrong.iter().map(|one| one.text.clone()).collect(),
             failures: wrong
                 .into_iter()
                 .map(|one| FailureKey { expectation: one.text.clone(), cause: one.cause.clone() })
                 .collect(),
-            headline: consistency::shorten(&outcome.headline, HEADLINE_CHARS_MAX),
+            headline: consistency::shorten(&judgement.headline, HEADLINE_CHARS_MAX),
             step_errors: outcome.step_errors().map(|error| consistency::shorten(error, HEADLINE_CHARS_MAX)).collect(),
             secret_values: outcome.secret_values.clone(),
             output_of_failed_step: outcome.output_of_failed_step().to_owned(),
             faults: faults::of(&scenario, &trace),
-            missing_periods: outcome.missing_periods(),
+            judgement: outcome.judgement,
             run,
         })
     }
 
-    /// The search chooses the length of an episode and its faults, so an episode may lack the period of a `during`.
-    pub(super) fn excuse_missing_periods(mut self) -> Self {
-        if !self.missing_periods.is_empty() {
-            self.conclusion = Conclusion::Passed;
-            "Passed, except for periods that it does not have".clone_into(&mut self.headline);
-            self.not_covered.extend(self.missing_periods.iter().map(|text| format!("{text} (it has no such period)")));
-        }
-        self
+    pub(super) const fn conclusion(&self) -> Conclusion {
+        self.judgement.conclusion()
     }
 
-    pub(super) fn outcome(&self) -> Result<Outcome, CliError> {
-        let (scenario, checked) = check_run(&self.run)?;
-        Ok(Outcome::of(&self.run, &scenario, &checked, ""))
+    /// Puts the failures first that have a kind which is wanted, so that shrinking keeps one of them.
+    pub(super) fn prefer_failures(&mut self, is_wanted: impl Fn(FailureKind) -> bool) {
+        let refuted = self.judgement.refuted();
+        let wanted = refuted.iter().filter(|one| one.failures.iter().any(|kind| is_wanted(*kind)));
+        let wanted: BTreeSet<&String> = wanted.map(|one| &one.text).collect();
+        self.failures.sort_by_key(|key| !wanted.contains(&key.expectation));
+        self.refuted.sort_by_key(|text| !wanted.contains(text));
     }
 
     /// Its faults and its result in one line.

@@ -237,9 +237,10 @@ fn one(args: &Runs, source: &Source<'_>, seed: u64, keep: Option<&Out>) -> Resul
             print::line(line);
         }
     });
-    if let (Some(run), Some((plan, _))) = (run, &played.file) {
+    if let (Some(mut run), Some((plan, _))) = (run, &played.file) {
         let broken =
             judged.ended.violation.clone().filter(|found| ![STEP_FAILED, NOT_AS_EXPECTED].contains(&found.checker));
+        run.violation = broken.as_ref().map(ToString::to_string);
         let checked = broken.map_or_else(|| Ok(Checks::of_simulation(&judged.counts)), Err);
         let outcome = crate::report::Outcome::of(&run, &plan.scenario, &checked, "");
         outcome.print_findings();

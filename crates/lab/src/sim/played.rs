@@ -17,7 +17,7 @@ use super::script::Plan;
 use crate::scenario::Place;
 use crate::scenario::expectation::Expectation;
 use crate::verdict::checks::Checks;
-use crate::verdict::evaluation::evaluate;
+use crate::verdict::judge;
 
 /// All command lines come from one client. Those of the load follow it.
 pub(super) const CLIENT: u64 = 1;
@@ -113,7 +113,7 @@ impl Played {
             let violation = failure.as_ref().map(|failure| &failure.violation);
             run.failure = violation.filter(|found| found.checker == STEP_FAILED).map(|found| found.message.clone());
             failure = failure.or_else(|| {
-                let findings = evaluate(&plan.scenario, &run.trace(), &Ok(Checks::default()));
+                let findings = judge(&plan.scenario, run, &Ok(Checks::default())).expectations;
                 let (index, missed) = findings.iter().enumerate().find(|(_, one)| !one.is_met)?;
                 let message = format!("{}: {} ({})", missed.place, missed.text, missed.seen);
                 let violation = Violation { checker: NOT_AS_EXPECTED, at_ms: run.facts.ended_ms, message };

@@ -597,14 +597,17 @@ expect: [{end: elections = 3}]
 
     #[test]
     fn the_cause_of_a_miss_tells_a_pending_pod_from_a_missing_one() {
-        use crate::verdict::evaluation::{Cause, evaluate};
+        use crate::verdict::evaluation::Cause;
         let cause = |step: &str| {
             let expect = "[{end: wait --for=condition=Ready pod/web-0 --timeout=1s}]";
             let played = play(&format!(
                 "{{servers: 1, nodes: 1, sets: {{web: 1}}, steps: [{step}], rest: 10s, expect: {expect}}}"
             ));
-            let trace = played.recorded(|_| {}).1.unwrap().trace();
-            evaluate(&played.file.unwrap().0.scenario, &trace, &Ok(Default::default())).remove(0).cause
+            let run = played.recorded(|_| {}).1.unwrap();
+            crate::verdict::judge(&played.file.unwrap().0.scenario, &run, &Ok(Default::default()))
+                .expectations
+                .remove(0)
+                .cause
         };
         assert_eq!(cause(""), None);
         assert_eq!(cause("{do: scale sts/web --replicas=0}"), Some(Cause::NoObject));

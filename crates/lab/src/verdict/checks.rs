@@ -67,6 +67,12 @@ pub(crate) fn check_run(run: &kept::Run) -> Result<(Scenario, Checked), CliError
         Scenario::parse(&run.source, "", &run.picked).map_err(|error| CliError::in_file(&run.source.path, error))?;
     let checked =
         Checks::of_logs(&run.logs, &Expectation::excused(&scenario.expectations), run.trace().log.start.revision);
+    let checked = match (checked, &run.violation) {
+        (Ok(_), Some(message)) => {
+            Err(Violation { checker: "a checker", at_ms: run.facts.ended_ms, message: message.clone() })
+        }
+        (checked, _) => checked,
+    };
     Ok((scenario, checked))
 }
 

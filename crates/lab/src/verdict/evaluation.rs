@@ -3,6 +3,7 @@
 mod cause;
 mod coverage;
 mod operators;
+mod requirements;
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -17,14 +18,15 @@ pub(crate) use self::cause::Cause;
 use super::checks::Checked;
 use super::end_state::EndState;
 use super::evidence::{self, Evidence};
+use super::judgement::FailureKind;
 use super::recovery;
 use super::waiting::Waiting;
 use crate::scenario::condition::Condition;
-use crate::scenario::expectation::{Claim, Expectation, Measure, Mode};
+use crate::scenario::expectation::{Claim, Expectation, Measure, Mode, Requirement};
 use crate::scenario::{Scenario, WARM_UP_MS};
 
 /// The result of one expectation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Finding {
     pub(crate) place: String,
@@ -54,6 +56,12 @@ pub(crate) struct Finding {
     /// Whether it is about a period that the run does not have.
     #[serde(skip)]
     pub(crate) lacks_period: bool,
+    /// Whether it only asks that a step has hit its pods.
+    #[serde(skip)]
+    pub(crate) is_about_hit: bool,
+    /// The ways in which the run has failed, if it is wrong.
+    #[serde(skip)]
+    pub(crate) failures: Vec<FailureKind>,
     /// Why it was missed.
     #[serde(skip)]
     pub(crate) cause: Option<Cause>,
@@ -63,8 +71,23 @@ pub(crate) struct Finding {
 }
 
 impl Finding {
-    /// Withdraws the result for a run that broke off, if the missing steps might have changed it.
-    pub(crate) fn withdraw_unless_final(&mut self) {
+    pub(crate) const fn is_wrong(&self) -> bool {
+        !self.is_met && !self.is_undecided
+    }
+
+    /// Lets it pass if its period has not come. The search that has chosen the steps counts such periods.
+    pub(super) fn excuse_missing_period(&mut self) {
+        if self.lacks_period {
+            self.is_met = true;
+            self.is_undecided = false;
+            self.seen = "it has no such period".to_owned();
+            self.sentence = format!("{} ({})", self.text, self.seen);
+            self.not_covered = vec![self.sentence.clone()];
+        }
+    }
+
+    /// Withdraws the result for a run that was aborted, if the missing steps might have changed it.
+    pub(super) fn withdraw_unless_final(&mut self) {
         if self.is_refuted || self.is_undecided || self.is_premise {
             return;
         }
@@ -72,7 +95,7 @@ impl Finding {
     }
 
     /// Makes it undecided.
-    pub(crate) fn withdraw(&mut self, reason: &str) {
+    pub(super) fn withdraw(&mut self, reason: &str) {
         self.is_met = false;
         self.is_undecided = true;
         self.is_refuted = false;
@@ -121,10 +144,13 @@ pub(crate) struct Judged {
     pub(crate) verdict: Verdict,
     #[serde(skip)]
     pub(crate) evidence: Evidence,
+    /// Whether all writes from before the fault are lost.
+    #[serde(skip)]
+    pub(crate) is_total_loss: bool,
 }
 
 /// Decides all expectations.
-pub(crate) fn evaluate(scenario: &Scenario, trace: &Trace, checked: &Checked) -> Vec<Finding> {
+pub(super) fn evaluate(scenario: &Scenario, trace: &Trace, checked: &Checked) -> Vec<Finding> {
     let expectations = &scenario.expectations;
     let run =
         Evaluator { scenario, trace, states: states_for(expectations, trace), end_state: OnceCell::new(), checked };
@@ -140,6 +166,8 @@ pub(crate) fn evaluate(scenario: &Scenario, trace: &Trace, checked: &Checked) ->
         };
         let mut finding = Finding {
             lacks_period: false,
+            is_about_hit: matches!(one.claim, Claim::Observed(Requirement::PodsHit(..))),
+            failures: failures(&one.claim, history.as_ref()),
             place: one.place.clone(),
             text: one.text.clone(),
             sentence: sentence(one, is_met, &seen),
@@ -162,6 +190,20 @@ pub(crate) fn evaluate(scenario: &Scenario, trace: &Trace, checked: &Checked) ->
     expectations.iter().map(finding).collect()
 }
 
+/// The names of the failure if a claim is refuted.
+fn failures(claim: &Claim, history: Option<&Judged>) -> Vec<FailureKind> {
+    match (claim, history) {
+        (_, Some(Judged { verdict, .. })) => {
+            let lost = verdict.writes.is_some_and(|counts| counts.lost > 0).then_some(FailureKind::LostWrites);
+            lost.into_iter().chain((!verdict.is_only_loss).then_some(FailureKind::WrongData)).collect()
+        }
+        (Claim::Recovers, None) => vec![FailureKind::NoRecovery],
+        (Claim::Succeeded(_) | Claim::KubernetesAccepts, None) => vec![FailureKind::Rejected],
+        (Claim::Kept(_) | Claim::Checker { .. }, None) => vec![FailureKind::BrokenPromise],
+        (_, None) => vec![FailureKind::Unexpected],
+    }
+}
+
 /// The states in which a condition of the expectations may have changed.
 fn states_for(expectations: &[Expectation], trace: &Trace) -> Vec<(u64, State)> {
     let conditions: Vec<_> = expectations.iter().filter_map(|one| one.awaited_in(&[one.mode])).collect();
@@ -178,8 +220,11 @@ fn states_for(expectations: &[Expectation], trace: &Trace) -> Vec<(u64, State)> 
 fn sentence(expectation: &Expectation, is_met: bool, seen: &str) -> String {
     match (&expectation.claim, is_met) {
         (Claim::History(load, _), _) => format!("{load}: {seen}"),
-        (Claim::Object(_) | Claim::OperatorRests | Claim::OperatorStaysUp, true) => expectation.text.clone(),
-        (Claim::Recovers, false) => seen.to_owned(),
+        (Claim::Object(_) | Claim::OperatorRests | Claim::OperatorStaysUp | Claim::KubernetesAccepts, true) => {
+            expectation.text.clone()
+        }
+        (Claim::Observed(_), true) if seen == "true" => expectation.text.clone(),
+        (Claim::Recovers | Claim::KubernetesAccepts, false) => seen.to_owned(),
         (_, true) => format!("{} ({seen})", expectation.text),
         (Claim::State(_), false) if ["true", "false", "still"].iter().any(|word| seen.starts_with(word)) => {
             format!("the condition was {seen} (expected: {})", expectation.text)
@@ -222,14 +267,24 @@ impl Evaluator<'_> {
         let recorded = self.trace.facts.histories.iter().find(|history| history.load == load)?;
         let origin_ns = self.trace.facts.began_ms.saturating_sub(recorded.began_ms) * 1_000_000;
         let evidence = Evidence::of(recorded, self.scenario, self.trace);
+        let mut is_total_loss = false;
         let verdict = match History::of(recorded.model, &recorded.entries) {
             Ok(history) => {
                 let history = history.with_removed_servers(&evidence::removed_servers(self.trace));
-                evidence.conclude(consistency::judge_operations(&history, origin_ns, level))
+                let mut verdict = evidence.conclude(consistency::judge_operations(&history, origin_ns, level));
+                if let Some(counts) = verdict.writes.filter(|_| verdict.conclusion == Conclusion::Wrong)
+                    && evidence::is_total_loss(recorded, &history, &verdict, &evidence)
+                {
+                    is_total_loss = true;
+                    let counted = format!("{} of {} acknowledged writes", counts.lost, counts.acknowledged);
+                    let total = format!("all {} acknowledged writes from before the fault", counts.lost);
+                    verdict.sentence = verdict.sentence.replacen(&counted, &total, 1);
+                }
+                verdict
             }
             Err(error) => Verdict::undecided(&format!("{}: {error}", recorded.file())),
         };
-        Some(Judged { load: load.to_owned(), file: recorded.file(), verdict, evidence })
+        Some(Judged { load: load.to_owned(), file: recorded.file(), verdict, evidence, is_total_loss })
     }
 
     fn recovery(&self) -> Verdict {
@@ -278,7 +333,10 @@ impl Evaluator<'_> {
             }
             Claim::OperatorRests => self.decide_rest(),
             Claim::OperatorStaysUp => self.decide_stays_up(),
-            Claim::FaultHits(line) => self.hit_of(*line).map_or_else(|lack| (false, lack), |hit| (true, hit)),
+            Claim::Observed(requirement) => {
+                self.observe(requirement).map_or_else(|lack| (false, lack), |seen| (true, seen))
+            }
+            Claim::KubernetesAccepts => self.decide_kubernetes_accepts(),
             Claim::Checker { is_excused: true, .. } => (true, "excused".to_owned()),
             Claim::Checker { name, .. } => {
                 match self.checked.as_ref().err().filter(|violation| violation.checker == name) {
@@ -328,10 +386,10 @@ impl Evaluator<'_> {
                 kept < done
             }
             Claim::Succeeded(index) => self.trace.facts.steps.iter().any(|step| step.index == *index),
-            Claim::History(..) | Claim::Object(_) | Claim::Recovers | Claim::OperatorRests | Claim::FaultHits(_) => {
+            Claim::History(..) | Claim::Object(_) | Claim::Recovers | Claim::OperatorRests | Claim::Observed(_) => {
                 false
             }
-            Claim::Checker { .. } | Claim::OperatorStaysUp => true,
+            Claim::Checker { .. } | Claim::OperatorStaysUp | Claim::KubernetesAccepts => true,
         }
     }
 

@@ -1,9 +1,10 @@
 //! The table as a page, with a link to the report of each row.
 
 use super::{COLUMNS, Table};
-use crate::check::row::{Conclusion, Row};
+use crate::check::row::Row;
 use crate::check::survey::Found;
 use crate::report::html::{code, document, escape, sections, table};
+use crate::verdict::Status;
 
 const LEGEND: &str = "<p class=aside>Clients in each pod added numbers to a set during each event. A write is <b>lost</b> if it was \
     acknowledged, and no pod had it in the end. <b>No write for</b> is the longest time in which no write was acknowledged. \
@@ -28,11 +29,11 @@ fn link(row: &Row) -> String {
 }
 
 fn cells(row: &Row) -> Vec<String> {
-    let class = match row.conclusion {
-        Conclusion::Passed => "good",
-        Conclusion::Wrong => "bad",
-        Conclusion::Accepted | Conclusion::Undecided => "unknown",
-        Conclusion::NotTried => "failed",
+    let class = match row.status() {
+        Status::PASSED => "good",
+        Status::WRONG => "bad",
+        Status::Accepted | Status::Concluded(_) => "unknown",
+        Status::NotTried => "failed",
     };
     let measures = row.measures().map(|cell| if row.played.is_some() { escape(&cell) } else { String::new() });
     [[link(row)].as_slice(), &measures, &[format!("<span class={class}>{}</span>", escape(&row.result()))]].concat()

@@ -3,13 +3,13 @@
 use console::error::CliError;
 
 use super::{COLUMNS, Table};
-use crate::check::row::Conclusion;
+use crate::verdict::Status;
 
 pub(in crate::check) fn of(table: &Table) -> String {
     let mut text = format!("### {}\n\n| {} |\n|---|--:|--:|--:|---|\n", escape(&table.headline), COLUMNS.join(" | "));
     for row in &table.rows {
         let result = escape(&row.result());
-        let result = if row.conclusion == Conclusion::Wrong { format!("**{result}**") } else { result };
+        let result = if row.status() == Status::WRONG { format!("**{result}**") } else { result };
         text += &format!("| {} | {} | {result} |\n", escape(&row.title), row.measures().join(" | "));
     }
     text.push('\n');

@@ -3,19 +3,20 @@
 pub(super) mod html;
 pub(super) mod markdown;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Instant;
 
 use console::error::CliError;
 use console::print::{self, some_names};
 use local_cluster::shell_word;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
-use super::accepted::{Accepted, FailureName};
 use super::events::Event;
-use super::row::{Conclusion, Row};
+use super::row::Row;
 use super::survey::{Found, Target};
 use crate::report::{self, junit};
+use crate::verdict::{Cases, Conclusion, Status};
 
 const COLUMNS: [&str; 5] = ["Event", "Writes lost", "No write for", "All ready after", "Conclusion"];
 const NO_DATA: &str = "no data was checked, because the protocol is unknown";
@@ -26,7 +27,8 @@ pub(super) struct Table {
     name: String,
     /// The result in one sentence.
     headline: String,
-    conclusion: report::Conclusion,
+    #[serde(rename = "conclusion", serialize_with = "serialize_conclusion")]
+    cases: Cases,
     found: Vec<Found>,
     pub(super) rows: Vec<Row>,
     /// The limits of the whole table, and the accepted failures that did not occur.
@@ -47,7 +49,7 @@ impl Table {
         Self {
             name,
             headline: String::new(),
-            conclusion: report::Conclusion::NotStarted,
+            cases: Cases::default(),
             found: Vec::new(),
             rows: Vec::new(),
             notes: Vec::new(),
@@ -73,74 +75,67 @@ impl Table {
         self.has_load = target.pods.protocol.is_some();
     }
 
-    /// Marks the rows whose failures are all accepted, and draws the conclusion.
-    pub(super) fn accept(&mut self, Accepted(accepted): &Accepted) {
-        for row in self.rows.iter_mut().filter(|row| row.conclusion == Conclusion::Wrong) {
-            if failure_names(row).all(|name| accepted.contains(&name)) {
-                row.conclusion = Conclusion::Accepted;
-            }
+    /// Applies the accepted failures, and concludes. All rows must be there.
+    pub(super) fn finish(&mut self, accepted: &BTreeSet<String>) {
+        let mut cases = Cases::new(accepted.clone());
+        for row in &mut self.rows {
+            row.case = cases.apply_accepted(row.case.clone());
         }
-        let has_passed = |name: &&FailureName| {
-            self.rows.iter().any(|row| row.event == name.event && row.conclusion == Conclusion::Passed)
+        for row in &self.rows {
+            let measures = COLUMNS[1..].iter().zip(row.measures()).map(|(column, cell)| format!("{column}: {cell}"));
+            let details = measures.chain(row.case.details.iter().cloned()).chain(self.again(row)).collect();
+            cases.add(row.case.clone().described(row.summary(), details));
+        }
+        if let Some(reason) = self.doubt(&cases) {
+            cases.add_doubt(CliError::refused(format!("The check of {} is undecided: {reason}", self.name)));
+        }
+        let has_passed = |name: &&String| {
+            let event = name.split(':').next();
+            cases.iter().any(|case| Some(case.name.as_str()) == event && case.status() == Status::PASSED)
         };
-        let unused: Vec<String> =
-            accepted.iter().filter(has_passed).map(|name| format!("{name} is accepted, but did not occur")).collect();
-        self.notes.extend(unused);
+        self.notes
+            .extend(accepted.iter().filter(has_passed).map(|name| format!("{name} is accepted, but did not occur")));
         self.took_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
-        (self.conclusion, self.headline) = self.conclude();
+        self.cases = cases;
+        self.headline = self.headline();
     }
 
-    fn count(&self, conclusion: Conclusion) -> usize {
-        self.rows.iter().filter(|row| row.conclusion == conclusion).count()
-    }
-
-    fn conclude(&self) -> (report::Conclusion, String) {
-        let name = &self.name;
-        let [passed, wrong, accepted, undecided] =
-            [Conclusion::Passed, Conclusion::Wrong, Conclusion::Accepted, Conclusion::Undecided]
-                .map(|one| self.count(one));
-        let tried = passed + wrong + accepted + undecided;
-        let mut events = if tried == 1 { "event" } else { "events" }.to_owned();
-        if let count @ 1.. = self.count(Conclusion::NotTried) {
-            events += &format!(" ({count} more could not be tried)");
-        }
-        let doubt =
-            |reason: &str| (report::Conclusion::Undecided, format!("The check of {name} is undecided: {reason}"));
-        if self.rows.iter().any(|row| row.event == Event::NoFault && row.conclusion == Conclusion::Wrong) {
-            (report::Conclusion::Wrong, format!("{name} failed without any fault"))
-        } else if wrong > 0 {
-            (report::Conclusion::Wrong, format!("{name} failed {wrong} of {tried} {events}"))
-        } else if self.is_interrupted {
-            doubt("it was interrupted")
+    /// Why the rows prove too little, whatever their conclusions are.
+    fn doubt(&self, cases: &Cases) -> Option<String> {
+        let undecided = cases.count(Status::UNDECIDED);
+        if self.is_interrupted {
+            Some("it was interrupted".to_owned())
         } else if undecided > 0 {
-            doubt(&format!("{undecided} of {tried} {events} gave too little evidence"))
-        } else if tried == 0 {
-            doubt("no event could be tried")
-        } else if !self.has_load {
-            doubt(NO_DATA)
-        } else if accepted > 0 {
-            (
-                report::Conclusion::Passed,
-                format!("{name} passed {passed} of {tried} {events}, and the other failures are accepted"),
-            )
+            Some(format!("{undecided} of {} gave too little evidence", count_tried(cases)))
+        } else if cases.count_good() == 0 {
+            Some("no event could be tried".to_owned())
         } else {
-            (report::Conclusion::Passed, format!("{name} passed {passed} of {tried} {events}"))
+            (!self.has_load).then(|| NO_DATA.to_owned())
         }
     }
 
-    /// The exit code is that of a search.
-    pub(super) fn result(&self) -> Result<(), CliError> {
-        let wrong = self.rows.iter().filter(|row| row.conclusion == Conclusion::Wrong);
-        let names: Vec<String> =
-            wrong.flat_map(failure_names).filter(|name| name.can_be_accepted()).map(|name| name.to_string()).collect();
-        match self.conclusion {
-            report::Conclusion::Passed => Ok(()),
-            report::Conclusion::Wrong if names.is_empty() => Err(CliError::quiet()),
-            report::Conclusion::Wrong => {
-                Err(CliError::quiet().hint(format!("if these are known: --accept {}", names.join(","))))
+    fn headline(&self) -> String {
+        let Self { name, cases, .. } = self;
+        let tried = count_tried(cases);
+        let passed = format!("{name} passed {} of {tried}", cases.count(Status::PASSED));
+        match cases.conclusion() {
+            Conclusion::Wrong
+                if self.rows.iter().any(|row| row.event == Event::NoFault && row.status() == Status::WRONG) =>
+            {
+                format!("{name} failed without any fault")
             }
-            _ => Err(CliError::unreachable("")),
+            Conclusion::Wrong => format!("{name} failed {} of {tried}", cases.count(Status::WRONG)),
+            Conclusion::Passed if cases.count(Status::Accepted) > 0 => {
+                format!("{passed}, and the other failures are accepted")
+            }
+            Conclusion::Passed => passed,
+            Conclusion::Undecided | Conclusion::NotStarted => cases.completeness("", "").message,
         }
+    }
+
+    /// The table has said all, so the error has no message.
+    pub(super) fn result(&self) -> Result<(), CliError> {
+        self.cases.result().map_err(|error| CliError { message: String::new(), ..error })
     }
 
     /// Whether a search of the same scenario can show more.
@@ -173,83 +168,84 @@ impl Table {
         print::sentence(&self.headline);
     }
 
-    /// An event that was not tried has no case, because CI services show a skipped one as a success.
     pub(super) fn to_suite(&self) -> junit::Suite {
-        let case = |row: &Row| {
-            let conclusion = match row.conclusion {
-                Conclusion::Passed | Conclusion::Accepted => report::Conclusion::Passed,
-                Conclusion::Wrong => report::Conclusion::Wrong,
-                Conclusion::Undecided => report::Conclusion::Undecided,
-                Conclusion::NotTried => return None,
-            };
-            let measures = COLUMNS[1..].iter().zip(row.measures()).map(|(column, cell)| format!("{column}: {cell}"));
-            let details = measures.chain(row.notes.iter().cloned()).chain(self.again(row)).collect();
-            Some(junit::Case { name: row.event.to_string(), conclusion, message: row.summary(), details })
-        };
-        let mut cases: Vec<_> = self.rows.iter().filter_map(case).collect();
-        if self.conclusion == report::Conclusion::Undecided && self.count(Conclusion::Undecided) == 0 {
-            let name = "the check is decided".to_owned();
-            cases.push(junit::Case {
-                name,
-                conclusion: self.conclusion,
-                message: self.headline.clone(),
-                details: Vec::new(),
-            });
-        }
-        let not_tried = self.rows.iter().filter(|row| row.conclusion == Conclusion::NotTried);
-        let properties = vec![
-            ("conclusion", self.conclusion.as_str().to_owned()),
-            ("notTried", some_names(not_tried.map(|row| row.event.to_string()))),
-            ("report", self.dir.join(report::PAGE_FILE).display().to_string()),
-        ];
-        junit::Suite::new(self.name.clone(), self.took_ms as f64 / 1_000.0, properties, cases)
+        let cases = &self.cases;
+        let lacks_error = cases.conclusion() == Conclusion::Undecided && cases.count(Status::UNDECIDED) == 0;
+        let not_tried = cases.iter().filter(|case| case.status() == Status::NotTried);
+        junit::Suite::new(&self.name, self.took_ms as f64 / 1_000.0, cases)
+            .with_case(lacks_error.then(|| cases.completeness("the check is decided", "")))
+            .with_properties([
+                ("notTried", some_names(not_tried.map(|case| &case.name))),
+                ("report", self.dir.join(report::PAGE_FILE).display().to_string()),
+            ])
+            .with_properties(self.notes.iter().map(|note| ("note", note.clone())))
     }
 }
 
-fn failure_names(row: &Row) -> impl Iterator<Item = FailureName> {
-    row.failures.iter().map(|kind| FailureName { event: row.event, kind: *kind })
+/// Such as `6 events (2 more could not be tried)`.
+fn count_tried(cases: &Cases) -> String {
+    let not_tried = cases.count(Status::NotTried);
+    let tried = cases.iter().count() - not_tried;
+    let events = format!("{tried} {}", if tried == 1 { "event" } else { "events" });
+    if not_tried == 0 { events } else { format!("{events} ({not_tried} more could not be tried)") }
+}
+
+fn serialize_conclusion<S: Serializer>(cases: &Cases, serializer: S) -> Result<S::Ok, S::Error> {
+    cases.conclusion().serialize(serializer)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::accepted::FailureKind::{self, LostWrites, NoRecovery};
+    use crate::report::output::Document;
+    use crate::verdict::Case;
+    use crate::verdict::tests::{MET, REFUTED, WITHOUT_PERIOD, judged};
 
-    pub(super) fn table(rows: &[(Conclusion, &[FailureKind])], has_load: bool, reason: &str) -> Table {
-        let row = |(conclusion, failures): &(Conclusion, &[FailureKind])| {
-            let mut row = Row::without_run(Event::Drain, &Target::default(), *conclusion, reason);
-            row.failures.extend(*failures);
-            row
+    /// Each row has an event, and the expectations of its run; without any, it is not tried.
+    fn table(rows: &[(Event, &[&str])], has_load: bool, text: &str) -> Table {
+        let row = |(event, expectations): &(Event, &[&str])| {
+            Row::new(*event, &Target::default(), |name| match expectations {
+                [] => Case::not_tried(name, text),
+                _ => Case::from_run(name, &judged("do: get pods", expectations, |_| {}), &event.scopes())
+                    .described(text, Vec::new()),
+            })
         };
         let mut table =
-            Table { rows: rows.iter().map(row).collect(), has_load, ..Table::new(reason.into(), PathBuf::new()) };
-        table.accept(&Accepted(["drain:lost-writes".parse().unwrap(), "upgrade:no-recovery".parse().unwrap()].into()));
+            Table { rows: rows.iter().map(row).collect(), has_load, ..Table::new(text.into(), PathBuf::new()) };
+        table.finish(&["drain:unexpected", "no-fault:unexpected"].map(str::to_owned).into());
         table
     }
 
     #[test]
-    fn only_a_check_that_has_proved_something_ends_with_0() {
-        let passed = (Conclusion::Passed, &[][..]);
-        let not_tried = (Conclusion::NotTried, &[][..]);
-        let undecided = (Conclusion::Undecided, &[][..]);
+    fn all_outputs_pass_only_if_the_check_has_proved_something() {
+        let passed = (Event::CrashAll, &[MET][..]);
+        let not_tried = (Event::PowerLoss, &[][..]);
+        let undecided = (Event::DeletePod, &[WITHOUT_PERIOD][..]);
         for (rows, has_load, code) in [
             (&[passed, not_tried][..], true, 0),
-            (&[(Conclusion::Wrong, &[LostWrites])], true, 0),
-            (&[(Conclusion::Wrong, &[LostWrites, NoRecovery])], true, 1),
-            (&[(Conclusion::Wrong, &[NoRecovery]), undecided], false, 1),
+            (&[(Event::Drain, &[REFUTED])], true, 0),
+            (&[(Event::Drain, &[REFUTED, WITHOUT_PERIOD])], true, 3),
+            (&[(Event::NoFault, &[REFUTED])], true, 1),
+            (&[passed, (Event::Search, &[REFUTED])], true, 1),
+            (&[(Event::Upgrade, &[REFUTED]), undecided], false, 1),
             (&[passed, undecided], true, 3),
             (&[not_tried], true, 3),
             (&[passed], false, 3),
         ] {
-            let table = table(rows, has_load, "");
+            let table = table(rows, has_load, "db");
             assert_eq!(table.result().err().map_or(0, |error| error.failure as u8), code, "{rows:?}");
-            assert_eq!(table.to_suite().has_passed(), code == 0, "{rows:?}");
+            let xml = Document::Junit(&[table.to_suite()]).render(&str::to_owned);
+            assert_eq!(xml.contains("<failure"), code == 1, "{xml}");
+            assert_eq!(xml.contains("<failure") || xml.contains("<error"), code != 0, "{xml}");
+            let conclusion = ["passed", "wrong", "", "undecided"][usize::from(code)];
+            assert_eq!(serde_json::to_value(&table).unwrap()["conclusion"], conclusion);
+            assert_eq!(markdown::of(&table).starts_with("### db passed"), code == 0, "{rows:?}");
         }
     }
 
     #[test]
     fn the_text_of_a_user_stays_text() {
-        let table = table(&[(Conclusion::NotTried, &[]), (Conclusion::Undecided, &[])], true, "<i>|`x`\n@y");
+        let table = table(&[(Event::Drain, &[]), (Event::Upgrade, &[WITHOUT_PERIOD])], true, "<i>|`x`\n@y");
         assert!(!html::page(&table).contains("<i>"));
         assert_eq!(markdown::of(&table).matches("\\<i\\>\\|\\`x\\` \\@y").count(), 3);
     }

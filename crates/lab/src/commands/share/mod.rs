@@ -135,7 +135,7 @@ In the scenario and its files, including ConfigMaps, the values of Secrets and r
 In all other files, {} stands for such a value, or for one of a ConfigMap. Volumes are not in this archive.
 ",
         redaction.text(&outcome.title),
-        redaction.text(&outcome.headline),
+        redaction.text(&outcome.judgement.headline),
         files.scenario,
         repetition::instructions(run, &outcome.again),
         secrets::HIDDEN,

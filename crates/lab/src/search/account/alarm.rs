@@ -9,13 +9,13 @@ use super::baseline::{self, Ending};
 use super::flags::FailureName;
 use super::pace::steps_ended_ms;
 use super::plans::{FaultPlan, name_step};
-use crate::report::PROMISES;
 use crate::scenario::expectation::{OPERATOR_RESTS, OPERATOR_STAYS_UP};
 use crate::scenario::object_claim::ObjectClaim;
 use crate::scenario::planned::PlannedStep;
 use crate::scenario::yaml::Yaml;
 use crate::search::kinds::Kind;
 use crate::search::trial::Trial;
+use crate::verdict::PROMISES;
 use crate::verdict::account_hits::hit_ms;
 use crate::verdict::step_writes;
 

@@ -8,22 +8,22 @@ use fault_hooks::{ApiRequest, RequestPattern};
 use trace::source::Source;
 
 use super::alarm::{Attempt, Proof, Symptom};
-use super::tally::Fate;
-use super::{Finding, Hunt, Task, is_only_restless, summary};
-use crate::report::{Conclusion, PAGE_FILE};
+use super::{Finding, Hunt, Task, is_only_restless, summary, with_symptoms, without_symptoms};
+use crate::report::{Outcome, PAGE_FILE};
 use crate::scenario::operator::{BACKOFF_MS_DEFAULT, Operator, QUIET_MS_DEFAULT};
 use crate::scenario::writing;
 use crate::search::finding;
 use crate::search::kinds::Kind;
 use crate::search::trial::Trial;
+use crate::verdict::{Case, Conclusion};
 
-impl Hunt<'_> {
+impl Hunt<'_, '_> {
     /// Saves a new alarm at once, because the search may be killed before its examination.
     pub(super) fn raise(&mut self, mut alarm: Attempt, symptoms: &[Symptom]) -> Result<(), CliError> {
         self.runner.print_run(&alarm.trial, &format!("{}. Alarm: {}", alarm.plan.title, summary(symptoms)));
         self.occurred.extend(symptoms.iter().map(|symptom| symptom.name.clone()));
-        if let Some((fate, reason)) = self.known_fate(&alarm, symptoms) {
-            return self.dismiss(alarm, fate, &reason);
+        if let Some((case, reason)) = self.known_case(&alarm, symptoms) {
+            return self.dismiss(alarm, case, &reason);
         }
         let scenario = self.scenario_for(&alarm.plan, Some(&self.symptoms(&alarm)));
         let source = Source { path: self.runner.draft.alarm_path(), ..self.runner.draft.source_for(&scenario) };
@@ -35,35 +35,40 @@ impl Hunt<'_> {
         Ok(())
     }
 
-    /// The fate of an alarm that needs no further run, with the reason.
-    fn known_fate(&self, alarm: &Attempt, symptoms: &[Symptom]) -> Option<(Fate, String)> {
+    /// The case of an alarm that needs no further run, with the reason.
+    fn known_case(&self, alarm: &Attempt, symptoms: &[Symptom]) -> Option<(Case, String)> {
         if symptoms.is_empty() {
-            let fate = if alarm.trial.conclusion == Conclusion::Passed { Fate::Passed } else { Fate::Undecided };
-            return Some((fate, "is noise: runs without faults differ in that, too".to_owned()));
+            let reason = "is noise: runs without faults differ in that, too".to_owned();
+            return Some((without_symptoms(&alarm.plan, &alarm.trial), reason));
         }
-        let new: Vec<&Symptom> = symptoms.iter().filter(|one| !self.order.accepted.contains(&one.name)).collect();
+        let case = with_symptoms(&alarm.plan, symptoms);
+        let new: Vec<&Symptom> = symptoms.iter().filter(|one| !self.is_accepted(one)).collect();
         if new.is_empty() {
-            return Some((Fate::Accepted, format!("is accepted: {}", summary(symptoms))));
+            return Some((case, format!("is accepted: {}", summary(symptoms))));
         }
         let known = self
             .findings
             .iter()
             .filter(|known| known.plan.resource == alarm.plan.resource)
             .find(|known| new.iter().all(|one| known.symptoms.contains(one)))?;
-        Some((Fate::Failed, format!("is that of {}", known.path.display())))
+        Some((case, format!("is that of {}", known.path.display())))
     }
 
-    fn dismiss(&mut self, alarm: Attempt, fate: Fate, reason: &str) -> Result<(), CliError> {
+    fn is_accepted(&self, symptom: &Symptom) -> bool {
+        self.results.cases.accepted().contains(&symptom.name.to_string())
+    }
+
+    fn dismiss(&mut self, alarm: Attempt, case: Case, reason: &str) -> Result<(), CliError> {
         let message = format!("the alarm of run {} {reason}", alarm.trial.number);
         print::sentence(&message);
-        self.tally.add(&alarm.plan, fate, message, Vec::new());
+        self.add_case(&alarm.plan, case.described(message, Vec::new()));
         Ok(remove(alarm)?)
     }
 
     /// Closes an alarm by what is known by now, or starts the next run for it.
     pub(super) fn examine(&mut self, alarm: Attempt, with_control: bool) -> Result<(), CliError> {
-        match self.known_fate(&alarm, &self.symptom_list(&alarm)) {
-            Some((fate, reason)) => self.dismiss(alarm, fate, &reason),
+        match self.known_case(&alarm, &self.symptom_list(&alarm)) {
+            Some((case, reason)) => self.dismiss(alarm, case, &reason),
             None if with_control => self.start(self.control_for(&alarm), Task::Control(alarm)),
             None => self.start(self.scenario_for(&alarm.plan, Some(&self.symptoms(&alarm))), Task::Repeat(alarm)),
         }
@@ -71,7 +76,7 @@ impl Hunt<'_> {
 
     pub(super) fn on_control(&mut self, alarm: Attempt, control: Trial) -> Result<(), CliError> {
         self.runner.print_run(&control, &format!("no fault. {}", control.headline));
-        let has_passed = control.conclusion == Conclusion::Passed;
+        let has_passed = control.conclusion() == Conclusion::Passed;
         // The first runs were too short to show a slow heartbeat.
         let is_only_restless = is_only_restless(&control);
         let (names, ignored) = (self.symptom_list(&alarm), self.operator.ignored.len());
@@ -89,18 +94,19 @@ impl Hunt<'_> {
     pub(super) fn on_repeat(&mut self, first: Attempt, repeat: Trial) -> Result<(), CliError> {
         let mut repeat = Attempt::new(first.plan.clone(), repeat, &self.operator.account);
         let [before, again] = [&first, &repeat].map(|attempt| self.symptom_list(attempt));
-        let is_new = |one: &&Symptom| again.contains(one) && !self.order.accepted.contains(&one.name);
+        let is_new = |one: &&Symptom| again.contains(one) && !self.is_accepted(one);
         let common: Vec<Symptom> = before.iter().filter(is_new).cloned().collect();
-        let is_repeated = repeat.trial.conclusion == Conclusion::Wrong && !common.is_empty();
+        let is_repeated = repeat.trial.conclusion() == Conclusion::Wrong && !common.is_empty();
         let words = if is_repeated { "The alarm has come again" } else { "The alarm has not come again" };
         self.runner.print_run(&repeat.trial, &format!("repeat of run {}. {words}", first.trial.number));
-        if repeat.trial.conclusion == Conclusion::Passed
+        if repeat.trial.conclusion() == Conclusion::Passed
             && again.is_empty()
             && !first.trial.is_grave
             && let Some(reason) = self.late_recovery(&first, &mut repeat)
         {
+            let case = without_symptoms(&first.plan, &repeat.trial);
             remove(repeat)?;
-            return self.dismiss(first, Fate::Passed, &format!("came too early: {reason}"));
+            return self.dismiss(first, case, &format!("came too early: {reason}"));
         }
         let source = &repeat.trial.run.source;
         match Proof::of(is_repeated, [first.trial.is_grave, repeat.trial.is_grave]) {
@@ -108,7 +114,10 @@ impl Hunt<'_> {
             Some(Proof::First) => self.publish(source, &first, before, 1)?,
             Some(Proof::Repeat) => self.publish(source, &repeat, again, 1)?,
             None => {
-                self.tally.add(&first.plan, Fate::Undecided, format!("{words}: {}", summary(&before)), Vec::new());
+                self.add_case(
+                    &first.plan,
+                    Case::undecided(&first.plan.title, &format!("{words}: {}", summary(&before))),
+                );
                 self.unconfirmed.extend(first.saved);
                 return Ok(first.trial.remove().and(repeat.trial.remove())?);
             }
@@ -146,15 +155,19 @@ impl Hunt<'_> {
         self.runner.best = format!("{} found", self.findings.len() + 1);
         print::sentence(&format!("found: {}", source.path.display()));
         let message = format!("{}: {}", source.path.display(), summary(&symptoms));
+        let case = with_symptoms(&shown.plan, &symptoms);
         self.findings.push(Finding { path: source.path.clone(), plan: shown.plan.clone(), symptoms });
         let dir = finding::publish(self.runner, &shown.trial, &notes.join(". "))?;
-        let outcome = shown.trial.outcome()?;
+        let outcome = Outcome::from_kept(&shown.trial.run)?;
         let around = outcome.lines_around_faults();
         around.iter().for_each(|line| print::sentence(line));
         finding::print_sharing(&dir);
-        let missed = outcome.findings().filter(|one| !one.is_met && !one.is_undecided).map(|one| one.sentence.clone());
+        let missed = outcome.judgement.refuted().into_iter().map(|one| one.sentence.clone());
         let report = format!("report: {}", dir.join(PAGE_FILE).display());
-        self.tally.add(&shown.plan, Fate::Failed, message, missed.chain(notes).chain(around).chain([report]).collect());
+        self.add_case(
+            &shown.plan,
+            case.described(message, missed.chain(notes).chain(around).chain([report]).collect()),
+        );
         Ok(())
     }
 }

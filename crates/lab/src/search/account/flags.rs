@@ -1,47 +1,13 @@
-//! The flags for a search in a CI job.
+//! The values of `--shard` and `--accept`.
 
 use std::fmt;
 use std::hash::{DefaultHasher, Hasher as _};
-use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use clap::Args;
-use console::error::CliError;
-
-use crate::report::junit::Suite;
-use crate::report::output::{self, Document};
 use crate::search::kinds::Kind;
 
-#[derive(Clone, Debug, Default, Args)]
-pub(in crate::search) struct JobFlags {
-    /// With --account: a failure that does not change the exit code, such as crash:missing/secret/tls; can be repeated.
-    #[arg(long, value_name = "KIND:FAILURE", value_delimiter = ',', requires = "account")]
-    pub(super) accept: Vec<FailureName>,
-    /// File with such a failure on each line.
-    #[arg(long, value_name = "FILE", requires = "account")]
-    pub(super) accept_file: Option<PathBuf>,
-    /// With --account: also write the result of each plan to this file, as JUnit XML.
-    #[arg(long, value_name = "FILE", requires = "account")]
-    junit: Option<PathBuf>,
-    /// With --account: run only one part of the plans, such as 2/4.
-    #[arg(long, value_name = "PART/PARTS", requires = "account")]
-    pub(super) shard: Option<Shard>,
-}
-
-impl JobFlags {
-    pub(super) fn write_junit(&self, suite: Suite) -> Result<(), CliError> {
-        self.junit.as_ref().map_or(Ok(()), |path| output::write(path, Document::Junit(&[suite])))
-    }
-
-    /// Replaces the results of an earlier search.
-    pub(in crate::search) fn write_unfinished(&self, scenario: &Path) -> Result<(), CliError> {
-        let error = CliError::refused("the search has not got as far as its plans; standard error has the reason");
-        self.write_junit(Suite::not_started(&scenario.to_string_lossy(), &error))
-    }
-}
-
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Shard {
+pub(in crate::search) struct Shard {
     part: u64,
     parts: u64,
 }
@@ -95,6 +61,10 @@ const FAILURES: [&str; 10] = [
     "no-rest",
 ];
 
+pub(in crate::search) fn validate_accepted(text: &str) -> Result<(), String> {
+    text.parse::<FailureName>().map(drop)
+}
+
 impl FailureName {
     /// Replaces the characters that would need quotes in a shell or in a file.
     pub(super) fn new(kind: Kind, failure: &str) -> Self {
@@ -145,7 +115,7 @@ mod tests {
         #[test]
         fn each_printed_name_can_be_accepted(subject in "a.*") {
             let name = FailureName::new(Kind::Fail, &format!("field/{subject}"));
-            prop_assert_eq!(crate::accepted::parse_lines(&format!("{name} # known")), Ok(vec![name]));
+            prop_assert_eq!(crate::accepted::parse_lines(&format!("{name} # known"), validate_accepted), Ok(vec![name.to_string()]));
         }
     }
 

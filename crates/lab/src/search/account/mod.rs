@@ -16,7 +16,6 @@ mod tally;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
-use std::time::Instant;
 
 use cli::commands::fault::accounts::check_exists;
 use console::error::CliError;
@@ -27,19 +26,21 @@ use trace::facts::{Facts, Trace};
 use self::alarm::{Attempt, Symptom, Symptoms};
 use self::baseline::Ending;
 use self::flags::FailureName;
-pub(super) use self::flags::JobFlags;
+pub(super) use self::flags::{Shard, validate_accepted};
 use self::plans::{FaultPlan, Planner};
-use self::tally::{Fate, Tally};
+use self::tally::Tally;
 use super::draft::Draft;
 use super::kinds::Kind;
+use super::results::Results;
 use super::runner::{Plan, Runner};
 use super::trial::Trial;
 use super::{Search, UNDECIDED_KEPT};
-use crate::report::Conclusion;
+use crate::scenario::expectation::WHOLE_LOG;
 use crate::scenario::operator::{BACKOFF_MS_DEFAULT, Operator};
 use crate::scenario::planned::PlannedStep;
 use crate::scenario::writing::time;
 use crate::scenario::yaml::Yaml;
+use crate::verdict::{Case, Conclusion, Status};
 
 const PLAIN_RUNS: usize = 2;
 /// The least `rest` of the first plain runs. It shows the writes that go on at rest.
@@ -54,8 +55,7 @@ pub(super) struct Order {
     rest_ms: u64,
     seed: u64,
     for_ms: u64,
-    job: JobFlags,
-    accepted: BTreeSet<FailureName>,
+    shard: Option<Shard>,
 }
 
 impl Order {
@@ -82,8 +82,7 @@ impl Order {
             rest_ms: scenario.rest_ms,
             seed,
             for_ms: args.for_ms,
-            job: args.job.clone(),
-            accepted: crate::accepted::read(&args.job.accept, args.job.accept_file.as_deref())?,
+            shard: args.shard,
         })
     }
 }
@@ -102,8 +101,9 @@ struct Finding {
     symptoms: Vec<Symptom>,
 }
 
-struct Hunt<'a> {
+struct Hunt<'a, 'r> {
     order: &'a Order,
+    results: &'a mut Results<'r>,
     runner: &'a mut Runner,
     plain_runs: Vec<Trace>,
     plain_ends: Vec<Ending>,
@@ -124,13 +124,13 @@ struct Hunt<'a> {
     occurred: BTreeSet<FailureName>,
     /// The scenarios of the alarms that have not come again.
     unconfirmed: Vec<PathBuf>,
-    began: Instant,
 }
 
-/// Returns whether something was found.
-pub(super) async fn search(order: &Order, runner: &mut Runner) -> Result<bool, CliError> {
+/// Adds a case for each plan to `results`. An error is the reason why these prove too little.
+pub(super) async fn search(order: &Order, runner: &mut Runner, results: &mut Results<'_>) -> Result<(), CliError> {
     let mut hunt = Hunt {
         order,
+        results,
         runner,
         plain_runs: Vec::new(),
         plain_ends: Vec::new(),
@@ -144,14 +144,13 @@ pub(super) async fn search(order: &Order, runner: &mut Runner) -> Result<bool, C
         tally: Tally::default(),
         occurred: BTreeSet::new(),
         unconfirmed: Vec::new(),
-        began: Instant::now(),
     };
     let ended = hunt.run().await;
     let ended = ended.and(hunt.runner.stop().await.map_err(CliError::from));
     hunt.conclude(ended)
 }
 
-impl Hunt<'_> {
+impl Hunt<'_, '_> {
     async fn run(&mut self) -> Result<(), CliError> {
         self.run_plain().await?;
         self.make_plans()?;
@@ -183,7 +182,7 @@ impl Hunt<'_> {
             if trial.run.failure.is_none() {
                 self.learn(&trial)?;
             }
-            if trial.conclusion != Conclusion::Passed && !has_heartbeat {
+            if trial.conclusion() != Conclusion::Passed && !has_heartbeat {
                 return self.refuse_plain(&trial);
             }
             trial.remove()?;
@@ -230,7 +229,7 @@ impl Hunt<'_> {
         if self.plans.is_empty() {
             return Err(CliError::refused("there is no plan: the steps must give the operator work"));
         }
-        if let Some(shard) = self.order.job.shard {
+        if let Some(shard) = self.order.shard {
             let all = self.plans.len();
             self.plans.retain(|plan| shard.has(&plan.key));
             print::sentence(&format!("shard {shard} has {} of {all} plans", self.plans.len()));
@@ -267,7 +266,7 @@ impl Hunt<'_> {
             {
                 self.try_plan(plan)?;
             }
-            self.write_junit(Some("holdfast was killed before the end of the search"))?;
+            self.write_unfinished()?;
             let Some(trial) = self.runner.next_silently().await? else { break };
             match self.running.remove(&trial.number).expect("invariant: each run has a task") {
                 Task::Try(plan) => self.on_try(plan, trial)?,
@@ -299,6 +298,10 @@ impl Hunt<'_> {
         let is_kept = |one: &&Yaml| !matches!(plan.kind, Kind::Lag | Kind::Down) || !(one.has("ever") || one.has("by"));
         let mut expectations = symptoms.map(|found| found.expectations(&mut scenario.steps)).unwrap_or_default();
         expectations.extend(given.iter().filter(is_kept).cloned());
+        // Only a whole run can be compared with the plain ones.
+        if symptoms.is_none() {
+            expectations.push(serde_json::json!({"always": WHOLE_LOG}).into());
+        }
         if expectations != given {
             scenario.fields.insert("expect".to_owned(), Yaml::List(expectations));
         }
@@ -352,20 +355,29 @@ impl Hunt<'_> {
             return self.raise(attempt, &symptoms);
         }
         let Attempt { plan, trial, .. } = attempt;
-        let (fate, words) = match trial.conclusion {
-            Conclusion::Passed if trial.run.facts.lacks_first_batches => {
-                (Fate::Undecided, "Undecided: its log is incomplete")
-            }
-            Conclusion::Passed => (Fate::Passed, "Passed"),
-            _ => (Fate::Undecided, trial.headline.as_str()),
-        };
+        let words = if trial.conclusion() == Conclusion::Passed { "Passed" } else { &trial.headline };
         self.runner.print_run(&trial, &format!("{}. {words}", plan.title));
-        self.tally.add(&plan, fate, words.to_owned(), Vec::new());
-        if fate == Fate::Undecided && self.tally.count(fate) <= UNDECIDED_KEPT {
+        let status = self.add_case(&plan, without_symptoms(&plan, &trial).described(words, Vec::new()));
+        if status != Status::PASSED && self.results.cases.count(status) <= UNDECIDED_KEPT {
             self.runner.keep(&trial)?;
         }
         Ok(trial.remove()?)
     }
+}
+
+/// The case of a run that shows no effect of its fault. If it has failed all the same, that says nothing about the plan.
+fn without_symptoms(plan: &FaultPlan, trial: &Trial) -> Case {
+    match trial.conclusion() {
+        Conclusion::Passed => Case::from_run(&plan.title, &trial.judgement, &[]),
+        _ => Case::undecided(&plan.title, &trial.headline),
+    }
+}
+
+/// The case of a run that differs from the plain ones in these ways.
+fn with_symptoms(plan: &FaultPlan, symptoms: &[Symptom]) -> Case {
+    let names = symptoms.iter().map(|symptom| symptom.name.to_string());
+    let names = names.map(|name| validate_accepted(&name).is_ok().then_some(name));
+    Case::from_differences(&plan.title, &summary(symptoms), names.collect())
 }
 
 /// Whether a run has failed only because the operator has not come to rest.

@@ -1,33 +1,36 @@
-//! The result of a search: its last lines, its JUnit file, and its exit code.
-
-use std::collections::BTreeSet;
+//! The result of a search: its cases, and its last lines.
 
 use console::error::CliError;
 use console::print;
 
 use super::alarm::Attempt;
 use super::flags::FailureName;
-use super::tally::Fate;
+use super::plans::FaultPlan;
 use super::{Finding, Hunt, Task, summary};
-use crate::report::Conclusion;
-use crate::report::junit::{Case, Suite};
+use crate::verdict::{Case, Status};
 
-impl Hunt<'_> {
-    /// Returns whether something was found. `ended` is the result of the runs.
-    pub(super) fn conclude(&self, ended: Result<(), CliError>) -> Result<bool, CliError> {
-        let has_found = !self.findings.is_empty();
-        let mut error = ended.err();
+impl Hunt<'_, '_> {
+    /// Counts the result of a plan, and returns how it counts.
+    pub(super) fn add_case(&mut self, plan: &FaultPlan, case: Case) -> Status {
+        let case = self.results.cases.apply_accepted(case);
+        let status = case.status();
+        self.tally.add(plan.kind, status);
+        self.results.cases.add(case);
+        status
+    }
+
+    /// Completes the results. `ended` is the result of the runs.
+    pub(super) fn conclude(&mut self, ended: Result<(), CliError>) -> Result<(), CliError> {
+        self.describe();
+        for case in self.open_cases() {
+            self.results.cases.add(case);
+        }
+        ended?;
         // A shard may have no plans.
-        if error.is_none() && !has_found && !self.tally.planned.is_empty() {
-            error = self.tally.doubt(self.unconfirmed.len());
+        if !self.findings.is_empty() || self.tally.planned.is_empty() {
+            return Ok(());
         }
-        let written = self.write_junit(error.as_ref().map(|error| error.message.as_str()));
-        match error.or(written.err()) {
-            Some(error) if !has_found => return Err(error),
-            Some(error) => print::error(&error),
-            None => {}
-        }
-        Ok(has_found)
+        self.tally.doubt(self.unconfirmed.len(), &self.results.cases).map_or(Ok(()), Err)
     }
 
     /// The alarms whose examination is not over, each with a sentence.
@@ -42,22 +45,24 @@ impl Hunt<'_> {
         })
     }
 
-    /// Writes the results so far. `error` is the reason why they are no result of the whole search.
-    pub(super) fn write_junit(&self, error: Option<&str>) -> Result<(), CliError> {
+    fn open_cases(&self) -> Vec<Case> {
+        self.open_alarms().map(|(alarm, text)| Case::undecided(&alarm.plan.title, &text)).collect()
+    }
+
+    fn describe(&mut self) {
         let planned: usize = self.tally.planned.values().sum();
-        let case =
-            |name: &str, conclusion, message| Case { name: name.to_owned(), conclusion, message, details: Vec::new() };
-        let (conclusion, message) = match error {
-            Some(error) => (Conclusion::Undecided, error.to_owned()),
-            None => (Conclusion::Passed, format!("{} of {planned} plans have run", self.tally.cases.len())),
-        };
-        let mut cases = vec![case("the search ends with a result", conclusion, message)];
-        cases.extend(self.tally.cases.iter().cloned());
-        cases.extend(self.open_alarms().map(|(alarm, text)| case(&alarm.plan.title, Conclusion::Undecided, text)));
-        let mut properties = vec![("account", self.operator.account.clone()), ("plans", planned.to_string())];
-        properties.extend(self.order.job.shard.map(|shard| ("shard", shard.to_string())));
-        let name = self.runner.draft.original.display().to_string();
-        self.order.job.write_junit(Suite::new(name, self.began.elapsed().as_secs_f64(), properties, cases))
+        self.results.progress = format!("{} of {planned} plans have run", self.results.cases.iter().count());
+        self.results.properties = vec![("account", self.operator.account.clone()), ("plans", planned.to_string())];
+        self.results.properties.extend(self.order.shard.map(|shard| ("shard", shard.to_string())));
+    }
+
+    pub(super) fn write_unfinished(&mut self) -> Result<(), CliError> {
+        self.describe();
+        let mut cases = self.results.cases.clone();
+        for case in self.open_cases() {
+            cases.add(case);
+        }
+        self.results.write_unfinished(cases)
     }
 
     pub(super) fn print_gaps(&self) {
@@ -76,8 +81,8 @@ impl Hunt<'_> {
             open.iter().for_each(|text| print::sentence(text));
         } else if self.findings.is_empty() {
             let planned: usize = self.tally.planned.values().sum();
-            let passed = format!("{} of {planned} plans have passed", self.tally.count(Fate::Passed));
-            print::sentence(&match self.tally.count(Fate::Accepted) {
+            let passed = format!("{} of {planned} plans have passed", self.results.cases.count(Status::PASSED));
+            print::sentence(&match self.results.cases.count(Status::Accepted) {
                 0 => format!("nothing found: {passed}"),
                 count => format!("nothing new found: {passed}, and the failures of {count} are accepted"),
             });
@@ -99,15 +104,11 @@ impl Hunt<'_> {
     }
 
     fn print_acceptance(&self) {
-        for name in self.order.accepted.difference(&self.occurred) {
-            if self.order.job.shard.is_none() && self.tally.has_decided(name.kind) {
+        let accepted = self.results.cases.accepted().iter().filter_map(|name| name.parse::<FailureName>().ok());
+        for name in accepted.filter(|name| !self.occurred.contains(name)) {
+            if self.order.shard.is_none() && self.tally.has_decided(name.kind) {
                 print::note(format!("note: {name} is accepted, but did not occur"));
             }
-        }
-        let found = self.findings.iter().flat_map(|finding| &finding.symptoms).map(|symptom| symptom.name.to_string());
-        let names: BTreeSet<String> = found.filter(|name| name.parse::<FailureName>().is_ok()).collect();
-        if !names.is_empty() {
-            print::command(format!("hint: if these are known: --accept {}", Vec::from_iter(names).join(",")));
         }
     }
 }

@@ -63,12 +63,13 @@ impl Evaluator<'_> {
             Claim::OperatorRests => facts.operator_unrest.as_deref().map(Cause::of_stored_sentence),
             Claim::Measure { measure, .. } => self.measure(measure, &windows).map(|_| Cause::Claim),
             Claim::Object(claim) => self.cause_of_object(claim),
-            Claim::History(..) | Claim::FaultHits(_) => None,
+            Claim::History(..) | Claim::Observed(_) => None,
             Claim::State(_)
             | Claim::TwoAtOnce
             | Claim::Kept(_)
             | Claim::Recovers
             | Claim::OperatorStaysUp
+            | Claim::KubernetesAccepts
             | Claim::Checker { .. } => Some(Cause::Claim),
         };
         cause.unwrap_or(Cause::NotObserved)

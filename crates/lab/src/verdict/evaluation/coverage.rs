@@ -8,7 +8,7 @@ use trace::spans::Span;
 
 use super::{Evaluator, Finding};
 use crate::scenario::condition::Condition;
-use crate::scenario::expectation::{Claim, Expectation, Measure, Mode};
+use crate::scenario::expectation::{Claim, Expectation, Measure, Mode, Requirement};
 use crate::scenario::objects::Target;
 use crate::verdict::account_hits::has_idle_fault_object;
 use crate::verdict::evidence::faults;
@@ -41,7 +41,9 @@ impl Evaluator<'_> {
             _ if windows.is_empty() => "the run has no such time",
             Claim::History(..) => "the load did not begin",
             Claim::State(_) if lacks_log && !matches!(expectation.mode, Mode::End | Mode::SteadyAfter) => LOG_DROPPED,
-            Claim::Kept(_) | Claim::Measure { measure: Measure::Holds, .. } if lacks_log => LOG_DROPPED,
+            Claim::Kept(_) | Claim::KubernetesAccepts | Claim::Measure { measure: Measure::Holds, .. } if lacks_log => {
+                LOG_DROPPED
+            }
             Claim::Object(claim) if lacks_log && claim.counts_creations() => LOG_DROPPED,
             Claim::Object(claim) => match self.objects_of(claim) {
                 None => "the cluster has no such kind",
@@ -57,7 +59,7 @@ impl Evaluator<'_> {
                 "a Fault object has hit no request"
             }
             Claim::Recovers => return self.recovery().undecided_reason,
-            Claim::FaultHits(line) => return self.hit_of(*line).err(),
+            Claim::Observed(requirement) => return self.observe(requirement).err(),
             Claim::State(asked) if is_met => return self.lack_of_objects(&asked.awaited.condition, is_steady),
             Claim::Kept(load) if self.kept_of_done(load).1 == 0 => "no change was acknowledged",
             Claim::Measure { measure: Measure::Quantile { load, .. }, .. } => {
@@ -185,6 +187,7 @@ impl Evaluator<'_> {
             });
         }
         parts.extend(match &expectation.claim {
+            Claim::Observed(Requirement::PodsHit(step, pods)) => self.spared_pods(*step, pods),
             Claim::State(asked) => self.absent_field(&asked.awaited.condition),
             Claim::Object(claim) if claim.max_creations.is_none() => {
                 self.objects_of(claim).filter(Vec::is_empty).map(|_| "no such object existed during the run".to_owned())

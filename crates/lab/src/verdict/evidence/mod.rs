@@ -5,6 +5,7 @@ mod conclusion;
 pub(crate) mod faults;
 mod keys;
 mod pods;
+mod total_loss;
 
 use consistency::Kind;
 use serde::Serialize;
@@ -13,6 +14,7 @@ use trace::facts::{LoadHistory, Trace};
 pub(crate) use self::faults::{Effect, FaultEvidence};
 pub(crate) use self::pods::PodEvidence;
 pub(super) use self::pods::removed_servers;
+pub(super) use self::total_loss::is_total_loss;
 use crate::scenario::Scenario;
 use crate::scenario::model_load::Way;
 

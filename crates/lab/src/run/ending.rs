@@ -1,0 +1,68 @@
+//! The end of a run, and of an episode of a stage.
+
+use std::time::Duration;
+
+use client::Client;
+use console::duration;
+use console::error::CliError;
+use tokio::time::Instant;
+use trace::facts::Facts;
+
+use super::model_load::Pace;
+use super::one_run::{Live, Prepared};
+use crate::scenario::condition::TIMEOUT_MS_DEFAULT;
+use crate::scenario::expectation::{Expectation, Mode};
+use crate::scenario::{Scenario, WARM_UP_MS};
+
+/// Ends the faults, waits for the recovery, lets the operator rest, and reads the data for the last time. A run whose step has failed
+/// has no `rest_ms`, and does not wait. The inner error is that of a load.
+pub(super) async fn end(
+    prepared: &Prepared,
+    live: &mut Live,
+    rest_ms: Option<u64>,
+    pace: Pace,
+    facts: &mut Facts,
+) -> Result<Result<(), CliError>, CliError> {
+    let Prepared { steps, logs, .. } = prepared;
+    steps.before.end_others(&steps.dir).await?;
+    if let Some(rest_ms) = rest_ms {
+        let scenario = &live.scenario;
+        let watcher = live.watcher(logs);
+        tokio::time::sleep(Duration::from_millis(rest_ms)).await;
+        let were_met = wait_for_end_conditions(&steps.client, scenario).await;
+        if let Some(watcher) = watcher {
+            facts.recovery = watcher.wait().await?;
+            // Right after a fault, the servers may not have known of it.
+            if were_met {
+                wait_for_end_conditions(&steps.client, scenario).await;
+            }
+        }
+        facts.operator_unrest = steps.let_operator_rest().await?;
+        let measures_last_second =
+            |one: &Expectation| one.mode == Mode::SteadyAfter && one.awaited_in(&[one.mode]).is_none();
+        if scenario.expectations.iter().any(measures_last_second) {
+            tokio::time::sleep(Duration::from_millis(WARM_UP_MS)).await;
+        }
+    }
+    facts.loads_ended_ms = Some(duration::now_ms());
+    Ok(live.clients.read_last(pace).await)
+}
+
+/// Returns whether they are met. One that stays false is reported with the other expectations.
+async fn wait_for_end_conditions(client: &Client, scenario: &Scenario) -> bool {
+    wait_for(client, scenario, &[Mode::SteadyAfter, Mode::End], None).await.is_ok()
+}
+
+/// Waits for the conditions of these modes, each as long as its timeout says, but at least `least_ms`.
+pub(super) async fn wait_for(
+    client: &Client,
+    scenario: &Scenario,
+    modes: &[Mode],
+    least_ms: Option<u64>,
+) -> Result<(), CliError> {
+    for asked in scenario.expectations.iter().filter_map(|one| one.awaited_in(modes)) {
+        let within_ms = asked.awaited.timeout_ms.max(least_ms).unwrap_or(TIMEOUT_MS_DEFAULT);
+        asked.wait(client, Instant::now() + Duration::from_millis(within_ms)).await?;
+    }
+    Ok(())
+}

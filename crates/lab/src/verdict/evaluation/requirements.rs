@@ -1,0 +1,137 @@
+//! Decides the claims about the evidence of a run, and about changes that Kubernetes would reject.
+
+use std::collections::BTreeSet;
+
+use api::selector::Selector;
+use console::print::some_names;
+use domain::config::ConfigKind;
+use domain::id::Key;
+use trace::spans::short;
+
+use super::Evaluator;
+use crate::scenario::database::SecretKey;
+use crate::scenario::expectation::Requirement;
+use crate::scenario::pods::Pods;
+use crate::verdict::evidence::{Evidence, FaultEvidence, faults};
+
+/// The pods that a step was to hit.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Hits {
+    hit: BTreeSet<String>,
+    spared: BTreeSet<String>,
+    /// Whether the step is meant for all of them, as a rollout is.
+    is_for_all: bool,
+}
+
+impl Hits {
+    fn new(selected: BTreeSet<String>, faults: &[FaultEvidence], line: u64) -> Self {
+        let own = faults.iter().find(|fault| fault.line == Some(line));
+        // A step such as an upgrade is no fault, but makes a workload delete its pods.
+        let evidence = own.or_else(|| faults.iter().find(|fault| fault.line.is_none() && fault.verb == "delete"));
+        let (hit, spared) =
+            selected.into_iter().partition(|pod| evidence.is_some_and(|fault| fault.pods.contains(pod)));
+        Self { hit, spared, is_for_all: own.is_none_or(|fault| fault.verb == "rollout") }
+    }
+}
+
+impl Evaluator<'_> {
+    /// What the run has observed, or the reason why that is too little.
+    pub(super) fn observe(&self, requirement: &Requirement) -> Result<String, String> {
+        match requirement {
+            Requirement::RequestHit(line) => self.hit_of(*line),
+            Requirement::PodsHit(step, pods) => {
+                let Hits { hit, spared, .. } = self.hits(*step, pods)?;
+                match (hit.is_empty(), spared.is_empty()) {
+                    (true, true) => Err(format!("there was no {pods}")),
+                    (true, false) => Err(format!("the step has not hit {}", some_names(spared))),
+                    (false, _) => Ok(some_names(hit)),
+                }
+            }
+            Requirement::Answered(load) => {
+                let mut histories = self.trace.facts.histories.iter();
+                let history = histories.find(|history| history.load == *load).ok_or("the load did not begin")?;
+                let evidence = Evidence::of(history, self.scenario, self.trace);
+                match evidence.silent_pods().as_slice() {
+                    [] => Ok("true".to_owned()),
+                    silent => Err(format!("no response came from {}", some_names(silent))),
+                }
+            }
+            Requirement::LoginKept(namespace, SecretKey { secret, key }) => {
+                let state = self.trace.state_at(self.trace.facts.ended_ms);
+                let found = state.configs.get(&(ConfigKind::Secret, Key::new(namespace, secret)));
+                match found.and_then(|config| config.spec.content(&key.as_str().into())) {
+                    Some(_) => Ok("true".to_owned()),
+                    None => {
+                        Err(format!("the key {key} of the Secret {secret} is gone, so a new client has no password"))
+                    }
+                }
+            }
+            Requirement::WholeLog if self.trace.facts.lacks_first_batches => Err("its log is incomplete".to_owned()),
+            Requirement::WholeLog => Ok("true".to_owned()),
+        }
+    }
+
+    /// A sentence about the pods that a rollout has not replaced.
+    pub(super) fn spared_pods(&self, step: usize, pods: &Pods) -> Option<String> {
+        let hits = self.hits(step, pods).ok().filter(|hits| hits.is_for_all && !hits.spared.is_empty())?;
+        Some(format!("these pods were not replaced: {}", some_names(hits.spared)))
+    }
+
+    fn hits(&self, step: usize, pods: &Pods) -> Result<Hits, String> {
+        let done = self.trace.facts.steps.iter().find(|done| done.index == step).ok_or("its step was not executed")?;
+        let selector = Selector::parse(&pods.selector).map_err(|error| error.to_string())?;
+        // The step itself may have removed them.
+        let state = self.trace.state_at(done.at_ms.saturating_sub(1));
+        let selected = state.pods.iter().filter(|(key, pod)| {
+            key.namespace.as_str() == pods.namespace && selector.selects(&pod.meta.labels) && !pod.has_finished()
+        });
+        let selected = selected.map(|(key, _)| short(&key.to_string()).to_owned()).collect();
+        Ok(Hits::new(selected, &faults::of(self.scenario, self.trace), self.scenario.steps[step].place.line))
+    }
+
+    /// Holdfast lets the claim templates of a set grow, and Kubernetes allows no change of them.
+    pub(super) fn decide_kubernetes_accepts(&self) -> (bool, String) {
+        let facts = &self.trace.facts;
+        let [before, after] =
+            [facts.began_ms.saturating_sub(1), facts.ended_ms].map(|at_ms| self.trace.state_at(at_ms));
+        let changed = before.sets.iter().find(|(key, set)| {
+            let later = after.sets.get(*key).filter(|later| later.meta.uid == set.meta.uid);
+            later.is_some_and(|later| later.spec.claim_templates != set.spec.claim_templates)
+        });
+        match changed {
+            Some((key, _)) => {
+                let set = short(&key.to_string()).to_owned();
+                (false, format!("Kubernetes would reject the change of the volumeClaimTemplates of sts/{set}"))
+            }
+            None => (true, "true".to_owned()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(text: &str) -> BTreeSet<String> {
+        text.split_whitespace().map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn only_the_selected_pods_that_its_own_step_has_met_are_hit() {
+        for (verb, line, met, hit, is_for_all) in [
+            ("drain", Some(7), "api-1", "", false),
+            ("drain", Some(7), "api-1 db-0", "db-0", false),
+            ("rollout", Some(7), "db-1", "db-1", true),
+            ("crash", Some(8), "db-0", "", true),
+            ("delete", None, "db-0 db-1", "db-0 db-1", true),
+        ] {
+            let fault = FaultEvidence { verb, line, pods: names(met), ..FaultEvidence::default() };
+            let spared = &names("db-0 db-1") - &names(hit);
+            assert_eq!(
+                Hits::new(names("db-0 db-1"), &[fault], 7),
+                Hits { hit: names(hit), spared, is_for_all },
+                "{verb}"
+            );
+        }
+    }
+}

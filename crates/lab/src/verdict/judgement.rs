@@ -1,0 +1,342 @@
+//! The result of one run. Every output of a run renders this value.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use clap::ValueEnum;
+use console::error::CliError;
+use console::print::some_names;
+use serde::{Serialize, Serializer};
+use trace::kept::Run;
+
+use super::checks::Checked;
+use super::evaluation::{Cause, Finding, evaluate};
+use super::evidence::Evidence;
+use super::notes;
+use crate::scenario::Scenario;
+
+/// The text of the expectation that every run has.
+pub(crate) const PROMISES: &str = "Holdfast keeps its promises";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Conclusion {
+    Passed,
+    /// An expectation is refuted, or Holdfast has broken a promise.
+    Wrong,
+    /// Nothing is wrong, but the run proves too little, or was aborted.
+    Undecided,
+    NotStarted,
+}
+
+impl Conclusion {
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Passed => "passed",
+            Self::Wrong => "wrong",
+            Self::Undecided => "undecided",
+            Self::NotStarted => "notStarted",
+        }
+    }
+
+    /// The field `verdict` of `result.json`, which does not tell a failure from an undecided run.
+    pub(crate) const fn verdict(self) -> &'static str {
+        match self {
+            Self::Passed => "passed",
+            Self::Wrong | Self::Undecided => "failed",
+            Self::NotStarted => "none",
+        }
+    }
+}
+
+impl Serialize for Conclusion {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.as_str())
+    }
+}
+
+/// The name of a failure in `--accept`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum FailureKind {
+    LostWrites,
+    /// A split brain, replicas that differ for good, or an unexpected value.
+    WrongData,
+    NoRecovery,
+    /// A step that must succeed has failed, or would fail in Kubernetes.
+    Rejected,
+    /// Any other expectation is refuted.
+    Unexpected,
+    /// A bug of Holdfast, which nobody can accept.
+    #[value(skip)]
+    BrokenPromise,
+}
+
+impl FailureKind {
+    pub(crate) const fn words(self) -> &'static str {
+        match self {
+            Self::LostWrites => "lost writes",
+            Self::WrongData => "wrong data",
+            Self::NoRecovery => "no recovery",
+            Self::Rejected => "rejected",
+            Self::Unexpected => "unexpected",
+            Self::BrokenPromise => "Holdfast violated one of its invariants",
+        }
+    }
+}
+
+impl fmt::Display for FailureKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.to_possible_value().as_ref().map_or("broken-promise", |value| value.get_name()))
+    }
+}
+
+/// The conclusion of a run, with its reasons. The field names are those of `result.json`.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Judgement {
+    conclusion: Conclusion,
+    failures: BTreeSet<FailureKind>,
+    /// The finding in one sentence.
+    pub(crate) headline: String,
+    /// What else the reader must know to trust it.
+    pub(crate) notes: Vec<String>,
+    /// Why the steps ended early.
+    pub(crate) failure: Option<String>,
+    pub(crate) expectations: Vec<Finding>,
+    pub(crate) checkers: Finding,
+    /// For each load with a model.
+    pub(crate) evidence: Vec<Evidence>,
+    #[serde(skip)]
+    pub(crate) is_aborted: bool,
+    /// The warning that the disks of the run were harsher than real ones.
+    #[serde(skip)]
+    caveat: Option<String>,
+}
+
+/// Judges a run. `checked` is the result of Holdfast's own checkers on it.
+pub(crate) fn judge(scenario: &Scenario, run: &Run, checked: &Checked) -> Judgement {
+    let trace = run.trace();
+    // The simulator stops at the first violation.
+    let is_aborted = run.failure.is_some() || (run.is_simulated && checked.is_err());
+    let mut expectations = evaluate(scenario, &trace, checked);
+    for finding in &mut expectations {
+        if run.never_began {
+            finding.withdraw("the run did not begin");
+        } else if is_aborted {
+            finding.withdraw_unless_final();
+        } else if run.is_drawn {
+            finding.excuse_missing_period();
+        }
+    }
+    let checkers = finding_of_checkers(checked);
+    let conclusion = if !checkers.is_met {
+        Conclusion::Wrong
+    } else if run.never_began || expectations.iter().any(|one| one.is_premise && !one.is_met) {
+        Conclusion::NotStarted
+    } else if expectations.iter().any(Finding::is_wrong) {
+        Conclusion::Wrong
+    } else if run.failure.is_some() || expectations.iter().any(|one| !one.is_met) {
+        Conclusion::Undecided
+    } else {
+        Conclusion::Passed
+    };
+    let wrong = expectations.iter().chain([&checkers]).filter(|one| conclusion == Conclusion::Wrong && one.is_wrong());
+    let caveat = notes::disk_caveat(&trace);
+    let mut notes = notes::of_run(&trace, scenario, run.never_began);
+    notes.extend(run.note.iter().chain(&caveat).cloned());
+    let judgement = Judgement {
+        conclusion,
+        failures: wrong.flat_map(|one| one.failures.iter().copied()).collect(),
+        headline: String::new(),
+        notes,
+        failure: run.failure.clone(),
+        evidence: evidence(&expectations),
+        expectations,
+        checkers,
+        is_aborted,
+        caveat,
+    };
+    judgement.with_headline()
+}
+
+impl Judgement {
+    pub(crate) const fn conclusion(&self) -> Conclusion {
+        self.conclusion
+    }
+
+    /// Empty unless the conclusion is `Wrong`.
+    pub(crate) const fn failures(&self) -> &BTreeSet<FailureKind> {
+        &self.failures
+    }
+
+    /// Those of the expectations, and that of the checkers.
+    pub(crate) fn findings(&self) -> impl Iterator<Item = &Finding> {
+        self.expectations.iter().chain([&self.checkers])
+    }
+
+    /// The refuted findings. Those about client histories come first, because they say most about a program.
+    pub(crate) fn refuted(&self) -> Vec<&Finding> {
+        let mut wrong: Vec<_> = self.findings().filter(|one| one.is_wrong()).collect();
+        wrong.sort_by_key(|one| one.history.is_none());
+        wrong
+    }
+
+    /// The reason why a part of the run is undecided, which a failure of another part does not settle.
+    pub(crate) fn doubt(&self) -> Option<&str> {
+        // A rejected step is not expected to hit anything.
+        let is_rejected = self.failures.contains(&FailureKind::Rejected);
+        let undecided = self.expectations.iter().filter(|one| one.is_undecided && !(is_rejected && one.is_about_hit));
+        let first = undecided.min_by_key(|one| one.history.is_none());
+        self.failure
+            .as_ref()
+            .or(first.map(|one| one.undecided_reason.as_ref().unwrap_or(&one.sentence)))
+            .map(String::as_str)
+    }
+
+    /// Whether it is undecided only because a step has not hit its pods.
+    pub(super) fn has_only_missed(&self) -> bool {
+        self.conclusion == Conclusion::Undecided
+            && self.failure.is_none()
+            && self.expectations.iter().all(|one| one.is_met || one.is_about_hit)
+    }
+
+    /// The parts on which the run says nothing, although their expectations are met.
+    pub(crate) fn not_covered(&self) -> impl Iterator<Item = String> {
+        self.findings().flat_map(Finding::parts_not_covered)
+    }
+
+    /// The texts of the expectations whose periods an episode of a search does not have.
+    pub(crate) fn missing_periods(&self) -> BTreeSet<String> {
+        self.expectations.iter().filter(|one| one.is_met && one.lacks_period).map(|one| one.text.clone()).collect()
+    }
+
+    /// Whether the run has got as far as its steady state.
+    pub(crate) fn has_begun(&self) -> bool {
+        self.conclusion != Conclusion::NotStarted
+            || self.expectations.iter().any(|one| one.is_premise && !one.is_undecided)
+    }
+
+    /// Whether people get to see a finding. A run that was aborted shows no success.
+    pub(crate) const fn shows(&self, finding: &Finding) -> bool {
+        !(self.is_aborted && finding.is_met)
+    }
+
+    /// Changes its texts, to hide secrets. The conclusion stays.
+    pub(crate) fn map_texts(self, finding: impl Fn(Finding) -> Finding, text: impl Fn(&str) -> String) -> Self {
+        let changed = Self {
+            notes: self.notes.iter().map(|note| text(note)).collect(),
+            failure: self.failure.as_deref().map(&text),
+            expectations: self.expectations.into_iter().map(&finding).collect(),
+            checkers: finding(self.checkers),
+            ..self
+        };
+        changed.with_headline()
+    }
+
+    /// The error of a run that has not passed.
+    pub(crate) fn error(&self) -> Option<CliError> {
+        let missed = self.expectations.iter().filter(|one| !one.is_met);
+        let missed: Vec<String> = missed.map(|one| format!("{} ({})", one.text, one.place)).collect();
+        Some(CliError::refused(match (self.conclusion, &self.failure) {
+            (Conclusion::Passed, _) => return None,
+            _ if !self.checkers.is_met => self.checkers.seen.clone(),
+            (_, Some(failure)) => failure.clone(),
+            (Conclusion::NotStarted, _) => {
+                "there is no verdict, because the cluster was not steady before the first step".to_owned()
+            }
+            (Conclusion::Wrong | Conclusion::Undecided, _) => {
+                let count = self.expectations.len();
+                format!("{} of {count} expectations are not met: {}", missed.len(), some_names(missed))
+            }
+        }))
+    }
+
+    fn with_headline(self) -> Self {
+        let headline = match (self.conclusion, &self.failure) {
+            (Conclusion::Wrong, _) if !self.checkers.is_met => format!("Failed: {}", self.checkers.sentence),
+            (Conclusion::Wrong, _) => format!("Failed: {}", self.refuted()[0].sentence),
+            (Conclusion::NotStarted, Some(failure)) => format!("Not started: {failure}"),
+            (Conclusion::NotStarted, None) => {
+                "Not started: the cluster was not steady before the first step".to_owned()
+            }
+            (Conclusion::Undecided, Some(failure)) => format!("The run was aborted: {failure}"),
+            (Conclusion::Undecided, None) => format!("Undecided: {}", self.doubt().unwrap_or_default()),
+            (Conclusion::Passed, _) if !self.missing_periods().is_empty() => {
+                "Passed, except for periods that it does not have".to_owned()
+            }
+            (Conclusion::Passed, _) => match self.expectations.iter().find(|one| one.history.is_some()) {
+                Some(right) => format!("Passed: {}", right.sentence),
+                None if self.expectations.is_empty() => {
+                    "Passed: all steps have succeeded, and the scenario expects nothing else".to_owned()
+                }
+                None => "Passed: everything was as expected".to_owned(),
+            },
+        };
+        let headline = self.caveat.iter().fold(headline, |headline, caveat| format!("{headline}; {caveat}"));
+        Self { headline, ..self }
+    }
+}
+
+/// Several expectations may be about one load.
+fn evidence(findings: &[Finding]) -> Vec<Evidence> {
+    let mut loads = BTreeSet::new();
+    let judged = findings.iter().filter_map(|finding| finding.history.as_ref());
+    judged.filter(|judged| loads.insert(&judged.load)).map(|judged| judged.evidence.clone()).collect()
+}
+
+fn finding_of_checkers(checked: &Checked) -> Finding {
+    let seen = checked.as_ref().map_or_else(ToString::to_string, |checks| checks.sentence.clone());
+    let subject = if checked.is_ok() { PROMISES } else { FailureKind::BrokenPromise.words() };
+    Finding {
+        text: PROMISES.to_owned(),
+        is_met: checked.is_ok(),
+        sentence: format!("{subject} ({seen})"),
+        seen,
+        is_refuted: checked.is_err(),
+        cause: checked.as_ref().err().map(|violation| Cause::Checker(violation.checker)),
+        failures: vec![FailureKind::BrokenPromise],
+        ..Finding::default()
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use trace::facts::{Facts, StepDone};
+
+    use super::*;
+    use crate::verdict::checks::Checks;
+
+    pub(crate) const MET: &str = "{end: elections = 0}";
+    pub(crate) const REFUTED: &str = "{end: elections = 1}";
+    pub(crate) const WITHOUT_PERIOD: &str = "{during: faults, that: elections = 0}";
+
+    /// Judges a run in which nothing has happened.
+    pub(crate) fn judged(step: &str, expectations: &[&str], change: impl Fn(&mut Run)) -> Judgement {
+        let text = format!("steps: [{{name: it, {step}}}]\nexpect: [{}]", expectations.join(", "));
+        let facts = Facts { ended_ms: 1_000, steps: vec![StepDone::default()], ..Facts::default() };
+        let mut run = Run { facts, ..Run::default() };
+        change(&mut run);
+        judge(&crate::scenario::parse(&text, "data").unwrap(), &run, &Ok(Checks::default()))
+    }
+
+    #[test]
+    fn the_gravest_finding_gives_the_conclusion() {
+        let plain: fn(&mut Run) = |_| {};
+        for (expectations, change, conclusion, headline) in [
+            (&[MET][..], plain, Conclusion::Passed, "Passed: everything"),
+            (&[MET, WITHOUT_PERIOD], plain, Conclusion::Undecided, "Undecided: the run has no such time"),
+            (&[MET, WITHOUT_PERIOD], |run| run.is_drawn = true, Conclusion::Passed, "Passed, except for periods"),
+            (&[WITHOUT_PERIOD, REFUTED], plain, Conclusion::Wrong, "Failed: elections: 0"),
+            (&[MET], |run| run.failure = Some("no pod".into()), Conclusion::Undecided, "The run was aborted: no pod"),
+            (&[REFUTED], |run| run.never_began = true, Conclusion::NotStarted, "Not started"),
+            (&["{always: whole-log}"], plain, Conclusion::Passed, "Passed"),
+            (&["{always: whole-log}"], |run| run.facts.lacks_first_batches = true, Conclusion::Undecided, "Undecided"),
+        ] {
+            let judgement = judged("do: get pods", expectations, change);
+            assert_eq!(judgement.conclusion(), conclusion, "{expectations:?}");
+            assert!(judgement.headline.starts_with(headline), "{}", judgement.headline);
+            assert_eq!(judgement.error().is_none(), conclusion == Conclusion::Passed);
+            assert_eq!(judgement.failures().is_empty(), conclusion != Conclusion::Wrong);
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! The notes that limit the conclusion of a run.
+
+use std::collections::BTreeMap;
+
+use agent::volume::FUSE_FEATURE;
+use console::print::some_names;
+use domain::feature::Feature;
+use domain::id::Key;
+use domain::{ObjectKind, State};
+use local_cluster::record::DiskEffect;
+use trace::facts::Trace;
+use trace::spans::short;
+
+use super::evidence::{Effect, faults};
+use super::kills::own_ends;
+use crate::scenario::Scenario;
+
+/// How many pods that are not ready are explained.
+const EXPLAINED_MAX: usize = 5;
+
+/// A sentence for each container that has ended without a fault, and has come back.
+pub(crate) fn restarts(trace: &Trace) -> Vec<String> {
+    let Some(recovery) = &trace.facts.recovery else { return Vec::new() };
+    let mut ends = BTreeMap::<_, Vec<String>>::new();
+    for (process, at_ms) in
+        own_ends(&trace.facts).filter(|(one, _)| recovery.absent.iter().all(|pod| pod.pod != one.pod))
+    {
+        ends.entry((short(&process.pod), &process.container)).or_default().push(trace.time(at_ms));
+    }
+    let sentence = |((pod, container), times)| {
+        format!("container {container} of {pod} exited unexpectedly at {}, and was started again", some_names(times))
+    };
+    ends.into_iter().map(sentence).collect()
+}
+
+/// The faults that did not take effect, the containers that have ended without one, and the pods that were not ready at the first
+/// step, or when the run gave up.
+pub(super) fn of_run(trace: &Trace, scenario: &Scenario, never_began: bool) -> Vec<String> {
+    let refused = faults::of(scenario, trace)
+        .into_iter()
+        .filter(|fault| matches!(fault.effect, Effect::Refused | Effect::NoOperation));
+    let mut notes: Vec<String> = refused.map(|fault| fault.sentence()).chain(restarts(trace)).collect();
+    let state = trace.state_at(if never_began { trace.facts.ended_ms } else { trace.facts.began_ms });
+    if never_began {
+        notes.extend(why_unready(&state).take(EXPLAINED_MAX));
+    } else {
+        let names: Vec<String> = unready(&state).map(|key| short(&key.to_string()).to_owned()).collect();
+        notes.extend(
+            (!names.is_empty()).then(|| format!("these pods were not ready at the first step: {}", some_names(names))),
+        );
+    }
+    notes
+}
+
+/// The warning for a run whose volumes may have lost more than a real disk would.
+pub(super) fn disk_caveat(trace: &Trace) -> Option<String> {
+    let loss = trace.facts.disks.iter().find(|event| matches!(event.effect, DiskEffect::Loss(_)))?;
+    let state = trace.state_at(loss.at_ms);
+    state.nodes.values().find_map(|node| match Feature::parse(node.info.get(&FUSE_FEATURE.into())?.as_str()) {
+        Feature::On(caveat) if !caveat.is_empty() => {
+            Some(format!("a real disk may lose less, because on this machine {caveat}"))
+        }
+        _ => None,
+    })
+}
+
+fn unready(state: &State) -> impl Iterator<Item = &Key> {
+    state.pods.iter().filter(|(_, pod)| !pod.is_ready() && !pod.has_finished()).map(|(key, _)| key)
+}
+
+/// The words of `why` for each pod that is not ready.
+pub(crate) fn why_unready(state: &State) -> impl Iterator<Item = String> {
+    unready(state).filter_map(|key| domain::explain(state, ObjectKind::Pod, key)).map(|one| one.sentence)
+}
