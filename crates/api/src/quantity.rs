@@ -1,6 +1,7 @@
 //! Kubernetes' quantities: "250m" of cpu, "1Gi" of memory or storage. Rounds up as Kubernetes does; never takes negatives.
 
 use crate::text::quoted;
+use schema::quantity::{BINARY, DECIMAL, Parts};
 use thiserror::Error;
 
 /// Why a text is no quantity.
@@ -38,14 +39,6 @@ pub enum QuantityError {
     },
 }
 
-const DECIMAL: [(&str, i32); 10] =
-    [("n", -9), ("u", -6), ("m", -3), ("", 0), ("k", 3), ("M", 6), ("G", 9), ("T", 12), ("P", 15), ("E", 18)];
-const BINARY: [(&str, u32); 6] = [("Ki", 10), ("Mi", 20), ("Gi", 30), ("Ti", 40), ("Pi", 50), ("Ei", 60)];
-
-/// Once a number has so many digits, the further ones of its fraction only say that there is a little more. The largest
-/// suffix does not make it overflow.
-const EXACT_MAX: u128 = 10_u128.pow(19);
-
 /// Reads an amount of cpu, in thousandths of one.
 ///
 /// # Errors
@@ -71,76 +64,38 @@ pub fn format_cpu_milli(milli: u64) -> String {
 /// Writes an amount of memory or storage with the suffix that makes it shortest and loses nothing: "1Gi", "500M", "1500".
 #[must_use]
 pub fn format_bytes(bytes: u64) -> String {
-    let binary = BINARY.iter().rev().find(|(_, shift)| bytes.is_multiple_of(1 << shift));
-    let decimal =
-        DECIMAL[3..].iter().rev().find(|(_, exponent)| bytes.is_multiple_of(10_u64.pow(exponent.unsigned_abs())));
-    let binary = binary.map(|(suffix, shift)| format!("{}{suffix}", bytes >> shift));
-    let decimal = decimal.map(|(suffix, exponent)| format!("{}{suffix}", bytes / 10_u64.pow(exponent.unsigned_abs())));
-    match (bytes, binary, decimal) {
-        (0, ..) => "0".to_owned(),
-        (_, Some(binary), Some(decimal)) if decimal.len() < binary.len() => decimal,
-        (_, Some(binary), _) => binary,
-        (_, None, Some(decimal)) => decimal,
-        (_, None, None) => bytes.to_string(),
+    if bytes == 0 {
+        return "0".to_owned();
     }
+    let with_largest_suffix = |base: u64, suffixes: &[&str]| {
+        let mut number = bytes;
+        let mut power = 0;
+        while number.is_multiple_of(base) {
+            number /= base;
+            power += 1;
+        }
+        // 64 bits hold at most six powers of either base.
+        format!("{number}{}", suffixes[power])
+    };
+    let binary = with_largest_suffix(1024, &BINARY);
+    let decimal = with_largest_suffix(1000, &DECIMAL[3..]);
+    if bytes.is_multiple_of(1024) && binary.len() <= decimal.len() { binary } else { decimal }
 }
 
 /// Reads a quantity, times ten to the power of `scale`.
-fn parse(text: &str, scale: i32) -> Result<u64, QuantityError> {
-    let too_large = || QuantityError::TooLarge { text: text.to_owned() };
-    if text.starts_with('-') {
+fn parse(text: &str, scale: u8) -> Result<u64, QuantityError> {
+    let parts = Parts::split(text);
+    if parts.is_negative() {
         return Err(QuantityError::Negative { text: text.to_owned() });
     }
-    let unsigned = text.strip_prefix('+').unwrap_or(text);
-    let number_len = unsigned.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(unsigned.len());
-    let (number, suffix) = unsigned.split_at(number_len);
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    if whole.len() + fraction.len() == 0 || fraction.contains('.') {
+    if !parts.has_digits() || parts.suffix.starts_with('.') {
         return Err(QuantityError::NoNumber { text: text.to_owned() });
     }
-    let (mut mantissa, mut fraction_digits, mut has_more) = (0_u128, 0_i32, false);
-    for (at, digit) in whole.bytes().chain(fraction.bytes()).map(|byte| u128::from(byte - b'0')).enumerate() {
-        let is_fraction = whole.len() <= at;
-        if is_fraction && EXACT_MAX <= mantissa {
-            has_more |= digit != 0;
-            continue;
-        }
-        fraction_digits = fraction_digits.saturating_add(i32::from(is_fraction));
-        mantissa = mantissa.checked_mul(10).and_then(|tens| tens.checked_add(digit)).ok_or_else(too_large)?;
-    }
-    // The result is rounded up, so any more is as good as one more.
-    mantissa += u128::from(has_more);
-    let (exponent, shift) = parse_suffix(suffix)
-        .ok_or_else(|| QuantityError::UnknownSuffix { text: text.to_owned(), suffix: suffix.to_owned() })?;
-    let exponent = exponent.saturating_add(scale).saturating_sub(fraction_digits);
-    scaled(mantissa, exponent, shift).ok_or_else(too_large)
-}
-
-/// The factor of a suffix, as a power of ten and a power of two.
-fn parse_suffix(suffix: &str) -> Option<(i32, u32)> {
-    if let Some((_, exponent)) = DECIMAL.iter().find(|(known, _)| *known == suffix) {
-        return Some((*exponent, 0));
-    }
-    if let Some((_, shift)) = BINARY.iter().find(|(known, _)| *known == suffix) {
-        return Some((0, *shift));
-    }
-    let exponent = suffix.strip_prefix(['e', 'E'])?;
-    exponent.parse().ok().map(|exponent| (exponent, 0))
-}
-
-/// The mantissa times ten to the `exponent` times two to the `shift`, rounded up.
-fn scaled(mantissa: u128, exponent: i32, shift: u32) -> Option<u64> {
-    if mantissa == 0 {
-        return Some(0);
-    }
-    let shifted = mantissa.checked_mul(1_u128 << shift)?;
-    let value = match 10_u128.checked_pow(exponent.unsigned_abs()) {
-        Some(power) if 0 <= exponent => shifted.checked_mul(power)?,
-        Some(power) => shifted.div_ceil(power),
-        None if exponent < 0 => 1,
-        None => return None,
+    let Some(amount) = parts.amount() else {
+        return Err(QuantityError::UnknownSuffix { text: text.to_owned(), suffix: parts.suffix.to_owned() });
     };
-    u64::try_from(value).ok()
+    let value = amount.scaled(scale).and_then(|value| u64::try_from(value).ok());
+    value.ok_or_else(|| QuantityError::TooLarge { text: text.to_owned() })
 }
 
 #[cfg(test)]

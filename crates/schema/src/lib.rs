@@ -13,7 +13,7 @@ mod normalize;
 mod object_type;
 pub mod openapi;
 pub mod protobuf;
-mod quantity;
+pub mod quantity;
 mod scalar;
 pub mod size;
 mod table;

@@ -1,9 +1,10 @@
-//! The spelling of quantities. It works on decimal digits, so the time does not depend on the exponent.
+//! The parser of quantities, their values and their canonical spelling. It works on decimal digits, so the time does not depend
+//! on the exponent.
 
 /// The suffixes for 10⁻⁹, 10⁻⁶ and so on.
-const DECIMAL: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
+pub const DECIMAL: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
 /// The suffixes for the powers of 1024.
-const BINARY: [&str; 7] = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
+pub const BINARY: [&str; 7] = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
 /// Smaller parts are rounded up.
 const EXPONENT_MIN: i64 = -9;
 /// How many digits always fit into 64 bits.
@@ -31,34 +32,74 @@ impl Suffix {
     }
 }
 
+/// The text of a quantity, split into its parts. Callers differ in which parts they require.
+#[derive(Clone, Copy, Debug)]
+pub struct Parts<'a> {
+    /// The sign, the digits and the point.
+    number: &'a str,
+    whole: &'a str,
+    fraction: &'a str,
+    /// All text after the number.
+    pub suffix: &'a str,
+}
+
+impl<'a> Parts<'a> {
+    pub fn split(text: &'a str) -> Self {
+        let (whole, rest) = split_digits(text.strip_prefix(['+', '-']).unwrap_or(text));
+        let (fraction, suffix) = rest.strip_prefix('.').map_or(("", rest), split_digits);
+        Self { number: &text[..text.len() - suffix.len()], whole, fraction, suffix }
+    }
+
+    pub fn is_negative(&self) -> bool {
+        self.number.starts_with('-')
+    }
+
+    pub const fn has_digits(&self) -> bool {
+        !self.whole.is_empty() || !self.fraction.is_empty()
+    }
+
+    /// The exact absolute value, or `None` if the suffix is unknown. A missing number counts as 0.
+    pub fn amount(&self) -> Option<Amount> {
+        let digits = self.whole.trim_start_matches('0').bytes().chain(self.fraction.bytes());
+        let digits = digits.rev().map(|digit| digit - b'0').collect();
+        let mut amount = Amount { digits, exponent: -i64::try_from(self.fraction.len()).ok()? };
+        match Suffix::parse(self.suffix)? {
+            Suffix::Decimal(exponent) | Suffix::Exponent(exponent) => amount.exponent += exponent,
+            Suffix::Binary(power) => (0..power).for_each(|_| amount.multiply_add(1024, 0)),
+        }
+        Some(amount)
+    }
+
+    /// The approximate value, or `None` if the number is missing or the suffix is unknown.
+    pub(crate) fn to_f64(self) -> Option<f64> {
+        let factor = match Suffix::parse(self.suffix)? {
+            Suffix::Exponent(exponent) => return format!("{}e{exponent}", self.number).parse().ok(),
+            Suffix::Decimal(exponent) => 1000_f64.powi((exponent / 3).try_into().ok()?),
+            Suffix::Binary(power) => 1024_f64.powi(power.try_into().ok()?),
+        };
+        Some(self.number.parse::<f64>().ok()? * factor)
+    }
+}
+
 /// The spelling that Kubernetes gives a quantity, or nothing if the text is none.
 pub(crate) fn canonical(text: &str) -> Option<String> {
     let text = Some(text.trim()).filter(|text| !text.is_empty())?;
-    let (whole, rest) = split_digits(text.strip_prefix(['+', '-']).unwrap_or(text));
-    let (fraction, rest) = rest.strip_prefix('.').map_or(("", rest), split_digits);
-    let suffix = Suffix::parse(rest)?;
+    let parts = Parts::split(text);
+    let suffix = Suffix::parse(parts.suffix)?;
     // A missing number counts as 0, except with these suffixes.
-    if whole.is_empty()
-        && fraction.is_empty()
-        && matches!(suffix, Suffix::Binary(5..) | Suffix::Exponent(..EXPONENT_MIN))
-    {
+    if !parts.has_digits() && matches!(suffix, Suffix::Binary(5..) | Suffix::Exponent(..EXPONENT_MIN)) {
         return None;
     }
-    let whole = whole.trim_start_matches('0');
-    let digits = whole.bytes().chain(fraction.bytes()).rev().map(|digit| digit - b'0').collect();
-    let mut amount = Amount { digits, exponent: -i64::try_from(fraction.len()).ok()? };
-    match suffix {
-        Suffix::Decimal(exponent) | Suffix::Exponent(exponent) => amount.exponent += exponent,
-        Suffix::Binary(power) => (0..power).for_each(|_| amount.multiply_add(1024, 0)),
-    }
+    let whole = parts.whole.trim_start_matches('0');
+    let mut amount = parts.amount()?;
     if keeps_spelling(whole, &amount, suffix) {
         return Some(text.to_owned());
     }
-    amount.round();
+    amount.round(EXPONENT_MIN);
     if amount.digits.is_empty() {
         return Some("0".to_owned());
     }
-    let sign = if text.starts_with('-') { "-" } else { "" };
+    let sign = if parts.is_negative() { "-" } else { "" };
     let spelled = match suffix {
         Suffix::Binary(_) => amount.binary().unwrap_or_else(|| amount.decimal(true)),
         Suffix::Decimal(_) => amount.decimal(true),
@@ -82,13 +123,31 @@ fn keeps_spelling(whole: &str, amount: &Amount, suffix: Suffix) -> bool {
 }
 
 /// The number `digits` × 10^`exponent`.
-struct Amount {
+#[derive(Debug)]
+pub struct Amount {
     /// The least significant one is first.
     digits: Vec<u8>,
     exponent: i64,
 }
 
 impl Amount {
+    /// The amount × 10^`scale`, rounded up. `None` if that overflows.
+    pub fn scaled(mut self, scale: u8) -> Option<u128> {
+        self.exponent += i64::from(scale);
+        self.round(0);
+        if self.digits.is_empty() {
+            return Some(0);
+        }
+        let mut digits = self.digits.iter().rev();
+        let number = digits.try_fold(0_u128, |sum, digit| sum.checked_mul(10)?.checked_add((*digit).into()))?;
+        number.checked_mul(10_u128.checked_pow(self.exponent.try_into().ok()?)?)
+    }
+
+    /// Whether it is written with decimal places, as `1.0` and `1000m` are.
+    pub(crate) const fn has_places(&self) -> bool {
+        self.exponent < 0
+    }
+
     fn multiply_add(&mut self, factor: u32, mut carry: u32) {
         for digit in &mut self.digits {
             carry += u32::from(*digit) * factor;
@@ -101,11 +160,11 @@ impl Amount {
         }
     }
 
-    /// Rounds up to the smallest unit, and removes the zeros at both ends.
-    fn round(&mut self) {
-        if let Ok(excess) = usize::try_from(EXPONENT_MIN - self.exponent) {
+    /// Rounds up to a multiple of 10^`exponent_min`, and removes the zeros at both ends.
+    fn round(&mut self, exponent_min: i64) {
+        if let Ok(excess) = usize::try_from(exponent_min - self.exponent) {
             let has_rest = self.digits.drain(..excess.min(self.digits.len())).any(|digit| digit != 0);
-            self.exponent = EXPONENT_MIN;
+            self.exponent = exponent_min;
             self.multiply_add(1, has_rest.into());
         }
         while self.digits.pop_if(|digit| *digit == 0).is_some() {}
@@ -168,6 +227,23 @@ mod tests {
         }
         for text in ["", "1K", "1 Gi", "1e", "1.2.3", "--1", "Ei", "1e99999999999", "one"] {
             assert_eq!(canonical(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn exact_and_approximate_values_agree() {
+        for (text, milli, approximate) in [
+            ("1.5Ki", Some(1_536_000), Some(1536.0)),
+            ("-250m", Some(250), Some(-0.25)),
+            ("+2e3", Some(2_000_000), Some(2000.0)),
+            (".0001", Some(1), Some(0.0001)),
+            ("1e999", None, Some(f64::INFINITY)),
+            ("Mi", Some(0), None),
+            ("1K", None, None),
+        ] {
+            let parts = Parts::split(text);
+            assert_eq!(parts.amount().and_then(|amount| amount.scaled(3)), milli, "{text}");
+            assert_eq!(parts.to_f64(), approximate, "{text}");
         }
     }
 

@@ -1,4 +1,7 @@
 //! The JSONPath of printer columns. Kubernetes' dialect is older than RFC 9535: names may have dashes and escaped dots.
+//!
+//! The command line uses a library for RFC 9535 instead. Servers cannot, because it has no limit on the values that a search visits.
+//! The results differ, too: here `!=` selects no element that lacks the field, and a slice beyond the end selects nothing.
 
 use serde_json::Value;
 use std::cmp::Ordering;

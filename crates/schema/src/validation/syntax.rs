@@ -1,6 +1,7 @@
 //! The forms of names, addresses, percentages and quantities.
 
 use super::field::Field;
+use crate::quantity::Parts;
 use serde_json::Value;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
@@ -130,11 +131,7 @@ pub(super) fn network(text: &str) -> Option<RangeInclusive<u128>> {
 
 /// The approximate value of a quantity, which is exact enough for signs and comparisons.
 pub(super) fn amount(quantity: &Value) -> Option<f64> {
-    let text = quantity.as_str()?;
-    let binary = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"].into_iter().zip(1..).map(|(unit, n)| (unit, 1024f64.powi(n)));
-    let decimal = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"].into_iter().zip(-3..);
-    let mut units = binary.chain(decimal.map(|(unit, n)| (unit, 1000f64.powi(n))));
-    units.find_map(|(unit, factor)| Some(text.strip_suffix(unit)?.parse::<f64>().ok()? * factor))
+    Parts::split(quantity.as_str()?).to_f64()
 }
 
 /// Whether both quantities are present and the first is greater.

@@ -3,7 +3,7 @@
 use super::Argument::{self, Int, Text};
 use super::{Boxed, Opaque, boolean, failure, integer};
 use crate::cel::{Outcome, cost};
-use crate::quantity::canonical;
+use crate::quantity::{Parts, canonical};
 use cel::common::types::CelDouble;
 
 const ONE: i128 = 1_000_000_000;
@@ -43,11 +43,12 @@ pub(super) fn call(name: &str, arguments: &[Argument<'_, '_>]) -> Outcome<Option
 
 impl Quantity {
     fn parse(text: &str) -> Option<Self> {
-        let written = Parts::of(text)?;
-        // The canonical spelling is rounded to billionths.
-        let Parts { digits, exponent } = Parts::of(&canonical(text)?)?;
-        let amount = digits.saturating_mul(10_i128.saturating_pow((exponent + 9).try_into().ok()?));
-        Some(Self { nanos: if text.starts_with('-') { -amount } else { amount }, has_places: written.exponent < 0 })
+        let written = Parts::split(text);
+        let has_places = written.amount()?.has_places();
+        // The canonical spelling limits amounts with a binary suffix.
+        let nanos = Parts::split(&canonical(text)?).amount()?.scaled(9);
+        let nanos = nanos.and_then(|nanos| i128::try_from(nanos).ok()).unwrap_or(i128::MAX);
+        Some(Self { nanos: if written.is_negative() { -nanos } else { nanos }, has_places })
     }
 
     fn property(self, name: &str) -> Outcome<Option<Boxed<'static>>> {
@@ -59,29 +60,5 @@ impl Quantity {
             ".asApproximateFloat" => Box::new(CelDouble::from(self.nanos as f64 / ONE as f64)),
             _ => return Ok(None),
         }))
-    }
-}
-
-/// The number `digits` × 10^`exponent`.
-struct Parts {
-    digits: i128,
-    exponent: i64,
-}
-
-impl Parts {
-    fn of(text: &str) -> Option<Self> {
-        let suffix = text.trim_start_matches(|char| matches!(char, '+' | '-' | '.' | '0'..='9'));
-        let number = text.strip_suffix(suffix)?;
-        let digits = number.chars().filter_map(|char| char.to_digit(10));
-        let digits = digits.fold(0_i128, |sum, digit| sum.saturating_mul(10).saturating_add(digit.into()));
-        let places = number.split_once('.').map_or(0, |(_, fraction)| fraction.len() as i64);
-        if let Some(index) = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"].iter().position(|unit| *unit == suffix) {
-            return Some(Self { digits: digits.saturating_mul(1024 << (10 * index)), exponent: -places });
-        }
-        let exponent = match ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"].iter().position(|unit| *unit == suffix) {
-            Some(index) => 3 * index as i64 - 9,
-            None => suffix.strip_prefix(['e', 'E'])?.parse::<i32>().ok()?.into(),
-        };
-        Some(Self { digits, exponent: exponent - places })
     }
 }
