@@ -114,6 +114,11 @@ impl Volume {
         Ok(self.call(&Request::Fired(fault.clone()))?.flatten())
     }
 
+    /// The count of a [`Fault::CountRejections`]. `None` if the daemon does not have it, such as one of an earlier release.
+    pub fn rejections(&self, counter: &Fault) -> io::Result<Option<u64>> {
+        Ok(self.call(&Request::Rejections(counter.clone()))?.flatten())
+    }
+
     /// The kinds of the operations since the last such call, each with its count.
     pub fn take_kinds(&self) -> io::Result<Vec<(Pattern, u64)>> {
         Ok(self.call(&Request::TakeKinds)?.unwrap_or_default())

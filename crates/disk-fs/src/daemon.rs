@@ -221,6 +221,7 @@ impl Daemon {
                 return Ok(json!(!self.shared.lock().has_lost_power));
             }
             Request::Fired(fault) => return Ok(json!(self.shared.lock().fired(&fault))),
+            Request::Rejections(counter) => return Ok(json!(self.shared.lock().rejections(&counter))),
             Request::TakeKinds => return Ok(json!(Vec::from_iter(std::mem::take(&mut self.shared.lock().kinds)))),
             Request::LosePower { torn_seed } => return Ok(json!(self.shared.lose_power(torn_seed)?)),
             Request::Mount => *file = Some(self.mount.copy()?),

@@ -72,7 +72,7 @@ impl State {
     }
 
     /// Fails on a full volume, unless the file has the blocks of this range already.
-    fn check_room(&self, inode: &Inode, range: &Range<u64>) -> io::Result<()> {
+    fn check_room(&mut self, inode: &Inode, range: &Range<u64>) -> io::Result<()> {
         if !self.has(&Fault::Full) {
             return Ok(());
         }
@@ -83,7 +83,11 @@ impl State {
             len if allocated >= len => allocated,
             len => rustix::fs::seek(&inode.file, SeekFrom::Hole(range.start.min(len - 1) / PAGE_BYTES * PAGE_BYTES))?,
         };
-        if range.end <= room_until.next_multiple_of(PAGE_BYTES) { Ok(()) } else { Err(Errno::NOSPC.into()) }
+        if range.end <= room_until.next_multiple_of(PAGE_BYTES) {
+            Ok(())
+        } else {
+            Err(self.reject(&Fault::Full, Errno::NOSPC))
+        }
     }
 }
 

@@ -181,7 +181,7 @@ impl Filesystem for Fuse {
     ) {
         self.create_entry(parent, name, Some(owner), reply, |state, dir| {
             if state.has(&Fault::Full) {
-                return Err(Errno::NOSPC.into());
+                return Err(state.reject(&Fault::Full, Errno::NOSPC));
             }
             Ok(os::mkdirat(dir, name, os::Mode::from_raw_mode(mode.bits().into()))?)
         });

@@ -33,13 +33,18 @@ pub enum Fault {
     /// The next such operation is executed. Then the file system hangs, without a response, until it loses power. With `tears`, a
     /// sync hangs before it has an effect.
     HangAfter { id: u64, pattern: Pattern, tears: bool },
+    /// Counts the operations that another fault rejects, and has no effect itself.
+    CountRejections { id: u64, of: Box<Self> },
 }
 
 impl Fault {
     /// The id of a fault that waits for an operation.
     pub const fn id(&self) -> Option<u64> {
         match self {
-            Self::Slow { id, .. } | Self::FailSync { id } | Self::HangAfter { id, .. } => Some(*id),
+            Self::Slow { id, .. }
+            | Self::FailSync { id }
+            | Self::HangAfter { id, .. }
+            | Self::CountRejections { id, .. } => Some(*id),
             Self::Full | Self::Failing => None,
         }
     }
@@ -61,6 +66,7 @@ pub(crate) enum Request {
     Lift(Fault),
     ReleaseWaiters,
     Fired(Fault),
+    Rejections(Fault),
     TakeKinds,
     Hang,
     LosePower { torn_seed: Option<u64> },

@@ -134,7 +134,9 @@ impl Shared {
 
     /// As [`Self::inspect`], for a request that fails on a failing disk.
     pub(crate) fn execute<T>(&self, request: impl FnOnce(&mut State) -> io::Result<T>) -> io::Result<T> {
-        self.inspect(|state| if state.has(&Fault::Failing) { Err(Errno::IO.into()) } else { request(state) })
+        self.inspect(|state| {
+            if state.has(&Fault::Failing) { Err(state.reject(&Fault::Failing, Errno::IO)) } else { request(state) }
+        })
     }
 
     /// Ends the faults that `fits` selects, and returns whether there were any.

@@ -42,6 +42,7 @@ pub(crate) struct State {
 struct Imposed {
     fault: Fault,
     fired: Option<Operation>,
+    rejections: u64,
 }
 
 impl State {
@@ -70,7 +71,7 @@ impl State {
     pub(crate) fn impose(&mut self, fault: Fault) -> bool {
         let is_new = !self.has(&fault);
         if is_new {
-            self.faults.push(Imposed { fault, fired: None });
+            self.faults.push(Imposed { fault, fired: None, rejections: 0 });
         }
         is_new
     }
@@ -84,6 +85,20 @@ impl State {
         self.faults.iter().find(|imposed| imposed.fault == *fault)?.fired.clone()
     }
 
+    pub(crate) fn rejections(&self, counter: &Fault) -> Option<u64> {
+        Some(self.faults.iter().find(|imposed| imposed.fault == *counter)?.rejections)
+    }
+
+    /// Counts an operation that this fault rejects, and returns the error for it.
+    pub(crate) fn reject(&mut self, cause: &Fault, error: Errno) -> io::Error {
+        for imposed in &mut self.faults {
+            if matches!(&imposed.fault, Fault::CountRejections { of, .. } if **of == *cause) {
+                imposed.rejections += 1;
+            }
+        }
+        error.into()
+    }
+
     pub(crate) fn sync_delay(&self) -> Duration {
         let delay = |imposed: &Imposed| if let Fault::Slow { delay, .. } = imposed.fault { Some(delay) } else { None };
         self.faults.iter().filter_map(delay).max().unwrap_or_default()
@@ -91,7 +106,7 @@ impl State {
 
     /// Records that a slow disk delays the sync of this file.
     pub(crate) fn note_delay(&mut self, inode: &Inode) {
-        for Imposed { fault, fired } in &mut self.faults {
+        for Imposed { fault, fired, .. } in &mut self.faults {
             if matches!(fault, Fault::Slow { .. }) {
                 fired.get_or_insert_with(|| Operation::new(Verb::Sync, self.inodes.path(inode.id)));
             }
@@ -107,7 +122,7 @@ impl State {
     pub(crate) fn is_tearing(&self) -> bool {
         self.faults
             .iter()
-            .any(|one| matches!(one, Imposed { fault: Fault::HangAfter { tears: true, .. }, fired: Some(_) }))
+            .any(|one| matches!(one, Imposed { fault: Fault::HangAfter { tears: true, .. }, fired: Some(_), .. }))
     }
 
     pub(crate) fn hangs(&self) -> bool {
@@ -128,7 +143,7 @@ impl State {
         if self.collects_pages {
             return;
         }
-        for Imposed { fault, fired } in &mut self.faults {
+        for Imposed { fault, fired, .. } in &mut self.faults {
             if matches!(fault, Fault::HangAfter { pattern, .. } if pattern.matches(&operation)) {
                 *fired = Some(operation.clone());
             }
@@ -161,7 +176,8 @@ impl State {
 
     /// Records a sync that is about to take effect, or makes it fail.
     pub(crate) fn note_sync(&mut self, inode: &Inode) -> io::Result<()> {
-        let is_waiting = |imposed: &Imposed| matches!(imposed, Imposed { fault: Fault::FailSync { .. }, fired: None });
+        let is_waiting =
+            |imposed: &Imposed| matches!(imposed, Imposed { fault: Fault::FailSync { .. }, fired: None, .. });
         if let Some(index) = self.faults.iter().position(is_waiting)
             && self.disk.is_dirty(inode.id)
         {

@@ -334,6 +334,17 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
+    /// Whether its amount changes nothing, such as a delay of 0 ms. The command line rejects a loss of 0%.
+    pub fn is_zero(&self) -> bool {
+        match self {
+            Self::OfPort { fault, .. } => fault.is_zero(),
+            Self::Delay { delay_ms: 0, jitter_ms: 0, .. }
+            | Self::Volume { fault: VolumeFault::Slow { sync_ms: 0 }, .. }
+            | Self::PodClock { ahead_ms: 0, .. } => true,
+            _ => false,
+        }
+    }
+
     /// The processes or the pod that have the fault.
     pub fn targets(&self) -> Vec<Endpoint> {
         match self {

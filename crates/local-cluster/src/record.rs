@@ -104,7 +104,7 @@ pub fn hits(layout: &Layout, faults: &[Fault]) -> io::Result<BTreeMap<u64, bool>
     Ok(hits)
 }
 
-/// The effect of a fault on a volume of the driver `fuse`.
+/// The effect of a fault on a volume.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DiskEvent {
@@ -130,6 +130,9 @@ pub enum DiskEffect {
     FailedSync(Operation),
     /// This sync was the first that a slow volume delayed.
     DelayedSync(Operation),
+    /// The operations that a full or failing volume has rejected so far; `None` if it cannot count them. It is recorded when the
+    /// fault reaches the volume, and again after the first rejection.
+    Rejections(Option<u64>),
 }
 
 impl DiskEvent {
@@ -148,6 +151,8 @@ impl fmt::Display for DiskEvent {
         let loss = match &self.effect {
             DiskEffect::FailedSync(operation) => return write!(f, " had a {operation}"),
             DiskEffect::DelayedSync(operation) => return write!(f, " has delayed `{operation}`"),
+            DiskEffect::Rejections(Some(count)) => return write!(f, " has rejected {count} of its operations"),
+            DiskEffect::Rejections(None) => return f.write_str(" does not count rejected operations"),
             DiskEffect::Loss(loss) => loss,
         };
         write!(f, " has lost {}", loss.summary())?;

@@ -37,9 +37,13 @@ pub struct Facts {
     pub commits: Vec<u64>,
     /// `until_ms` is the true end of each.
     pub faults: Vec<Fault>,
-    /// The effects of faults on volumes of the driver `fuse`.
+    /// The effects of faults on volumes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disks: Vec<DiskEvent>,
+    /// Whether the run was kept by a release that did not record the rejections of volumes. That release's rules for the evidence
+    /// of faults apply to it.
+    #[serde(default = "true_if_absent")]
+    pub lacks_rejections: bool,
     pub leads: Vec<Lead>,
     pub processes: Vec<Process>,
     pub changes: Vec<Change>,
@@ -82,6 +86,10 @@ pub struct Facts {
     /// `None` unless the run has waited for it.
     #[serde(default)]
     pub recovery: Option<Recovery>,
+}
+
+const fn true_if_absent() -> bool {
+    true
 }
 
 /// The end of one process of an operator that is a command.

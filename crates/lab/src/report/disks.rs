@@ -24,7 +24,7 @@ pub(super) fn from_trace(trace: &Trace, secrets: &Secrets) -> Vec<Disk> {
         let loss = match &event.effect {
             DiskEffect::Loss(loss) => loss,
             DiskEffect::FailedSync(_) => &Loss::default(),
-            DiskEffect::DelayedSync(_) => return None,
+            DiskEffect::DelayedSync(_) | DiskEffect::Rejections(_) => return None,
         };
         Some(Disk {
             at_ms: relative(trace, event.at_ms),

@@ -18,6 +18,7 @@ use super::pod_faults::SEARCH_PAUSE;
 use super::{Launcher, volume_faults};
 use crate::Notice;
 use crate::layout::Layout;
+use crate::record::DiskEffect;
 
 /// How often the launcher asks whether the operation for which a fault waits has come.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
@@ -30,8 +31,10 @@ pub(super) struct PodChanges {
     turn_at: Option<Instant>,
     /// When the file systems are asked for operations again.
     look_at: Option<Instant>,
-    /// The IDs of the active faults that are known to have delayed a sync.
-    pub(super) delaying: BTreeSet<u64>,
+    /// The IDs of the active faults that are known to have delayed a sync, or rejected an operation.
+    pub(super) confirmed: BTreeSet<u64>,
+    /// The ID of each active fault with the handles of its volumes, once it is recorded whether they count rejections.
+    announced: BTreeSet<(u64, String)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,9 +112,9 @@ impl PodChanges {
         self.waiting().map(|(id, change)| (id, change.clone())).collect()
     }
 
-    fn waiting(&self) -> impl Iterator<Item = (u64, &FuseChange)> {
+    pub(super) fn waiting(&self) -> impl Iterator<Item = (u64, &FuseChange)> {
         self.made.iter().filter_map(|change| match change {
-            Change::Fuse(change) => Some((change.fault.id().filter(|id| !self.delaying.contains(id))?, change)),
+            Change::Fuse(change) => Some((change.fault.id().filter(|id| !self.confirmed.contains(id))?, change)),
             Change::Full { .. } | Change::Failed { .. } | Change::Clock { .. } => None,
         })
     }
@@ -154,21 +157,43 @@ impl Launcher {
     pub(super) fn impose_on_pods(&mut self) -> anyhow::Result<()> {
         let mut faults = self.faults.list();
         faults.retain(|fault| changes_pods(&fault.kind));
-        self.pod_changes.delaying.retain(|id| faults.iter().any(|fault| fault.id == *id));
         let has_work = !faults.is_empty() || !self.pod_changes.made.is_empty();
         self.pod_changes.turn_at = has_work.then(|| Instant::now() + SEARCH_PAUSE);
-        let mut wanted = Vec::new();
-        for fault in &faults {
-            wanted.extend(self.changes_of(fault)?);
-        }
-        let made = &mut self.pod_changes.made;
+        let changes = faults.iter().map(|fault| self.changes_of(fault)).collect::<anyhow::Result<Vec<_>>>()?;
+        let wanted = changes.concat();
+        // A file system forgets the effects of a fault that ends. A failure to record them must not keep the fault in effect.
+        let recorded = if self.pod_changes.made == wanted { Ok(()) } else { self.record_hits() };
+        let PodChanges { made, confirmed, announced, .. } = &mut self.pod_changes;
         if *made != wanted {
             let mut ended = made.iter().filter(|older| !wanted.iter().any(|change| change.overwrites(older)));
             ended.try_for_each(Change::undo).context("ending the fault of a pod")?;
             save(&self.parts.layout, &wanted).context("saving how to undo a fault")?;
             *made = wanted;
         }
-        made.iter().try_for_each(Change::make)
+        let is_active = |id: u64| faults.iter().any(|fault| fault.id == id);
+        confirmed.retain(|id| is_active(*id));
+        announced.retain(|(id, _)| is_active(*id));
+        made.iter().try_for_each(Change::make)?;
+        for (fault, changes) in faults.iter().zip(&changes) {
+            changes.iter().try_for_each(|change| self.announce(fault.id, change))?;
+        }
+        recorded
+    }
+
+    /// Records whether a full or failing volume counts its rejections, once for each fault.
+    fn announce(&mut self, id: u64, change: &Change) -> anyhow::Result<()> {
+        let (volume, counter) = match change {
+            Change::Full { volume, .. } | Change::Failed { volume } => (volume, None),
+            Change::Fuse(FuseChange { volume, disk, fault: fault @ disk_fs::Fault::CountRejections { .. } }) => {
+                (volume, Some((disk, fault)))
+            }
+            Change::Fuse(_) | Change::Clock { .. } => return Ok(()),
+        };
+        if self.pod_changes.announced.insert((id, volume.handle.clone())) {
+            let count = counter.map(|(disk, fault)| disk.rejections(fault)).transpose()?.flatten();
+            self.note_disk(volume, id, self.clock.now_ms(), DiskEffect::Rejections(count))?;
+        }
+        Ok(())
     }
 
     fn changes_of(&self, &Fault { id, ref kind, .. }: &Fault) -> anyhow::Result<Vec<Change>> {
@@ -193,6 +218,15 @@ impl Launcher {
             FaultKind::Volume { target, volume: name, fault } => {
                 let Some(pod) = self.find_started(target)? else { return Ok(changes) };
                 for (_, volume) in volume_faults::volumes_of(&pod, name.as_deref())? {
+                    // The counter comes first, so that it misses no rejection.
+                    let rejecting = match fault {
+                        VolumeFault::Full => Some(disk_fs::Fault::Full),
+                        VolumeFault::Failing => Some(disk_fs::Fault::Failing),
+                        VolumeFault::Slow { .. } | VolumeFault::FailSync => None,
+                    };
+                    if let Some(of) = rejecting.map(Box::new) {
+                        changes.extend(on_fuse(volume.clone(), disk_fs::Fault::CountRejections { id, of }));
+                    }
                     changes.extend(match fault {
                         VolumeFault::Full if volume.is_image() => self.pod_changes.full(volume)?,
                         VolumeFault::Failing if volume.is_image() => Some(Change::Failed { volume }),

@@ -43,7 +43,7 @@ impl Launcher {
     pub(super) async fn on_power_loss(&mut self, outage: Outage) -> anyhow::Result<String> {
         let Outage { nodes, for_ms, torn_seed, trigger } = outage.clone();
         self.check_loses_power(&nodes, torn_seed.map(|_| "--torn"))?;
-        self.record_syncs()?;
+        self.record_disk_effects()?;
         for (_, slot) in self.slots.iter_mut().filter(|(name, _)| nodes.contains(name)) {
             slot.is_ending = true;
         }

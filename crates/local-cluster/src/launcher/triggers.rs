@@ -30,24 +30,45 @@ impl Launcher {
         self.on_power_loss(Outage { nodes, for_ms: off_ms, torn_seed, trigger: Some(id) }).await.map(drop)
     }
 
-    /// Records the syncs that have failed or were delayed. A power loss would end the daemons that know of them.
-    pub(super) fn record_syncs(&mut self) -> anyhow::Result<()> {
+    /// Records the delayed syncs and the rejected operations that the file systems have seen since the last look.
+    pub(super) fn record_hits(&mut self) -> anyhow::Result<()> {
+        let waiting: Vec<_> = self.pod_changes.waiting().map(|(id, change)| (id, change.clone())).collect();
+        waiting.iter().try_for_each(|(id, change)| self.record_hit(*id, change))
+    }
+
+    /// Records the first effect of a fault that continues after it.
+    fn record_hit(&mut self, id: u64, FuseChange { volume, disk, fault }: &FuseChange) -> anyhow::Result<()> {
+        let effect = match fault {
+            disk_fs::Fault::Slow { .. } => disk.fired(fault)?.map(DiskEffect::DelayedSync),
+            disk_fs::Fault::CountRejections { .. } => match disk.rejections(fault)? {
+                count @ Some(1..) => Some(DiskEffect::Rejections(count)),
+                Some(0) | None => None,
+            },
+            _ => None,
+        };
+        if let Some(effect) = effect {
+            self.note_disk(volume, id, self.clock.now_ms(), effect)?;
+            self.pod_changes.confirmed.insert(id);
+        }
+        Ok(())
+    }
+
+    /// Records the effects of the faults of volumes. A power loss would end the daemons that know of them.
+    pub(super) fn record_disk_effects(&mut self) -> anyhow::Result<()> {
         for (id, change) in self.pod_changes.look() {
-            if matches!(change.fault, disk_fs::Fault::FailSync { .. } | disk_fs::Fault::Slow { .. }) {
+            if !matches!(change.fault, disk_fs::Fault::HangAfter { .. }) {
                 self.end_if_fired(id, &change)?;
             }
         }
         Ok(())
     }
 
-    /// Records the operation for which a fault has waited, and ends the fault. Only a slow volume stays slow.
+    /// Records the operation for which a fault has waited, and ends the fault. A slow, full or failing volume stays so.
     fn end_if_fired(&mut self, id: u64, change: &FuseChange) -> anyhow::Result<Option<Fault>> {
-        let Some(operation) = change.disk.fired(&change.fault)? else { return Ok(None) };
-        if matches!(change.fault, disk_fs::Fault::Slow { .. }) {
-            self.note_disk(&change.volume, id, self.clock.now_ms(), DiskEffect::DelayedSync(operation))?;
-            self.pod_changes.delaying.insert(id);
-            return Ok(None);
+        if matches!(change.fault, disk_fs::Fault::Slow { .. } | disk_fs::Fault::CountRejections { .. }) {
+            return self.record_hit(id, change).map(|()| None);
         }
+        let Some(operation) = change.disk.fired(&change.fault)? else { return Ok(None) };
         if matches!(change.fault, disk_fs::Fault::FailSync { .. }) {
             self.note_disk(&change.volume, id, self.clock.now_ms(), DiskEffect::FailedSync(operation))?;
         }

@@ -274,6 +274,47 @@ steps:
 
 #[test]
 #[ignore = "needs root, /dev/fuse and uidmap"]
+fn disk_faults_are_covered_only_if_they_reject_delay_or_tear_something() {
+    const SCENARIO: &str = "
+cluster: {server-argument: '--lease=60s', servers: 1, nodes: 1}
+apply: [web.yaml]
+load: [{name: w, model: set, in: pods, every: 100ms, add: 'touch /fuse/v$VALUE && sync /fuse', read: 'ls /fuse | sed -n s/^v//p'}]
+steps:
+- do: fault volume pod/web-0 full
+- do: exec web-0 -- sh -c 'n=$(ls /fuse | wc -l); until [ $(ls /fuse | wc -l) -gt $((n + 3)) ]; do sleep 0.1; done'
+- do: fault heal
+- do: fault volume pod/web-0 full
+- do: exec web-0 -- sh -c '! echo x > /fuse/new'
+- do: fault heal
+- do: fault volume pod/web-0 slow 0s
+- do: exec web-0 -- sync /fuse
+- do: fault heal
+- do: fault power-loss n1 --torn
+- {do: exec web-0 -- sh -c 'head -c 65536 /dev/zero > /fuse/unsynced', retry: 1m}
+- do: fault power-loss n1 --torn --seed 1
+- {do: exec web-0 -- true, retry: 1m}
+- do: fault volume pod/web-0 fail
+- do: exec web-0 -- sh -c '! touch /fuse/other'
+- do: fault heal
+";
+    with_machine(&[], |place| {
+        write_pod(&place, &["fuse"]);
+        place.file("mine.yaml", SCENARIO);
+        let said = alone(&place, "experiment run mine.yaml");
+        for gap in ["line 6 has rejected no", "line 12 had no effect", "line 15 has torn no write"] {
+            assert!(said.stdout.lines().any(|line| line.contains("not covered:") && line.contains(gap)), "{said:#?}");
+        }
+        let result = result(&place, "mine-1");
+        let faults = result["evidence"][0]["faults"].as_array().unwrap();
+        let effects: Vec<_> = faults.iter().map(|fault| fault["effect"].as_str().unwrap()).collect();
+        let expected =
+            ["noRejection", "rejectedOperation", "noAmount", "nothingTorn", "endedProcess", "rejectedOperation"];
+        assert_eq!(effects, expected, "{said:#?}");
+    });
+}
+
+#[test]
+#[ignore = "needs root, /dev/fuse and uidmap"]
 fn a_volume_is_full_failing_or_slow_until_its_fault_ends() {
     with_pod(&SMALL_WITHOUT_HOLDS, &["fuse"], |cluster| {
         let error_of = |line| in_volume(cluster, "web-0", line).stderr;

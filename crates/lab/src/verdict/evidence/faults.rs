@@ -6,6 +6,7 @@ use std::fmt;
 use domain::Event;
 use fault_hooks::AccountFault;
 use faults::{Endpoint, Fault, FaultKind, Injection, VolumeFault};
+use local_cluster::record::DiskEffect;
 use serde::Serialize;
 use trace::facts::{Facts, Process, StepDone, Trace};
 use trace::spans::{Span, is_of_user, short};
@@ -43,6 +44,8 @@ pub(crate) enum Effect {
     #[default]
     Refused,
     NoPod,
+    /// Its amount changes nothing, such as a delay of 0 ms.
+    NoAmount,
     /// Pods share a network, so a fault of links cannot reach them.
     NoNetwork,
     NoEnd,
@@ -50,16 +53,23 @@ pub(crate) enum Effect {
     NoConnection,
     NoRequest,
     NoWrite,
+    NoRejection,
     NoSync,
     /// The file operation for which it waited has not come.
     NoOperation,
+    /// A power loss with `--torn` has ended processes, and dropped no unsynced data.
+    NothingTorn,
     /// The network does not count packets.
     Uncounted,
+    /// The volume does not count the operations that it rejects.
+    UncountedRejections,
     /// No container has started since the damage.
     UnreadDamage,
     DamagedFile,
     RanProcess,
+    /// A client wrote while the volume was full or failing. Only runs that lack the record of rejections have it.
     MetWrite,
+    RejectedOperation,
     DelayedSync,
     FailedSync,
     HitRequest,
@@ -85,6 +95,11 @@ impl fmt::Display for Effect {
             Self::Refused => "did not take effect",
             Self::NoNetwork => "did not affect pod traffic, because pods have no networks of their own",
             Self::NoPod => "has touched no pod; a fault of a server or an agent leaves pods running",
+            Self::NoAmount => "had no effect, because its amount changes nothing",
+            Self::NoRejection => "has rejected no read or write",
+            Self::NothingTorn => "has torn no write, because it dropped no unsynced data",
+            Self::UncountedRejections => "may have rejected no write, because its volume does not count rejections",
+            Self::RejectedOperation => "has rejected a read or a write",
             Self::NoEnd => "has ended no process",
             Self::NoPacket => "has hit no packet",
             Self::NoConnection => "has broken no connection",
@@ -125,7 +140,9 @@ impl FaultEvidence {
 
     fn add<'a>(&mut self, effect: Effect, pods: impl IntoIterator<Item = &'a str>, period: Span) {
         self.effect = self.effect.max(effect);
-        self.pods.extend(pods.into_iter().filter(|_| effect.is_possible()).map(|pod| short(pod).to_owned()));
+        if effect.is_possible() || effect == Effect::NothingTorn {
+            self.pods.extend(pods.into_iter().map(|pod| short(pod).to_owned()));
+        }
         let known = self.period.get_or_insert(period.clone());
         *known = known.start.min(period.start)..known.end.max(period.end);
     }
@@ -256,6 +273,7 @@ fn effect_of(fault: &Fault, facts: &Facts) -> Effect {
     };
     let touched: Vec<&Process> = touched_processes(fault, facts).collect();
     match &fault.kind {
+        kind if kind.is_zero() && !facts.lacks_rejections => Effect::NoAmount,
         FaultKind::OfAccount { fault: AccountFault::Down | AccountFault::Kill, .. } => Effect::EndedProcess,
         FaultKind::OfAccount { .. } => {
             either(facts.requests.iter().any(|one| one.fault == Some(fault.id)), Effect::HitRequest, Effect::NoRequest)
@@ -289,16 +307,14 @@ fn effect_of(fault: &Fault, facts: &Facts) -> Effect {
         | FaultKind::Shutdown { .. }
         | FaultKind::PowerLoss { .. } => {
             let has_ended = |one: &&Process| one.since_ms <= fault.since_ms && one.until_ms.is_some();
-            either(touched.iter().any(has_ended), Effect::EndedProcess, Effect::NoEnd)
+            let effect = either(has_torn_nothing(fault, facts), Effect::NothingTorn, Effect::EndedProcess);
+            either(touched.iter().any(has_ended), effect, Effect::NoEnd)
         }
         FaultKind::Memory { .. } => {
             let is_killed = |one: &&Process| one.until_ms.is_some_and(|at_ms| has_killed(fault, one, at_ms));
             either(touched.iter().any(is_killed), Effect::EndedProcess, Effect::NoEnd)
         }
-        FaultKind::Volume { .. } => {
-            let period = fault.since_ms..fault.until_ms.unwrap_or(u64::MAX);
-            either(facts.changes.iter().any(|write| period.contains(&write.at_ms)), Effect::MetWrite, Effect::NoWrite)
-        }
+        FaultKind::Volume { .. } => rejection_effect(fault, facts),
         FaultKind::PodPause { .. } | FaultKind::Cpu { .. } | FaultKind::PodClock { .. } => Effect::RanProcess,
         FaultKind::Disk { .. }
         | FaultKind::Clock { .. }
@@ -306,6 +322,41 @@ fn effect_of(fault: &Fault, facts: &Facts) -> Effect {
         | FaultKind::Pause { .. }
         | FaultKind::Kill { .. } => Effect::NoPod,
     }
+}
+
+/// The effect of a full or failing volume.
+fn rejection_effect(fault: &Fault, facts: &Facts) -> Effect {
+    let mut counts = Vec::new();
+    for event in facts.disks.iter().filter(|event| event.is_from(fault)) {
+        if let DiskEffect::Rejections(count) = event.effect {
+            counts.push(count);
+        }
+    }
+    let period = fault.since_ms..fault.until_ms.unwrap_or(u64::MAX);
+    if counts.iter().flatten().any(|count| *count > 0) {
+        Effect::RejectedOperation
+    } else if !facts.changes.iter().any(|write| period.contains(&write.at_ms)) {
+        Effect::NoWrite
+    } else if facts.lacks_rejections {
+        Effect::MetWrite
+    } else if counts.is_empty() || counts.contains(&None) {
+        Effect::UncountedRejections
+    } else {
+        Effect::NoRejection
+    }
+}
+
+/// Whether the fault is a power loss with `--torn` in which no volume lost data.
+fn has_torn_nothing(fault: &Fault, facts: &Facts) -> bool {
+    if facts.lacks_rejections || !matches!(fault.kind, FaultKind::PowerLoss { .. }) {
+        return false;
+    }
+    // The losses of `--after` have the ID of the fault that has waited, so they are matched by their time.
+    let lost_files = facts.disks.iter().filter_map(|event| match &event.effect {
+        DiskEffect::Loss(loss) if event.at_ms == fault.since_ms && loss.torn_seed.is_some() => Some(loss.file_count),
+        _ => None,
+    });
+    lost_files.max() == Some(0)
 }
 
 fn touched_processes<'a>(fault: &Fault, facts: &'a Facts) -> impl Iterator<Item = &'a Process> {
@@ -339,7 +390,10 @@ fn victims<'a>(fault: &Fault, facts: &'a Facts) -> BTreeSet<&'a str> {
 
 #[cfg(test)]
 mod tests {
+    use disk_model::{Loss, Operation, Verb};
     use faults::{Damage, Direction, PodLinks, ProcessName, VolumeFault};
+    use local_cluster::record::DiskEvent;
+    use trace::facts::Change;
 
     use super::*;
 
@@ -398,6 +452,98 @@ mod tests {
             let mut facts = facts(kind.clone());
             change(&mut facts);
             assert_eq!(effect_of(&facts.faults[0], &facts), expected, "{kind}");
+        }
+    }
+
+    /// The effect of a fault during which a client wrote and the process ended: in a new run, and in one of an earlier release.
+    fn effects_with_disks(kind: FaultKind, disks: Vec<DiskEffect>) -> [Effect; 2] {
+        let mut facts = facts(kind);
+        facts.processes[0].until_ms = Some(150);
+        facts.hits = [(1, true)].into();
+        facts.changes =
+            vec![Change { load: "w".into(), client: 0, at_ms: 120, took_ms: 1, is_done: true, request: String::new() }];
+        let event = |effect| DiskEvent { at_ms: 100, fault: 1, pod: None, volume: "data".into(), effect };
+        facts.disks = disks.into_iter().map(event).collect();
+        let mut earlier = facts.clone();
+        earlier.disks.retain(|event| !matches!(event.effect, DiskEffect::Rejections(_)));
+        let mut earlier = serde_json::to_value(earlier).unwrap();
+        earlier.as_object_mut().unwrap().remove("lacksRejections").unwrap();
+        let kept = [serde_json::to_value(facts).unwrap(), earlier];
+        kept.map(|json| {
+            let facts: Facts = serde_json::from_value(json).unwrap();
+            effect_of(&facts.faults[0], &facts)
+        })
+    }
+
+    #[test]
+    fn a_full_or_failing_volume_must_reject_an_operation() {
+        for fault in [VolumeFault::Full, VolumeFault::Failing] {
+            for (counts, expected) in [
+                (&[Some(0)][..], Effect::NoRejection),
+                (&[Some(0), Some(3)], Effect::RejectedOperation),
+                (&[None, Some(1)], Effect::RejectedOperation),
+                (&[None], Effect::UncountedRejections),
+                (&[Some(0), None], Effect::UncountedRejections),
+                (&[], Effect::UncountedRejections),
+            ] {
+                let kind = FaultKind::Volume { target: Endpoint::of_pod("default/db-0"), volume: None, fault };
+                let disks = counts.iter().copied().map(DiskEffect::Rejections).collect();
+                assert_eq!(effects_with_disks(kind, disks), [expected, Effect::MetWrite], "{fault}: {counts:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_torn_power_loss_must_drop_data() {
+        for (torn_seed, lost_files, expected) in [
+            (Some(1), &[0][..], Effect::NothingTorn),
+            (Some(1), &[0, 2], Effect::EndedProcess),
+            (None, &[0], Effect::EndedProcess),
+            (None, &[], Effect::EndedProcess),
+        ] {
+            let loss = |&file_count: &usize| DiskEffect::Loss(Loss { torn_seed, file_count, ..Loss::default() });
+            let found = effects_with_disks(FaultKind::PowerLoss { target: N1 }, lost_files.iter().map(loss).collect());
+            assert_eq!(found, [expected, Effect::EndedProcess], "{torn_seed:?}: {lost_files:?}");
+        }
+    }
+
+    #[test]
+    fn an_amount_of_zero_is_no_evidence() {
+        let target = || Endpoint::of_pod("default/db-0");
+        let direction = Direction::Both;
+        let delay = |delay_ms, jitter_ms| FaultKind::Delay {
+            target: target(),
+            from: Vec::new(),
+            direction,
+            delay_ms,
+            jitter_ms,
+        };
+        let slow = |sync_ms| FaultKind::Volume { target: target(), volume: None, fault: VolumeFault::Slow { sync_ms } };
+        let of_port = |fault| FaultKind::OfPort { port: 7, fault: Box::new(fault) };
+        let clock = |ahead_ms| FaultKind::PodClock { target: target(), ahead_ms };
+        for (zero, other, hit) in [
+            (delay(0, 0), delay(1, 0), Effect::HitPacket),
+            (of_port(delay(0, 0)), of_port(delay(0, 1)), Effect::HitPacket),
+            (slow(0), slow(1), Effect::DelayedSync),
+            (clock(0), clock(-1), Effect::RanProcess),
+        ] {
+            let disks = || vec![DiskEffect::DelayedSync(Operation::new(Verb::Sync, "log".into()))];
+            assert_eq!(effects_with_disks(zero.clone(), disks()), [Effect::NoAmount, hit], "{zero}");
+            assert_eq!(effects_with_disks(other.clone(), disks()), [hit, hit], "{other}");
+        }
+    }
+
+    /// Searches count the possible effects as hits, and runs print `not covered:` for all but the certain ones.
+    #[test]
+    fn faults_without_evidence_are_not_covered() {
+        for (effect, is_possible, is_certain) in [
+            (Effect::NoAmount, false, false),
+            (Effect::NoRejection, false, false),
+            (Effect::NothingTorn, false, false),
+            (Effect::UncountedRejections, true, false),
+            (Effect::RejectedOperation, true, true),
+        ] {
+            assert_eq!((effect.is_possible(), effect.is_certain()), (is_possible, is_certain), "{effect}");
         }
     }
 
