@@ -4,7 +4,6 @@
 //! It never decides whether an object may change: the domain does.
 
 pub mod convert;
-pub mod duration;
 pub mod error;
 mod kept;
 pub mod manifest;

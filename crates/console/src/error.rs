@@ -3,8 +3,11 @@
 use std::fmt;
 use std::path::Path;
 
-use local_cluster::{Refused, shell_word};
+use messages::reason;
 use tonic::{Code, Status};
+
+use crate::refusal::Refused;
+use crate::shell_word;
 
 /// The kind of a failure, which is the exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,7 +25,7 @@ pub enum Failure {
     /// `status --check --fail-on-two-copies`: pods may run twice.
     TwoCopies = 6,
     /// A server cannot continue with the data on its disk. To start it again would not help.
-    Disk = server::EXIT_DISK as isize,
+    Disk = 70,
 }
 
 /// The error of a verb.
@@ -163,14 +166,14 @@ impl From<Status> for CliError {
         }
         let message = if status.message().is_empty() { status.code().description() } else { status.message() };
         match status.code() {
-            Code::NotFound if api::reason::of(&status) == api::reason::NOT_FOUND => Self::not_found(message),
-            Code::Aborted if api::reason::of(&status) == api::reason::REQUEST_ID_REUSED => {
+            Code::NotFound if reason::of(&status) == reason::NOT_FOUND => Self::not_found(message),
+            Code::Aborted if reason::of(&status) == reason::REQUEST_ID_REUSED => {
                 Self::refused(message).hint("nothing was changed; run the command without --request-id")
             }
             Code::Aborted => {
                 Self { cause: Cause::Conflict, ..Self::refused(message) }.inspect_with("holdfast get KIND NAME, then try again")
             }
-            Code::Unauthenticated if api::reason::of(&status) == api::reason::NOT_OWNER => Self::refused(message).hint(
+            Code::Unauthenticated if reason::of(&status) == reason::NOT_OWNER => Self::refused(message).hint(
                 "run it as that user; or, as that user: holdfast token create NAME, and here: export HOLDFAST_TOKEN=…",
             ),
             Code::Unauthenticated => Self::refused(message)
@@ -189,11 +192,11 @@ impl From<Status> for CliError {
             _ if std::error::Error::source(&status).is_some() => {
                 Self::unreachable(format!("lost the connection to the server: {message}")).inspect_with("holdfast status")
             }
-            _ if api::reason::of(&status) == api::reason::INVALID => {
+            _ if reason::of(&status) == reason::INVALID => {
                 let field = status.metadata().get("holdfast-field").and_then(|field| field.to_str().ok());
                 Self { invalid_field: field.map(Box::from), ..Self::refused(message) }
             }
-            _ if api::reason::of(&status) == api::reason::NOT_RUNNING => {
+            _ if reason::of(&status) == reason::NOT_RUNNING => {
                 Self::refused(message).hint("if it is starting: holdfast wait --for=condition=Ready pod/NAME")
             }
             _ => Self::refused(message),
@@ -207,8 +210,7 @@ impl From<client::Error> for CliError {
         match error {
             client::Error::Status(status) => status.into(),
             client::Error::OutcomeUnknown { status, .. }
-                if [api::reason::REQUEST_EXPIRED, api::reason::OUTCOME_FORGOTTEN]
-                    .contains(&api::reason::of(&status)) =>
+                if [reason::REQUEST_EXPIRED, reason::OUTCOME_FORGOTTEN].contains(&reason::of(&status)) =>
             {
                 Self { cause: Cause::OutcomeUnknown, ..Self::unreachable(message) }
                     .hint("look for the change before you repeat the command: holdfast get KIND NAME")
@@ -257,29 +259,6 @@ impl From<anyhow::Error> for CliError {
         let mut parts = text.split("\n  ").map(str::to_owned);
         let message = parts.next().unwrap_or_default();
         Self { hint, hint_needs_cluster, details: parts.collect(), ..Self::refused(message) }
-    }
-}
-
-impl From<faults::Error> for CliError {
-    fn from(error: faults::Error) -> Self {
-        let message = error.to_string();
-        match error {
-            faults::Error::Usage(_) => Self::usage(message),
-            faults::Error::InvalidName { .. } => Self::usage(message).inspect_with("holdfast status"),
-            faults::Error::NoMatch { .. } => Self::refused(message).inspect_with("holdfast status"),
-            faults::Error::NothingToCut(_) => Self::refused(message),
-        }
-    }
-}
-
-impl From<trace::Error> for CliError {
-    fn from(error: trace::Error) -> Self {
-        match error {
-            trace::Error::NotFound { message, hint } => Self::refused(message).hint(hint),
-            trace::Error::Unreadable(error) => error.into(),
-            trace::Error::Outside { .. } => Self::refused(error.to_string()),
-            trace::Error::ReversedRange => Self::usage(error.to_string()),
-        }
     }
 }
 

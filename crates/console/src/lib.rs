@@ -3,4 +3,8 @@
 pub mod duration;
 pub mod error;
 pub mod print;
+pub mod refusal;
+mod shell;
 pub mod terminal;
+
+pub use shell::shell_word;

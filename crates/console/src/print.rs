@@ -18,6 +18,9 @@ use tokio::sync::oneshot;
 
 use crate::error::CliError;
 
+/// The mark at the start of recorded output whose beginning was dropped.
+pub const CUT: char = '…';
+
 /// The gap between two columns.
 const GAP: usize = 3;
 /// How many names a sentence lists.
@@ -104,7 +107,7 @@ pub async fn recording<T>(command: impl Future<Output = T>, bytes_max: usize, is
                 stream.write(&filtered(&rest));
             }
         }
-        let mark = record.is_cut.get().then_some(consistency::CUT);
+        let mark = record.is_cut.get().then_some(CUT);
         mark.into_iter().chain(String::from_utf8_lossy(&record.bytes.borrow()).chars()).collect()
     };
     let recorded = async { (command.await, RECORD.with(text)) };

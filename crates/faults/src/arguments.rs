@@ -4,8 +4,8 @@ use std::fmt;
 use std::path::{Component, Path, PathBuf};
 use std::str::FromStr;
 
-use api::duration;
 use clap::{Args, ValueEnum};
+use console::duration;
 
 use crate::{Target, Targets};
 

@@ -1,5 +1,7 @@
 //! The reasons why a command stands for no fault.
 
+use console::error::CliError;
+
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The arguments are invalid in any cluster.
@@ -14,4 +16,16 @@ pub enum Error {
     /// The targets are too few for the fault to cut a link.
     #[error("{0}")]
     NothingToCut(&'static str),
+}
+
+impl From<Error> for CliError {
+    fn from(error: Error) -> Self {
+        let message = error.to_string();
+        match error {
+            Error::Usage(_) => Self::usage(message),
+            Error::InvalidName { .. } => Self::usage(message).inspect_with("holdfast status"),
+            Error::NoMatch { .. } => Self::refused(message).inspect_with("holdfast status"),
+            Error::NothingToCut(_) => Self::refused(message),
+        }
+    }
 }

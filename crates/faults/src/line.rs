@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use api::duration;
 use api::quantity::format_bytes;
 use clap::{Arg, CommandFactory as _, Parser, ValueEnum, value_parser};
+use console::duration;
 
 use crate::arguments::{Links, offset_text};
 use crate::targets::joined;

@@ -26,3 +26,6 @@ pub mod scenario;
 mod search;
 pub mod sim;
 mod verdict;
+
+// Reports hide the parts of secrets beside this mark, whichever crate has shortened the text.
+const _: () = assert!(console::print::CUT == consistency::CUT);

@@ -41,8 +41,10 @@ mod subvolume_owner;
 mod tests;
 mod up;
 
-use std::path::Path;
+use console::refusal::{DESCRIBE_NODES, LIST_FAULTS, LIST_PODS};
 
+pub use console::refusal::Refused;
+pub use console::shell_word;
 pub use container_runtime::processes::Identity;
 
 pub use active_faults::{Begun, Faults};
@@ -62,41 +64,3 @@ pub use up::{
     AGENTS_DEFAULT, AGENTS_MAX, HISTORY_BYTES_DEFAULT, Notice, Running, SERVERS_DEFAULT, SERVERS_MAX, UpOptions,
     is_running, last_lines, launch, status_when_ready, up, up_detached,
 };
-
-// The hints that only inspect a cluster.
-const LIST_FAULTS: &str = "holdfast fault list";
-const LIST_PODS: &str = "holdfast get pods";
-const DESCRIBE_NODES: &str = "holdfast describe nodes";
-
-/// A refusal that names the next command to try.
-#[derive(Debug, thiserror::Error)]
-#[error("{message}")]
-pub struct Refused {
-    /// What was refused, and why.
-    pub message: String,
-    /// The next command to try.
-    pub hint: Option<String>,
-}
-
-impl Refused {
-    fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into(), hint: None }
-    }
-
-    fn hint(mut self, hint: impl Into<String>) -> Self {
-        self.hint = Some(hint.into());
-        self
-    }
-
-    /// Whether the hint only inspects the cluster, and so is useless once that is removed.
-    pub fn hint_needs_cluster(&self) -> bool {
-        matches!(self.hint.as_deref(), Some(LIST_FAULTS | LIST_PODS | DESCRIBE_NODES))
-    }
-}
-
-/// A path as it is written in a shell command: in quotes if it needs them.
-pub fn shell_word(path: &Path) -> String {
-    let text = path.display().to_string();
-    let is_plain = |char: char| char.is_alphanumeric() || "/._-+=:@%,".contains(char);
-    if !text.is_empty() && text.chars().all(is_plain) { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
-}

@@ -1,5 +1,7 @@
 //! The reasons why a part of the past cannot be read.
 
+use console::error::CliError;
+
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// There is no such run or cluster.
@@ -13,4 +15,15 @@ pub enum Error {
     Outside { first: (u64, String), last: (u64, String) },
     #[error("the range ends before it begins")]
     ReversedRange,
+}
+
+impl From<Error> for CliError {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::NotFound { message, hint } => Self::refused(message).hint(hint),
+            Error::Unreadable(error) => error.into(),
+            Error::Outside { .. } => Self::refused(error.to_string()),
+            Error::ReversedRange => Self::usage(error.to_string()),
+        }
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use api::duration;
+use console::duration;
 
 use crate::Error;
 use crate::facts::Trace;

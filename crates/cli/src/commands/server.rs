@@ -211,6 +211,7 @@ pub fn run(args: &Server) -> LocalBoxFuture<'_, Result<(), CliError>> {
         crate::daemon::follow_imposed_faults()?;
         let served = server::serve(config, shutdown).await;
         served.map_err(|error| {
+            const { assert!(Failure::Disk as u8 == server::EXIT_DISK) };
             let failure = match error.exit_code() {
                 server::EXIT_DISK => Failure::Disk,
                 2 => Failure::Usage,

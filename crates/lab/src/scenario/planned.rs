@@ -1,6 +1,6 @@
 //! Steps that a program makes or changes. `writing.rs` turns them into text.
 
-use api::duration;
+use console::duration;
 use faults::{FaultLine, Injection, join_words};
 use serde_json::Value;
 

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
 
-pub(crate) use api::duration::to_text as time;
+pub(crate) use console::duration::to_text as time;
 use console::error::CliError;
 use local_cluster::shell_word;
 use serde_json::Value;

@@ -31,7 +31,7 @@ pub(super) async fn send_and_wait(
         }
         // The launcher refuses this if the operation has just come.
         reason = match control.ask(&Request::End { id: fault.id }).await {
-            Ok(_) => format!("no such operation has come within {}", api::duration::to_text(wait_ms)),
+            Ok(_) => format!("no such operation has come within {}", console::duration::to_text(wait_ms)),
             Err(error) => error.to_string(),
         };
         break;

@@ -1,11 +1,13 @@
 //! Lengths of time on the command line and in tables, in kubectl's form: `3m12s`.
 
+mod text;
+
 use std::sync::{Once, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-pub use api::duration::{parse_long_ms, parse_ms};
-pub use api::time::format_duration_ms as format_ms;
+pub use messages::time::format_duration_ms as format_ms;
 
+pub use self::text::{parse_long_ms, parse_ms, to_text};
 use crate::print;
 
 /// A time may be this far in the future and still count as now.
@@ -36,7 +38,7 @@ pub fn unix_ms(time: SystemTime) -> u64 {
 
 /// The time since a timestamp of an object.
 pub fn age(timestamp: &str) -> String {
-    match api::time::parse_ms(timestamp) {
+    match messages::time::parse_ms(timestamp) {
         Ok(at_ms) => age_at(at_ms, shown_ms()),
         Err(_) => "<unknown>".to_owned(),
     }
