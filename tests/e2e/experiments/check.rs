@@ -175,7 +175,8 @@ fn an_event_that_spares_the_database_is_not_tried() {
     let place = Cluster::prepared(&[]);
     let budget = "{apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {name: files},
       spec: {minAvailable: 1, selector: {matchLabels: {app: files}}}}";
-    let neighbour = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: api}, spec: {selector: {matchLabels: {app: api}},
+    let neighbour =
+        "{apiVersion: apps/v1, kind: Deployment, metadata: {name: api}, spec: {selector: {matchLabels: {app: api}},
       template: {metadata: {labels: {app: api}}, spec: {terminationGracePeriodSeconds: 1,
       containers: [{name: main, image: busybox, command: [sleep, '100000']}]}}}}";
     place.file("files.yaml", &format!("{FILES}---\n{budget}\n---\n{neighbour}"));
@@ -189,7 +190,13 @@ fn an_event_that_spares_the_database_is_not_tried() {
 #[test]
 fn a_restart_that_spares_a_pod_says_so() {
     let place = Cluster::prepared(&[]);
-    place.file("files.yaml", &FILES.replace("spec:\n  selector", "spec:\n  replicas: 2\n  updateStrategy: {rollingUpdate: {partition: 1}}\n  selector"));
+    place.file(
+        "files.yaml",
+        &FILES.replace(
+            "spec:\n  selector",
+            "spec:\n  replicas: 2\n  updateStrategy: {rollingUpdate: {partition: 1}}\n  selector",
+        ),
+    );
     let said = alone(&place, "check files.yaml --events rolling-restart --pull=false --nodes 1");
     assert!(said.stdout.contains("not covered: these pods were not replaced: files-0"), "{said:#?}");
 }
@@ -199,14 +206,23 @@ fn a_loss_of_all_earlier_writes_is_named_so_and_has_no_negative_time() {
     let place = Cluster::prepared(&[]);
     place.file("files.yaml", &FILES.replace("touch values", ": > values"));
     place.file("recipe.yaml", RECIPE);
-    let said = alone(&place, "check files.yaml --events crash-primary --pull=false --nodes 1 --recipe recipe.yaml --junit a.xml");
+    let said = alone(
+        &place,
+        "check files.yaml --events crash-primary --pull=false --nodes 1 --recipe recipe.yaml --junit a.xml",
+    );
     assert_eq!(said.code, Some(1), "{said:#?}");
-    for part in ["acknowledged writes from before a crash of its only pod", "from before the fault are lost", "s before the start"] {
+    for part in [
+        "acknowledged writes from before a crash of its only pod",
+        "all data from before the fault is gone",
+        "s before the start",
+    ] {
         assert!(said.stdout.contains(part), "{part}: {said:#?}");
     }
     let report = read(&place, "holdfast-runs/files-check-1/crash-primary/report.html");
     for text in [said.stdout, report] {
-        let mut times = text.split([' ', '>']).filter_map(|word| word.split('<').next()?.trim_end_matches(['.', ':']).strip_suffix('s'));
+        let mut times = text
+            .split([' ', '>'])
+            .filter_map(|word| word.split('<').next()?.trim_end_matches(['.', ':']).strip_suffix('s'));
         assert_eq!(times.find(|time| time.parse::<f64>().is_ok_and(f64::is_sign_negative)), None, "{text}");
     }
 }

@@ -48,7 +48,8 @@ fn a_search_writes_junit_and_goes_on_after_an_accepted_failure() {
     let secret = "{apiVersion: v1, kind: Secret, metadata: {name: login}, stringData: {word: open sesame}}";
     place.file("files.yaml", &format!("{}---\n{secret}", super::check::FILES.replace("touch values", ": > values")));
     place.file("recipe.yaml", super::check::RECIPE);
-    let search = "experiment search mine.yaml --kinds crash --faults 1 --for 1s --shrink-for 0s --repeats 0 --junit a.xml";
+    let search =
+        "experiment search mine.yaml --kinds crash --faults 1 --for 1s --shrink-for 0s --repeats 0 --junit a.xml";
     let said = alone(&place, &format!("{search} --accept crash:lost"));
     assert!(said.code == Some(2) && said.stderr.contains("expected lost-writes, wrong-data"), "{said:#?}");
 

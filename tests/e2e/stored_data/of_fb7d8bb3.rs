@@ -194,7 +194,7 @@ fn the_kept_runs_of_checks_are_judged() {
         let row = rows.iter().find(|row| row["event"] == event).expect("the event was tried");
         let verdict = match code {
             0 => "✓ writes".to_owned(),
-            _ => format!("{} of {} {LOSS}", row["lostWrites"], row["acknowledgedWrites"]),
+            _ => format!("is gone: {} {LOSS}", row["lostWrites"]),
         };
         assert_verdict(&run(&place, &format!("experiment judge --run {directory}/{event}")), code, &verdict);
         assert_eq!(ok(&place, &format!("--run {directory}/{event} get pods -o name")), "pod/store-0\n");

@@ -8,8 +8,8 @@ use faults::{FaultLine, Injection, Selector, Share, SomePods, Targets};
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
-use super::blueprint::{LOAD, NODE, REPLICA, command_in, main_pick};
-use super::survey::Target;
+use super::discovery::Target;
+use super::scenario_builder::{LOAD, NODE, REPLICA, command_in, main_pick};
 use crate::run::disks::DiskFaults;
 use crate::scenario::expectation::{ANSWERED, KUBERNETES_ACCEPTS, LOGIN_KEPT};
 use crate::scenario::planned::{Action, PlannedStep, REMOVAL_MS, optional};
@@ -41,9 +41,9 @@ pub(super) enum Event {
     Search,
 }
 
-/// An event as it was played.
+/// An event as it was run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Played {
+pub(super) struct TriedEvent {
     pub(super) event: Event,
     /// The length of a pause or a partition, once it is over.
     pub(super) for_ms: Option<u64>,
@@ -172,7 +172,7 @@ pub(super) struct Script<'a> {
 }
 
 impl Script<'_> {
-    pub(super) fn steps(&self, Played { event, for_ms }: Played) -> Vec<PlannedStep> {
+    pub(super) fn steps(&self, TriedEvent { event, for_ms }: TriedEvent) -> Vec<PlannedStep> {
         let pods = &self.target.pods;
         let main = main_pick(self.target);
         let pod = |prefix: &str, pick: &str| Targets(vec![faults::Target::from(&*format!("{prefix}pod/{{{pick}}}"))]);

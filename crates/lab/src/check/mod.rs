@@ -1,21 +1,21 @@
 //! `check` tries a fixed list of events on a chart, and sums them up in a table. docs/reference/check.md has the rules.
 //!
-//! It has no runner and no verdict of its own. `release.rs` knows how to install the chart. `survey.rs` then looks at the `objects.rs` of
-//! the cluster to find the `pods.rs` with data, their `protocols.rs` and their `logins.rs`. From these, `blueprint.rs` writes a scenario for each
-//! of the `events.rs`, which `player.rs` plays as episodes of a stage. Each gives a `row.rs` with its `measures.rs`, and `table/` prints them.
+//! It has no runner and no verdict of its own. `release.rs` knows how to install the chart. `discovery.rs` then looks at the `objects.rs` of
+//! the cluster to find the `pods.rs` with data, their `protocols.rs` and their `logins.rs`. From these, `scenario_builder.rs` writes a scenario for each
+//! of the `events.rs`, which `runner.rs` runs as episodes of a stage. Each gives a `row.rs` with its `measures.rs`, and `table/` prints them.
 
-mod blueprint;
+mod discovery;
 mod events;
 mod flags;
 mod logins;
 mod measures;
 mod objects;
-mod player;
 mod pods;
 mod protocols;
 mod release;
 mod row;
-mod survey;
+mod runner;
+mod scenario_builder;
 mod table;
 
 use std::collections::BTreeSet;
@@ -28,13 +28,13 @@ use console::error::{CliError, Failure};
 use console::print;
 use trace::kept::{self, RUNS_DIR};
 
-use self::blueprint::Blueprint;
+use self::discovery::{Found, Target};
 use self::events::Event;
 pub(crate) use self::flags::Check;
 use self::protocols::Protocol;
 use self::release::Release;
 use self::row::Row;
-use self::survey::{Found, Target};
+use self::scenario_builder::ScenarioBuilder;
 use self::table::Table;
 use crate::report::output::{self, Document};
 use crate::report::{Out, PAGE_FILE, RESULT_FILE, junit};
@@ -77,7 +77,7 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
     let unfinished = CliError::refused("holdfast was killed before the check had a result");
     job.write_refusal(&unfinished).map_err(with_code(Failure::Usage))?;
     let result = async {
-        let target = Box::pin(player::play_all(&job, &mut table)).await;
+        let target = Box::pin(runner::run_events(&job, &mut table)).await;
         let target = target.or_else(|error| job.write_refusal(&error).and(Err(error)))?;
         let saved = job.save(&target, &table);
         if let (Ok(saved), Some(for_ms)) = (&saved, args.search_ms.filter(|_| table.can_be_searched())) {
@@ -156,9 +156,9 @@ impl<'a> Job<'a> {
     /// Writes one scenario with all events that were tried, and returns its path.
     fn save(&self, target: &Target, table: &Table) -> Result<PathBuf, CliError> {
         let path = self.args.save.clone().unwrap_or_else(|| self.dir.join(SCENARIO_FILE));
-        let played = table.rows.iter().filter(|row| row.event != Event::Upgrade).filter_map(|row| row.played);
-        let blueprint = Blueprint { job: self, release: &self.release, target };
-        let source = blueprint.of_all(&path, &played.collect::<Vec<_>>())?;
+        let tried = table.rows.iter().filter(|row| row.event != Event::Upgrade).filter_map(|row| row.tried);
+        let builder = ScenarioBuilder { job: self, release: &self.release, target };
+        let source = builder.of_all(&path, &tried.collect::<Vec<_>>())?;
         writing::save_privately(&source)?;
         Ok(path)
     }

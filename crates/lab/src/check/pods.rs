@@ -12,10 +12,10 @@ use serde_json::Value;
 use trace::facts::Trace;
 use trace::spans::short;
 
+use super::discovery::Found;
 use super::flags::DatabaseFlags;
 use super::objects::{Objects, POD, SERVICE, SET, items, name, namespace, pairs, text, workload_name};
 use super::protocols::{self, Protocol};
-use super::survey::Found;
 use crate::scenario::pods::OF_SETS;
 
 const GRACE_S_DEFAULT: u64 = 30;

@@ -7,10 +7,10 @@ use serde::{Serialize, Serializer};
 use trace::facts::seconds;
 use trace::kept::Run;
 
-use super::events::{Event, Played};
+use super::discovery::Target;
+use super::events::{Event, TriedEvent};
 use super::measures::{self, Measure};
 use super::pods::failed_hooks;
-use super::survey::Target;
 use crate::report::{Outcome, PAGE_FILE};
 use crate::verdict::{Case, Conclusion, Judgement, Status};
 
@@ -37,7 +37,7 @@ pub(super) struct Row {
     pub(super) report: Option<String>,
     pub(super) scenario: Option<String>,
     #[serde(skip)]
-    pub(super) played: Option<Played>,
+    pub(super) tried: Option<TriedEvent>,
 }
 
 fn serialize_case<S: Serializer>(case: &Case, serializer: S) -> Result<S::Ok, S::Error> {
@@ -62,12 +62,12 @@ impl Row {
             until_ready: None,
             report: None,
             scenario: None,
-            played: None,
+            tried: None,
         }
     }
 
-    pub(super) fn from_run(played: Played, target: &Target, run: &Run) -> Result<Self, CliError> {
-        let event = played.event;
+    pub(super) fn from_run(tried: TriedEvent, target: &Target, run: &Run) -> Result<Self, CliError> {
+        let event = tried.event;
         let outcome = Outcome::from_kept(run)?;
         let judgement = &outcome.judgement;
         let trace = run.trace();
@@ -84,7 +84,7 @@ impl Row {
             return Ok(row);
         }
         row.title.extend(
-            played.for_ms.map(|_| measures::length_of_fault(&trace)).map(|ms| format!(", {}s", (ms + 500) / 1_000)),
+            tried.for_ms.map(|_| measures::length_of_fault(&trace)).map(|ms| format!(", {}s", (ms + 500) / 1_000)),
         );
         let mut details: Vec<String> = judgement.refuted().iter().map(|one| one.sentence.clone()).collect();
         details.extend(step_errors.iter().map(|error| format!("a step has failed: {error}")));
@@ -101,7 +101,7 @@ impl Row {
             acknowledged_writes: writes.map(|counts| counts.acknowledged),
             longest_without_write: measures::longest_without_write(&trace),
             until_ready: measures::until_ready(&trace, &target.pods),
-            played: Some(played),
+            tried: Some(tried),
             ..row
         })
     }
@@ -125,7 +125,7 @@ impl Row {
     pub(super) fn result(&self) -> String {
         let failures = some_names(self.case.kinds().iter().map(|kind| kind.words()));
         match self.status() {
-            Status::PASSED if self.played.is_none() => format!("passed: {}", self.case.message),
+            Status::PASSED if self.tried.is_none() => format!("passed: {}", self.case.message),
             Status::PASSED if self.lost_writes.is_none() => "recovers; no data was checked".to_owned(),
             Status::PASSED if self.case.details.is_empty() => "passed".to_owned(),
             Status::PASSED => "passed, with a note".to_owned(),

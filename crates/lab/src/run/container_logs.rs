@@ -17,7 +17,7 @@ use trace::spans::is_of_user;
 use super::containers::{Container, Containers};
 use super::log_news::LogNews;
 use super::log_text::LogText;
-use super::sightings::{Seen, Sightings};
+use super::observations::{Observations, Seen};
 
 /// The logs of further containers are not kept.
 const CONTAINERS_MAX: usize = 256;
@@ -51,9 +51,9 @@ struct Followed {
 
 impl Collector {
     /// Follows all containers of the pods that run, earlier ones included, and those that have begun since `since_ms`.
-    /// Their starts and lines are added to `sightings`.
-    pub(super) fn start(containers: Arc<Containers>, since_ms: u64, sightings: Option<Arc<Sightings>>) -> Self {
-        let pause = if sightings.is_some() { EAGER_PAUSE } else { PAUSE };
+    /// Their starts and lines are added to `observations`.
+    pub(super) fn start(containers: Arc<Containers>, since_ms: u64, observations: Option<Arc<Observations>>) -> Self {
+        let pause = if observations.is_some() { EAGER_PAUSE } else { PAUSE };
         let (must_stop, mut stop) = oneshot::channel();
         let news = Arc::<News>::default();
         let shared = Arc::clone(&news);
@@ -61,7 +61,7 @@ impl Collector {
             let (mut logs, mut count, mut is_last) = (Vec::new(), 0, false);
             loop {
                 let turn = tokio::task::block_in_place(|| {
-                    take_turn(&containers, since_ms, &mut count, &mut logs, &shared, sightings.as_deref())
+                    take_turn(&containers, since_ms, &mut count, &mut logs, &shared, observations.as_deref())
                 });
                 if let Err(error) = &turn {
                     print::note(format!("warning: the logs of containers are kept only up to here: {error:#}"));
@@ -98,15 +98,15 @@ fn take_turn(
     count: &mut usize,
     logs: &mut Vec<Followed>,
     news: &News,
-    sightings: Option<&Sightings>,
+    observations: Option<&Observations>,
 ) -> anyhow::Result<()> {
     let new = containers.all()?.split_off(*count);
     *count += new.len();
     let running: Vec<u64> = new.iter().filter(|one| one.is_alive()).map(|one| one.uid).collect();
     let of_users = new.into_iter().filter(|one| is_of_user(&one.name));
     for container in of_users.filter(|one| one.since_ms >= since_ms || running.contains(&one.uid)) {
-        if let Some(sightings) = sightings {
-            sightings.add(&container.pod, Seen::Start, container.since_ms);
+        if let Some(observations) = observations {
+            observations.add(&container.pod, Seen::Start, container.since_ms);
         }
         if logs.len() < CONTAINERS_MAX {
             let opened = LogFollower::open(&log_path(&container.dir), LogQuery::default());
@@ -124,7 +124,7 @@ fn take_turn(
     for log in logs.iter_mut().filter(|log| log.follower.is_some()) {
         log.program = log.container.program().or(log.program.take());
         let mut news = news.lock().unwrap_or_else(PoisonError::into_inner);
-        log.read(news.entry(log.container.dir.clone()).or_default(), sightings)
+        log.read(news.entry(log.container.dir.clone()).or_default(), observations)
             .unwrap_or_else(|error| log.give_up(&error));
     }
     Ok(())
@@ -153,7 +153,7 @@ impl Followed {
         self.text.extend(format!("(the rest cannot be read: {error})\n").bytes());
     }
 
-    fn read(&mut self, news: &mut LogNews, sightings: Option<&Sightings>) -> io::Result<()> {
+    fn read(&mut self, news: &mut LogNews, observations: Option<&Observations>) -> io::Result<()> {
         let is_over = self.container.is_over();
         for _ in 0..BATCHES_MAX {
             let Some(follower) = &mut self.follower else { break };
@@ -165,9 +165,9 @@ impl Followed {
             self.text
                 .extend(batch.gap.iter().flat_map(|gap| format!("({} lines are missing)\n", gap.lines).into_bytes()));
             for line in batch.lines {
-                if let Some(sightings) = sightings {
+                if let Some(observations) = observations {
                     let printed_ms = api::time::parse_ms(&line.at.to_string()).unwrap_or_else(|_| duration::now_ms());
-                    sightings.add(&self.container.pod, Seen::line(&line.text), printed_ms);
+                    observations.add(&self.container.pod, Seen::line(&line.text), printed_ms);
                 }
                 news.add(&String::from_utf8_lossy(&line.text), duration::now_ms());
                 self.text.extend(format!("{} ", line.at).bytes().chain(line.text).chain([b'\n']));

@@ -10,7 +10,7 @@ use console::error::CliError;
 use tokio::sync::watch;
 use trace::logs::newest_state;
 
-use super::sightings::{Seen, Sighting, Sightings};
+use super::observations::{Observation, Observations, Seen};
 use crate::scenario::pods::Pods;
 use crate::scenario::when::{Event, EventPods};
 
@@ -23,14 +23,16 @@ impl Event {
     /// Returns the pod of the first such event since a time, as `NAMESPACE/NAME`. The caller sets the time limit.
     pub(super) async fn wait(
         &self,
-        sightings: &Sightings,
+        observations: &Observations,
         since_ms: u64,
         client: &Client,
         dir: &Path,
     ) -> Result<String, CliError> {
         let Some(EventPods { namespace, selector: Some(labels), .. }) = self.pods() else {
             let named = self.pods().and_then(|pods| Some(format!("{}/{}", pods.namespace, pods.name.as_ref()?)));
-            return Ok(self.first(sightings, since_ms, |pod| named.as_deref().is_none_or(|named| named == pod)).await);
+            return Ok(self
+                .first(observations, since_ms, |pod| named.as_deref().is_none_or(|named| named == pod))
+                .await);
         };
         let pods = Pods { namespace: namespace.clone(), selector: labels.clone(), container: None };
         let members = watch::Sender::new(BTreeSet::<String>::new());
@@ -44,17 +46,17 @@ impl Event {
             }
         };
         tokio::select! {
-            pod = self.first(sightings, since_ms, |pod| members.borrow().contains(pod)) => Ok(pod),
+            pod = self.first(observations, since_ms, |pod| members.borrow().contains(pod)) => Ok(pod),
             error = listing => Err(error),
         }
     }
 
-    async fn first(&self, sightings: &Sightings, since_ms: u64, is_member: impl Fn(&str) -> bool) -> String {
+    async fn first(&self, observations: &Observations, since_ms: u64, is_member: impl Fn(&str) -> bool) -> String {
         let mut cursor = 0;
         // A new pod may have its event before it is listed.
         let mut pods: Vec<String> = Vec::new();
         loop {
-            for Sighting { pod, what, .. } in sightings.happened_since(since_ms, &mut cursor) {
+            for Observation { pod, what, .. } in observations.happened_since(since_ms, &mut cursor) {
                 if !pods.contains(&pod) && self.matches(&what) {
                     pods.push(pod);
                 }

@@ -27,8 +27,8 @@ use super::beside;
 use super::containers::Containers;
 use super::model_load::writes::Write;
 use super::model_load::{ModelClients, Pace, remove_client_pods};
+use super::observations::Observations;
 use super::process_group::ProcessGroup;
-use super::sightings::Sightings;
 use crate::scenario::Load;
 
 /// When so many changes are recorded, the clients stop.
@@ -48,7 +48,7 @@ pub(super) struct Clients {
     with_pods: Vec<String>,
     /// The name and the text of the token for programs beside a node.
     token: Option<(String, String)>,
-    sightings: Arc<Sightings>,
+    observations: Arc<Observations>,
 }
 
 /// What one client does each time.
@@ -68,9 +68,9 @@ struct Program {
 }
 
 impl Clients {
-    /// The holders of the roles of the loads are noted in `sightings`.
-    pub(super) fn new(sightings: Arc<Sightings>) -> Self {
-        Self { sightings, ..Self::default() }
+    /// The holders of the roles of the loads are noted in `observations`.
+    pub(super) fn new(observations: Arc<Observations>) -> Self {
+        Self { observations, ..Self::default() }
     }
 
     /// Starts the clients of one load.
@@ -86,9 +86,9 @@ impl Clients {
         let client = Client::new(&ClusterAddress::Directory(dir.to_owned()));
         if let Some(model) = &load.model {
             self.with_pods.extend(model.image.as_ref().map(|_| load.name.clone()));
-            let sightings = Arc::clone(&self.sightings);
+            let observations = Arc::clone(&self.observations);
             let starting =
-                ModelClients::start((load, model), (client, dir), Arc::clone(containers), sightings, seed, ready_ms);
+                ModelClients::start((load, model), (client, dir), Arc::clone(containers), observations, seed, ready_ms);
             self.with_models.push(starting.await?);
             return Ok(());
         }

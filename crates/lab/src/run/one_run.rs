@@ -185,8 +185,8 @@ impl Experiment<'_> {
             return self.conclude(course, None).await;
         };
         if course.abort.is_none() {
-            let played = Box::pin(self.play(&mut prepared, &mut course, interrupt)).await;
-            course.abort = played.err();
+            let executed = Box::pin(self.execute(&mut prepared, &mut course, interrupt)).await;
+            course.abort = executed.err();
         }
         let containers = Arc::clone(&prepared.steps.containers);
         prepared.finish(&mut course.facts).await?;
@@ -233,7 +233,7 @@ impl Experiment<'_> {
             seed: self.seed,
             began: Instant::now(),
             previous_ms: 0,
-            sightings: Arc::default(),
+            observations: Arc::default(),
             event_pod: None,
             before: Before::default(),
             is_shown: !self.is_staged,
@@ -248,8 +248,8 @@ impl Experiment<'_> {
                 return Ok(None);
             }
         };
-        let sightings = self.has_events(plan).then(|| Arc::clone(&steps.sightings));
-        let logs = Collector::start(containers, duration::now_ms(), sightings);
+        let observations = self.has_events(plan).then(|| Arc::clone(&steps.observations));
+        let logs = Collector::start(containers, duration::now_ms(), observations);
         let mut command = None;
         let outcome = unless_interrupted(interrupt, preparation.run(&mut course.picked, &mut command)).await;
         course.abort = outcome.err();
@@ -285,7 +285,7 @@ impl Experiment<'_> {
     }
 
     /// Runs the load and the steps, ends the faults, and reads the data for the last time.
-    async fn play(
+    async fn execute(
         &self,
         prepared: &mut Prepared,
         course: &mut Course,
@@ -336,10 +336,10 @@ impl Experiment<'_> {
         let scenario = Box::new(self.parse(&course.picked)?);
         steps.operator = scenario.operator.clone().map(|operator| Arc::new(Waiter::new(operator, &self.dir)));
         course.known = Some(block_in_place(|| newest_state(&self.dir))?);
-        let sightings = self.has_events(&scenario).then_some(&steps.sightings);
+        let observations = self.has_events(&scenario).then_some(&steps.observations);
         Ok(Live {
-            roles: RoleWatcher::start(&scenario, &steps.client, &steps.containers, sightings),
-            clients: Clients::new(Arc::clone(&steps.sightings)),
+            roles: RoleWatcher::start(&scenario, &steps.client, &steps.containers, observations),
+            clients: Clients::new(Arc::clone(&steps.observations)),
             scenario,
             baseline: None,
             client: steps.client.clone(),

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 use trace::facts::Role;
 
 use super::containers::Containers;
+use super::observations::Observations;
 use super::picking::Listed;
-use super::sightings::Sightings;
 use crate::scenario::Scenario;
 use crate::scenario::pod_pick::PodPick;
 
@@ -47,12 +47,12 @@ pub(super) struct Record {
 }
 
 impl RoleWatcher {
-    /// The holders of the roles are noted in `sightings`.
+    /// The holders of the roles are noted in `observations`.
     pub(super) fn start(
         scenario: &Scenario,
         client: &Client,
         containers: &Arc<Containers>,
-        sightings: Option<&Arc<Sightings>>,
+        observations: Option<&Arc<Observations>>,
     ) -> Self {
         let (asking, first_round) = mpsc::channel(1);
         let mut watcher = Self { tasks: JoinSet::new(), first_round, record: Arc::default() };
@@ -64,7 +64,7 @@ impl RoleWatcher {
                 client.clone(),
                 Arc::clone(containers),
                 record,
-                sightings.cloned(),
+                observations.cloned(),
                 Some(asking.clone()),
             ));
         }
@@ -95,7 +95,7 @@ async fn watch(
     client: Client,
     containers: Arc<Containers>,
     record: Arc<Mutex<Record>>,
-    sightings: Option<Arc<Sightings>>,
+    observations: Option<Arc<Observations>>,
     mut first_round: Option<mpsc::Sender<()>>,
 ) {
     let mut listed = Listed::default();
@@ -115,21 +115,21 @@ async fn watch(
         }
         record.lock().unwrap_or_else(PoisonError::into_inner).open.retain(|(pick, pod), _| {
             let is_open = *pick != name || candidates.iter().any(|one| one.pod == *pod);
-            if !is_open && let Some(sightings) = &sightings {
-                sightings.set_holder(pick, pod, None);
+            if !is_open && let Some(observations) = &observations {
+                observations.set_holder(pick, pod, None);
             }
             is_open
         });
         for candidate in candidates.into_iter().filter(|candidate| asked.insert(candidate.pod.clone())) {
             let (name, pick, record) = (name.clone(), Arc::clone(&pick), Arc::clone(&record));
-            let sightings = sightings.clone();
+            let observations = observations.clone();
             let asking = first_round.clone();
             questions.spawn(async move {
                 let began = Instant::now();
                 let fits = pick.ask(&candidate).await.is_ok();
                 let mut pause = began.elapsed().clamp(PAUSE, PAUSE_MAX);
-                if let Some(sightings) = sightings {
-                    sightings.set_holder(&name, &candidate.pod, fits.then_some(candidate.pod.as_str()));
+                if let Some(observations) = observations {
+                    observations.set_holder(&name, &candidate.pod, fits.then_some(candidate.pod.as_str()));
                     pause = pause.min(began.elapsed() * EAGER_PAUSE_FACTOR);
                 }
                 record.lock().unwrap_or_else(PoisonError::into_inner).add(

@@ -18,10 +18,10 @@ use super::disks::{OperationCounts, take_operation_counts};
 use super::installed::Installed;
 use super::model_load::Pace;
 pub(crate) use super::model_load::writes::{Write, WriteOutcome};
+pub(crate) use super::observations::{Observation, Seen};
 use super::one_run::{Course, Experiment, Interrupt, Live, Prepared, unless_interrupted};
 use super::own_cluster::{LeftBehind, OwnCluster};
 use super::rounds::{Results, check_privileged};
-pub(crate) use super::sightings::{Seen, Sighting};
 use super::steps::Steps;
 use super::{ending, needs};
 use crate::scenario::manifests::Applied;
@@ -65,22 +65,22 @@ pub(crate) struct Options {
     pub(crate) shows_setup: bool,
 }
 
-/// Starts a cluster and the loads of a scenario without steps, calls `play`, and removes the cluster. `stop` cancels everything but
+/// Starts a cluster and the loads of a scenario without steps, calls `execute`, and removes the cluster. `stop` cancels everything but
 /// the start of the cluster's processes.
 ///
 /// `complete` is called after the setup. It may return another scenario, whose picks and loads then apply. It must have brought the
 /// cluster to the state in which the setup of that scenario leaves it.
 ///
-/// All other output is dropped, also that of `play`. Within [`print::silently`], the `prints` of a step would find no output.
+/// All other output is dropped, also that of `execute`. Within [`print::silently`], the `prints` of a step would find no output.
 pub(crate) async fn open(
     source: &Source,
     options: Options,
     stop: impl Future<Output = u8>,
     complete: impl AsyncFnOnce(&Installed<'_>) -> Result<Option<Source>, CliError>,
-    play: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
+    execute: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
 ) -> Closed {
     let mut closed = Closed { outcome: Ok(()), not_started: None, container_logs: Vec::new(), left_behind: None };
-    let running = Box::pin(run_in_own_cluster(source, options, stop, complete, play, &mut closed));
+    let running = Box::pin(run_in_own_cluster(source, options, stop, complete, execute, &mut closed));
     let (outcome, _) = print::recording(running, 0, false).await;
     Closed { outcome: outcome.map_err(CliError::without_cluster), ..closed }
 }
@@ -90,7 +90,7 @@ async fn run_in_own_cluster(
     Options { seed, allows_privileged, shows_setup }: Options,
     stop: impl Future<Output = u8>,
     complete: impl AsyncFnOnce(&Installed<'_>) -> Result<Option<Source>, CliError>,
-    play: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
+    execute: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
     closed: &mut Closed,
 ) -> Result<(), CliError> {
     let in_file = |error: String| CliError::in_file(&source.path, error);
@@ -143,7 +143,7 @@ async fn run_in_own_cluster(
         None => experiment,
     };
     let outcome = match prepared {
-        Ok(Some(prepared)) => Box::pin(run_episodes(&experiment, prepared, &mut course, &mut interrupt, play)).await,
+        Ok(Some(prepared)) => Box::pin(run_episodes(&experiment, prepared, &mut course, &mut interrupt, execute)).await,
         other => other.map(drop),
     };
     closed.container_logs.clone_from(&course.facts.container_logs);
@@ -177,7 +177,7 @@ async fn run_episodes(
     mut prepared: Prepared,
     course: &mut Course,
     interrupt: &mut Interrupt<'_>,
-    play: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
+    execute: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
 ) -> Result<(), CliError> {
     let mut outcome = Ok(());
     if course.abort.is_none() {
@@ -196,7 +196,7 @@ async fn run_episodes(
                     step_count: 0,
                     repetitions: JoinSet::new(),
                 };
-                outcome = unless_interrupted(interrupt, Box::pin(play(&mut stage))).await;
+                outcome = unless_interrupted(interrupt, Box::pin(execute(&mut stage))).await;
             }
             Ok(Err(unsteady)) => course.failure = Some(unsteady),
             Err(error) => course.abort = Some(error),
@@ -321,13 +321,13 @@ impl Stage<'_> {
     }
 
     /// The events that were seen at this time or later, in order.
-    pub(crate) fn sightings_since(&self, at_ms: u64) -> Vec<Sighting> {
-        self.prepared.steps.sightings.seen_since(at_ms)
+    pub(crate) fn observations_since(&self, at_ms: u64) -> Vec<Observation> {
+        self.prepared.steps.observations.seen_since(at_ms)
     }
 
     /// The pods of each role, or its last ones while no pod has it.
     pub(crate) fn holders(&self) -> BTreeMap<String, BTreeSet<String>> {
-        self.prepared.steps.sightings.holders()
+        self.prepared.steps.observations.holders()
     }
 
     /// The writes of all loads with a model that began at this time or later, in order.

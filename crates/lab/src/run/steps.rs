@@ -18,9 +18,9 @@ use trace::source::Source;
 
 use super::containers::Containers;
 use super::explanation::Explained;
+use super::observations::Observations;
 use super::operator::Waiter;
 use super::recovery::Watcher;
-use super::sightings::Sightings;
 use crate::scenario::archive::Archive;
 use crate::scenario::command::StepCommand;
 use crate::scenario::step::SETUP;
@@ -54,7 +54,7 @@ pub(super) struct Steps {
     pub(super) began: Instant,
     /// The beginning of the previous step, from which events count.
     pub(super) previous_ms: u64,
-    pub(super) sightings: Arc<Sightings>,
+    pub(super) observations: Arc<Observations>,
     /// The name of the pod of the present step's last event.
     pub(super) event_pod: Option<String>,
     pub(super) before: Before,
@@ -251,7 +251,7 @@ impl Steps {
         match &when.trigger {
             Trigger::Condition(asked) => asked.wait(&self.client, until).await,
             Trigger::Event(event) => {
-                let waiting = event.wait(&self.sightings, self.previous_ms, &self.client, &self.dir);
+                let waiting = event.wait(&self.observations, self.previous_ms, &self.client, &self.dir);
                 let waited = tokio::time::timeout_at(until, waiting).await;
                 let pod = waited.map_err(|_| CliError::refused(format!("timed out: {}", when.text)))??;
                 self.event_pod = pod.rsplit('/').next().map(str::to_owned);

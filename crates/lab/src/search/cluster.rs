@@ -1,4 +1,4 @@
-//! One cluster of a search, on a thread of its own. It plays episodes until one does not pass, or until it is old.
+//! One cluster of a search, on a thread of its own. It runs episodes until one does not pass, or until it is old.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,18 +9,18 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 use trace::kept;
 
-use super::acts::steps_of;
-use super::cards::Event;
+use super::candidates::Event;
 use super::draft::Draft;
 use super::episode::{self, Episode, Order};
+use super::fault_steps::steps_of;
 use super::kinds::Kind;
-use super::roles::{Cast, Holders};
+use super::roles::{Holders, PodRoles};
 use super::runner::Plan;
 use super::targets::Targets;
 use super::trial::Trial;
 use crate::report::secrets::Secrets;
 use crate::run::disks::OperationCounts;
-use crate::run::stage::{self, Sighting, Stage};
+use crate::run::stage::{self, Observation, Stage};
 use crate::scenario::planned::PlannedStep;
 use crate::verdict::Conclusion;
 
@@ -43,19 +43,19 @@ pub(super) enum Message {
         trial: Box<Trial>,
         began_ms: u64,
         holders: Holders,
-        sightings: Vec<Sighting>,
+        observations: Vec<Observation>,
         operations: OperationCounts,
         reply: oneshot::Sender<Arc<Targets>>,
     },
     /// Asks for the next episode. Without a reply, the cluster ends.
     Next(oneshot::Sender<Order>),
     /// An episode has passed.
-    Passed(Box<Played>),
+    Passed(Box<EpisodeResult>),
     /// The cluster is removed.
     Ended(Result<Ending, CliError>),
 }
 
-pub(super) struct Played {
+pub(super) struct EpisodeResult {
     pub(super) order: Order,
     pub(super) episode: Episode,
     pub(super) trial: Trial,
@@ -68,7 +68,7 @@ pub(super) enum Ending {
     /// It has not got through its episode without faults.
     Unfit(Box<Trial>),
     /// The last of these episodes has not passed.
-    Failed(Box<Played>, Vec<Episode>),
+    Failed(Box<EpisodeResult>, Vec<Episode>),
 }
 
 #[derive(Clone)]
@@ -89,16 +89,16 @@ impl Cluster {
             let mut lifeline = self.lifeline.clone();
             let stop = async move { lifeline.changed().await.map_or(1, |()| 0) };
             let mut ending = Ending::Plain;
-            let play = async |stage: &mut Stage<'_>| Box::pin(self.play(stage)).await.map(|last| ending = last);
+            let execute = async |stage: &mut Stage<'_>| Box::pin(self.execute(stage)).await.map(|last| ending = last);
             let source = self.draft.source_for(&self.plan(Vec::new()));
             let options =
                 stage::Options { seed: self.seed, allows_privileged: self.allows_privileged, shows_setup: false };
-            let closed = Box::pin(stage::open(&source, options, stop, async |_| Ok(None), play)).await;
+            let closed = Box::pin(stage::open(&source, options, stop, async |_| Ok(None), execute)).await;
             closed.left_behind.iter().for_each(|cluster| cluster.warn());
             match &mut ending {
                 Ending::Plain => {}
                 Ending::Unfit(trial) => trial.run.facts.container_logs = closed.container_logs,
-                Ending::Failed(played, _) => played.trial.run.facts.container_logs = closed.container_logs,
+                Ending::Failed(result, _) => result.trial.run.facts.container_logs = closed.container_logs,
             }
             let ending = match closed.not_started {
                 Some(run) => self.judge(self.plan(Vec::new()), run).map(|trial| Ending::Unfit(Box::new(trial))),
@@ -133,7 +133,7 @@ impl Cluster {
         self.judge(plan, run)
     }
 
-    async fn play(&self, stage: &mut Stage<'_>) -> Result<Ending, CliError> {
+    async fn execute(&self, stage: &mut Stage<'_>) -> Result<Ending, CliError> {
         stage.begin(&[]).await?;
         let began_ms = now_ms();
         // The operations of the installation will not come again.
@@ -146,43 +146,46 @@ impl Cluster {
         if !trial.has_judged_loads || trial.conclusion() == Conclusion::Wrong || trial.silence().is_some() {
             return Ok(Ending::Unfit(Box::new(trial)));
         }
-        let (holders, sightings) = (stage.holders(), stage.sightings_since(0));
+        let (holders, observations) = (stage.holders(), stage.observations_since(0));
         let Some(targets) = self
-            .ask(|reply| Message::Quiet { trial: Box::new(trial), began_ms, holders, sightings, operations, reply })
+            .ask(|reply| Message::Quiet { trial: Box::new(trial), began_ms, holders, observations, operations, reply })
             .await
         else {
             return Ok(Ending::Plain);
         };
         let mut holders = targets.roles.initial.clone();
-        let mut sightings = targets.own_sightings(stage.sightings_since(0));
+        let mut observations = targets.own_observations(stage.observations_since(0));
         let mut episodes = Vec::new();
         while (episodes.is_empty() || now_ms() < began_ms + AGE_MS_MAX && stage.operations() < OPERATIONS_MAX)
             && let Some(order) = self.ask(Message::Next).await
         {
-            targets.roles.update(&mut holders, targets.own_holders(stage.holders()), &sightings);
-            let cast = Cast { pods: stage.pods(&targets.namespace, &targets.labels).await?, holders: holders.clone() };
-            if cast.pods.is_empty() {
+            targets.roles.update(&mut holders, targets.own_holders(stage.holders()), &observations);
+            let pod_roles =
+                PodRoles { pods: stage.pods(&targets.namespace, &targets.labels).await?, holders: holders.clone() };
+            if pod_roles.pods.is_empty() {
                 return Err(CliError::refused(format!("no pod with the labels {} is left", targets.labels)));
             }
-            let mut episode = episode::play(stage, &targets, &order, cast).await?;
-            let trial = self.finish(stage, steps_of(&episode.acts, &targets), episode.rest_ms).await?;
+            let mut episode = episode::execute(stage, &targets, &order, pod_roles).await?;
+            let trial = self.finish(stage, steps_of(&episode.fault_steps, &targets), episode.rest_ms).await?;
             if trial.conclusion() == Conclusion::Passed {
                 let longest_ms = if order.is_new { u64::MAX } else { order.aftermath_ms * 5 / 4 };
                 linger(stage, &targets, episode.healed_ms, longest_ms).await;
             }
-            sightings = targets.own_sightings(stage.sightings_since(episode.began_ms));
+            observations = targets.own_observations(stage.observations_since(episode.began_ms));
             let secrets = Secrets::of(trial.secret_values.iter().map(|value| value.bytes.as_slice()));
             if trial.conclusion() == Conclusion::Wrong {
-                episode.last_line = last_line(&episode, &trial, &sightings, &targets, &secrets);
+                episode.last_line = last_line(&episode, &trial, &observations, &targets, &secrets);
             }
             episodes.push(episode.clone());
             // The limit of damage is for one episode, but the damage stays.
-            let is_spoilt = episode.acts.iter().any(|act| matches!(act.kind, Kind::Damage | Kind::FailSync));
-            let played = Played { order, episode, trial, events: targets.usual.anchors(&sightings, &secrets) };
-            if played.trial.conclusion() != Conclusion::Passed {
-                return Ok(Ending::Failed(Box::new(played), episodes));
+            let is_spoilt =
+                episode.fault_steps.iter().any(|fault_step| matches!(fault_step.kind, Kind::Damage | Kind::FailSync));
+            let result =
+                EpisodeResult { order, episode, trial, events: targets.usual.anchors(&observations, &secrets) };
+            if result.trial.conclusion() != Conclusion::Passed {
+                return Ok(Ending::Failed(Box::new(result), episodes));
             }
-            self.send(Message::Passed(Box::new(played))).await;
+            self.send(Message::Passed(Box::new(result))).await;
             if is_spoilt {
                 break;
             }
@@ -195,16 +198,16 @@ impl Cluster {
 fn last_line(
     episode: &Episode,
     trial: &Trial,
-    sightings: &[Sighting],
+    observations: &[Observation],
     targets: &Targets,
     secrets: &Secrets,
 ) -> Option<(Event, u64)> {
-    let second = episode.acts.get(1)?;
+    let second = episode.fault_steps.get(1)?;
     let [victim] = second.pods.as_slice() else { return None };
     let fault = trial.faults.iter().rfind(|fault| fault.verb == second.kind.verb())?;
     let hit_ms = fault.period.as_ref()?.start;
-    let earlier: Vec<Sighting> =
-        sightings.iter().filter(|one| one.pod == *victim && one.at_ms <= hit_ms).cloned().collect();
+    let earlier: Vec<Observation> =
+        observations.iter().filter(|one| one.pod == *victim && one.at_ms <= hit_ms).cloned().collect();
     let anchors = targets.usual.anchors(&earlier, secrets).into_iter();
     let lines = anchors.filter(|(event, at_ms)| matches!(event, Event::Line(_)) && at_ms + CLOSE_MS >= hit_ms);
     lines.max_by_key(|(_, at_ms)| *at_ms)
@@ -215,7 +218,7 @@ fn last_line(
 async fn linger(stage: &Stage<'_>, targets: &Targets, healed_ms: u64, longest_ms: u64) {
     let latest_ms = healed_ms.saturating_add(longest_ms).min(now_ms() + 2 * CALM_MS);
     loop {
-        let seen = targets.own_sightings(stage.sightings_since(healed_ms));
+        let seen = targets.own_observations(stage.observations_since(healed_ms));
         let news_ms = seen.iter().rfind(|one| targets.usual.is_news(one)).map_or(healed_ms, |one| one.at_ms);
         let Some(left_ms @ 1..) = (news_ms + CALM_MS).min(latest_ms).checked_sub(now_ms()) else { return };
         tokio::time::sleep(Duration::from_millis(left_ms)).await;

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::cards::Event;
+use super::candidates::Event;
 use crate::report::secrets::Secrets;
-use crate::run::stage::{Seen, Sighting};
+use crate::run::stage::{Observation, Seen};
 
 /// A shorter piece between two numbers is a month, a unit or the name of a pod.
 const LETTERS_MIN: usize = 4;
@@ -38,8 +38,8 @@ pub(super) fn kind_of(line: &str) -> Option<String> {
     (!pieces.is_empty()).then(|| pieces.join(".*"))
 }
 
-pub(super) fn event_of(sighting: &Sighting) -> Option<Event> {
-    match &sighting.what {
+pub(super) fn event_of(observation: &Observation) -> Option<Event> {
+    match &observation.what {
         Seen::Line(line) => kind_of(line).map(Event::Line),
         Seen::Start => Some(Event::Start),
         Seen::Role(role) => Some(Event::Role(role.clone())),
@@ -55,23 +55,24 @@ pub(super) struct Usual {
 
 impl Usual {
     /// The cluster had started by `quiet_ms`.
-    pub(super) fn of(sightings: &[Sighting], quiet_ms: u64) -> Self {
+    pub(super) fn of(observations: &[Observation], quiet_ms: u64) -> Self {
         let mut usual = Self::default();
-        for sighting in sightings.iter().filter(|sighting| matches!(sighting.what, Seen::Line(_))) {
-            let kinds = if sighting.at_ms < quiet_ms { &mut usual.at_start } else { &mut usual.under_load };
-            kinds.extend(event_of(sighting));
+        for observation in observations.iter().filter(|observation| matches!(observation.what, Seen::Line(_))) {
+            let kinds = if observation.at_ms < quiet_ms { &mut usual.at_start } else { &mut usual.under_load };
+            kinds.extend(event_of(observation));
         }
         usual
     }
 
-    pub(super) fn is_news(&self, sighting: &Sighting) -> bool {
-        event_of(sighting).is_some_and(|event| !self.under_load.contains(&event))
+    pub(super) fn is_news(&self, observation: &Observation) -> bool {
+        event_of(observation).is_some_and(|event| !self.under_load.contains(&event))
     }
 
     /// The events of an episode, each with its first time. Restarts and changes of role come first, then the lines that follow such a
     /// change, and last those that every start prints.
-    pub(super) fn anchors(&self, sightings: &[Sighting], secrets: &Secrets) -> Vec<(Event, u64)> {
-        let events: Vec<(Event, &Sighting)> = sightings.iter().filter_map(|one| Some((event_of(one)?, one))).collect();
+    pub(super) fn anchors(&self, observations: &[Observation], secrets: &Secrets) -> Vec<(Event, u64)> {
+        let events: Vec<(Event, &Observation)> =
+            observations.iter().filter_map(|one| Some((event_of(one)?, one))).collect();
         let mut counts = BTreeMap::<(&Event, &str), usize>::new();
         events.iter().for_each(|(event, one)| *counts.entry((event, &one.pod)).or_default() += 1);
         let mut known: BTreeSet<&Event> = self.under_load.iter().collect();
@@ -81,7 +82,7 @@ impl Usual {
         let (mut seen, mut taken, mut ranked) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
         // A line may fall into a burst by chance, so its first time in each pod counts.
         let firsts = events.iter().filter(|(event, one)| !known.contains(event) && seen.insert((event, &one.pod)));
-        for (event, Sighting { at_ms, pod, what }) in firsts {
+        for (event, Observation { at_ms, pod, what }) in firsts {
             // An anchor is printed and shared.
             if matches!(what, Seen::Line(line) if secrets.hide(line) != *line) {
                 continue;
@@ -106,8 +107,8 @@ pub(super) mod tests {
 
     use super::*;
 
-    pub(in crate::search) fn line(at_ms: u64, pod: &str, text: &str) -> Sighting {
-        Sighting { at_ms, pod: pod.to_owned(), what: Seen::Line(text.to_owned()) }
+    pub(in crate::search) fn line(at_ms: u64, pod: &str, text: &str) -> Observation {
+        Observation { at_ms, pod: pod.to_owned(), what: Seen::Line(text.to_owned()) }
     }
 
     #[test]
@@ -133,7 +134,7 @@ pub(super) mod tests {
         let usual = Usual::of(&[line(0, "a", "listening"), line(9, "a", "served 1")], 5);
         let mut seen = vec![line(0, "a", "listening"), line(1_000, "a", "served 2"), line(2_000, "a", "peer lost")];
         seen.extend(vec![line(3_000, "a", "request refused"); 5]);
-        seen.push(Sighting { what: Seen::Role("leader".into()), ..line(4_000, "b", "") });
+        seen.push(Observation { what: Seen::Role("leader".into()), ..line(4_000, "b", "") });
         seen.extend([
             line(5_000, "b", "truncating"),
             line(5_010, "b", "truncated"),

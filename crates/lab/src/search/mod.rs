@@ -1,21 +1,21 @@
 //! `experiment search` tries faults until one makes a scenario fail, and `experiment run --shrink` shortens a scenario that fails.
 //! docs/reference/search.md has the rules.
 //!
-//! `hunt.rs` is the main loop. It gives the `cards.rs` to each `cluster.rs`, which plays them as `episode.rs` says. `targets.rs`, `roles.rs`
+//! `main_loop.rs` is the main loop. It gives the `candidates.rs` to each `cluster.rs`, which runs them as `episode.rs` says. `targets.rs`, `roles.rs`
 //! and `lines.rs` learn from a quiet cluster what there is to hit, and `pace.rs` and `reaction.rs` how long to wait. After a failure,
-//! `replay.rs` writes the `acts.rs` into the user's file (`draft.rs`), and `runner.rs` runs that. `finding.rs` keeps it, and tries the
+//! `replay.rs` writes the `fault_steps.rs` into the user's file (`draft.rs`), and `runner.rs` runs that. `finding.rs` keeps it, and tries the
 //! shorter scenarios that `shrinker.rs` proposes. `account/` is the search for the bugs of an operator.
 
 mod account;
-mod acts;
-mod cards;
+mod candidates;
 mod cluster;
 mod draft;
 mod episode;
+mod fault_steps;
 mod finding;
-mod hunt;
 mod kinds;
 mod lines;
+mod main_loop;
 mod pace;
 pub(crate) mod reaction;
 mod replay;
@@ -154,7 +154,7 @@ pub(crate) async fn find(args: &Search, namespace: &str, is_named: bool) -> Case
 /// An error means that no run has been made.
 async fn start(args: &Search, namespace: &str, is_named: bool, results: &mut Results<'_>) -> Result<(), CliError> {
     results.begin(if args.account.is_some() { account::validate_accepted } else { kinds::validate_accepted })?;
-    let mut draft = Draft::new(&open_source(&args.file, &args.parameters)?, args.shrinking.save.as_deref(), is_named)?;
+    let mut draft = open_draft(&open_source(&args.file, &args.parameters)?, args.shrinking.save.as_deref(), is_named)?;
     let runner_for = |draft| Runner::new(draft, &args.shrinking, args.out.out.as_deref(), args.privileged);
     if let Some(account) = &args.account {
         let order = account::Order::new(args, account, namespace, &draft)?;
@@ -177,7 +177,7 @@ async fn start(args: &Search, namespace: &str, is_named: bool, results: &mut Res
     }
     let seed = args.seed.map_or_else(draw_seed, Ok).map_err(with_code(Failure::Unreachable))?;
     let mut runner = runner_for(draft)?;
-    let ended = Box::pin(hunt::run(args, &mut runner, results, targets, seed)).await;
+    let ended = Box::pin(main_loop::run(args, &mut runner, results, targets, seed)).await;
     results.finish(ended);
     runner.finish().await;
     Ok(())

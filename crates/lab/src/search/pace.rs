@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::cards::{Anchor, Card, Event, Move, Role};
+use super::candidates::{Anchor, Candidate, Event, Move, Role};
 use super::episode::{Episode, Order};
 use super::kinds::Kinds;
 
@@ -14,7 +14,7 @@ pub(super) struct Pace {
     longest_ms: u64,
     /// For each role that was cut off: the longest time to a reaction, if there has been one.
     reactions_ms: BTreeMap<Role, Option<u64>>,
-    /// For each single fault that was played: how long after its end the last of its events came.
+    /// For each single fault that was run: how long after its end the last of its events came.
     aftermaths_ms: BTreeMap<Move, u64>,
 }
 
@@ -35,13 +35,13 @@ impl Pace {
             events.iter().map(|(_, at_ms)| at_ms.saturating_sub(episode.healed_ms)).fold(*aftermath_ms, u64::max);
     }
 
-    pub(super) fn order(&self, card: Card, seed: u64) -> Order {
-        let first = &card.first;
+    pub(super) fn order(&self, candidate: Candidate, seed: u64) -> Order {
+        let first = &candidate.first;
         // Waiting is most of an episode. So the slowest known reaction bounds later faults, with a margin, and a role
         // whose isolation caused no reaction gets only short faults.
         let slowest_ms = self.reactions_ms.values().flatten().max().map_or(SHORT_MS, |ms| SHORT_MS.max(ms * 3 / 2));
         // A second fault may take the quorum away, and then no reaction comes.
-        let is_alone = matches!(card.second, None | Some((Anchor::End | Anchor::Heal, _)));
+        let is_alone = matches!(candidate.second, None | Some((Anchor::End | Anchor::Heal, _)));
         let limit_ms = match self.reactions_ms.get(&first.role).filter(|_| first.kind.cuts_off()) {
             Some(None) => SHORT_MS,
             Some(Some(_)) if is_alone => slowest_ms * 2,
@@ -50,13 +50,15 @@ impl Pace {
         };
         Order {
             seed,
-            is_new: card.second.is_none() && !self.aftermaths_ms.contains_key(first),
-            is_patient: card.second.is_none() && first.kind.cuts_off() && !self.reactions_ms.contains_key(&first.role),
+            is_new: candidate.second.is_none() && !self.aftermaths_ms.contains_key(first),
+            is_patient: candidate.second.is_none()
+                && first.kind.cuts_off()
+                && !self.reactions_ms.contains_key(&first.role),
             pods_max: self.kinds[&first.kind],
             limit_ms: limit_ms.min(self.longest_ms),
             longest_ms: self.longest_ms,
             aftermath_ms: self.aftermaths_ms.get(first).copied().unwrap_or(0),
-            card,
+            candidate,
         }
     }
 }
@@ -72,7 +74,7 @@ mod tests {
         for (reaction_ms, expected_ms) in [(None, SHORT_MS), (Some(4_000), 12_000), (Some(30_000), 45_000)] {
             let mut pace = Pace::new([(Kind::Partition, 1)].into(), 45_000, 3);
             let waiting = |pace: &Pace| {
-                let order = pace.order(Card { first: first.clone(), second: None }, 0);
+                let order = pace.order(Candidate { first: first.clone(), second: None }, 0);
                 (order.limit_ms, order.is_patient)
             };
             assert_eq!(waiting(&pace), (45_000, true));

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
-use super::acts::{Act, Cue, steps_of};
 use super::episode::Episode;
+use super::fault_steps::{FaultStep, Trigger, steps_of};
 use super::kinds::Kind;
-use super::roles::Cast;
+use super::roles::PodRoles;
 use super::runner::Plan;
 use super::targets::Targets;
 use crate::scenario::document::Document;
@@ -26,13 +26,14 @@ pub(super) fn plan(episodes: &[Episode], targets: &Targets, document: &Document,
     for episode in episodes {
         let mut namer = Namer {
             targets,
-            cast: &episode.cast,
-            first_cast: &episodes[0].cast,
+            pod_roles: &episode.pod_roles,
+            first_cast: &episodes[0].pod_roles,
             picks: &mut picks,
             named: BTreeMap::new(),
         };
-        let acts: Vec<Act> = episode.acts.iter().map(|act| namer.rename(act)).collect();
-        let mut steps = steps_of(&acts, targets);
+        let fault_steps: Vec<FaultStep> =
+            episode.fault_steps.iter().map(|fault_step| namer.rename(fault_step)).collect();
+        let mut steps = steps_of(&fault_steps, targets);
         let Some(first) = steps.first_mut() else { continue };
         if plan.steps.is_empty() {
             first.at = Some(Time::of_ms(WRITING_MS));
@@ -40,7 +41,7 @@ pub(super) fn plan(episodes: &[Episode], targets: &Targets, document: &Document,
             first.after = Some(Time::of_ms(WRITING_MS));
             first.when = Some(RECOVERS.to_owned().into());
             first.within = Some(Time::of_ms(targets.patience_ms * 3));
-            let roles = episode.cast.holders.keys().filter(|_| targets.roles.are_picks);
+            let roles = episode.pod_roles.holders.keys().filter(|_| targets.roles.are_picks);
             let again: BTreeSet<&String> = namer.named.values().chain(roles).collect();
             if !namer.named.is_empty() {
                 first.pick = Some(json!(again).into());
@@ -69,30 +70,33 @@ fn with_reader(load: &Yaml) -> Yaml {
 /// Finds the names for the pods and nodes of one episode.
 struct Namer<'a> {
     targets: &'a Targets,
-    cast: &'a Cast,
+    pod_roles: &'a PodRoles,
     /// That of the episode with which the new cluster begins.
-    first_cast: &'a Cast,
+    first_cast: &'a PodRoles,
     picks: &'a mut Fields,
     /// The pick of each pod and node that has got one.
     named: BTreeMap<String, String>,
 }
 
 impl Namer<'_> {
-    fn rename(&mut self, act: &Act) -> Act {
-        let is_everybody =
-            act.pods.len() == self.cast.pods.len() && !act.kind.is_of_group() && self.targets.have_fixed_names;
-        let pods = match act.cue {
-            Cue::When { hits_its_pod: true, .. } => vec![format!("{{{EVENT_POD}}}")],
-            _ if is_everybody || !act.kind.takes_pods() => act.pods.clone(),
-            _ => act.pods.iter().map(|pod| self.pod(pod)).collect(),
+    fn rename(&mut self, fault_step: &FaultStep) -> FaultStep {
+        let is_everybody = fault_step.pods.len() == self.pod_roles.pods.len()
+            && !fault_step.kind.is_of_group()
+            && self.targets.have_fixed_names;
+        let pods = match fault_step.trigger {
+            Trigger::When { hits_its_pod: true, .. } => vec![format!("{{{EVENT_POD}}}")],
+            _ if is_everybody || !fault_step.kind.takes_pods() => fault_step.pods.clone(),
+            _ => fault_step.pods.iter().map(|pod| self.pod(pod)).collect(),
         };
-        let node = match act.kind {
-            Kind::Drain => {
-                self.pick(&act.node, "node", format!("node of pod/{}/{}", self.targets.namespace, pods[0]).into())
-            }
-            _ => act.node.clone(),
+        let node = match fault_step.kind {
+            Kind::Drain => self.pick(
+                &fault_step.node,
+                "node",
+                format!("node of pod/{}/{}", self.targets.namespace, pods[0]).into(),
+            ),
+            _ => fault_step.node.clone(),
         };
-        Act { pods, node, ..act.clone() }
+        FaultStep { pods, node, ..fault_step.clone() }
     }
 
     fn pod(&mut self, pod: &str) -> String {
@@ -100,14 +104,16 @@ impl Namer<'_> {
         if *have_fixed_names && !roles.are_picks {
             return self.counterpart(pod);
         }
-        let mut free_roles =
-            self.cast.roles_of(pod).filter(|role| roles.are_picks && self.named.values().all(|taken| taken != *role));
+        let mut free_roles = self
+            .pod_roles
+            .roles_of(pod)
+            .filter(|role| roles.are_picks && self.named.values().all(|taken| taken != *role));
         if let Some(pick) = self.named.get(pod).or_else(|| free_roles.next()).cloned() {
             self.named.insert(pod.to_owned(), pick.clone());
             return format!("{{{pick}}}");
         }
         let except: BTreeSet<_> =
-            self.named.values().chain(self.cast.holders.keys().filter(|_| roles.are_picks)).collect();
+            self.named.values().chain(self.pod_roles.holders.keys().filter(|_| roles.are_picks)).collect();
         let mut fields = json!({"selector": labels});
         if !except.is_empty() {
             fields["except"] = json!(except);
@@ -162,9 +168,9 @@ mod tests {
             assert_eq!(with_reader(&Yaml::parse(load).unwrap()), Yaml::parse(expected).unwrap());
         }
     }
-    use crate::search::cards::Event;
+    use crate::search::candidates::Event;
     use crate::search::roles::Roles;
-    use crate::search::roles::tests::{cast, holders};
+    use crate::search::roles::tests::{holders, pod_roles};
     use crate::search::targets::Workload;
 
     const SCENARIO: &str = "pick: {leader: {pod: {namespace: default}}}
@@ -172,22 +178,22 @@ load: [{name: w, model: register, in: pods, run: p}]
 actions: [{name: compact, do: 'exec {leader} -- compact'}]
 steps: []";
 
-    fn act(kind: Kind, pods: &str, cue: Cue) -> Act {
+    fn fault_step(kind: Kind, pods: &str, trigger: Trigger) -> FaultStep {
         let pods = pods.chars().map(String::from).collect();
-        Act {
+        FaultStep {
             kind,
             index: 0,
             pods,
             node: "n1".into(),
             variant: 0,
-            cue,
+            trigger,
             for_ms: kind.lasts().then_some(9_000),
             is_done: true,
         }
     }
 
     /// The role has moved from `a` to `b`.
-    fn replay(role: &str, namespace: &str, episodes: Vec<Vec<Act>>) -> Plan {
+    fn replay(role: &str, namespace: &str, episodes: Vec<Vec<FaultStep>>) -> Plan {
         let text = SCENARIO.replace("default", namespace);
         let scenario = parse(&text, "").unwrap();
         let document = Document::of(&Source { text, ..Source::default() }, &scenario).unwrap();
@@ -196,7 +202,12 @@ steps: []";
         targets.grace_ms = 1_000;
         targets.workloads = vec![Workload { name: "sts/db".into(), replicas: 3 }];
         targets.roles = Roles::learn(holders(&[(role, "a")]), &["leader".into()], &[], 3);
-        let episode = |acts| Episode { acts, cast: cast(&[(role, "b")]), has_readers: true, ..Episode::default() };
+        let episode = |fault_steps| Episode {
+            fault_steps,
+            pod_roles: pod_roles(&[(role, "b")]),
+            has_readers: true,
+            ..Episode::default()
+        };
         let plan = plan(&episodes.into_iter().map(episode).collect::<Vec<_>>(), &targets, &document, 1);
         let text = document.text_with(&plan.steps, 1, &plan.fields);
         assert!(parse(&text, "").is_ok() && text.contains("readers: 1"), "{:?} {text}", parse(&text, "").err());
@@ -206,11 +217,14 @@ steps: []";
     #[test]
     fn a_pod_is_named_by_its_role_in_the_new_cluster() {
         for (role, first, rest) in [("leader", "{leader}", "{other-1},pod/{other-2}"), ("w", "a", "b,pod/c")] {
-            let acts = vec![act(Kind::Partition, "b", Cue::After(0)), act(Kind::Reset, "ac", Cue::After(8_000))];
+            let fault_steps = vec![
+                fault_step(Kind::Partition, "b", Trigger::After(0)),
+                fault_step(Kind::Reset, "ac", Trigger::After(8_000)),
+            ];
             let expected = format!(
                 "[{{at: 2s, do: 'fault partition pod/{first} --for 9s'}}, {{after: 8s, do: 'fault reset pod/{rest}', mayFail: true}}]"
             );
-            assert_steps(&replay(role, "default", vec![acts]).steps, &expected);
+            assert_steps(&replay(role, "default", vec![fault_steps]).steps, &expected);
         }
     }
 
@@ -220,8 +234,8 @@ steps: []";
         let kinds = Kind::value_variants().iter().filter(|kind| kind.is_of_pods());
         let episodes = kinds.chain([&Kind::Action]).zip(events.into_iter().cycle()).map(|(kind, event)| {
             vec![
-                act(*kind, "a", Cue::After(0)),
-                act(Kind::Crash, "c", Cue::When { event, within_ms: 5_000, hits_its_pod: true }),
+                fault_step(*kind, "a", Trigger::After(0)),
+                fault_step(Kind::Crash, "c", Trigger::When { event, within_ms: 5_000, hits_its_pod: true }),
             ]
         });
         let steps = replay("leader", "shop", episodes.collect()).steps;

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sim::chance::Chance;
 
-use super::cards::{Event, Role};
+use super::candidates::{Event, Role};
 use super::lines::event_of;
-use crate::run::stage::Sighting;
+use crate::run::stage::Observation;
 
 /// The role of the pods whose logs differ from those of the others.
 const OF_LOGS: &str = "log group";
@@ -26,8 +26,8 @@ pub(super) struct Roles {
 }
 
 impl Roles {
-    /// `holders` and `sightings` are those of a new cluster with so many `pods`.
-    pub(super) fn learn(mut holders: Holders, picks: &[String], sightings: &[Sighting], pods: usize) -> Self {
+    /// `holders` and `observations` are those of a new cluster with so many `pods`.
+    pub(super) fn learn(mut holders: Holders, picks: &[String], observations: &[Observation], pods: usize) -> Self {
         holders.retain(|_, own| (1..pods).contains(&own.len()));
         let are_picks = holders.keys().any(|name| picks.contains(name));
         holders.retain(|name, _| picks.contains(name) == are_picks);
@@ -35,8 +35,8 @@ impl Roles {
             return Self { initial: holders, are_picks, marks: BTreeSet::new() };
         }
         let mut printers = BTreeMap::<Event, BTreeSet<String>>::new();
-        for (event, sighting) in sightings.iter().filter_map(|one| Some((event_of(one)?, one))) {
-            printers.entry(event).or_default().insert(sighting.pod.clone());
+        for (event, observation) in observations.iter().filter_map(|one| Some((event_of(one)?, one))) {
+            printers.entry(event).or_default().insert(observation.pod.clone());
         }
         let mut groups = BTreeMap::<BTreeSet<String>, BTreeSet<Event>>::new();
         for (event, group) in printers.into_iter().filter(|(_, group)| group.len() < pods) {
@@ -50,8 +50,8 @@ impl Roles {
         Self { initial: [(OF_LOGS.to_owned(), group)].into(), are_picks, marks }
     }
 
-    /// Those that cards can name.
-    pub(super) fn to_deal(&self, pods: usize) -> Vec<Role> {
+    /// Those that candidates can name.
+    pub(super) fn to_draw(&self, pods: usize) -> Vec<Role> {
         let with_role: BTreeSet<_> = self.initial.values().flatten().collect();
         self.initial.keys().cloned().map(Role::Named).chain((with_role.len() < pods).then_some(Role::Other)).collect()
     }
@@ -62,15 +62,15 @@ impl Roles {
     }
 
     /// Brings `holders` up to date with what was seen since. A role that nobody has stays with its last holders.
-    pub(super) fn update(&self, holders: &mut Holders, seen: Holders, sightings: &[Sighting]) {
+    pub(super) fn update(&self, holders: &mut Holders, seen: Holders, observations: &[Observation]) {
         holders.extend(seen.into_iter().filter(|(name, pods)| self.initial.contains_key(name) && !pods.is_empty()));
         let Some(group) = holders.get_mut(OF_LOGS) else { return };
         let mut printed = BTreeMap::<&String, BTreeSet<Event>>::new();
-        for sighting in sightings {
+        for observation in observations {
             printed
-                .entry(&sighting.pod)
+                .entry(&observation.pod)
                 .or_default()
-                .extend(event_of(sighting).filter(|event| self.marks.contains(event)));
+                .extend(event_of(observation).filter(|event| self.marks.contains(event)));
         }
         // Any restart may print a few of these lines, so only a pod that has printed most of them joins the group.
         let count = |pod: &String| printed.get(pod).map_or(0, BTreeSet::len);
@@ -83,13 +83,13 @@ impl Roles {
 
 /// The pods of one episode.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Cast {
+pub(super) struct PodRoles {
     /// The node of each.
     pub(super) pods: BTreeMap<String, String>,
     pub(super) holders: Holders,
 }
 
-impl Cast {
+impl PodRoles {
     /// The victims of a fault in a random order. `hit` are those of the first fault, if this is the second.
     pub(super) fn victims(&self, role: &Role, hit: &[String], chance: &mut Chance) -> Vec<String> {
         let mut pods: Vec<String> = self.pods.keys().cloned().collect();
@@ -122,8 +122,8 @@ pub(super) mod tests {
         all.iter().map(|(role, pods)| ((*role).to_owned(), pods.chars().map(String::from).collect())).collect()
     }
 
-    pub(in crate::search) fn cast(all: &[(&str, &str)]) -> Cast {
-        Cast { pods: ["a", "b", "c"].map(|pod| (pod.to_owned(), "n1".to_owned())).into(), holders: holders(all) }
+    pub(in crate::search) fn pod_roles(all: &[(&str, &str)]) -> PodRoles {
+        PodRoles { pods: ["a", "b", "c"].map(|pod| (pod.to_owned(), "n1".to_owned())).into(), holders: holders(all) }
     }
 
     #[test]
@@ -155,7 +155,7 @@ pub(super) mod tests {
         {
             for seed in 0..5 {
                 let mut pods =
-                    cast(&[("leader", "b")]).victims(&role, &["a".into()], &mut Chance::new(seed, Stream::Faults));
+                    pod_roles(&[("leader", "b")]).victims(&role, &["a".into()], &mut Chance::new(seed, Stream::Faults));
                 pods.sort();
                 assert_eq!(pods.concat(), expected);
             }

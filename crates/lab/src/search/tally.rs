@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use console::error::CliError;
 use console::print::{self, Table};
 
-use super::acts::Act;
 use super::episode::Episode;
+use super::fault_steps::FaultStep;
 use super::kinds::Kind;
 use super::roles::Roles;
 use super::trial::Trial;
@@ -62,22 +62,24 @@ impl Tally {
         self.missing_periods.get_or_insert_with(|| missing.clone()).retain(|text| missing.contains(text));
     }
 
-    /// Returns how many of its acts have met something, if it was judged.
+    /// Returns how many of its steps have met something, if it was judged.
     pub(super) fn add(&mut self, trial: &Trial, episode: &Episode, is_judged: bool) -> usize {
         let mut faults = trial.faults.iter();
-        let has_met = |act: &Act| match act.kind {
-            Kind::Action | Kind::Scale | Kind::VolumeLoss => act.is_done,
+        let has_met = |fault_step: &FaultStep| match fault_step.kind {
+            Kind::Action | Kind::Scale | Kind::VolumeLoss => fault_step.is_done,
             kind => faults.find(|fault| fault.verb == kind.verb()).is_some_and(|fault| fault.effect.is_possible()),
         };
-        let acts: Vec<(&Act, bool)> = episode.acts.iter().zip(episode.acts.iter().map(has_met)).collect();
-        self.count(is_judged, acts.iter().map(|(act, has_met)| (act.kind, *has_met)));
-        let effective = || acts.iter().filter(|(_, has_met)| *has_met);
+        let fault_steps: Vec<(&FaultStep, bool)> =
+            episode.fault_steps.iter().zip(episode.fault_steps.iter().map(has_met)).collect();
+        self.count(is_judged, fault_steps.iter().map(|(fault_step, has_met)| (fault_step.kind, *has_met)));
+        let effective = || fault_steps.iter().filter(|(_, has_met)| *has_met);
         let mut cells = Vec::new();
-        for (act, _) in effective() {
-            let roles: BTreeSet<_> = act.pods.iter().map(|pod| episode.cast.roles_of(pod).next().cloned()).collect();
+        for (fault_step, _) in effective() {
+            let roles: BTreeSet<_> =
+                fault_step.pods.iter().map(|pod| episode.pod_roles.roles_of(pod).next().cloned()).collect();
             // Only an action itself knows its pods.
-            let roles = if act.kind == Kind::Action { [None].into() } else { roles };
-            cells.extend(roles.into_iter().map(|role| (act.kind, role)));
+            let roles = if fault_step.kind == Kind::Action { [None].into() } else { roles };
+            cells.extend(roles.into_iter().map(|role| (fault_step.kind, role)));
         }
         self.tried.extend(cells.iter().cloned());
         if !is_judged {

@@ -15,12 +15,12 @@ use faults::PodLinks;
 use pod_network::netlink::sockets;
 use trace::facts::Trace;
 
-use super::acts::Act;
+use super::fault_steps::FaultStep;
 use super::kinds::Kind;
 use super::lines::Usual;
 use super::roles::{Holders, Roles};
 use crate::run::disks::{DiskFaults, OperationCounts};
-use crate::run::stage::{Seen, Sighting};
+use crate::run::stage::{Observation, Seen};
 use crate::scenario::Scenario;
 use crate::scenario::document::Document;
 use crate::scenario::planned::{PlannedStep, REMOVAL_MS};
@@ -182,10 +182,10 @@ impl Targets {
     }
 
     /// Learns from a new cluster, whose load ran from `quiet_ms` on.
-    pub(super) fn learn_roles(&mut self, holders: Holders, sightings: Vec<Sighting>, quiet_ms: u64) {
-        let sightings = self.own_sightings(sightings);
-        self.usual = Usual::of(&sightings, quiet_ms);
-        self.roles = Roles::learn(self.own_holders(holders), &self.picks, &sightings, self.names.len());
+    pub(super) fn learn_roles(&mut self, holders: Holders, observations: Vec<Observation>, quiet_ms: u64) {
+        let observations = self.own_observations(observations);
+        self.usual = Usual::of(&observations, quiet_ms);
+        self.roles = Roles::learn(self.own_holders(holders), &self.picks, &observations, self.names.len());
     }
 
     pub(super) fn learn_operations(&mut self, mut counts: OperationCounts) {
@@ -200,9 +200,9 @@ impl Targets {
         self.operations.truncate(OPERATIONS_MAX);
     }
 
-    /// The file operation at which an act cuts the power.
-    pub(super) fn operation_of(&self, act: &Act) -> Option<&Pattern> {
-        if act.kind.is_of_disks() { self.operations.get(act.index.checked_sub(1)?) } else { None }
+    /// The file operation at which a step cuts the power.
+    pub(super) fn operation_of(&self, fault_step: &FaultStep) -> Option<&Pattern> {
+        if fault_step.kind.is_of_disks() { self.operations.get(fault_step.index.checked_sub(1)?) } else { None }
     }
 
     /// The name of the pod `NAMESPACE/NAME`, if it is a target. Without fixed names, any new pod may be one.
@@ -213,12 +213,13 @@ impl Targets {
     }
 
     /// Those of the targets, with their bare names.
-    pub(super) fn own_sightings(&self, all: Vec<Sighting>) -> Vec<Sighting> {
+    pub(super) fn own_observations(&self, all: Vec<Observation>) -> Vec<Observation> {
         // If all pods take writes, that is no role.
-        let counts = |one: &Sighting| !matches!(&one.what, Seen::Role(role) if !self.roles.initial.contains_key(role));
+        let counts =
+            |one: &Observation| !matches!(&one.what, Seen::Role(role) if !self.roles.initial.contains_key(role));
         all.into_iter()
             .filter(counts)
-            .filter_map(|one| Some(Sighting { pod: self.bare_name(&one.pod)?.to_owned(), ..one }))
+            .filter_map(|one| Some(Observation { pod: self.bare_name(&one.pod)?.to_owned(), ..one }))
             .collect()
     }
 
@@ -245,15 +246,15 @@ impl Targets {
     }
 
     /// Such as `crash db-0`.
-    pub(super) fn describe(&self, act: &Act) -> String {
-        let object = match act.kind {
-            Kind::Action => self.action_name(act.index).to_owned(),
-            Kind::Rollout | Kind::Scale => self.workloads[act.index].name.clone(),
-            Kind::Drain | Kind::Restart => act.node.clone(),
-            _ => print::some_names(&act.pods),
+    pub(super) fn describe(&self, fault_step: &FaultStep) -> String {
+        let object = match fault_step.kind {
+            Kind::Action => self.action_name(fault_step.index).to_owned(),
+            Kind::Rollout | Kind::Scale => self.workloads[fault_step.index].name.clone(),
+            Kind::Drain | Kind::Restart => fault_step.node.clone(),
+            _ => print::some_names(&fault_step.pods),
         };
-        let moment = self.operation_of(act).map(|operation| format!(" after `{operation}`")).unwrap_or_default();
-        format!("{} {object}{moment}", act.kind)
+        let moment = self.operation_of(fault_step).map(|operation| format!(" after `{operation}`")).unwrap_or_default();
+        format!("{} {object}{moment}", fault_step.kind)
     }
 
     /// Whether a kind of fault may wipe a pod that the user has left out.

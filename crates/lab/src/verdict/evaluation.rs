@@ -277,7 +277,7 @@ impl Evaluator<'_> {
                 {
                     is_total_loss = true;
                     let counted = format!("{} of {} acknowledged writes", counts.lost, counts.acknowledged);
-                    let total = format!("all {} acknowledged writes from before the fault", counts.lost);
+                    let total = format!("all data from before the fault is gone: {} acknowledged writes", counts.lost);
                     verdict.sentence = verdict.sentence.replacen(&counted, &total, 1);
                 }
                 verdict

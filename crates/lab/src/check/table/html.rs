@@ -1,8 +1,8 @@
 //! The table as a page, with a link to the report of each row.
 
 use super::{COLUMNS, Table};
+use crate::check::discovery::Found;
 use crate::check::row::Row;
-use crate::check::survey::Found;
 use crate::report::html::{code, document, escape, sections, table};
 use crate::verdict::Status;
 
@@ -35,7 +35,7 @@ fn cells(row: &Row) -> Vec<String> {
         Status::Accepted | Status::Concluded(_) => "unknown",
         Status::NotTried => "failed",
     };
-    let measures = row.measures().map(|cell| if row.played.is_some() { escape(&cell) } else { String::new() });
+    let measures = row.measures().map(|cell| if row.tried.is_some() { escape(&cell) } else { String::new() });
     [[link(row)].as_slice(), &measures, &[format!("<span class={class}>{}</span>", escape(&row.result()))]].concat()
 }
 

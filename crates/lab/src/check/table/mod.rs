@@ -12,9 +12,9 @@ use console::print::{self, some_names};
 use local_cluster::shell_word;
 use serde::{Serialize, Serializer};
 
+use super::discovery::{Found, Target};
 use super::events::Event;
 use super::row::Row;
-use super::survey::{Found, Target};
 use crate::report::{self, junit};
 use crate::verdict::{Cases, Conclusion, Status};
 

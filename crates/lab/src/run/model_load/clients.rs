@@ -28,9 +28,9 @@ use super::servers::{self, Servers};
 use super::writes::{Write, WriteOutcome, Writes};
 use super::{client_pods, transactions};
 use crate::run::containers::{Container, Containers};
+use crate::run::observations::Observations;
 use crate::run::recovery::ANNOUNCE_AFTER_MS;
 use crate::run::roles;
-use crate::run::sightings::Sightings;
 use crate::scenario::Load;
 use crate::scenario::model_load::{ModelLoad, READY_MS_DEFAULT, SETTLE_MS_DEFAULT};
 use crate::scenario::pods::Member;
@@ -94,7 +94,7 @@ struct Shared {
     ended_faults: AtomicUsize,
     /// The reason why a client cannot judge its server.
     unsupported: OnceLock<String>,
-    sightings: Arc<Sightings>,
+    observations: Arc<Observations>,
     writes: Mutex<Writes>,
     /// The pods with a further reader in this episode, and whether that has had an answer.
     episode_readers: Mutex<BTreeMap<String, bool>>,
@@ -128,7 +128,7 @@ impl ModelClients {
         (load, model): (&Load, &ModelLoad),
         (client, dir): (Client, &Path),
         containers: Arc<Containers>,
-        sightings: Arc<Sightings>,
+        observations: Arc<Observations>,
         seed: u64,
         ready_ms: Option<u64>,
     ) -> Result<Self, CliError> {
@@ -150,7 +150,7 @@ impl ModelClients {
             layout: Layout::open(dir).map_err(anyhow::Error::from)?,
             ended_faults: AtomicUsize::new(0),
             unsupported: OnceLock::new(),
-            sightings,
+            observations,
             writes: Mutex::default(),
             episode_readers: Mutex::default(),
         });
@@ -360,9 +360,9 @@ impl Shared {
         if outcome == WriteOutcome::Acknowledged {
             // A ready-made client that talks to its own pod names it.
             let may_serve = self.target.is_none() && self.model.image.is_none();
-            self.sightings.set_holder(&self.load.name, pod, server.as_deref().or(may_serve.then_some(pod)));
+            self.observations.set_holder(&self.load.name, pod, server.as_deref().or(may_serve.then_some(pod)));
         } else if outcome == WriteOutcome::Troubled || response.role.is_some() {
-            self.sightings.set_holder(&self.load.name, pod, None);
+            self.observations.set_holder(&self.load.name, pod, None);
         }
         lock(&self.writes).end(index, server, outcome);
     }
@@ -428,7 +428,7 @@ impl Shared {
         let witness = format!("status in {}", container.pod);
         let note_primary = |address: Option<&str>| {
             let pod = address.and_then(|address| self.pod_named(&self.server_of(address.to_owned(), &container)?));
-            self.sightings.set_holder(&self.load.name, &witness, pod.as_deref());
+            self.observations.set_holder(&self.load.name, &witness, pod.as_deref());
         };
         let probe = self.probe();
         let adapter = probe.adapter(&container, self.timeout());
@@ -529,7 +529,7 @@ impl Shared {
                 _ = turns.tick() => {}
             }
             if !container.is_alive() {
-                self.sightings.set_holder(&self.load.name, &container.pod, None);
+                self.observations.set_holder(&self.load.name, &container.pod, None);
                 return Ok(());
             }
             let reached_limit = lock(&self.recorder).reached_limit();

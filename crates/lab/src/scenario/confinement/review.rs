@@ -175,6 +175,7 @@ impl<'a> Review<'a> {
             may_fail: _,
             given: _,
             values: _,
+            hits: _,
         } = step;
         for when in when {
             match when.trigger {

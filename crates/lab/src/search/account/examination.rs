@@ -8,7 +8,7 @@ use fault_hooks::{ApiRequest, RequestPattern};
 use trace::source::Source;
 
 use super::alarm::{Attempt, Proof, Symptom};
-use super::{Finding, Hunt, Task, is_only_restless, summary, with_symptoms, without_symptoms};
+use super::{Finding, OperatorSearch, Task, is_only_restless, summary, with_symptoms, without_symptoms};
 use crate::report::{Outcome, PAGE_FILE};
 use crate::scenario::operator::{BACKOFF_MS_DEFAULT, Operator, QUIET_MS_DEFAULT};
 use crate::scenario::writing;
@@ -17,7 +17,7 @@ use crate::search::kinds::Kind;
 use crate::search::trial::Trial;
 use crate::verdict::{Case, Conclusion};
 
-impl Hunt<'_, '_> {
+impl OperatorSearch<'_, '_> {
     /// Saves a new alarm at once, because the search may be killed before its examination.
     pub(super) fn raise(&mut self, mut alarm: Attempt, symptoms: &[Symptom]) -> Result<(), CliError> {
         self.runner.print_run(&alarm.trial, &format!("{}. Alarm: {}", alarm.plan.title, summary(symptoms)));

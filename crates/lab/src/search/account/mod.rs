@@ -101,7 +101,7 @@ struct Finding {
     symptoms: Vec<Symptom>,
 }
 
-struct Hunt<'a, 'r> {
+struct OperatorSearch<'a, 'r> {
     order: &'a Order,
     results: &'a mut Results<'r>,
     runner: &'a mut Runner,
@@ -128,7 +128,7 @@ struct Hunt<'a, 'r> {
 
 /// Adds a case for each plan to `results`. An error is the reason why these prove too little.
 pub(super) async fn search(order: &Order, runner: &mut Runner, results: &mut Results<'_>) -> Result<(), CliError> {
-    let mut hunt = Hunt {
+    let mut search = OperatorSearch {
         order,
         results,
         runner,
@@ -145,12 +145,12 @@ pub(super) async fn search(order: &Order, runner: &mut Runner, results: &mut Res
         occurred: BTreeSet::new(),
         unconfirmed: Vec::new(),
     };
-    let ended = hunt.run().await;
-    let ended = ended.and(hunt.runner.stop().await.map_err(CliError::from));
-    hunt.conclude(ended)
+    let ended = search.run().await;
+    let ended = ended.and(search.runner.stop().await.map_err(CliError::from));
+    search.conclude(ended)
 }
 
-impl Hunt<'_, '_> {
+impl OperatorSearch<'_, '_> {
     async fn run(&mut self) -> Result<(), CliError> {
         self.run_plain().await?;
         self.make_plans()?;

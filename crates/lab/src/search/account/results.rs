@@ -6,10 +6,10 @@ use console::print;
 use super::alarm::Attempt;
 use super::flags::FailureName;
 use super::plans::FaultPlan;
-use super::{Finding, Hunt, Task, summary};
+use super::{Finding, OperatorSearch, Task, summary};
 use crate::verdict::{Case, Status};
 
-impl Hunt<'_, '_> {
+impl OperatorSearch<'_, '_> {
     /// Counts the result of a plan, and returns how it counts.
     pub(super) fn add_case(&mut self, plan: &FaultPlan, case: Case) -> Status {
         let case = self.results.cases.apply_accepted(case);

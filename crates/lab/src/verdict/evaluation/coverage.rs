@@ -212,7 +212,7 @@ impl Evaluator<'_> {
             // The verdict on a load names each fault that has met nothing.
             Claim::Recovers if facts.histories.is_empty() => {
                 let has_effect = faults::of(self.scenario, self.trace).iter().any(|fault| fault.effect.is_certain());
-                (!has_effect).then(|| "no fault is known to have affected a pod".to_owned())
+                (!has_effect).then(|| "no fault is known to have had its effect on a pod".to_owned())
             }
             Claim::Checker { name, is_excused: false } => {
                 let is_idle = self.checked.as_ref().is_ok_and(|checks| checks.idle.contains(&name.as_str()));

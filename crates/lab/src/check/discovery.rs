@@ -14,11 +14,11 @@ use serde_json::Value;
 use tokio::time::Instant;
 use trace::kept::SecretValue;
 
-use super::blueprint::{self, Blueprint};
 use super::logins::{self, Login};
 use super::objects::{Objects, POD, items, name, namespace, workload_name};
 use super::pods::{self, DataPods};
 use super::release::Release;
+use super::scenario_builder::{self, ScenarioBuilder};
 use super::{Job, progress};
 use crate::report::output;
 use crate::report::secrets::{credentials_among, values_in_state};
@@ -76,7 +76,7 @@ impl Target {
     }
 }
 
-pub(super) struct Survey<'a> {
+pub(super) struct Discovery<'a> {
     pub(super) job: &'a Job<'a>,
     pub(super) release: &'a Release,
     pub(super) installed: &'a Installed<'a>,
@@ -84,7 +84,7 @@ pub(super) struct Survey<'a> {
     pub(super) is_shown: bool,
 }
 
-impl Survey<'_> {
+impl Discovery<'_> {
     pub(super) async fn run(&self) -> Result<Target, CliError> {
         let Job { args, protocols, namespace, .. } = self.job;
         self.wait_until_ready().await?;
@@ -108,7 +108,7 @@ impl Survey<'_> {
         if args.database.selector.is_none() && !target.is_sharded {
             pods::check_is_one_database(&objects, &target.pods, target.primaries.as_deref().unwrap_or_default())?;
         }
-        if let Some(step) = blueprint::password_step(&target) {
+        if let Some(step) = scenario_builder::password_step(&target) {
             self.installed.execute(&step).await?;
         }
         Ok(target)
@@ -180,7 +180,7 @@ impl Survey<'_> {
             }
         }
         let step = |(line, namespace): (String, String)| {
-            let step = blueprint::command_in(&namespace, &format!("{line} --timeout {timeout}"));
+            let step = scenario_builder::command_in(&namespace, &format!("{line} --timeout {timeout}"));
             // The object may not exist yet.
             if has_operator(state) { step.retry_for(self.ready_ms()) } else { step }
         };
@@ -243,7 +243,7 @@ impl Survey<'_> {
 
     /// Uses the load of the scenario itself.
     fn probe(&self, target: &Target) -> Result<Probe, CliError> {
-        let source = Blueprint { job: self.job, release: self.release, target }.of_stage()?;
+        let source = ScenarioBuilder { job: self.job, release: self.release, target }.of_stage()?;
         let scenario = Scenario::parse(&source, "", &BTreeMap::new()).map_err(CliError::usage)?;
         Probe::new(&scenario.loads[0], target.login.password.as_ref().map(|password| password.value.clone()))
     }

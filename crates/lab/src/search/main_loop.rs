@@ -8,8 +8,8 @@ use local_cluster::shell_word;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use super::cards::{Dealer, Table};
-use super::cluster::{Cluster, Ending, Message, Played};
+use super::candidates::{Generator, Table};
+use super::cluster::{Cluster, Ending, EpisodeResult, Message};
 use super::episode::Episode;
 use super::kinds::Kind;
 use super::pace::Pace;
@@ -29,22 +29,22 @@ use crate::verdict::{Case, Cases, Status};
 const UNFIT_MAX: usize = 3;
 const SEARCHING: &str = "searching";
 
-struct Hunt<'a> {
+struct MainLoop<'a> {
     args: &'a Search,
     runner: &'a mut Runner,
     cases: &'a mut Cases,
     targets: Arc<Targets>,
     seed: u64,
     /// `None` until the first cluster has shown its pods.
-    game: Option<Game>,
+    progress: Option<Progress>,
     unfit_in_a_row: usize,
 }
 
 /// A run that has failed in a new cluster, and its case.
 type Confirmed = (Trial, Case);
 
-struct Game {
-    dealer: Dealer,
+struct Progress {
+    generator: Generator,
     pace: Pace,
     tally: Tally,
 }
@@ -60,24 +60,25 @@ pub(super) async fn run(
     runner.begin("checking the load", None);
     results.properties.push(("seed", seed.to_string()));
     let cases = &mut results.cases;
-    let mut hunt = Hunt { args, runner, cases, targets: Arc::new(targets), seed, game: None, unfit_in_a_row: 0 };
+    let mut main_loop =
+        MainLoop { args, runner, cases, targets: Arc::new(targets), seed, progress: None, unfit_in_a_row: 0 };
     let mut threads = JoinSet::new();
-    let found = hunt.find(&mut threads).await;
+    let found = main_loop.find(&mut threads).await;
     threads.join_all().await;
-    let Hunt { runner, game, .. } = hunt;
+    let progress = main_loop.progress;
     results.progress = format!("{} runs with faults were judged", results.cases.count_good());
-    match (found, game) {
-        (Ok(Some((trial, case))), game) => {
+    match (found, progress) {
+        (Ok(Some((trial, case))), progress) => {
             results.cases.add(case);
             let written = results.write_unfinished(results.cases.clone());
-            let shrink_ms = if game.is_some() { args.shrinking.shrink_ms } else { Some(0) };
+            let shrink_ms = if progress.is_some() { args.shrinking.shrink_ms } else { Some(0) };
             let flags = Shrinking { shrink_ms, ..args.shrinking.clone() };
             let dir = finding::report(runner, trial, Origin::Drawn, &flags).await?;
             results.cases.add_detail(format!("report: {}", dir.join(PAGE_FILE).display()));
             written
         }
-        (nothing, Some(Game { dealer, tally, .. })) => {
-            tally.print(&results.cases, dealer.coverage());
+        (nothing, Some(Progress { generator, tally, .. })) => {
+            tally.print(&results.cases, generator.coverage());
             nothing.and_then(|_| tally.doubt(&results.cases).map_or(Ok(()), Err))
         }
         (nothing, None) => nothing.and(Err(interrupted())),
@@ -88,7 +89,7 @@ fn interrupted() -> CliError {
     CliError::refused("interrupted")
 }
 
-impl Hunt<'_> {
+impl MainLoop<'_> {
     /// Returns a run that has failed in a new cluster. Its return stops all clusters in `threads`.
     async fn find(&mut self, threads: &mut JoinSet<()>) -> Result<Option<Confirmed>, CliError> {
         let (_alive, lifeline) = watch::channel(());
@@ -104,8 +105,8 @@ impl Hunt<'_> {
         };
         let mut running = 0;
         loop {
-            while running < if self.game.is_some() { self.runner.jobs } else { 1 } && self.runner.can_start() {
-                let learns_operations = self.game.is_none() && self.args.choice.may_cut_power();
+            while running < if self.progress.is_some() { self.runner.jobs } else { 1 } && self.runner.can_start() {
+                let learns_operations = self.progress.is_none() && self.args.choice.may_cut_power();
                 let cluster = Cluster { learns_operations, ..cluster.clone() };
                 threads.spawn_blocking(move || cluster.run());
                 running += 1;
@@ -124,27 +125,27 @@ impl Hunt<'_> {
             let message: anyhow::Result<Message> =
                 self.runner.unless_interrupted(next).await.ok_or_else(interrupted)?;
             match message? {
-                Message::Quiet { mut trial, began_ms, holders, sightings, operations, reply } => {
+                Message::Quiet { mut trial, began_ms, holders, observations, operations, reply } => {
                     self.unfit_in_a_row = 0;
-                    if self.game.is_none() {
+                    if self.progress.is_none() {
                         self.print(&mut trial, "no fault");
                         let targets = Arc::make_mut(&mut self.targets);
                         targets.learn(&trial.run.trace(), self.args.selector.is_some())?;
-                        targets.learn_roles(holders, sightings, began_ms);
+                        targets.learn_roles(holders, observations, began_ms);
                         targets.learn_operations(operations);
-                        self.game = Some(self.new_game()?);
+                        self.progress = Some(self.new_progress()?);
                     }
                     // A cluster that has ended meanwhile says so itself.
                     let _ = reply.send(Arc::clone(&self.targets));
                 }
                 Message::Next(reply) if self.runner.can_start() => {
-                    let Game { dealer, pace, .. } = self.game();
-                    let (card, seed) = dealer.deal();
-                    let _ = reply.send(pace.order(card, seed));
+                    let Progress { generator, pace, .. } = self.progress();
+                    let (candidate, seed) = generator.next_candidate();
+                    let _ = reply.send(pace.order(candidate, seed));
                 }
                 Message::Next(_) => {}
-                Message::Passed(mut played) => {
-                    let case = self.count(&mut played);
+                Message::Passed(mut result) => {
+                    let case = self.count(&mut result);
                     self.cases.add(case);
                 }
                 Message::Ended(ending) => {
@@ -157,7 +158,7 @@ impl Hunt<'_> {
         }
     }
 
-    fn new_game(&mut self) -> Result<Game, CliError> {
+    fn new_progress(&mut self) -> Result<Progress, CliError> {
         let Targets { names, roles, actions, workloads, operations, .. } = &*self.targets;
         let kinds = self.args.choice.kinds(&self.targets)?;
         print::sentence(&format!("pods: {}; seed: {}", print::some_names(names), self.seed));
@@ -172,7 +173,7 @@ impl Hunt<'_> {
         let table = Table {
             kinds: kinds.clone(),
             pods: names.len(),
-            roles: roles.to_deal(names.len()),
+            roles: roles.to_draw(names.len()),
             actions: actions.len(),
             workloads: workloads.len(),
             operations: operations.len(),
@@ -180,15 +181,15 @@ impl Hunt<'_> {
         };
         let drawn_actions = if kinds.contains_key(&Kind::Action) { actions.len() } else { 0 };
         let action_names = (0..drawn_actions).map(|index| self.targets.action_name(index).to_owned());
-        Ok(Game {
-            dealer: Dealer::new(table, self.seed),
+        Ok(Progress {
+            generator: Generator::new(table, self.seed),
             tally: Tally::new(kinds.keys().copied(), action_names, roles.clone()),
             pace: Pace::new(kinds, self.args.choice.longest_s * 1_000, names.len()),
         })
     }
 
-    const fn game(&mut self) -> &mut Game {
-        self.game.as_mut().expect("invariant: episodes begin after the first quiet cluster")
+    const fn progress(&mut self) -> &mut Progress {
+        self.progress.as_mut().expect("invariant: episodes begin after the first quiet cluster")
     }
 
     fn print(&mut self, trial: &mut Trial, faults: &str) {
@@ -206,27 +207,28 @@ impl Hunt<'_> {
     }
 
     /// Notes what an episode has covered, and returns its case.
-    fn count(&mut self, Played { order, episode, trial, events }: &mut Played) -> Case {
-        let acts: Vec<String> = episode.acts.iter().map(|act| self.targets.describe(act)).collect();
-        let faults = match (&order.card.second, acts.get(1)) {
-            (Some((anchor, _)), Some(second)) => format!("{}, and {anchor} {second}", acts[0]),
-            _ => acts.concat(),
+    fn count(&mut self, EpisodeResult { order, episode, trial, events }: &mut EpisodeResult) -> Case {
+        let fault_steps: Vec<String> =
+            episode.fault_steps.iter().map(|fault_step| self.targets.describe(fault_step)).collect();
+        let faults = match (&order.candidate.second, fault_steps.get(1)) {
+            (Some((anchor, _)), Some(second)) => format!("{}, and {anchor} {second}", fault_steps[0]),
+            _ => fault_steps.concat(),
         };
         self.print(trial, &faults);
         let case = self.case(&format!("run {}: {faults}", trial.number), trial, &scopes(episode));
-        let Game { dealer, pace, tally } = self.game();
-        if episode.acts[0].kind == Kind::Action {
-            tally.add_action(episode.acts[0].index, episode.acts[0].is_done);
+        let Progress { generator, pace, tally } = self.progress();
+        if episode.fault_steps[0].kind == Kind::Action {
+            tally.add_action(episode.fault_steps[0].index, episode.fault_steps[0].is_done);
             // No fault can meet an event that comes before the action has returned.
             events.retain(|(_, at_ms)| *at_ms >= episode.healed_ms);
         }
         trial.step_errors.iter().for_each(|error| print::note(format!("note: a step has failed: {error}")));
         let effective = tally.add(trial, episode, case.status().is_good());
         if effective == 2 {
-            dealer.cover(&order.card);
-        } else if episode.acts.len() == 1 && episode.acts[0].is_done {
-            pace.learn(&order.card.first, episode, events);
-            dealer.learn(&order.card.first, events.drain(..).map(|(event, _)| event));
+            generator.cover(&order.candidate);
+        } else if episode.fault_steps.len() == 1 && episode.fault_steps[0].is_done {
+            pace.learn(&order.candidate.first, episode, events);
+            generator.learn(&order.candidate.first, events.drain(..).map(|(event, _)| event));
         }
         case
     }
@@ -254,30 +256,30 @@ impl Hunt<'_> {
                     self.cases.add(Case::undecided(&name, &trial.headline));
                 }
                 self.unfit_in_a_row += 1;
-                match (trial.silence().filter(|_| trial.has_judged_loads), &self.game) {
+                match (trial.silence().filter(|_| trial.has_judged_loads), &self.progress) {
                     (Some(silence), _) => return Err(silence),
                     (None, Some(_)) if self.unfit_in_a_row < UNFIT_MAX => {}
                     (None, _) => return Err(trial.refusal("the run without faults must pass first")),
                 }
                 Ok(None)
             }
-            Ending::Failed(mut played, episodes) => {
-                let case = self.count(&mut played);
+            Ending::Failed(mut result, episodes) => {
+                let case = self.count(&mut result);
                 if case.status() == Status::WRONG {
                     let mut plans = self.replays(&episodes);
                     // The first attempt keeps the user's `rest`, which is enough for most findings.
-                    for plan in plans.iter_mut().skip(1).filter(|_| played.episode.rest_ms > self.targets.rest_ms) {
-                        plan.fields.insert("rest".to_owned(), writing::time(played.episode.rest_ms).into());
+                    for plan in plans.iter_mut().skip(1).filter(|_| result.episode.rest_ms > self.targets.rest_ms) {
+                        plan.fields.insert("rest".to_owned(), writing::time(result.episode.rest_ms).into());
                     }
-                    return self.confirm(&case.name, &played.trial, &scopes(&played.episode), plans).await;
+                    return self.confirm(&case.name, &result.trial, &scopes(&result.episode), plans).await;
                 }
                 let status = case.status();
                 if status == Status::Accepted {
-                    print::sentence(&format!("the failure of run {} is accepted", played.trial.number));
+                    print::sentence(&format!("the failure of run {} is accepted", result.trial.number));
                 }
                 self.cases.add(case);
                 if status != Status::Accepted && self.cases.count(status) <= UNDECIDED_KEPT {
-                    self.runner.keep(&played.trial)?;
+                    self.runner.keep(&result.trial)?;
                 }
                 Ok(None)
             }
@@ -291,7 +293,7 @@ impl Hunt<'_> {
             let mut last = episodes[episodes.len() - count..].to_vec();
             // A role that no pick defines is a guess, so the second attempt keeps the names of the pods.
             if attempt == 1 && !self.targets.roles.are_picks {
-                last[0].cast.holders.clone_from(&self.targets.roles.initial);
+                last[0].pod_roles.holders.clone_from(&self.targets.roles.initial);
             }
             replay::plan(&last, &self.targets, &self.runner.draft.document, self.seed.wrapping_add(attempt))
         };
@@ -314,7 +316,7 @@ impl Hunt<'_> {
         if !matches!(&found, Ok(Some((trial, _))) if trial.refuted.contains(&suspect.refuted[0])) {
             let note = format!("no new cluster has confirmed the failure of run {}", suspect.number);
             print::note(format!("note: {note}"));
-            self.game.iter_mut().for_each(|game| game.tally.unconfirmed += 1);
+            self.progress.iter_mut().for_each(|progress| progress.tally.unconfirmed += 1);
             self.cases.add(Case::undecided(name, "").described(note, vec![suspect.headline.clone()]));
             self.runner.keep(suspect)?;
         }
@@ -345,5 +347,5 @@ impl Hunt<'_> {
 
 /// A failure of an episode can be accepted under the kind of any of its faults.
 fn scopes(episode: &Episode) -> Vec<String> {
-    episode.acts.iter().map(|act| act.kind.to_string()).collect()
+    episode.fault_steps.iter().map(|fault_step| fault_step.kind.to_string()).collect()
 }

@@ -1,4 +1,4 @@
-//! Deals the episodes of a search like cards, so that none comes twice before all have come. It knows no pod, and runs nothing.
+//! Draws the episodes of a search like candidates, so that none comes twice before all have come. It knows no pod, and runs nothing.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -75,12 +75,12 @@ pub(super) enum Anchor {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Card {
+pub(super) struct Candidate {
     pub(super) first: Move,
     pub(super) second: Option<(Anchor, Move)>,
 }
 
-/// What there is to deal.
+/// What there is to draw.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Table {
     pub(super) kinds: Kinds,
@@ -94,43 +94,43 @@ pub(super) struct Table {
     pub(super) has_pairs: bool,
 }
 
-pub(super) struct Dealer {
+pub(super) struct Generator {
     table: Table,
     chance: Chance,
-    dealt: usize,
+    drawn: usize,
     singles: VecDeque<Move>,
     /// The events that have followed each single fault, the most promising first.
     events: BTreeMap<Move, Vec<Event>>,
     /// The pairs of this round through the deck.
-    dealt_pairs: BTreeSet<Card>,
-    covered: BTreeSet<Card>,
+    drawn_pairs: BTreeSet<Candidate>,
+    covered: BTreeSet<Candidate>,
 }
 
-impl Dealer {
+impl Generator {
     pub(super) fn new(table: Table, seed: u64) -> Self {
         Self {
             table,
             chance: Chance::new(seed, Stream::Faults),
-            dealt: 0,
+            drawn: 0,
             singles: VecDeque::new(),
             events: BTreeMap::new(),
-            dealt_pairs: BTreeSet::new(),
+            drawn_pairs: BTreeSet::new(),
             covered: BTreeSet::new(),
         }
     }
 
-    /// The next card, with a seed for its further choices. After the opening, pairs and single faults take turns.
-    pub(super) fn deal(&mut self) -> (Card, u64) {
-        let is_pair = self.dealt >= OPENING_CARDS && self.dealt.is_multiple_of(2);
-        self.dealt += 1;
+    /// The next candidate, with a seed for its further choices. After the opening, pairs and single faults take turns.
+    pub(super) fn next_candidate(&mut self) -> (Candidate, u64) {
+        let is_pair = self.drawn >= OPENING_CARDS && self.drawn.is_multiple_of(2);
+        self.drawn += 1;
         let pair = if is_pair { self.next_pair() } else { None };
-        let card = pair.unwrap_or_else(|| {
+        let candidate = pair.unwrap_or_else(|| {
             if self.singles.is_empty() {
                 self.singles = self.table.singles().into();
             }
-            Card { first: self.singles.pop_front().expect("invariant: a search has a kind"), second: None }
+            Candidate { first: self.singles.pop_front().expect("invariant: a search has a kind"), second: None }
         });
-        (card, self.chance.draw())
+        (candidate, self.chance.draw())
     }
 
     /// Adds anchors for the pairs that begin with this fault.
@@ -144,8 +144,8 @@ impl Dealer {
     }
 
     /// Notes that both faults of a pair have met something, and that its episode was judged.
-    pub(super) fn cover(&mut self, card: &Card) {
-        self.covered.extend(card.second.as_ref().map(|_| card.clone()));
+    pub(super) fn cover(&mut self, candidate: &Candidate) {
+        self.covered.extend(candidate.second.as_ref().map(|_| candidate.clone()));
     }
 
     /// How many pairs are covered, and how many are known.
@@ -153,44 +153,45 @@ impl Dealer {
         (self.covered.len(), self.pairs().len())
     }
 
-    fn pairs(&self) -> Vec<Card> {
-        let mut cards = Vec::new();
+    fn pairs(&self) -> Vec<Candidate> {
+        let mut candidates = Vec::new();
         for first in self.table.singles().into_iter().filter(|first| self.table.has_pairs && first.begins_pairs()) {
             let of_end = [Anchor::End, Anchor::Heal].into_iter().filter(|_| first.kind.lasts());
             let events = self.events.get(&first).into_iter().flatten().cloned().map(Anchor::Event);
             // The next step waits until an action has returned.
             let earliest = if first.kind == Kind::Action { Anchor::Heal } else { Anchor::Beginning };
             for anchor in std::iter::once(earliest).chain(of_end).chain(events) {
-                let card = |second| Card { first: first.clone(), second: Some((anchor.clone(), second)) };
-                cards.extend(self.table.seconds(&first, &anchor).into_iter().map(card));
+                let candidate = |second| Candidate { first: first.clone(), second: Some((anchor.clone(), second)) };
+                candidates.extend(self.table.seconds(&first, &anchor).into_iter().map(candidate));
             }
         }
-        cards
+        candidates
     }
 
     /// There are far more pairs than time. So the likely ones come first, and those that differ most from the earlier ones.
-    fn next_pair(&mut self) -> Option<Card> {
-        let mut cards = self.pairs();
-        if cards.len() == self.dealt_pairs.len() {
-            self.dealt_pairs.clear();
+    fn next_pair(&mut self) -> Option<Candidate> {
+        let mut candidates = self.pairs();
+        if candidates.len() == self.drawn_pairs.len() {
+            self.drawn_pairs.clear();
         }
-        cards.retain(|card| !self.dealt_pairs.contains(card));
-        let card = cards.into_iter().min_by_key(|card| {
-            let likeness: u64 = self.dealt_pairs.iter().map(|earlier| likeness(card, earlier)).sum();
-            (6 * self.table.unlikelihood(card) + likeness, self.chance.draw())
+        candidates.retain(|candidate| !self.drawn_pairs.contains(candidate));
+        let candidate = candidates.into_iter().min_by_key(|candidate| {
+            let likeness: u64 = self.drawn_pairs.iter().map(|earlier| likeness(candidate, earlier)).sum();
+            (6 * self.table.unlikelihood(candidate) + likeness, self.chance.draw())
         })?;
-        self.dealt_pairs.insert(card.clone());
-        Some(card)
+        self.drawn_pairs.insert(candidate.clone());
+        Some(candidate)
     }
 }
 
 /// How much two pairs have in common.
-fn likeness(card: &Card, other: &Card) -> u64 {
-    let Some(((anchor, second), (other_anchor, other_second))) = card.second.as_ref().zip(other.second.as_ref()) else {
+fn likeness(candidate: &Candidate, other: &Candidate) -> u64 {
+    let Some(((anchor, second), (other_anchor, other_second))) = candidate.second.as_ref().zip(other.second.as_ref())
+    else {
         return 0;
     };
     let traits = [
-        (card.first == other.first, 1),
+        (candidate.first == other.first, 1),
         (second.kind == other_second.kind, 1),
         (std::mem::discriminant(anchor) == std::mem::discriminant(other_anchor), 1),
         (anchor == other_anchor && second.kind == other_second.kind, 20),
@@ -263,9 +264,9 @@ impl Table {
     }
 
     /// Most published failures begin with one isolated leader, and keep a quorum.
-    fn unlikelihood(&self, card: &Card) -> u64 {
-        let Some((anchor, second)) = &card.second else { return 0 };
-        let of_first = match card.first.kind {
+    fn unlikelihood(&self, candidate: &Candidate) -> u64 {
+        let Some((anchor, second)) = &candidate.second else { return 0 };
+        let of_first = match candidate.first.kind {
             Kind::Partition => 0,
             Kind::Pause | Kind::Crash | Kind::Delete | Kind::PowerLoss | Kind::Action => 1,
             _ => 3,
@@ -285,7 +286,11 @@ impl Table {
         };
         // A fault just before the end shows most of what one just after it shows, and repeats better.
         let of_anchor = u64::from(*anchor == Anchor::Heal);
-        of_first + of_anchor + of_second + of_role + u64::from(card.first.role == Role::Other && self.roles.len() > 1)
+        of_first
+            + of_anchor
+            + of_second
+            + of_role
+            + u64::from(candidate.first.role == Role::Other && self.roles.len() > 1)
     }
 }
 
@@ -319,58 +324,68 @@ mod tests {
         }
     }
 
-    fn deal(dealer: &mut Dealer, count: usize) -> Vec<Card> {
-        (0..count).map(|_| dealer.deal().0).collect()
+    fn next_candidate(generator: &mut Generator, count: usize) -> Vec<Candidate> {
+        (0..count).map(|_| generator.next_candidate().0).collect()
     }
 
     #[test]
     fn after_four_single_faults_pairs_take_turns_and_each_kind_comes_to_each_role() {
         let table = table(&ORDER);
-        let cards = deal(&mut Dealer::new(table.clone(), 1), 40);
-        assert_eq!(cards[..4].iter().map(|card| card.first.kind).collect::<Vec<_>>(), ORDER[..4]);
-        assert!(cards.iter().enumerate().all(|(index, card)| card.second.is_some() == (index >= 4 && index % 2 == 0)));
+        let candidates = next_candidate(&mut Generator::new(table.clone(), 1), 40);
+        assert_eq!(candidates[..4].iter().map(|candidate| candidate.first.kind).collect::<Vec<_>>(), ORDER[..4]);
+        assert!(
+            candidates
+                .iter()
+                .enumerate()
+                .all(|(index, candidate)| candidate.second.is_some() == (index >= 4 && index % 2 == 0))
+        );
         for (kind, role) in ORDER[..5].iter().flat_map(|kind| table.roles.iter().map(|role| (*kind, role.clone()))) {
-            assert!(cards.contains(&Card { first: Move { kind, role, index: 0 }, second: None }), "{kind}");
+            assert!(candidates.contains(&Candidate { first: Move { kind, role, index: 0 }, second: None }), "{kind}");
         }
-        assert_eq!(cards, deal(&mut Dealer::new(table.clone(), 1), 40));
-        assert_ne!(cards, deal(&mut Dealer::new(table, 2), 40));
+        assert_eq!(candidates, next_candidate(&mut Generator::new(table.clone(), 1), 40));
+        assert_ne!(candidates, next_candidate(&mut Generator::new(table, 2), 40));
     }
 
     #[test]
     fn each_file_operation_gets_a_power_loss_in_its_order() {
-        let cards = deal(&mut Dealer::new(Table { operations: 3, ..table(&ORDER) }, 1), 16);
-        let at_operations = cards.into_iter().filter(|card| card.first.kind == Kind::PowerLoss && card.first.index > 0);
-        let card = |index| Card { first: Move { kind: Kind::PowerLoss, role: Role::All, index }, second: None };
-        assert_eq!(at_operations.collect::<Vec<_>>(), [1, 2, 3].map(card));
+        let candidates = next_candidate(&mut Generator::new(Table { operations: 3, ..table(&ORDER) }, 1), 16);
+        let at_operations = candidates
+            .into_iter()
+            .filter(|candidate| candidate.first.kind == Kind::PowerLoss && candidate.first.index > 0);
+        let candidate =
+            |index| Candidate { first: Move { kind: Kind::PowerLoss, role: Role::All, index }, second: None };
+        assert_eq!(at_operations.collect::<Vec<_>>(), [1, 2, 3].map(candidate));
     }
 
     #[test]
     fn no_pair_comes_twice_before_all_have_come() {
-        let mut dealer = Dealer::new(table(&[Kind::Crash, Kind::Pause]), 1);
-        let (_, total) = dealer.coverage();
-        deal(&mut dealer, 4 + 2 * total).iter().for_each(|card| dealer.cover(card));
-        assert!(total > 20 && dealer.coverage() == (total, total), "{:?}", dealer.coverage());
-        assert!(dealer.deal().0.second.is_some());
+        let mut generator = Generator::new(table(&[Kind::Crash, Kind::Pause]), 1);
+        let (_, total) = generator.coverage();
+        next_candidate(&mut generator, 4 + 2 * total).iter().for_each(|candidate| generator.cover(candidate));
+        assert!(total > 20 && generator.coverage() == (total, total), "{:?}", generator.coverage());
+        assert!(generator.next_candidate().0.second.is_some());
     }
 
     #[test]
     fn each_anchor_comes_within_fifteen_pairs() {
         for seed in 0..10 {
-            let mut dealer = Dealer::new(table(&[&ORDER[..], &[Kind::Reset]].concat()), seed);
-            let first = dealer.deal().0.first;
+            let mut generator = Generator::new(table(&[&ORDER[..], &[Kind::Reset]].concat()), seed);
+            let first = generator.next_candidate().0.first;
             let events = [Event::Line("a".into()), Event::Line("b".into()), Event::Role("leader".into())];
-            dealer.learn(&first, events);
-            let anchors: BTreeSet<_> =
-                deal(&mut dealer, 33).into_iter().filter_map(|card| Some(card.second?.0)).collect();
+            generator.learn(&first, events);
+            let anchors: BTreeSet<_> = next_candidate(&mut generator, 33)
+                .into_iter()
+                .filter_map(|candidate| Some(candidate.second?.0))
+                .collect();
             assert_eq!(anchors.len(), 6, "{anchors:?}");
         }
     }
 
     #[test]
     fn no_second_fault_is_said_to_come_during_an_action() {
-        let pairs = Dealer::new(table(&[Kind::Crash, Kind::Action]), 1).pairs();
-        let of_actions = pairs.into_iter().filter(|card| card.first.kind == Kind::Action);
-        let anchors: BTreeSet<Anchor> = of_actions.filter_map(|card| Some(card.second?.0)).collect();
+        let pairs = Generator::new(table(&[Kind::Crash, Kind::Action]), 1).pairs();
+        let of_actions = pairs.into_iter().filter(|candidate| candidate.first.kind == Kind::Action);
+        let anchors: BTreeSet<Anchor> = of_actions.filter_map(|candidate| Some(candidate.second?.0)).collect();
         assert_eq!(anchors, [Anchor::Heal].into());
     }
 
@@ -378,18 +393,18 @@ mod tests {
     fn the_limits_of_faults_and_of_pods_hold() {
         let mut limited = table(&[Kind::Pause]);
         limited.kinds.insert(Kind::Crash, 1);
-        for card in deal(&mut Dealer::new(limited.clone(), 1), 200) {
-            let moves = std::iter::once(&card.first).chain(card.second.as_ref().map(|(_, second)| second));
+        for candidate in next_candidate(&mut Generator::new(limited.clone(), 1), 200) {
+            let moves = std::iter::once(&candidate.first).chain(candidate.second.as_ref().map(|(_, second)| second));
             let crashes: Vec<_> = moves.filter(|one| one.kind == Kind::Crash).collect();
             assert!(
                 crashes.len() <= 1 && crashes.iter().all(|one| !matches!(one.role, Role::All | Role::Rest)),
-                "{card:?}"
+                "{candidate:?}"
             );
         }
         assert!(
-            deal(&mut Dealer::new(Table { has_pairs: false, ..limited }, 1), 20)
+            next_candidate(&mut Generator::new(Table { has_pairs: false, ..limited }, 1), 20)
                 .iter()
-                .all(|card| card.second.is_none())
+                .all(|candidate| candidate.second.is_none())
         );
     }
 }

@@ -5,14 +5,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use console::duration;
 
-/// Beyond this number, the oldest sighting is dropped.
+/// Beyond this number, the oldest observation is dropped.
 const SIGHTINGS_MAX: usize = 50_000;
 /// The rest of a longer log line is not seen.
 const LINE_BYTES_MAX: usize = 2_048;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Sighting {
-    /// When it was seen. No later sighting has an earlier time.
+pub(crate) struct Observation {
+    /// When it was seen. No later observation has an earlier time.
     pub(crate) at_ms: u64,
     /// `NAMESPACE/NAME`.
     pub(crate) pod: String,
@@ -34,12 +34,12 @@ impl Seen {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Sightings(Mutex<Record>);
+pub(super) struct Observations(Mutex<Record>);
 
 #[derive(Debug, Default)]
 struct Record {
     /// Each with the time at which it happened, which is a little before it was seen.
-    latest: VecDeque<(u64, Sighting)>,
+    latest: VecDeque<(u64, Observation)>,
     dropped_count: usize,
     roles: BTreeMap<String, Holders>,
 }
@@ -51,7 +51,7 @@ struct Holders {
     pods: BTreeSet<String>,
 }
 
-impl Sightings {
+impl Observations {
     fn lock(&self) -> MutexGuard<'_, Record> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -88,19 +88,19 @@ impl Sightings {
         held.map(|(role, holders)| (role.clone(), holders.pods.clone())).collect()
     }
 
-    pub(super) fn seen_since(&self, at_ms: u64) -> Vec<Sighting> {
+    pub(super) fn seen_since(&self, at_ms: u64) -> Vec<Observation> {
         let record = self.lock();
-        let first = record.latest.partition_point(|(_, sighting)| sighting.at_ms < at_ms);
-        record.latest.range(first..).map(|(_, sighting)| sighting.clone()).collect()
+        let first = record.latest.partition_point(|(_, observation)| observation.at_ms < at_ms);
+        record.latest.range(first..).map(|(_, observation)| observation.clone()).collect()
     }
 
     /// The events that happened at this time or later. `cursor` begins at 0, and skips those of earlier calls.
-    pub(super) fn happened_since(&self, at_ms: u64, cursor: &mut usize) -> Vec<Sighting> {
+    pub(super) fn happened_since(&self, at_ms: u64, cursor: &mut usize) -> Vec<Observation> {
         let record = self.lock();
         let first = cursor.saturating_sub(record.dropped_count);
         *cursor = record.dropped_count + record.latest.len();
         let new = record.latest.range(first..).filter(|(happened_ms, _)| *happened_ms >= at_ms);
-        new.map(|(_, sighting)| sighting.clone()).collect()
+        new.map(|(_, observation)| observation.clone()).collect()
     }
 }
 
@@ -111,7 +111,7 @@ impl Record {
             self.latest.pop_front();
             self.dropped_count += 1;
         }
-        self.latest.push_back((happened_ms, Sighting { at_ms, pod: pod.to_owned(), what }));
+        self.latest.push_back((happened_ms, Observation { at_ms, pod: pod.to_owned(), what }));
     }
 }
 
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn a_role_moves_only_to_another_pod() {
-        let sightings = Sightings::default();
+        let observations = Observations::default();
         let mut cursor = 0;
         for (witness, pod, moves, holders) in [
             ("x", Some("a"), 1, "a"),
@@ -133,23 +133,23 @@ mod tests {
             ("y", None, 0, "b"),
             ("x", Some("a"), 1, "a"),
         ] {
-            sightings.set_holder("leader", witness, pod);
-            assert_eq!(sightings.happened_since(0, &mut cursor).len(), moves);
-            assert_eq!(sightings.holders()["leader"].iter().map(String::as_str).collect::<String>(), holders);
+            observations.set_holder("leader", witness, pod);
+            assert_eq!(observations.happened_since(0, &mut cursor).len(), moves);
+            assert_eq!(observations.holders()["leader"].iter().map(String::as_str).collect::<String>(), holders);
         }
     }
 
     #[test]
     fn an_event_counts_once_and_by_its_own_time() {
-        let sightings = Sightings::default();
+        let observations = Observations::default();
         let mut cursor = 0;
         for _ in 0..SIGHTINGS_MAX {
-            sightings.add("a", Seen::Start, 9);
+            observations.add("a", Seen::Start, 9);
         }
-        assert!(sightings.happened_since(10, &mut cursor).is_empty());
-        sightings.add("b", Seen::Start, 10);
-        assert_eq!(sightings.happened_since(10, &mut cursor)[0].pod, "b");
-        assert!(sightings.happened_since(10, &mut cursor).is_empty());
-        assert_eq!(sightings.seen_since(0).len(), SIGHTINGS_MAX);
+        assert!(observations.happened_since(10, &mut cursor).is_empty());
+        observations.add("b", Seen::Start, 10);
+        assert_eq!(observations.happened_since(10, &mut cursor)[0].pod, "b");
+        assert!(observations.happened_since(10, &mut cursor).is_empty());
+        assert_eq!(observations.seen_since(0).len(), SIGHTINGS_MAX);
     }
 }

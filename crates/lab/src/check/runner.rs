@@ -1,4 +1,4 @@
-//! Plays the events of a check as episodes of a stage. After an event that has not passed, it installs the release again.
+//! Runs the events of a check as episodes of a stage. After an event that has not passed, it installs the release again.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -14,12 +14,12 @@ use faults::PodLinks;
 use tokio::task::block_in_place;
 use trace::kept::Run;
 
-use super::blueprint::{self, Blueprint, LOAD, REST_MS, SEED, WRITING_MS, main_pick};
-use super::events::{Event, Played};
+use super::discovery::{Discovery, Target};
+use super::events::{Event, TriedEvent};
 use super::pods::failed_hooks;
 use super::release::Release;
 use super::row::Row;
-use super::survey::{Survey, Target};
+use super::scenario_builder::{self, LOAD, REST_MS, SEED, ScenarioBuilder, WRITING_MS, main_pick};
 use super::table::Table;
 use super::{Job, progress};
 use crate::report::{self, Outcome, PAGE_FILE};
@@ -41,7 +41,7 @@ struct Round<'a> {
     job: &'a Job<'a>,
     release: &'a Release,
     pending: VecDeque<Event>,
-    /// The event that is being played.
+    /// The event that is being run.
     present: Option<Event>,
     rows: Vec<Row>,
     /// The episodes of the present installation. They are kept when its logs are complete.
@@ -57,7 +57,7 @@ struct Interrupt<'a> {
 }
 
 /// Fills the table. An error means that the first installation has failed, so there is no table.
-pub(super) async fn play_all(job: &Job<'_>, table: &mut Table) -> Result<Target, CliError> {
+pub(super) async fn run_events(job: &Job<'_>, table: &mut Table) -> Result<Target, CliError> {
     let has_come = Cell::new(false);
     let waiting = console::terminal::wait_for_signal();
     let signal = std::pin::pin!(async {
@@ -122,26 +122,26 @@ impl<'a> Round<'a> {
         self.rows.extend(rows);
     }
 
-    /// Plays events on one installation. After an error, another one is pointless.
+    /// Runs events on one installation. After an error, another one is pointless.
     async fn install(&mut self, interrupt: &mut Interrupt<'_>) -> Result<(), CliError> {
         let Self { job, release, .. } = *self;
         let is_first = self.target.is_none();
         print::note(format!("installing {}{}", release.reference, if is_first { "" } else { " again" }));
-        let surveyed = RefCell::new(None);
+        let discovered = RefCell::new(None);
         let complete = async |installed: &Installed<'_>| {
-            let target = Box::pin(Survey { job, release, installed, is_shown: is_first }.run()).await?;
-            let source = Blueprint { job, release, target: &target }.of_stage()?;
-            surveyed.replace(Some(target));
+            let target = Box::pin(Discovery { job, release, installed, is_shown: is_first }.run()).await?;
+            let source = ScenarioBuilder { job, release, target: &target }.of_stage()?;
+            discovered.replace(Some(target));
             Ok(Some(source))
         };
-        let play = async |stage: &mut Stage<'_>| {
-            let target: Target = surveyed.take().expect("invariant: the survey comes first");
+        let try_events = async |stage: &mut Stage<'_>| {
+            let target: Target = discovered.take().expect("invariant: the discovery comes first");
             self.target = Some(target.clone());
-            Box::pin(self.play(stage, &Blueprint { job, release, target: &target })).await
+            Box::pin(self.try_events(stage, &ScenarioBuilder { job, release, target: &target })).await
         };
         let options = stage::Options { seed: SEED, allows_privileged: job.allows_privileged, shows_setup: is_first };
-        let source = blueprint::of_installation(job, release);
-        let closed = Box::pin(stage::open(&source, options, interrupt.signal.as_mut(), complete, play)).await;
+        let source = scenario_builder::of_installation(job, release);
+        let closed = Box::pin(stage::open(&source, options, interrupt.signal.as_mut(), complete, try_events)).await;
         closed.left_behind.iter().for_each(|cluster| cluster.warn());
 
         for (event, mut run) in std::mem::take(&mut self.runs) {
@@ -164,9 +164,9 @@ impl<'a> Round<'a> {
         }
     }
 
-    async fn play(&mut self, stage: &mut Stage<'_>, blueprint: &Blueprint<'_>) -> Result<(), CliError> {
-        let target = blueprint.target;
-        let (mut quiet, run) = self.episode(stage, blueprint, Event::NoFault).await?;
+    async fn try_events(&mut self, stage: &mut Stage<'_>, builder: &ScenarioBuilder<'_>) -> Result<(), CliError> {
+        let target = builder.target;
+        let (mut quiet, run) = self.episode(stage, builder, Event::NoFault).await?;
         if quiet.status() != Status::PASSED {
             if quiet.status() == Status::UNDECIDED {
                 quiet.case.details.push("--selector can leave out pods that are no part of the database".to_owned());
@@ -190,7 +190,7 @@ impl<'a> Round<'a> {
         }
         while let Some(event) = self.pending.pop_front() {
             progress(format!("trying the {} ({} more to come)", event.title(target), self.pending.len())).await;
-            let (row, run) = self.episode(stage, blueprint, event).await?;
+            let (row, run) = self.episode(stage, builder, event).await?;
             progress(format!("  {}", row.summary())).await;
             let is_spoilt = !matches!(row.status(), Status::PASSED | Status::NotTried);
             self.rows.push(row);
@@ -205,30 +205,29 @@ impl<'a> Round<'a> {
     async fn episode(
         &mut self,
         stage: &mut Stage<'_>,
-        blueprint: &Blueprint<'_>,
+        builder: &ScenarioBuilder<'_>,
         event: Event,
     ) -> Result<(Row, Run), CliError> {
         self.present = Some(event);
-        let mut played = Played { event, for_ms: None };
+        let mut tried = TriedEvent { event, for_ms: None };
         stage.begin(&[]).await?;
         tokio::time::sleep(Duration::from_millis(WRITING_MS)).await;
         let mut is_done = true;
-        for step in blueprint.steps(played, &self.job.dir) {
+        for step in builder.steps(tried, &self.job.dir) {
             is_done &= stage.execute(&step).await?;
         }
         let mut note = None;
         if event.lasts() {
             let began_ms = now_ms();
-            note = if is_done { self.wait_for_takeover(stage, blueprint.target).await } else { None };
+            note = if is_done { self.wait_for_takeover(stage, builder.target).await } else { None };
             // In a new cluster, a takeover may take longer.
             let lasted_ms = now_ms().saturating_sub(began_ms);
-            played.for_ms =
-                Some((lasted_ms * 5 / 4).min(self.limit_ms(blueprint.target)).max(1).next_multiple_of(1_000));
+            tried.for_ms = Some((lasted_ms * 5 / 4).min(self.limit_ms(builder.target)).max(1).next_multiple_of(1_000));
         }
         let rest_ms = if event == Event::NoFault { 0 } else { REST_MS };
-        let mut run = stage.finish(blueprint.of_event(played)?, rest_ms).await?;
-        run.picked.retain(|name, _| event.picks(blueprint.target).contains(&name.as_str()));
-        let mut row = block_in_place(|| Row::from_run(played, blueprint.target, &run))?;
+        let mut run = stage.finish(builder.of_event(tried)?, rest_ms).await?;
+        run.picked.retain(|name, _| event.picks(builder.target).contains(&name.as_str()));
+        let mut row = block_in_place(|| Row::from_run(tried, builder.target, &run))?;
         row.case.details.extend(note);
         self.present = None;
         Ok((row, run))

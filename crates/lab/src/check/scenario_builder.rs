@@ -8,9 +8,9 @@ use local_cluster::shell_word;
 use serde_json::{Value, json};
 use trace::source::Source;
 
-use super::events::{POD_READY_MS_DEFAULT, Played, Script};
+use super::discovery::Target;
+use super::events::{POD_READY_MS_DEFAULT, Script, TriedEvent};
 use super::release::{Release, seen_from};
-use super::survey::Target;
 use super::{Job, dir_of};
 use crate::run::disks::CLASS_FIELD;
 use crate::save::ABOUT_CHECK;
@@ -84,13 +84,13 @@ fn installation(job: &Job<'_>, release: &Release, dir: &Path, later: &[PlannedSt
     fields
 }
 
-pub(super) struct Blueprint<'a> {
+pub(super) struct ScenarioBuilder<'a> {
     pub(super) job: &'a Job<'a>,
     pub(super) release: &'a Release,
     pub(super) target: &'a Target,
 }
 
-impl Blueprint<'_> {
+impl ScenarioBuilder<'_> {
     /// It has all picks. A stage ignores its steps, but keeps the files that they name.
     pub(super) fn of_stage(&self) -> Result<Source, CliError> {
         let mut picks = BTreeSet::from([main_pick(self.target), NODE]);
@@ -100,33 +100,33 @@ impl Blueprint<'_> {
         Ok(source(&self.job.dir.join("installation.yaml"), &fields))
     }
 
-    pub(super) fn of_event(&self, played: Played) -> Result<Source, CliError> {
-        let about = format!("One event of `holdfast check`: {}.", played.event.title(self.target));
-        self.of_events(&self.job.dir.join(format!("{}.yaml", played.event)), &about, &[played])
+    pub(super) fn of_event(&self, tried: TriedEvent) -> Result<Source, CliError> {
+        let about = format!("One event of `holdfast check`: {}.", tried.event.title(self.target));
+        self.of_events(&self.job.dir.join(format!("{}.yaml", tried.event)), &about, &[tried])
     }
 
-    pub(super) fn of_all(&self, path: &Path, played: &[Played]) -> Result<Source, CliError> {
-        self.of_events(path, ABOUT_CHECK, played)
+    pub(super) fn of_all(&self, path: &Path, tried: &[TriedEvent]) -> Result<Source, CliError> {
+        self.of_events(path, ABOUT_CHECK, tried)
     }
 
     /// The steps of an event, for a scenario in `dir`.
-    pub(super) fn steps(&self, played: Played, dir: &Path) -> Vec<PlannedStep> {
+    pub(super) fn steps(&self, tried: TriedEvent, dir: &Path) -> Vec<PlannedStep> {
         let script = Script {
             target: self.target,
             nodes: self.job.args.cluster.nodes,
             pod_ready_ms: self.pod_ready_ms(),
             upgrade: self.job.release.upgrade(dir, self.job.args.timeout_ms),
         };
-        script.steps(played)
+        script.steps(tried)
     }
 
     fn pod_ready_ms(&self) -> u64 {
         self.job.args.timeout_ms.unwrap_or(POD_READY_MS_DEFAULT)
     }
 
-    fn of_events(&self, path: &Path, about: &str, played: &[Played]) -> Result<Source, CliError> {
+    fn of_events(&self, path: &Path, about: &str, tried: &[TriedEvent]) -> Result<Source, CliError> {
         let mut steps = Vec::new();
-        for one in played {
+        for one in tried {
             let mut own = self.steps(*one, dir_of(path));
             if steps.is_empty() {
                 own[0].at = Some(Time::of_ms(WRITING_MS));
@@ -137,13 +137,13 @@ impl Blueprint<'_> {
             }
             steps.extend(own);
         }
-        let picks = played.iter().flat_map(|one| one.event.picks(self.target)).collect();
+        let picks = tried.iter().flat_map(|one| one.event.picks(self.target)).collect();
         let mut fields = self.fields(dir_of(path), about, &picks, &steps)?;
         let mut expectations = Vec::new();
         expectations
             .extend(self.target.pods.protocol.as_ref().map(|_| json!({"always": LOAD, "is": "acknowledged-kept"})));
         expectations.push(json!({"end": RECOVERS}));
-        expectations.extend(played.iter().flat_map(|one| one.event.expectations(self.target)));
+        expectations.extend(tried.iter().flat_map(|one| one.event.expectations(self.target)));
         fields.insert("expect".to_owned(), json!(expectations).into());
         Ok(source(path, &fields))
     }

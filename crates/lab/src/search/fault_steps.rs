@@ -4,7 +4,7 @@ use faults::arguments::{DamageKind, Group, Links, OneWay, PowerCut, ProcessOrPod
 use faults::{FaultLine, Injection, Selector, Share, SomePods, Target};
 use local_cluster::shell_word;
 
-use super::cards::Event;
+use super::candidates::Event;
 use super::kinds::Kind;
 use super::targets::Targets;
 use crate::scenario::planned::{PlannedStep, Time, optional};
@@ -16,7 +16,7 @@ const OPERATION_WAIT_MS: u64 = 30_000;
 const ACTION_PATIENCES: u64 = 5;
 
 #[derive(Clone, Debug)]
-pub(super) struct Act {
+pub(super) struct FaultStep {
     pub(super) kind: Kind,
     /// Which action, workload or file operation.
     pub(super) index: usize,
@@ -26,21 +26,21 @@ pub(super) struct Act {
     pub(super) node: String,
     /// Chooses the further arguments; 0 gives the plainest.
     pub(super) variant: u64,
-    pub(super) cue: Cue,
+    pub(super) trigger: Trigger,
     /// Known when its fault has ended.
     pub(super) for_ms: Option<u64>,
     /// Whether its steps have succeeded.
     pub(super) is_done: bool,
 }
 
-/// When an act begins, seen from the one before it.
+/// When a step begins, seen from the one before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Cue {
+pub(super) enum Trigger {
     After(u64),
     When { event: Event, within_ms: u64, hits_its_pod: bool },
 }
 
-impl Act {
+impl FaultStep {
     /// The steps that begin it.
     pub(super) fn steps(&self, targets: &Targets) -> Vec<PlannedStep> {
         let command = |line: String| targets.command(&line);
@@ -68,10 +68,10 @@ impl Act {
                 vec![PlannedStep::fault(line)]
             }
         };
-        match &self.cue {
-            Cue::After(0) => {}
-            Cue::After(ms) => steps[0].after = Some(Time::of_ms(*ms)),
-            Cue::When { event, within_ms, .. } => {
+        match &self.trigger {
+            Trigger::After(0) => {}
+            Trigger::After(ms) => steps[0].after = Some(Time::of_ms(*ms)),
+            Trigger::When { event, within_ms, .. } => {
                 steps[0].when = Some(condition(event, targets).into());
                 steps[0].within = Some(Time::of_ms(*within_ms));
             }
@@ -92,8 +92,8 @@ impl Act {
             Kind::Scale => vec![rollout(), self.scaling(targets, 0), rollout()],
             // The data of the failed sync is readable until then.
             Kind::FailSync => {
-                let cue = Cue::After(self.for_ms.unwrap_or(0));
-                Self { kind: Kind::PowerLoss, cue, for_ms: None, ..self.clone() }.steps(targets)
+                let trigger = Trigger::After(self.for_ms.unwrap_or(0));
+                Self { kind: Kind::PowerLoss, trigger, for_ms: None, ..self.clone() }.steps(targets)
             }
             Kind::Drain => vec![PlannedStep::command(&format!("uncordon {}", self.node))],
             _ => Vec::new(),
@@ -175,10 +175,10 @@ impl Act {
     }
 }
 
-/// The steps of an episode. The first act may have made the second impossible.
-pub(super) fn steps_of(acts: &[Act], targets: &Targets) -> Vec<PlannedStep> {
-    let Some((first, later)) = acts.split_first() else { return Vec::new() };
-    let later = later.iter().flat_map(|act| act.steps(targets)).map(optional);
+/// The steps of an episode. The first step may have made the second impossible.
+pub(super) fn steps_of(fault_steps: &[FaultStep], targets: &Targets) -> Vec<PlannedStep> {
+    let Some((first, later)) = fault_steps.split_first() else { return Vec::new() };
+    let later = later.iter().flat_map(|fault_step| fault_step.steps(targets)).map(optional);
     let opening = first.steps(targets).into_iter().map(|step| if first.is_done { step } else { optional(step) });
     opening.chain(later).chain(first.closing_steps(targets)).collect()
 }
