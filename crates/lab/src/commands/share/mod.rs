@@ -57,7 +57,7 @@ pub(crate) fn run(args: &Share, past: Option<&Path>) -> Result<(), CliError> {
     let mut values = std::mem::take(&mut outcome.secret_values);
     values.extend(renewal::parameters_within(&run.source, &values));
 
-    let unused = charts::remove_unused(&mut run, &scenario);
+    let chart_files = charts::remove_unused(&mut run, &scenario);
     let scenario_files = ScenarioFiles::of(&run, &values)?;
     let redaction = Redaction::new(&values, &run.inputs.directories);
     let name = fs::canonicalize(&dir).ok().and_then(|dir| Some(dir.file_name()?.to_string_lossy().into_owned()));
@@ -95,9 +95,7 @@ pub(crate) fn run(args: &Share, past: Option<&Path>) -> Result<(), CliError> {
 
     output::write_archive(&archive, top, &files).with_context(|| format!("writing {}", archive.display()))?;
     scenario_files.warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
-    if !unused.is_empty() {
-        print::note(format!("no template names these files, so they are not packed: {}", print::some_names(unused)));
-    }
+    chart_files.print();
     repetition::note_obstacles(&run, &archive);
     if !maps.is_empty() {
         let names: Vec<&str> = maps.iter().map(|map| map.name.as_str()).collect();
