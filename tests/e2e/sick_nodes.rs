@@ -150,7 +150,7 @@ fn a_server_without_a_leader_gives_kubectl_no_outdated_discovery() {
     let (cluster, address) = with_outdated_server();
     let kubectl = Kubectl::newest(&cluster);
     let server = format!("--server=https://{address}");
-    kubectl.fails(&format!("{server} get widgets"), "ServiceUnavailable");
+    kubectl.fails(&format!("{server} get widgets"), "cannot tell which kinds the cluster has");
     kubectl.fails(&format!("{server} get --raw /apis/a.test/v1"), "cannot tell which kinds the cluster has");
     kubectl.ok(&format!("{server} get --raw /version"));
     cluster.ok(&["fault", "heal"]);

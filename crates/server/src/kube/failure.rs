@@ -5,7 +5,7 @@ use crate::registry::WriteError;
 use api::{ApiError, reason};
 use domain::id::Key;
 use hyper::StatusCode;
-use hyper::header::{HeaderValue, RETRY_AFTER};
+use hyper::header::{HeaderValue, RETRY_AFTER, WARNING};
 use resources::Resource;
 use resources::webhooks::Denial;
 use resources::write::{Cause, Class, Refusal};
@@ -28,11 +28,20 @@ pub(super) struct Failure {
     details: Value,
     /// Whether the body is only the message, and not a `Status`.
     is_text: bool,
+    /// Whether the message is also sent as a warning.
+    is_warning: bool,
 }
 
 impl Failure {
     pub(super) fn new(code: StatusCode, reason: &'static str, message: impl Into<String>) -> Self {
-        Self { code, reason: reason.into(), message: message.into(), details: json!({}), is_text: false }
+        Self {
+            code,
+            reason: reason.into(),
+            message: message.into(),
+            details: json!({}),
+            is_text: false,
+            is_warning: false,
+        }
     }
 
     pub(super) fn bad_request(message: impl Into<String>) -> Self {
@@ -87,7 +96,7 @@ impl Failure {
             WriteError::Denied(denial) => {
                 let Denial { code, reason, message, details } = *denial;
                 let code = StatusCode::from_u16(code).expect("invariant: a denial has the code of an error");
-                Self { code, reason: reason.into(), message, details, is_text: false }
+                Self { code, reason: reason.into(), message, details, is_text: false, is_warning: false }
             }
             WriteError::Failed(error, key) => {
                 Refusal::of(&error, resource, &key).map_or_else(|| error.into(), Self::from)
@@ -104,6 +113,11 @@ impl Failure {
             json!({"kind": kind, "causes": [{"reason": "FieldValueInvalid", "field": field, "message": rule}]});
         let message = format!("{kind} \"\" is invalid: {field}: {rule}");
         Self { details, ..Self::new(StatusCode::UNPROCESSABLE_ENTITY, "Invalid", message) }
+    }
+
+    /// For a request whose `Status` kubectl does not show.
+    pub(super) fn with_warning(self) -> Self {
+        Self { is_warning: true, ..self }
     }
 
     /// Asks the client to repeat the request in a second.
@@ -179,18 +193,20 @@ impl From<Refusal> for Failure {
             };
             details["causes"] = causes.into_iter().map(shown).collect();
         }
-        Self { code, reason: reason.into(), message, details, is_text: false }
+        Self { code, reason: reason.into(), message, details, is_text: false, is_warning: false }
     }
 }
 
 impl From<Failure> for Response {
     fn from(failure: Failure) -> Self {
         tracing::debug!(code = failure.code.as_u16(), reason = &*failure.reason, "the request is refused");
+        let warning = failure.is_warning.then(|| super::writes::header_of(&failure.message));
         let mut response = if failure.is_text {
             output::whole(failure.code, "text/plain; charset=utf-8", failure.message)
         } else {
             output::whole(failure.code, media::JSON, failure.to_json().to_string())
         };
+        response.headers_mut().extend(warning.map(|warning| (WARNING, warning)));
         if let Some(seconds) = failure.details["retryAfterSeconds"].as_u64() {
             response.headers_mut().insert(RETRY_AFTER, HeaderValue::from(seconds));
         }

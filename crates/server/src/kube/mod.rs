@@ -293,6 +293,7 @@ impl Call {
         // The failure asks for no retry: kubectl would repeat the request until its time is over, and then not show the reason.
         forward.read(false, self.context.deadline).await.map_err(|error| {
             Failure::unavailable(format!("this server cannot tell which kinds the cluster has: {}", error.message()))
+                .with_warning()
         })
     }
 

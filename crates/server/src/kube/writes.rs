@@ -158,7 +158,7 @@ pub(super) fn warn(response: &mut Response, warnings: &[String]) {
     }
 }
 
-fn header_of(warning: &str) -> HeaderValue {
+pub(super) fn header_of(warning: &str) -> HeaderValue {
     let printable: String =
         warning.chars().take(WARNING_CHARS_MAX).map(|char| if char.is_control() { ' ' } else { char }).collect();
     let quoted = format!("299 - \"{}\"", printable.replace('\\', "\\\\").replace('"', "\\\""));
