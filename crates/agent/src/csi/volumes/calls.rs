@@ -42,7 +42,15 @@ impl CsiVolumes {
         }
         let result = driver.change(method, request).await;
         let _records = self.turns.lock_records(record).await;
-        self.calls.record(&record.storage(), vec![CsiEvent::Returned { call, response: response(&result) }]).await?;
+        let returned = CsiEvent::Returned { call, response: response(&result) };
+        let open = self.calls.record(&record.storage(), vec![returned]).await?;
+        if result.is_ok() && open.iter().any(|calls| calls.path.as_str() == path) {
+            tracing::warn!(
+                volume = record.volume,
+                driver = record.driver,
+                "an earlier {method} has had no response, so the volume can leave this node only after a restart of the driver"
+            );
+        }
         self.record_disks(record).await?;
         result
     }
