@@ -1,6 +1,12 @@
 //! `check`: a table of events for a chart or for manifests, without a scenario.
 
+use std::fs::File;
+
+use rustix::process::{Pid, Signal, kill_process};
+use time_limit::ChildInTime as _;
+
 use super::*;
+use crate::harness::{PATIENCE, eventually};
 use crate::needs;
 
 /// Its only program is a shell, and its port is that of no known database. It keeps its first password in its volume.
@@ -185,6 +191,27 @@ fn an_event_that_spares_the_database_is_not_tried() {
     let said = alone(&place, &format!("check files.yaml --events drain {flags}"));
     assert!(said.code == Some(3) && said.stdout.contains("the drain has evicted no pod with data"), "{said:#?}");
     assert_eq!(rows(&result(&place, "files-check-1")), ["drain notTried []"]);
+}
+
+#[test]
+fn the_table_is_written_before_the_search_begins() {
+    let place = Cluster::prepared(&[]);
+    place.file("files.yaml", FILES);
+    place.file("recipe.yaml", RECIPE);
+    let table = place.file("table.md", "");
+    let flags = "--pull=false --nodes 1 --recipe recipe.yaml --events crash-primary --search 10m --markdown table.md";
+    let output = File::create(place.working_dir().join("output")).unwrap();
+    let mut command = command_alone(&place, &format!("check files.yaml {flags}"));
+    let mut check = command.stdout(output.try_clone().unwrap()).stderr(output).spawn().unwrap();
+    eventually(PATIENCE * 3, || read(&place, "output").contains("; seed: "));
+    let during = std::fs::read_to_string(table).unwrap();
+    kill_process(Pid::from_child(&check), Signal::INT).unwrap();
+    assert_eq!(check.wait_in_time().unwrap().code(), Some(3), "{}", read(&place, "output"));
+    assert!(
+        during.contains("| crash of the only pod | 0 | ") && during.contains("before the end of the search"),
+        "{during}"
+    );
+    assert_eq!(rows(&result(&place, "files-check-1")), ["crash-primary passed []", "search undecided []"]);
 }
 
 #[test]

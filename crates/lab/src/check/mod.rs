@@ -42,6 +42,7 @@ use crate::run::disks::{FUSE_CLASS, probe_fuse};
 use crate::save;
 use crate::scenario::writing;
 use crate::search::{self, Search, with_code};
+use crate::verdict::Case;
 
 const STANDARD_CLASS: &str = StorageClass::Standard.name();
 const MARKDOWN_FILE: &str = "table.md";
@@ -81,6 +82,7 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
         let target = target.or_else(|error| job.write_refusal(&error).and(Err(error)))?;
         let saved = job.save(&target, &table);
         if let (Ok(saved), Some(for_ms)) = (&saved, args.search_ms.filter(|_| table.can_be_searched())) {
+            job.write_unfinished(table.clone(), &target)?;
             let search = Search::of_file(saved.clone(), for_ms, Out { out: Some(job.dir.clone()) }, args.privileged);
             let cases = Box::pin(search::find(&search, "default", false)).await;
             table.rows.push(Row::new(Event::Search, &target, |name| cases.to_case(name)));
@@ -138,18 +140,30 @@ impl<'a> Job<'a> {
         files.into_iter().filter_map(|(path, document)| Some(output::write(path.as_ref()?, document))).collect()
     }
 
+    /// Writes the table that a process leaves if it is killed during the search.
+    fn write_unfinished(&self, mut table: Table, target: &Target) -> Result<(), CliError> {
+        let reason = "holdfast was killed before the end of the search";
+        table.rows.push(Row::new(Event::Search, target, |name| Case::undecided(name, reason)));
+        table.finish(&self.accepted);
+        self.write(&table)
+    }
+
     fn publish(&self, table: &Table) -> Result<(), CliError> {
-        let json = serde_json::to_string_pretty(table)? + "\n";
-        let markdown = table::markdown::of(table);
         if self.args.output.is_some() {
-            output::print(Document::Json(&json));
+            output::print(Document::Json(&table.to_json()?));
         } else {
             table.print();
         }
-        output::write(&self.dir.join(PAGE_FILE), Document::Html(&table::html::page(table)))?;
-        output::write(&self.dir.join(RESULT_FILE), Document::Json(&json))?;
-        output::write(&self.dir.join(MARKDOWN_FILE), Document::Text(&markdown))?;
+        self.write(table)?;
         print::command(format!("table: {}", self.dir.join(PAGE_FILE).display()));
+        Ok(())
+    }
+
+    fn write(&self, table: &Table) -> Result<(), CliError> {
+        let markdown = table::markdown::of(table);
+        output::write(&self.dir.join(PAGE_FILE), Document::Html(&table::html::page(table)))?;
+        output::write(&self.dir.join(RESULT_FILE), Document::Json(&table.to_json()?))?;
+        output::write(&self.dir.join(MARKDOWN_FILE), Document::Text(&markdown))?;
         self.write_named(table.to_suite(), &markdown)
     }
 

@@ -19,7 +19,7 @@ const EMPTY: &str = "-";
 /// The longest line of a step's output in a note.
 const LINE_CHARS_MAX: usize = 500;
 
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Row {
     pub(super) event: Event,

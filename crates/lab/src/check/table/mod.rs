@@ -21,7 +21,7 @@ use crate::verdict::{Cases, Conclusion, Status};
 const COLUMNS: [&str; 5] = ["Event", "Writes lost", "No write for", "All ready after", "Conclusion"];
 const NO_DATA: &str = "no data was checked, because the protocol is unknown";
 
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Table {
     name: String,
@@ -86,7 +86,7 @@ impl Table {
             let details = measures.chain(row.case.details.iter().cloned()).chain(self.again(row)).collect();
             cases.add(row.case.clone().described(row.summary(), details));
         }
-        if let Some(reason) = self.doubt(&cases) {
+        if let Some(reason) = self.undecided_reason(&cases) {
             cases.add_doubt(CliError::refused(format!("The check of {} is undecided: {reason}", self.name)));
         }
         let has_passed = |name: &&String| {
@@ -101,13 +101,13 @@ impl Table {
     }
 
     /// Why the rows prove too little, whatever their conclusions are.
-    fn doubt(&self, cases: &Cases) -> Option<String> {
+    fn undecided_reason(&self, cases: &Cases) -> Option<String> {
         let undecided = cases.count(Status::UNDECIDED);
         if self.is_interrupted {
             Some("it was interrupted".to_owned())
         } else if undecided > 0 {
             Some(format!("{undecided} of {} gave too little evidence", count_tried(cases)))
-        } else if cases.count_good() == 0 {
+        } else if !self.rows.iter().any(|row| row.event != Event::Search && row.status().is_good()) {
             Some("no event could be tried".to_owned())
         } else {
             (!self.has_load).then(|| NO_DATA.to_owned())
@@ -166,6 +166,10 @@ impl Table {
         print::line("");
         self.notes.iter().for_each(|note| print::sentence(&format!("note: {note}")));
         print::sentence(&self.headline);
+    }
+
+    pub(super) fn to_json(&self) -> serde_json::Result<String> {
+        Ok(serde_json::to_string_pretty(self)? + "\n")
     }
 
     pub(super) fn to_suite(&self) -> junit::Suite {
@@ -230,6 +234,7 @@ mod tests {
             (&[(Event::Upgrade, &[REFUTED]), undecided], false, 1),
             (&[passed, undecided], true, 3),
             (&[not_tried], true, 3),
+            (&[not_tried, (Event::Search, &[MET])], true, 3),
             (&[passed], false, 3),
         ] {
             let table = table(rows, has_load, "db");
