@@ -16,7 +16,7 @@ use super::pace::Pace;
 use super::results::Results;
 use super::runner::{Plan, Runner};
 use super::shrinker::Origin;
-use super::tally::Tally;
+use super::tally::{self, Tally};
 use super::targets::Targets;
 use super::trial::Trial;
 use super::{Search, Shrinking, UNDECIDED_KEPT, finding, replay};
@@ -79,6 +79,7 @@ pub(super) async fn run(
         }
         (nothing, Some(Progress { generator, tally, .. })) => {
             tally.print(&results.cases, generator.coverage());
+            results.cases.add_gaps(tally.gaps());
             nothing.and_then(|_| tally.doubt(&results.cases).map_or(Ok(()), Err))
         }
         (nothing, None) => nothing.and(Err(interrupted())),
@@ -207,7 +208,9 @@ impl MainLoop<'_> {
     }
 
     /// Notes what an episode has covered, and returns its case.
-    fn count(&mut self, EpisodeResult { order, episode, trial, events }: &mut EpisodeResult) -> Case {
+    fn count(&mut self, result: &mut EpisodeResult) -> Case {
+        let scopes = scopes(result);
+        let EpisodeResult { order, episode, trial, events } = result;
         let fault_steps: Vec<String> =
             episode.fault_steps.iter().map(|fault_step| self.targets.describe(fault_step)).collect();
         let faults = match (&order.candidate.second, fault_steps.get(1)) {
@@ -215,7 +218,7 @@ impl MainLoop<'_> {
             _ => fault_steps.concat(),
         };
         self.print(trial, &faults);
-        let case = self.case(&format!("run {}: {faults}", trial.number), trial, &scopes(episode));
+        let case = self.case(&format!("run {}: {faults}", trial.number), trial, &scopes);
         let Progress { generator, pace, tally } = self.progress();
         if episode.fault_steps[0].kind == Kind::Action {
             tally.add_action(episode.fault_steps[0].index, episode.fault_steps[0].is_done);
@@ -264,18 +267,19 @@ impl MainLoop<'_> {
                 Ok(None)
             }
             Ending::Failed(mut result, episodes) => {
-                let case = self.count(&mut result);
+                let mut case = self.count(&mut result);
                 if case.status() == Status::WRONG {
                     let mut plans = self.replays(&episodes);
                     // The first attempt keeps the user's `rest`, which is enough for most findings.
                     for plan in plans.iter_mut().skip(1).filter(|_| result.episode.rest_ms > self.targets.rest_ms) {
                         plan.fields.insert("rest".to_owned(), writing::time(result.episode.rest_ms).into());
                     }
-                    return self.confirm(&case.name, &result.trial, &scopes(&result.episode), plans).await;
+                    return self.confirm(&case.name, &result.trial, &scopes(&result), plans).await;
                 }
                 let status = case.status();
                 if status == Status::Accepted {
                     print::sentence(&format!("the failure of run {} is accepted", result.trial.number));
+                    case.message.insert_str(0, "Accepted. ");
                 }
                 self.cases.add(case);
                 if status != Status::Accepted && self.cases.count(status) <= UNDECIDED_KEPT {
@@ -345,7 +349,25 @@ impl MainLoop<'_> {
     }
 }
 
-/// A failure of an episode can be accepted under the kind of any of its faults.
-fn scopes(episode: &Episode) -> Vec<String> {
-    episode.fault_steps.iter().map(|fault_step| fault_step.kind.to_string()).collect()
+fn scopes(result: &EpisodeResult) -> Vec<String> {
+    let steps = tally::effects(&result.trial, &result.episode);
+    accepting_kinds(steps.into_iter().map(|(fault_step, has_met)| (fault_step.kind, has_met)).collect())
+}
+
+/// The kinds under which a failure of an episode can be accepted. A fault without an effect does not excuse the failure of another.
+fn accepting_kinds(faults: Vec<(Kind, bool)>) -> Vec<String> {
+    let has_effect = faults.iter().any(|(_, has_met)| *has_met);
+    faults.into_iter().filter(|(_, has_met)| *has_met || !has_effect).map(|(kind, _)| kind.to_string()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fault_without_an_effect_does_not_excuse_another() {
+        assert_eq!(accepting_kinds(vec![(Kind::Crash, true), (Kind::Drain, false)]), ["crash"]);
+        assert_eq!(accepting_kinds(vec![(Kind::Crash, true), (Kind::Drain, true)]), ["crash", "drain"]);
+        assert_eq!(accepting_kinds(vec![(Kind::Drain, false)]), ["drain"]);
+    }
 }

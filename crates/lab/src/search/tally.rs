@@ -64,13 +64,7 @@ impl Tally {
 
     /// Returns how many of its steps have met something, if it was judged.
     pub(super) fn add(&mut self, trial: &Trial, episode: &Episode, is_judged: bool) -> usize {
-        let mut faults = trial.faults.iter();
-        let has_met = |fault_step: &FaultStep| match fault_step.kind {
-            Kind::Action | Kind::Scale | Kind::VolumeLoss => fault_step.is_done,
-            kind => faults.find(|fault| fault.verb == kind.verb()).is_some_and(|fault| fault.effect.is_possible()),
-        };
-        let fault_steps: Vec<(&FaultStep, bool)> =
-            episode.fault_steps.iter().zip(episode.fault_steps.iter().map(has_met)).collect();
+        let fault_steps = effects(trial, episode);
         self.count(is_judged, fault_steps.iter().map(|(fault_step, has_met)| (fault_step.kind, *has_met)));
         let effective = || fault_steps.iter().filter(|(_, has_met)| *has_met);
         let mut cells = Vec::new();
@@ -95,7 +89,7 @@ impl Tally {
     }
 
     /// The lines `not covered:` of the whole search.
-    fn gaps(&self) -> Vec<String> {
+    pub(super) fn gaps(&self) -> Vec<String> {
         let mut gaps = Vec::new();
         for (coverage, reason) in
             [(Coverage::MetNothing, "met nothing"), (Coverage::NotTried, "not tried in this time")]
@@ -185,6 +179,16 @@ impl Tally {
             print::sentence(&format!("not covered: {gap}"));
         }
     }
+}
+
+/// Each step of an episode, and whether it has met something.
+pub(super) fn effects<'a>(trial: &Trial, episode: &'a Episode) -> Vec<(&'a FaultStep, bool)> {
+    let mut faults = trial.faults.iter();
+    let mut has_met = |fault_step: &FaultStep| match fault_step.kind {
+        Kind::Action | Kind::Scale | Kind::VolumeLoss => fault_step.is_done,
+        kind => faults.find(|fault| fault.verb == kind.verb()).is_some_and(|fault| fault.effect.is_possible()),
+    };
+    episode.fault_steps.iter().map(|fault_step| (fault_step, has_met(fault_step))).collect()
 }
 
 /// The error of a search that has found nothing, and proves too little with so many runs.

@@ -126,6 +126,8 @@ pub(crate) struct Cases {
     tolerates_undecided: bool,
     /// Why the list as a whole proves too little.
     doubt: Option<CliError>,
+    /// The lines `not covered:` of the list as a whole.
+    gaps: Vec<String>,
 }
 
 impl Cases {
@@ -195,6 +197,10 @@ impl Cases {
         self.doubt.get_or_insert(error);
     }
 
+    pub(crate) fn add_gaps(&mut self, gaps: Vec<String>) {
+        self.gaps.extend(gaps.iter().map(|gap| format!("not covered: {gap}")));
+    }
+
     pub(crate) const fn accepted(&self) -> &BTreeSet<String> {
         &self.accepted
     }
@@ -230,8 +236,10 @@ impl Cases {
     /// A case that says whether the list is complete. `message` is for one that is.
     pub(crate) fn completeness(&self, name: &str, message: &str) -> Case {
         match &self.doubt {
-            Some(error) => Case::undecided(name, "").described(&error.message, error.details.clone()),
-            None => Case::new(name, Status::PASSED, message),
+            Some(error) => {
+                Case::undecided(name, "").described(&error.message, [error.details.as_slice(), &self.gaps].concat())
+            }
+            None => Case::new(name, Status::PASSED, "").described(message, self.gaps.clone()),
         }
     }
 
@@ -240,7 +248,8 @@ impl Cases {
         match self.all.iter().find(|case| case.status == Status::WRONG) {
             Some(wrong) => Case { name: name.to_owned(), failures: Vec::new(), ..wrong.clone() },
             None if self.conclusion() == Conclusion::Passed || self.doubt.is_some() => {
-                self.completeness(name, &format!("{} runs have passed", self.count_good()))
+                let count = self.count_good();
+                self.completeness(name, &format!("{count} {}", if count == 1 { "run" } else { "runs" }))
             }
             None => Case::undecided(name, "some runs are undecided"),
         }
@@ -282,6 +291,14 @@ mod tests {
 
     fn exit_code(cases: &Cases) -> u8 {
         cases.result().err().map_or(0, |error| error.failure as u8)
+    }
+
+    #[test]
+    fn a_list_keeps_its_gaps_as_a_case() {
+        let mut cases = Cases::of_search([].into());
+        cases.add(case("crash", &[MET]));
+        cases.add_gaps(vec!["drain".to_owned()]);
+        assert_eq!(cases.to_case("search").details, ["not covered: drain"]);
     }
 
     #[test]
