@@ -189,12 +189,8 @@ pub(crate) fn of(scenario: &Scenario, trace: &Trace) -> Vec<FaultEvidence> {
     }
     let mut other_deletions = FaultEvidence { verb: "delete", ..FaultEvidence::default() };
     for (at_ms, process) in deletions(trace) {
-        // A rollout goes on after its step.
-        let authors: Vec<usize> = done()
-            .filter(|(step, done)| step.command.injection().is_none() && done.at_ms <= at_ms + APART_MS_MAX)
-            .filter(|(step, done)| step.has_verb(ROLLOUT) || at_ms <= done.at_ms + done.took_ms + APART_MS_MAX)
-            .map(|(_, done)| done.index)
-            .collect();
+        let disturbing = done().filter(|(_, done)| of_steps.contains_key(&done.index));
+        let authors = authors_of_deletion(disturbing, at_ms);
         let mut records: Vec<_> =
             of_steps.iter_mut().filter(|(index, _)| authors.contains(index)).map(|(_, one)| one).collect();
         if records.is_empty() {
@@ -208,6 +204,18 @@ pub(crate) fn of(scenario: &Scenario, trace: &Trace) -> Vec<FaultEvidence> {
         .into_values()
         .chain([other_faults, other_deletions].into_iter().filter(|one| one.period.is_some()))
         .collect()
+}
+
+/// The indexes of the steps that may have caused a deletion. A rollout goes on after its step, but a deletion during a later
+/// step belongs to that step alone.
+fn authors_of_deletion<'a>(steps: impl Iterator<Item = (&'a Step, &'a StepDone)>, at_ms: u64) -> Vec<usize> {
+    let begun = steps.filter(|(step, done)| step.command.injection().is_none() && done.at_ms <= at_ms + APART_MS_MAX);
+    let (rollouts, mut others): (Vec<_>, Vec<_>) = begun.partition(|(step, _)| step.has_verb(ROLLOUT));
+    others.retain(|(_, done)| at_ms <= done.at_ms + done.took_ms + APART_MS_MAX);
+    let is_superseded =
+        |rollout: &StepDone| others.iter().any(|(_, done)| rollout.at_ms < done.at_ms && done.at_ms <= at_ms);
+    let rollouts = rollouts.iter().filter(|(_, done)| !is_superseded(done));
+    rollouts.chain(&others).map(|(_, done)| done.index).collect()
 }
 
 /// The verb of a step that is meant to disturb something.
@@ -544,6 +552,21 @@ mod tests {
             (Effect::RejectedOperation, true, true),
         ] {
             assert_eq!((effect.is_possible(), effect.is_certain()), (is_possible, is_certain), "{effect}");
+        }
+    }
+
+    #[test]
+    fn a_rollout_gets_no_credit_for_the_deletion_of_a_later_step() {
+        let text = "steps: [{do: kubectl rollout restart deploy/api}, {do: delete pod/db-0}]";
+        let scenario = crate::scenario::parse(text, "data").unwrap();
+        let done = [(0, 10_000), (1, 30_000)].map(|(index, at_ms)| StepDone {
+            index,
+            at_ms,
+            took_ms: 100,
+            ..StepDone::default()
+        });
+        for (at_ms, authors) in [(0, &[][..]), (20_000, &[0]), (30_050, &[1]), (40_000, &[0])] {
+            assert_eq!(authors_of_deletion(scenario.steps.iter().zip(&done), at_ms), authors, "{at_ms}");
         }
     }
 
