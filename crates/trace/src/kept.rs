@@ -48,7 +48,7 @@ pub struct Run {
     pub violation: Option<String>,
     #[serde(default)]
     pub inputs: Inputs,
-    /// A sentence for its report that became known after it was kept. It has a file of its own.
+    /// A sentence for its report. It has a file of its own, because it may become known after the run is kept.
     #[serde(skip)]
     pub note: Option<String>,
     /// The log of each server, for the time of the run.
@@ -139,6 +139,7 @@ impl Run {
             path.parent().map(fs::create_dir_all).transpose()?;
             fs::write(path, &log.text)?;
         }
+        self.note.as_deref().map(|note| write_note(dir, note)).transpose()?;
         let file =
             RunFile { format: FORMAT, servers: self.logs.iter().map(|(server, _)| *server).collect(), run: self };
         fs::write(data.join(RUN_FILE), serde_json::to_vec(&file)?)

@@ -227,8 +227,8 @@ impl<'a> Round<'a> {
         let rest_ms = if event == Event::NoFault { 0 } else { REST_MS };
         let mut run = stage.finish(builder.of_event(tried)?, rest_ms).await?;
         run.picked.retain(|name, _| event.picks(builder.target).contains(&name.as_str()));
-        let mut row = block_in_place(|| Row::from_run(tried, builder.target, &run))?;
-        row.case.details.extend(note);
+        run.note = note;
+        let row = block_in_place(|| Row::from_run(tried, builder.target, &run))?;
         self.present = None;
         Ok((row, run))
     }
