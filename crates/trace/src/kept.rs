@@ -42,7 +42,7 @@ pub struct Run {
     pub never_began: bool,
     /// Whether a search has chosen its steps and its length, so that it may lack the period of an expectation.
     #[serde(default)]
-    pub is_drawn: bool,
+    pub is_generated: bool,
     /// A violation that Holdfast's checkers have found while it ran. The kept logs may lack its cause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub violation: Option<String>,

@@ -36,8 +36,8 @@ const SHORT_MS: u64 = 10_000;
 const OUTPUT_LINES_MAX: usize = 10;
 const INTERRUPTED: &str = "the check was interrupted";
 
-/// The events that one release has yet to meet.
-struct Round<'a> {
+/// The pending events and the finished rows of one release.
+struct ReleaseRun<'a> {
     job: &'a Job<'a>,
     release: &'a Release,
     pending: VecDeque<Event>,
@@ -46,7 +46,7 @@ struct Round<'a> {
     rows: Vec<Row>,
     /// The episodes of the present installation. They are kept when its logs are complete.
     runs: Vec<(Event, Run)>,
-    /// That of the last installation that has got so far.
+    /// The most recently discovered target.
     target: Option<Target>,
 }
 
@@ -70,35 +70,37 @@ pub(super) async fn run_events(job: &Job<'_>, table: &mut Table) -> Result<Targe
     let (upgrade, others): (Vec<Event>, Vec<Event>) =
         Event::value_variants().iter().copied().filter(is_wanted).partition(|event| *event == Event::Upgrade);
 
-    let mut round = Round::new(job, &job.release, others);
-    if let Err(error) = round.install(&mut interrupt).await {
-        if round.rows.is_empty() || round.target.is_none() {
+    let mut release_run = ReleaseRun::new(job, &job.release, others);
+    if let Err(error) = release_run.install(&mut interrupt).await {
+        if release_run.rows.is_empty() || release_run.target.is_none() {
             return Err(error);
         }
-        round.give_up(&error.message);
+        release_run.give_up(&error.message);
     }
-    round.finish(&mut interrupt).await;
-    let target = round.target.expect("invariant: the first installation has one");
+    release_run.finish(&mut interrupt).await;
+    let target = release_run.target.expect("invariant: the first installation has one");
     table.describe(&target);
-    table.rows = round.rows;
+    table.rows = release_run.rows;
     if let Some(former) = &job.former {
-        let mut round = Round::new(job, former, upgrade);
-        round.finish(&mut interrupt).await;
-        if let Some(former) = round.target.map(|former| former.pods).filter(|pods| pods.labels != target.pods.labels) {
+        let mut release_run = ReleaseRun::new(job, former, upgrade);
+        release_run.finish(&mut interrupt).await;
+        if let Some(former) =
+            release_run.target.map(|former| former.pods).filter(|pods| pods.labels != target.pods.labels)
+        {
             let (old, new) = (&former.labels, &target.pods.labels);
             let note = format!(
                 "the load stayed with the pods {old}, but the new release has the pods {new}: do they get the data?"
             );
-            round.rows.iter_mut().for_each(|row| row.case.details.push(note.clone()));
+            release_run.rows.iter_mut().for_each(|row| row.case.details.push(note.clone()));
         }
-        table.rows.extend(round.rows);
+        table.rows.extend(release_run.rows);
     }
     table.rows.sort_by_key(|row| row.event);
     table.is_interrupted = has_come.get();
     Ok(target)
 }
 
-impl<'a> Round<'a> {
+impl<'a> ReleaseRun<'a> {
     fn new(job: &'a Job<'a>, release: &'a Release, events: Vec<Event>) -> Self {
         Self { job, release, pending: events.into(), present: None, rows: Vec::new(), runs: Vec::new(), target: None }
     }
@@ -192,10 +194,10 @@ impl<'a> Round<'a> {
             progress(format!("trying the {} ({} more to come)", event.title(target), self.pending.len())).await;
             let (row, run) = self.episode(stage, builder, event).await?;
             progress(format!("  {}", row.summary())).await;
-            let is_spoilt = !matches!(row.status(), Status::PASSED | Status::NotTried);
+            let needs_reinstall = !matches!(row.status(), Status::PASSED | Status::NotTried);
             self.rows.push(row);
             self.runs.push((event, run));
-            if is_spoilt {
+            if needs_reinstall {
                 break;
             }
         }

@@ -33,7 +33,7 @@ impl Suite {
     /// The suite of a search, whose first case says whether it has ended with a result.
     pub(crate) fn from_search(name: &str, seconds: f64, cases: &Cases, progress: &str) -> Self {
         let mut suite = Self::new(name, seconds, cases);
-        suite.cases.insert(0, cases.completeness("the search ends with a result", progress));
+        suite.cases.insert(0, cases.summary_case("the search ends with a result", progress));
         suite
     }
 

@@ -113,7 +113,7 @@ impl Cluster {
     }
 
     fn judge(&self, plan: Plan, run: kept::Run) -> Result<Trial, CliError> {
-        Trial::of(plan, kept::Run { is_drawn: true, ..run }, &self.draft.original)
+        Trial::of(plan, kept::Run { is_generated: true, ..run }, &self.draft.original)
     }
 
     async fn send(&self, message: Message) {

@@ -83,9 +83,9 @@ impl Case {
         }
     }
 
-    /// The case of a run that lacks only a hit of its step, which was not to be had for this reason.
+    /// The case of a run that is undecided only because its step hit no target pod.
     pub(crate) fn from_miss(name: &str, judgement: &Judgement, reason: &str) -> Option<Self> {
-        judgement.has_only_missed().then(|| Self::not_tried(name, reason))
+        judgement.lacks_only_hit().then(|| Self::not_tried(name, reason))
     }
 
     /// The case of a run that has ended otherwise than the runs without faults. A difference without a name cannot be accepted.
@@ -234,7 +234,7 @@ impl Cases {
     }
 
     /// A case that says whether the list is complete. `message` is for one that is.
-    pub(crate) fn completeness(&self, name: &str, message: &str) -> Case {
+    pub(crate) fn summary_case(&self, name: &str, message: &str) -> Case {
         match &self.doubt {
             Some(error) => {
                 Case::undecided(name, "").described(&error.message, [error.details.as_slice(), &self.gaps].concat())
@@ -249,7 +249,7 @@ impl Cases {
             Some(wrong) => Case { name: name.to_owned(), failures: Vec::new(), ..wrong.clone() },
             None if self.conclusion() == Conclusion::Passed || self.doubt.is_some() => {
                 let count = self.count_good();
-                self.completeness(name, &format!("{count} {}", if count == 1 { "run" } else { "runs" }))
+                self.summary_case(name, &format!("{count} {}", if count == 1 { "run" } else { "runs" }))
             }
             None => Case::undecided(name, "some runs are undecided"),
         }

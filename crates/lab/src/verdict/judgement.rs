@@ -124,7 +124,7 @@ pub(crate) fn judge(scenario: &Scenario, run: &Run, checked: &Checked) -> Judgem
             finding.withdraw("the run did not begin");
         } else if is_aborted {
             finding.withdraw_unless_final();
-        } else if run.is_drawn {
+        } else if run.is_generated {
             finding.excuse_missing_period();
         }
     }
@@ -194,7 +194,7 @@ impl Judgement {
     }
 
     /// Whether it is undecided only because a step has not hit its pods.
-    pub(super) fn has_only_missed(&self) -> bool {
+    pub(super) fn lacks_only_hit(&self) -> bool {
         self.conclusion == Conclusion::Undecided
             && self.failure.is_none()
             && self.expectations.iter().all(|one| one.is_met || one.is_about_hit)
@@ -325,7 +325,7 @@ pub(crate) mod tests {
         for (expectations, change, conclusion, headline) in [
             (&[MET][..], plain, Conclusion::Passed, "Passed: everything"),
             (&[MET, WITHOUT_PERIOD], plain, Conclusion::Undecided, "Undecided: the run has no such time"),
-            (&[MET, WITHOUT_PERIOD], |run| run.is_drawn = true, Conclusion::Passed, "Passed, except for periods"),
+            (&[MET, WITHOUT_PERIOD], |run| run.is_generated = true, Conclusion::Passed, "Passed, except for periods"),
             (&[WITHOUT_PERIOD, REFUTED], plain, Conclusion::Wrong, "Failed: elections: 0"),
             (&[MET], |run| run.failure = Some("no pod".into()), Conclusion::Undecided, "The run was aborted: no pod"),
             (&[REFUTED], |run| run.never_began = true, Conclusion::NotStarted, "Not started"),

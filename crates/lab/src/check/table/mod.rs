@@ -129,7 +129,7 @@ impl Table {
                 format!("{passed}, and the other failures are accepted")
             }
             Conclusion::Passed => passed,
-            Conclusion::Undecided | Conclusion::NotStarted => cases.completeness("", "").message,
+            Conclusion::Undecided | Conclusion::NotStarted => cases.summary_case("", "").message,
         }
     }
 
@@ -177,7 +177,7 @@ impl Table {
         let lacks_error = cases.conclusion() == Conclusion::Undecided && cases.count(Status::UNDECIDED) == 0;
         let not_tried = cases.iter().filter(|case| case.status() == Status::NotTried);
         junit::Suite::new(&self.name, self.took_ms as f64 / 1_000.0, cases)
-            .with_case(lacks_error.then(|| cases.completeness("the check is decided", "")))
+            .with_case(lacks_error.then(|| cases.summary_case("the check is decided", "")))
             .with_properties([
                 ("notTried", some_names(not_tried.map(|case| &case.name))),
                 ("report", self.dir.join(report::PAGE_FILE).display().to_string()),

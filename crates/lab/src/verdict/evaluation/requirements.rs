@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_selected_pods_that_its_own_step_has_met_are_hit() {
+    fn hits_count_only_pods_affected_by_the_step() {
         for (verb, line, met, hit, is_for_all) in [
             ("drain", Some(7), "api-1", "", false),
             ("drain", Some(7), "api-1 db-0", "db-0", false),
