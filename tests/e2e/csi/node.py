@@ -11,7 +11,19 @@ from os.path import ismount
 from pathlib import Path
 
 import grpc
-from backend import NODE, NODE_ID_PREFIX, ROOT, CallError, call, connect, devices, disk, disk_users, require, require_equal
+from backend import (
+    NODE,
+    NODE_ID_PREFIX,
+    ROOT,
+    CallError,
+    call,
+    connect,
+    devices,
+    disk,
+    disk_users,
+    require,
+    require_equal,
+)
 from wire import handler, serve
 
 CAPABILITIES = {"STAGE_UNSTAGE_VOLUME": 1, "GET_VOLUME_STATS": 2, "EXPAND_VOLUME": 3, "SINGLE_NODE_MULTI_WRITER": 5}
