@@ -37,11 +37,13 @@ fn file(named: &str, below: &str, text: &str) -> NamedFiles {
 /// The whole archive as one text, for a run that has failed with this message.
 fn archive(run: &Run, failure: &str, public: &[&str]) -> String {
     let dir = tempfile::tempdir().unwrap();
-    Run { failure: Some(failure.into()), ..run.clone() }.write(dir.path(), None).unwrap();
+    // The archive has the name of the run's directory, and a random one may contain a mark.
+    let kept = dir.path().join("kept");
+    fs::create_dir(&kept).unwrap();
+    Run { failure: Some(failure.into()), ..run.clone() }.write(&kept, None).unwrap();
     let output = dir.path().join("run.tar.gz");
     let public = public.iter().map(ToString::to_string).collect();
-    let args =
-        Share { run: Some(dir.path().into()), output: Some(output.clone()), public, config: ShowConfig::default() };
+    let args = Share { run: Some(kept), output: Some(output.clone()), public, config: ShowConfig::default() };
     let sharing = print::recording(async { super::run(&args, None) }, 1 << 16, false);
     let (shared, _) = tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(sharing);
     shared.unwrap_or_else(|error| panic!("{error:?}\n{}", run.source.text));
