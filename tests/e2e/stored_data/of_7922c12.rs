@@ -98,7 +98,7 @@ fn a_saved_finding_fails_until_its_bug_is_fixed() {
 #[test]
 fn the_run_of_a_finding_is_shared_without_its_secret() {
     let place = place_with("found.tar.gz", "found");
-    assert_verdict(&run(&place, "experiment judge --run found"), 1, &format!("9 of 12 {LOSS}"));
+    assert_verdict(&run(&place, "experiment judge --run found"), 1, &format!("is gone: 9 {LOSS}"));
     ok(&place, "experiment share found -o shared.tar.gz");
     let shared = place.working_dir().join("shared");
     unpack(&shared.with_extension("tar.gz"), &shared, &[]);
