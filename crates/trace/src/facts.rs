@@ -363,7 +363,13 @@ impl Trace {
         states
     }
 
-    /// A time as people read it in a run: `+2.5s`, or `2.5s before the start`.
+    /// A time as one word, for a column or a field that programs read: `+2.5s` or `-2.5s`.
+    pub fn offset(&self, at_ms: u64) -> String {
+        let sign = if at_ms < self.facts.began_ms { '-' } else { '+' };
+        format!("{sign}{}", seconds(at_ms.abs_diff(self.facts.began_ms)))
+    }
+
+    /// A time as people read it in a sentence: `+2.5s`, or `2.5s before the start`.
     pub fn time(&self, at_ms: u64) -> String {
         let length = seconds(at_ms.abs_diff(self.facts.began_ms));
         if at_ms < self.facts.began_ms {

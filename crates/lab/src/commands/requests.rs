@@ -58,8 +58,13 @@ fn print_table(requests: &[ApiRequest], trace: &facts::Trace, args: &Requests) {
     let mut table = Table::new(columns.into_iter().chain(["NOTE"]));
     for request in requests {
         let code = request.code.map_or_else(|| NONE.to_owned(), |code| code.to_string());
-        let mut cells =
-            vec![trace.time(request.at_ms), request.verb.clone(), request.object(), code, request.revision.to_string()];
+        let mut cells = vec![
+            trace.offset(request.at_ms),
+            request.verb.clone(),
+            request.object(),
+            code,
+            request.revision.to_string(),
+        ];
         cells.extend(args.account.is_none().then(|| short(&request.account).to_owned()));
         if is_wide {
             cells.extend([&request.namespace, short(request.pod.as_deref().unwrap_or_default())].map(or_none));

@@ -295,7 +295,7 @@ pub(super) fn of_past(trace: &Trace) -> Vec<Frame> {
         shown.leader = lead.map(|(name, term)| (name.to_string(), term));
         // Only a run has steps, and only its times are relative.
         Frame {
-            time: if facts.steps.is_empty() { api::time::format_ms(at_ms) } else { trace.time(at_ms) },
+            time: if facts.steps.is_empty() { api::time::format_ms(at_ms) } else { trace.offset(at_ms) },
             shown: shown.clone(),
         }
     };
