@@ -66,7 +66,7 @@ fn search() {
         ("pull: true}", cluster.as_str()),
         ("--save found.yaml", "--save found.yaml --longest 3s --faults 1 --jobs 3 --seed 1"),
         // On a busy machine, the counts may have a single digit.
-        ("30 of 110 acknowledged writes are lost", "… acknowledged writes … lost"),
+        ("all data from before the fault is gone: 30 acknowledged writes are lost", "… acknowledged writes … lost"),
         ("all 118", "all …"),
     ];
     terminal.follow_guide("search", &replacements);
