@@ -7,6 +7,7 @@ use std::path::Path;
 use api::manifest::settings;
 use console::error::CliError;
 use rustix::fs::Access;
+use trace::source::dir_of;
 
 /// Marks a saved scenario that is derived from one of the user. It is the last line, so that the others keep their numbers.
 const MARK: &str = "# Saved by holdfast, which may overwrite this file while it has this line.";
@@ -25,8 +26,7 @@ pub(crate) fn marked(text: &str) -> String {
 /// Refuses a path that cannot be written, or that has a file of the user. Call it before the work, whose result would be lost.
 pub(crate) fn check_place(path: &Path) -> Result<(), CliError> {
     let refusal = |reason: &str| CliError::in_file(path, reason).hint("--save names another file");
-    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let written = if path.exists() { path } else { dir };
+    let written = if path.exists() { path } else { dir_of(path) };
     rustix::fs::access(written, Access::WRITE_OK)
         .map_err(|error| refusal(&format!("it cannot be written: {error}")))?;
     if path.is_dir() {

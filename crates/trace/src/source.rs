@@ -23,7 +23,7 @@ impl Source {
 
     /// The directory in which its manifests and programs are.
     pub fn dir(&self) -> &Path {
-        self.path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+        dir_of(&self.path)
     }
 
     /// The flags that repeat its parameters.
@@ -31,4 +31,9 @@ impl Source {
         let word = |(name, value)| local_cluster::shell_word(Path::new(&format!("{name}={value}")));
         self.with.iter().map(|pair| format!(" --with {}", word(pair))).collect()
     }
+}
+
+/// The directory of a file. That of a bare name is `.`.
+pub fn dir_of(file: &Path) -> &Path {
+    file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }

@@ -178,10 +178,6 @@ impl<'a> Job<'a> {
     }
 }
 
-fn dir_of(file: &Path) -> &Path {
-    file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
-}
-
 /// Chooses the class `fuse` where it loses no more than a real disk.
 fn default_class(given: Option<StorageClass>) -> Found {
     let found = |class: &str, source: &str| Found::new("class", class, source);

@@ -6,12 +6,12 @@ use std::path::Path;
 use console::error::CliError;
 use local_cluster::shell_word;
 use serde_json::{Value, json};
-use trace::source::Source;
+use trace::source::{Source, dir_of};
 
+use super::Job;
 use super::discovery::Target;
 use super::events::{POD_READY_MS_DEFAULT, Script, TriedEvent};
 use super::release::{Release, seen_from};
-use super::{Job, dir_of};
 use crate::run::disks::CLASS_FIELD;
 use crate::save::ABOUT_CHECK;
 use crate::scenario::database::SecretKey;
