@@ -189,7 +189,7 @@ fn verdict(outcome: &Outcome) -> String {
 }
 
 fn findings(outcome: &Outcome, is_shown: impl Fn(&Finding) -> bool) -> String {
-    let mut all: Vec<_> = outcome.judgement.expectations.iter().chain([&outcome.judgement.checkers]).collect();
+    let mut all: Vec<_> = outcome.judgement.findings().collect();
     all.retain(|one| outcome.judgement.shows(one) && is_shown(one));
     if all.is_empty() {
         return String::new();
