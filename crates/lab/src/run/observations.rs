@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use console::duration;
 
 /// Beyond this number, the oldest observation is dropped.
-const SIGHTINGS_MAX: usize = 50_000;
+const OBSERVATIONS_MAX: usize = 50_000;
 /// The rest of a longer log line is not seen.
 const LINE_BYTES_MAX: usize = 2_048;
 
@@ -107,7 +107,7 @@ impl Observations {
 impl Record {
     fn add(&mut self, pod: &str, what: Seen, happened_ms: u64) {
         let at_ms = duration::now_ms().max(self.latest.back().map_or(0, |(_, last)| last.at_ms));
-        if self.latest.len() == SIGHTINGS_MAX {
+        if self.latest.len() == OBSERVATIONS_MAX {
             self.latest.pop_front();
             self.dropped_count += 1;
         }
@@ -143,13 +143,13 @@ mod tests {
     fn an_event_counts_once_and_by_its_own_time() {
         let observations = Observations::default();
         let mut cursor = 0;
-        for _ in 0..SIGHTINGS_MAX {
+        for _ in 0..OBSERVATIONS_MAX {
             observations.add("a", Seen::Start, 9);
         }
         assert!(observations.happened_since(10, &mut cursor).is_empty());
         observations.add("b", Seen::Start, 10);
         assert_eq!(observations.happened_since(10, &mut cursor)[0].pod, "b");
         assert!(observations.happened_since(10, &mut cursor).is_empty());
-        assert_eq!(observations.seen_since(0).len(), SIGHTINGS_MAX);
+        assert_eq!(observations.seen_since(0).len(), OBSERVATIONS_MAX);
     }
 }

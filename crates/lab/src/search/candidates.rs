@@ -1,4 +1,4 @@
-//! Draws the episodes of a search like candidates, so that none comes twice before all have come. It knows no pod, and runs nothing.
+//! Draws the episodes of a search, so that none comes twice before all have come. It knows no pod, and runs nothing.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -19,7 +19,7 @@ const ORDER: [Kind; 9] = [
     Kind::Restart,
     Kind::Drain,
 ];
-const OPENING_CARDS: usize = 4;
+const OPENING_EPISODES: usize = 4;
 const SECOND_KINDS: [Kind; 6] = [Kind::Crash, Kind::Reset, Kind::PowerLoss, Kind::Pause, Kind::Partition, Kind::Delete];
 /// So many events of one first fault become anchors.
 const EVENTS_MAX: usize = 8;
@@ -101,7 +101,7 @@ pub(super) struct Generator {
     singles: VecDeque<Move>,
     /// The events that have followed each single fault, the most promising first.
     events: BTreeMap<Move, Vec<Event>>,
-    /// The pairs of this round through the deck.
+    /// The pairs that were drawn since all had last come.
     drawn_pairs: BTreeSet<Candidate>,
     covered: BTreeSet<Candidate>,
 }
@@ -121,7 +121,7 @@ impl Generator {
 
     /// The next candidate, with a seed for its further choices. After the opening, pairs and single faults take turns.
     pub(super) fn next_candidate(&mut self) -> (Candidate, u64) {
-        let is_pair = self.drawn >= OPENING_CARDS && self.drawn.is_multiple_of(2);
+        let is_pair = self.drawn >= OPENING_EPISODES && self.drawn.is_multiple_of(2);
         self.drawn += 1;
         let pair = if is_pair { self.next_pair() } else { None };
         let candidate = pair.unwrap_or_else(|| {
@@ -222,7 +222,7 @@ impl Table {
                 ranked.extend((1..=self.operations).map(|index| (rank + index, Move { index, ..moves[0].clone() })));
             }
             // The user has listed each action on purpose.
-            let gap = if kind == Kind::Action { 0 } else { OPENING_CARDS };
+            let gap = if kind == Kind::Action { 0 } else { OPENING_EPISODES };
             ranked.extend(moves.into_iter().enumerate().map(|(turn, one)| (rank + turn * gap, one)));
         }
         ranked.sort_by_key(|(rank, _)| *rank);
@@ -324,14 +324,14 @@ mod tests {
         }
     }
 
-    fn next_candidate(generator: &mut Generator, count: usize) -> Vec<Candidate> {
+    fn draw(generator: &mut Generator, count: usize) -> Vec<Candidate> {
         (0..count).map(|_| generator.next_candidate().0).collect()
     }
 
     #[test]
     fn after_four_single_faults_pairs_take_turns_and_each_kind_comes_to_each_role() {
         let table = table(&ORDER);
-        let candidates = next_candidate(&mut Generator::new(table.clone(), 1), 40);
+        let candidates = draw(&mut Generator::new(table.clone(), 1), 40);
         assert_eq!(candidates[..4].iter().map(|candidate| candidate.first.kind).collect::<Vec<_>>(), ORDER[..4]);
         assert!(
             candidates
@@ -342,13 +342,13 @@ mod tests {
         for (kind, role) in ORDER[..5].iter().flat_map(|kind| table.roles.iter().map(|role| (*kind, role.clone()))) {
             assert!(candidates.contains(&Candidate { first: Move { kind, role, index: 0 }, second: None }), "{kind}");
         }
-        assert_eq!(candidates, next_candidate(&mut Generator::new(table.clone(), 1), 40));
-        assert_ne!(candidates, next_candidate(&mut Generator::new(table, 2), 40));
+        assert_eq!(candidates, draw(&mut Generator::new(table.clone(), 1), 40));
+        assert_ne!(candidates, draw(&mut Generator::new(table, 2), 40));
     }
 
     #[test]
     fn each_file_operation_gets_a_power_loss_in_its_order() {
-        let candidates = next_candidate(&mut Generator::new(Table { operations: 3, ..table(&ORDER) }, 1), 16);
+        let candidates = draw(&mut Generator::new(Table { operations: 3, ..table(&ORDER) }, 1), 16);
         let at_operations = candidates
             .into_iter()
             .filter(|candidate| candidate.first.kind == Kind::PowerLoss && candidate.first.index > 0);
@@ -361,7 +361,7 @@ mod tests {
     fn no_pair_comes_twice_before_all_have_come() {
         let mut generator = Generator::new(table(&[Kind::Crash, Kind::Pause]), 1);
         let (_, total) = generator.coverage();
-        next_candidate(&mut generator, 4 + 2 * total).iter().for_each(|candidate| generator.cover(candidate));
+        draw(&mut generator, 4 + 2 * total).iter().for_each(|candidate| generator.cover(candidate));
         assert!(total > 20 && generator.coverage() == (total, total), "{:?}", generator.coverage());
         assert!(generator.next_candidate().0.second.is_some());
     }
@@ -373,10 +373,8 @@ mod tests {
             let first = generator.next_candidate().0.first;
             let events = [Event::Line("a".into()), Event::Line("b".into()), Event::Role("leader".into())];
             generator.learn(&first, events);
-            let anchors: BTreeSet<_> = next_candidate(&mut generator, 33)
-                .into_iter()
-                .filter_map(|candidate| Some(candidate.second?.0))
-                .collect();
+            let anchors: BTreeSet<_> =
+                draw(&mut generator, 33).into_iter().filter_map(|candidate| Some(candidate.second?.0)).collect();
             assert_eq!(anchors.len(), 6, "{anchors:?}");
         }
     }
@@ -393,7 +391,7 @@ mod tests {
     fn the_limits_of_faults_and_of_pods_hold() {
         let mut limited = table(&[Kind::Pause]);
         limited.kinds.insert(Kind::Crash, 1);
-        for candidate in next_candidate(&mut Generator::new(limited.clone(), 1), 200) {
+        for candidate in draw(&mut Generator::new(limited.clone(), 1), 200) {
             let moves = std::iter::once(&candidate.first).chain(candidate.second.as_ref().map(|(_, second)| second));
             let crashes: Vec<_> = moves.filter(|one| one.kind == Kind::Crash).collect();
             assert!(
@@ -402,7 +400,7 @@ mod tests {
             );
         }
         assert!(
-            next_candidate(&mut Generator::new(Table { has_pairs: false, ..limited }, 1), 20)
+            draw(&mut Generator::new(Table { has_pairs: false, ..limited }, 1), 20)
                 .iter()
                 .all(|candidate| candidate.second.is_none())
         );

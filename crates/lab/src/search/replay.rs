@@ -27,7 +27,7 @@ pub(super) fn plan(episodes: &[Episode], targets: &Targets, document: &Document,
         let mut namer = Namer {
             targets,
             pod_roles: &episode.pod_roles,
-            first_cast: &episodes[0].pod_roles,
+            first_roles: &episodes[0].pod_roles,
             picks: &mut picks,
             named: BTreeMap::new(),
         };
@@ -72,7 +72,7 @@ struct Namer<'a> {
     targets: &'a Targets,
     pod_roles: &'a PodRoles,
     /// That of the episode with which the new cluster begins.
-    first_cast: &'a PodRoles,
+    first_roles: &'a PodRoles,
     picks: &'a mut Fields,
     /// The pick of each pod and node that has got one.
     named: BTreeMap<String, String>,
@@ -126,7 +126,7 @@ impl Namer<'_> {
 
     /// The pod that has its role in a new cluster.
     fn counterpart(&self, pod: &str) -> String {
-        for (now, initial) in self.first_cast.holders.values().zip(self.targets.roles.initial.values()) {
+        for (now, initial) in self.first_roles.holders.values().zip(self.targets.roles.initial.values()) {
             let mut swaps =
                 now.difference(initial).zip(initial.difference(now)).flat_map(|(new, old)| [(new, old), (old, new)]);
             if let Some((_, other)) = swaps.find(|(one, _)| *one == pod) {
