@@ -217,7 +217,8 @@ class Experiment:
             else:
                 flags = ["--ignore-daemonsets", "--delete-emptydir-data"]
                 timeout = f"--timeout={self.options.limit}s"
-                run("kubectl", "drain", node, timeout, *flags)
+                # A pod that is not evicted in time fails the row of its release, and not the run.
+                subprocess.run(["kubectl", "drain", node, timeout, *flags], stdout=subprocess.DEVNULL, check=False)
                 run("kubectl", "uncordon", node)
             for row in rows:
                 row.result()
