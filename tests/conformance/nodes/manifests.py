@@ -19,9 +19,9 @@ stay() {{ trap 'exit 0' TERM; idle; }}
 crash_on_request() {{ until [ -e /tmp/crash ]; do sleep 0.3; done; sleep 3; exit 1; }}
 # serve: sends the hostname to each connection, and then echoes it.
 serve() {{ nc -ll -p {PORT} -e sh -c 'hostname; exec cat' & }}
-# call HOST: prints the hostname of the server, `refused`, or `silence`.
+# call HOST [PORT]: prints the hostname of the server, `refused`, or `silence`.
 call() {{
-    reply=$(timeout 2 nc "$1" {PORT} 2>&1 </dev/null)
+    reply=$(timeout 2 nc "$1" "${{2:-{PORT}}}" 2>&1 </dev/null)
     case $reply in *refused*) echo refused ;; '' | Terminated) echo silence ;; *) echo "$reply" ;; esac
 }} 2>/dev/null
 # records NAME: prints the number of addresses of a name in the case's namespace.

@@ -33,7 +33,7 @@ def parse_options() -> argparse.Namespace:
         "--kubeconfig", default=os.environ.get("KUBECONFIG"), help="of a cluster that can be thrown away"
     )
     parser.add_argument("--known", type=pathlib.Path, help="lines `GROUP[.CASE] reason`: these cases must differ")
-    parser.add_argument("--jobs", type=int, default=12, help="quick cases at a time; slow ones all run side by side")
+    parser.add_argument("--jobs", type=int, help="quick cases at a time: 12 with --quick, and 5 beside the slow ones")
     parser.add_argument("--power-off", type=shlex.split, default="power-off", help="a command; gets the node's name")
     parser.add_argument("--power-on", type=shlex.split, default="power-on", help="a command; gets the node's name")
     parser.add_argument("--verbose", action="store_true", help="print the duration and the observations of each case")
@@ -82,7 +82,7 @@ def play_all(cases: dict[str, kit.Case], options: argparse.Namespace) -> dict[st
         api.connect(options.kubeconfig) as cluster,
         journal.follow(cluster) as notes,
         concurrent.futures.ThreadPoolExecutor(len(cases)) as slow_pool,
-        concurrent.futures.ThreadPoolExecutor(options.jobs) as quick_pool,
+        concurrent.futures.ThreadPoolExecutor(options.jobs or (12 if options.quick else 5)) as quick_pool,
     ):
         runs = {name: kit.Run(name, cluster, notes, outages.get(case.lost_node)) for name, case in cases.items()}
         futures = {}

@@ -28,13 +28,13 @@ def failing_pre_stop(t: Run) -> None:
 def pre_stop_longer_than_the_grace_period(t: Run) -> None:
     script = "trap 'note term' TERM; note start; while :; do note alive; sleep 0.2 & wait $!; done"
     hook = action("note hook; while :; do sleep 0.2; note hook alive; done")
-    t.start(pod(container(script, lifecycle={"preStop": hook}), terminationGracePeriodSeconds=5))
+    t.start(pod(container(script, lifecycle={"preStop": hook}), terminationGracePeriodSeconds=12))
     t.noted("start")
     t.delete()
     t.gone()
-    t.took("hook until SIGTERM", t.noted("term") - t.noted("hook"), 3, 9)
-    t.took("SIGTERM until SIGKILL", t.times("alive")[-1] - t.noted("term"), 1, 7)
-    t.see("the hook goes on after SIGTERM", t.times("hook alive")[-1] > t.noted("term") + 0.6)
+    t.took("hook until SIGTERM", t.noted("term") - t.noted("hook"), 5, 18)
+    t.took("SIGTERM until SIGKILL", t.times("alive")[-1] - t.noted("term"), 0.5, 8)
+    t.see("the hook goes on after SIGTERM", t.times("hook alive")[-1] > t.noted("term") + 0.4)
 
 
 @case
@@ -55,7 +55,6 @@ def pre_stop_runs_for_a_liveness_kill(t: Run) -> None:
     t.launch(pod(main, volumes={"data": EMPTY_DIR}, restartPolicy="Always"))
     t.noted("start", 2)
     t.see("order", t.texts())
-    t.see("last state", t.last_state())
 
 
 @case

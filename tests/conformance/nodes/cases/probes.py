@@ -122,12 +122,13 @@ def probes_during_termination(t: Run) -> None:
 
 @case
 def failing_readiness_during_termination(t: Run) -> None:
-    script = "trap 'touch /tmp/sick; note term; sleep 12; exit 0' TERM; note start; idle"
+    script = "trap 'touch /tmp/sick; note term; sleep 22; exit 0' TERM; note start; idle"
     t.start(pod(container(script, readinessProbe=probe("test ! -e /tmp/sick", failureThreshold=1))))
     t.noted("start")
     t.delete()
-    t.sleep_until(t.noted("term") + 8)
-    t.see("Ready after 8 s", condition(t.get(), "Ready"))
+    deadline = t.noted("term") + 18
+    t.until("unreadiness", lambda each: condition(each, "Ready") == "False" or now() > deadline)
+    t.see("becomes unready before its end", now() <= deadline)
 
 
 @case

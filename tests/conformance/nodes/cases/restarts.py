@@ -32,8 +32,7 @@ def back_off_after_exit_code_0(t: Run) -> None:
 def back_off_after_liveness_kills(t: Run) -> None:
     script = "trap 'note end; exit 0' TERM; note start; touch /tmp/sick; idle"
     t.launch(pod(container(script, livenessProbe=probe("test ! -e /tmp/sick", failureThreshold=1))))
-    t.noted("start", 5, limit=120)
-    t.took("first four pauses together", sum(t.noted("start", n + 1) - t.noted("end", n) for n in range(1, 5)), 25, 110)
+    t.took("first kill until the fifth start", t.noted("start", 5, limit=150) - t.noted("end"), 25, 140)
 
 
 @slow

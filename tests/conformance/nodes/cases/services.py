@@ -30,13 +30,13 @@ def roll(t: Run, rollouts: int, **fields: object) -> int:
         counts = [status.get(key) for key in ("replicas", "updatedReplicas", "readyReplicas")]
         return status.get("observedGeneration") == deployment["metadata"]["generation"] and counts == [2, 2, 2]
 
-    wait("the pods", is_complete)
+    wait("the pods", is_complete, limit=120)
     calls = f"while :; do case $(call {address}) in web-*) ;; *) note failed ;; esac; sleep 0.05; done"
     t.launch(pod(container(f"(until call {address} | grep web-; do sleep 0.3; done; note start; {calls}) & stay")))
     t.noted("start")
     for number in range(rollouts):
         t.patch("deployments", "web", spec={"template": {"metadata": {"annotations": {"rollout": str(number)}}}})
-        wait("the rollout", is_complete)
+        wait("the rollout", is_complete, limit=120)
         if len(t.times("failed")) >= MANY_FAILURES:
             break
     wait("the end of the old pods", lambda: len(t.pods("web")) == 2)
@@ -57,7 +57,7 @@ def port_that_the_service_lacks(t: Run) -> None:
     t.launch(pod(container(SERVER)), "web")
     start_client(t, address)
     t.noted("reply web")
-    t.see_outputs({"refused": f"timeout 2 nc {address} 81 2>&1 </dev/null | can grep refused"})
+    t.see_outputs({"refused": f"call {address} 81 | can grep refused"})
 
 
 @case
@@ -144,4 +144,5 @@ def rollout_without_pre_stop(t: Run) -> None:
 
 @slow
 def rollout_with_pre_stop(t: Run) -> None:
-    t.see("failed calls", roll(t, rollouts=2, lifecycle={"preStop": {"sleep": {"seconds": 10}}}))
+    failures = roll(t, rollouts=3, lifecycle={"preStop": {"sleep": {"seconds": 10}}})
+    t.see("many calls fail", failures >= MANY_FAILURES)

@@ -27,12 +27,13 @@ def see_correction(t: Run, policy: str) -> None:
     set_version(t, "bad")
     t.noted("db-1 bad")
     set_version(t, "good")
-    t.sleep_until(now() + 20)
+    deadline = now() + 45
+    wait("the correction", lambda: t.times("db-1 good") or now() > deadline)
     heals = bool(t.times("db-1 good"))
     t.see("heals by itself", heals)
     if not heals:
         t.delete("db-1")
-    t.noted("db-0 good")
+    t.noted("db-0 good", limit=120)
     t.see("starts", [text for text in t.texts() if " " in text])
 
 

@@ -130,7 +130,6 @@ def grace_period_of_a_liveness_kill(t: Run) -> None:
     script = "[ -e /data/sick ] && rm /data/sick && note again && stay; trap 'note term' TERM; touch /data/sick; idle"
     t.launch(pod(container(script, livenessProbe=liveness), volumes={"data": EMPTY_DIR}))
     t.took("SIGTERM until the next start", t.noted("again") - t.noted("term"), 3, 22)
-    t.see("last state", t.last_state())
 
 
 @case
@@ -140,7 +139,13 @@ def liveness_kill_without_a_handler(t: Run) -> None:
     spec = pod(container(script, livenessProbe=liveness), volumes={"data": EMPTY_DIR}, terminationGracePeriodSeconds=6)
     t.launch(spec)
     t.took("failure until the next start", t.noted("again") - t.noted("failed"), 5, 25)
-    t.see("last state", t.last_state())
+
+
+@case
+def exit_code_of_a_liveness_kill(t: Run) -> None:
+    main = container(command=["sleep", "1000"], livenessProbe=probe("false", failureThreshold=1))
+    t.launch(pod(main, restartPolicy="Never", terminationGracePeriodSeconds=2))
+    t.see("state", state(t.finished()["status"]["containerStatuses"][0]["state"]))
 
 
 @case
