@@ -8,6 +8,12 @@ use crate::message::ProbeKind;
 /// The wait between the first failure of a new container's probe and the check that follows. It doubles with each
 /// further failure.
 const EARLY_MS_FIRST: u64 = 100;
+/// The longest wait for an early check of readiness, where probes go by their period. A kubelet checks outside the period
+/// only while it syncs a pod that has just started, for about [`SYNCING_MS`].
+const EARLY_MS_MAX_BY_PERIOD: u64 = 1_600;
+const SYNCING_MS: u64 = 3_000;
+/// A kubelet counts the periods from the arrival of a pod, which is about this long before its containers start.
+const PERIOD_LEAD_MS: u64 = 1_000;
 
 /// A container that is starting fails its first check, because its program does not listen yet. Until the first success,
 /// *early* checks between those of the period find out soon that it does.
@@ -21,6 +27,8 @@ pub(crate) struct Check {
     is_early: bool,
     /// The latest wait for an early check.
     early_ms: u64,
+    /// There are no early checks after longer waits than this.
+    early_ms_max: Option<u64>,
     has_succeeded: bool,
     pub(crate) is_good: bool,
     success_count: u32,
@@ -31,6 +39,17 @@ impl Check {
     pub(crate) fn after_start(now_ms: u64, probe: Option<&Probe>) -> Self {
         let first_at_ms = now_ms + probe.map_or(0, |probe| probe.initial_delay_ms);
         Self { next_at_ms: first_at_ms, period_at_ms: first_at_ms, ..Self::default() }
+    }
+
+    /// The checks of a new container at the times of a kubelet.
+    pub(crate) fn by_period(now_ms: u64, kind: ProbeKind, probe: Option<&Probe>) -> Self {
+        let Some(probe) = probe else { return Self::after_start(now_ms, None) };
+        if kind == ProbeKind::Readiness && probe.initial_delay_ms < SYNCING_MS {
+            return Self { early_ms_max: Some(EARLY_MS_MAX_BY_PERIOD), ..Self::after_start(now_ms, Some(probe)) };
+        }
+        let first_at_ms =
+            now_ms + (probe.initial_delay_ms + PERIOD_LEAD_MS).next_multiple_of(period_ms(probe)) - PERIOD_LEAD_MS;
+        Self { next_at_ms: first_at_ms, period_at_ms: first_at_ms, early_ms_max: Some(0), ..Self::default() }
     }
 
     /// The checks of a container that a former agent has started: only the rest of the initial delay is waited for.
@@ -66,7 +85,9 @@ impl Check {
             }
         } else if !self.has_succeeded && kind != ProbeKind::Liveness {
             self.early_ms = (self.early_ms * 2).max(EARLY_MS_FIRST).min(period_ms(probe));
-            self.next_at_ms = self.period_at_ms.min(now_ms + self.early_ms);
+            if self.early_ms_max.is_none_or(|max_ms| self.early_ms <= max_ms) {
+                self.next_at_ms = self.period_at_ms.min(now_ms + self.early_ms);
+            }
         }
         // Otherwise, a container would have less time to start than its probe allows.
         let is_counted = is_ok || !self.is_early;

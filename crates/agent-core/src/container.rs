@@ -12,12 +12,13 @@ use domain::agent::AssignedPod;
 use domain::id::{Name, Uid};
 use domain::images::{PULL_FAILED, PULLING};
 use domain::object::{COMPLETED, ContainerStatus, FAILED};
+use domain::profile::NodeSettings;
 use domain::spec::{Container, Hook, Probe, RestartPolicy};
 use std::sync::Arc;
 
-/// The wait before the second restart; the first restart is immediate. The wait doubles with each restart.
+/// The wait after the first failure to start a container. It doubles with each further one, as the wait after an exit does.
 pub const BACK_OFF_MS_FIRST: u64 = 1_000;
-/// The same with the policy `OnFailure`. It is that of Kubernetes, because a Job counts restarts: its `backoffLimit` must last as long.
+/// The least wait before the second restart with the policy `OnFailure`. It is that of Kubernetes, because a Job counts restarts: its `backoffLimit` must last as long.
 const BACK_OFF_MS_FIRST_ON_FAILURE: u64 = 10_000;
 /// The maximum wait.
 pub const BACK_OFF_MS_MAX: u64 = 300_000;
@@ -93,7 +94,7 @@ enum State {
     Running {
         since_ms: u64,
     },
-    /// The preStop hook runs. The container is stopped when the hook ends or its time is over.
+    /// The preStop hook runs, or a sidecar waits for its turn. The container is stopped after that, or when its time is over.
     PreStop {
         since_ms: u64,
         begun_at_ms: u64,
@@ -234,6 +235,11 @@ impl ContainerRun {
         matches!(self.state, State::Waiting { .. } | State::Ended | State::Done | State::Finished)
     }
 
+    /// Whether the container waits for its next start.
+    pub(crate) const fn is_waiting(&self) -> bool {
+        matches!(self.state, State::Waiting { .. })
+    }
+
     /// Whether the container was asked to start, and the result is not known yet.
     pub(crate) const fn is_starting(&self) -> bool {
         matches!(self.state, State::Starting)
@@ -248,6 +254,13 @@ impl ContainerRun {
         }
     }
 
+    /// Whether it is on its way to the end of a postStart hook.
+    pub(crate) fn awaits_post_start(&self, spec: Option<&Container>) -> bool {
+        let is_hook_open = matches!(self.post_start, PostStart::Wanted | PostStart::InFlight);
+        spec.is_some_and(|spec| spec.post_start.is_some())
+            && (self.is_starting() || matches!(self.state, State::Running { .. }) && is_hook_open)
+    }
+
     /// Whether its postStart hook and its startup probe have succeeded.
     fn has_started(&self, spec: Option<&Container>) -> bool {
         let is_startup_over = self.startup.is_good || spec.is_none_or(|spec| spec.startup.is_none());
@@ -258,7 +271,14 @@ impl ContainerRun {
         self.is_unchecked
     }
 
-    pub(crate) fn on_started(&mut self, now_ms: u64, pid: u32, runs: String, spec: Option<&Container>) {
+    pub(crate) fn on_started(
+        &mut self,
+        now_ms: u64,
+        pid: u32,
+        runs: String,
+        spec: Option<&Container>,
+        settings: &NodeSettings,
+    ) {
         self.pid = pid;
         self.runs = runs;
         self.pull = Pull::default();
@@ -269,9 +289,16 @@ impl ContainerRun {
         self.milestones = Milestones { failed_probe, ..Milestones::default() };
         self.saved_milestones = Milestones::default();
         self.ran_before_ms = 0;
-        self.readiness = Check::after_start(now_ms, spec.and_then(|spec| spec.readiness.as_ref()));
-        self.liveness = Check::after_start(now_ms, spec.and_then(|spec| spec.liveness.as_ref()));
-        self.startup = Check::after_start(now_ms, spec.and_then(|spec| spec.startup.as_ref()));
+        let check = |kind, probe| {
+            if settings.probes_by_period {
+                Check::by_period(now_ms, kind, probe)
+            } else {
+                Check::after_start(now_ms, probe)
+            }
+        };
+        self.readiness = check(ProbeKind::Readiness, spec.and_then(|spec| spec.readiness.as_ref()));
+        self.liveness = check(ProbeKind::Liveness, spec.and_then(|spec| spec.liveness.as_ref()));
+        self.startup = check(ProbeKind::Startup, spec.and_then(|spec| spec.startup.as_ref()));
         let has_hook = spec.is_some_and(|spec| spec.post_start.is_some());
         self.post_start = if has_hook { PostStart::Wanted } else { PostStart::Done };
         self.state = match self.state {
@@ -317,7 +344,12 @@ impl ContainerRun {
         }
     }
 
-    pub(crate) fn on_exited(&mut self, now_ms: u64, exit: Exit, message: &str, no_backoff: bool) {
+    pub(crate) const fn reset_back_off(&mut self) {
+        self.back_off_ms = 0;
+    }
+
+    /// `first_ms` is the wait before the second restart. Without it, the restart is immediate, and does not count.
+    pub(crate) fn on_exited(&mut self, now_ms: u64, exit: Exit, message: &str, first_ms: Option<u64>) {
         let code = exit.code;
         let since_ms = match self.state {
             State::Running { since_ms } | State::PreStop { since_ms, .. } | State::Stopping { since_ms, .. } => {
@@ -329,9 +361,9 @@ impl ContainerRun {
         if since_ms + STEADY_AFTER_MS <= now_ms + self.ran_before_ms {
             self.back_off_ms = 0;
         }
-        let delay_ms = if no_backoff { 0 } else { self.back_off_ms };
-        if !no_backoff {
-            self.back_off_ms = doubled(delay_ms);
+        let delay_ms = first_ms.map_or(0, |_| self.back_off_ms);
+        if let Some(first_ms) = first_ms {
+            self.back_off_ms = doubled(delay_ms).max(first_ms);
             if self.restart == RestartPolicy::OnFailure {
                 self.back_off_ms = self.back_off_ms.max(BACK_OFF_MS_FIRST_ON_FAILURE);
             }
@@ -552,10 +584,8 @@ impl ContainerRun {
             }
             State::Stopping { grace_ms: former_ms, .. } if former_ms <= grace_ms => return,
             State::Running { since_ms } => {
-                let hook = spec.and_then(|spec| spec.pre_stop.as_ref());
-                if let Some(hook) = hook.filter(|_| 0 < grace_ms && !self.milestones.is_pre_stop_done) {
-                    self.state = State::PreStop { since_ms, begun_at_ms: now_ms, grace_ms, is_over: false };
-                    return self.run_hook(uid, HookKind::PreStop, hook, grace_ms, out);
+                if self.due_pre_stop(spec, grace_ms).is_some() {
+                    return self.prepare_stop(now_ms, uid, spec, grace_ms, out);
                 }
                 since_ms
             }
@@ -564,6 +594,32 @@ impl ContainerRun {
         };
         self.state = State::Stopping { since_ms, grace_ms };
         out.push(Output::StopContainer { uid, container: self.name.clone(), grace_ms });
+    }
+
+    fn due_pre_stop<'a>(&self, spec: Option<&'a Container>, grace_ms: u64) -> Option<&'a Hook> {
+        spec?.pre_stop.as_ref().filter(|_| 0 < grace_ms && !self.milestones.is_pre_stop_done)
+    }
+
+    /// Begins the grace and the preStop hook. The signal waits for [`Self::stop`], or for the end of the grace.
+    pub(crate) fn prepare_stop(
+        &mut self,
+        now_ms: u64,
+        uid: Uid,
+        spec: Option<&Container>,
+        grace_ms: u64,
+        out: &mut Vec<Output>,
+    ) {
+        if let State::Running { since_ms } = self.state {
+            let hook = self.due_pre_stop(spec, grace_ms);
+            self.state = State::PreStop { since_ms, begun_at_ms: now_ms, grace_ms, is_over: hook.is_none() };
+            if let Some(hook) = hook {
+                // A hook that uses up the grace runs on until its container is killed.
+                self.run_hook(uid, HookKind::PreStop, hook, grace_ms.saturating_add(AFTER_HOOK_MS_MIN), out);
+            }
+        }
+        if self.pre_stop_ends_at_ms().is_some_and(|at_ms| at_ms <= now_ms) {
+            self.finish_pre_stop(now_ms, uid, out);
+        }
     }
 
     /// Stops the container once its preStop hook has ended, or the time for the hook is over.

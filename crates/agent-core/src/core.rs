@@ -211,7 +211,7 @@ impl AgentCore {
             Input::PodCleaned { uid } => self.on_pod_cleaned(now_ms, uid),
             _ => {
                 if let Some(pod) = input.pod().and_then(|uid| self.pods.wake(uid)) {
-                    pod.on_change(now_ms, input);
+                    pod.on_change(now_ms, input, &self.config.settings);
                 }
             }
         }
@@ -562,7 +562,7 @@ impl AgentCore {
 
     fn on_pod_cleaned(&mut self, now_ms: u64, uid: Uid) {
         let Some(pod) = self.pods.wake(uid) else { return };
-        pod.on_change(now_ms, Input::PodCleaned { uid });
+        pod.on_change(now_ms, Input::PodCleaned { uid }, &self.config.settings);
         if pod.is_leftover() && !pod.is_here() {
             self.pods.forget(uid);
             self.registered_pods.remove(&uid);

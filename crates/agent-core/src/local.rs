@@ -1,5 +1,5 @@
 //! The volumes of one pod that end with it. They are created before its containers start, and updated when their
-//! content changes. Running containers do not wait for an update.
+//! content changes, after the delay of the node's profile. Running containers do not wait for an update.
 
 use crate::message::{Failure, Output, VolumeContent};
 use crate::value_sources::{REASON_CONFIG, ValueSources};
@@ -17,6 +17,8 @@ pub const PLACE_RETRY_MS: u64 = 1_000;
 pub(crate) struct LocalVolumes {
     by_name: BTreeMap<Name, Local>,
     failure: Option<Failure>,
+    /// Whether the next step updates them without a delay.
+    is_hurried: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -26,10 +28,17 @@ struct Local {
     /// The content that is being written.
     in_flight: Option<VolumeContent>,
     retry_at_ms: u64,
+    /// When the existing content is replaced, if it is outdated.
+    update_at_ms: Option<u64>,
     failure: Option<Failure>,
 }
 
 impl LocalVolumes {
+    /// Ends the delay of the pending updates. A kubelet refreshes the volumes of a pod whenever that changes, or starts a container.
+    pub(crate) const fn hurry(&mut self) {
+        self.is_hurried = true;
+    }
+
     /// Takes the next steps to create and update the volumes. Afterwards, [`Self::failure`] has the reason if one is
     /// missing.
     pub(crate) fn advance(
@@ -41,11 +50,12 @@ impl LocalVolumes {
         out: &mut Vec<Output>,
     ) {
         self.failure = None;
+        let delay_ms = if std::mem::take(&mut self.is_hurried) { 0 } else { sources.config.settings.file_delay_ms };
         for volume in &pod.template.local_volumes {
             let local = self.by_name.entry(volume.name.clone()).or_default();
             match sources.content(pod, volume) {
                 Ok(content) => {
-                    if let Some(content) = local.place(now_ms, content) {
+                    if let Some(content) = local.place(now_ms, delay_ms, content) {
                         let (pod, volume) = (Arc::clone(pod), volume.name.clone());
                         out.push(Output::PlaceVolume { uid, pod, volume, content });
                     }
@@ -109,10 +119,10 @@ impl LocalVolumes {
         }
     }
 
-    /// When volumes that could not be created are tried again.
-    pub(crate) fn retries_at_ms(&self) -> impl Iterator<Item = u64> {
+    /// When volumes that could not be created are tried again, and outdated ones are updated.
+    pub(crate) fn due_at_ms(&self) -> impl Iterator<Item = u64> {
         let waiting = self.by_name.values().filter(|local| local.failure.is_some() && local.in_flight.is_none());
-        waiting.map(|local| local.retry_at_ms)
+        waiting.map(|local| local.retry_at_ms).chain(self.by_name.values().filter_map(|local| local.update_at_ms))
     }
 }
 
@@ -125,11 +135,18 @@ fn is_part(file: &str, sub_path: &str) -> bool {
 
 impl Local {
     /// The content to write now, if there is any.
-    fn place(&mut self, now_ms: u64, content: VolumeContent) -> Option<VolumeContent> {
-        let is_there = self.placed.as_ref() == Some(&content);
-        if is_there || self.in_flight.is_some() || now_ms < self.retry_at_ms {
+    fn place(&mut self, now_ms: u64, delay_ms: u64, content: VolumeContent) -> Option<VolumeContent> {
+        if self.in_flight.as_ref().or(self.placed.as_ref()) == Some(&content) {
+            self.update_at_ms = None;
             return None;
         }
+        let latest_ms = if self.placed.is_some() { now_ms + delay_ms } else { now_ms };
+        let update_at_ms = self.update_at_ms.map_or(latest_ms, |at_ms| at_ms.min(latest_ms));
+        self.update_at_ms = Some(update_at_ms);
+        if self.in_flight.is_some() || now_ms < self.retry_at_ms.max(update_at_ms) {
+            return None;
+        }
+        self.update_at_ms = None;
         self.in_flight = Some(content.clone());
         Some(content)
     }

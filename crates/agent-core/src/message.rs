@@ -7,6 +7,8 @@ use domain::config::Blob;
 use domain::csi::{MountCalls, NodeDriver};
 use domain::event::Registration;
 use domain::id::{Name, NodeName, Uid, VolumeName};
+use domain::notice::PodNotice;
+use domain::profile::NodeSettings;
 use domain::spec::{Hook, Labels, Probe};
 use domain::storage_client::MountReport;
 use std::collections::BTreeMap;
@@ -26,6 +28,8 @@ pub struct Config {
     pub registration: Registration,
     /// The time between heartbeats.
     pub heartbeat_ms: u64,
+    /// The settings of its profile.
+    pub settings: NodeSettings,
 }
 
 /// A pod that a former agent of this node left: processes, or only a directory.
@@ -220,6 +224,10 @@ pub enum Input {
     /// A started container has ended completely. The message, if there is one, explains the exit code. With
     /// `no_backoff`, a restart is immediate, and does not lengthen the back-off.
     ContainerExited { uid: Uid, container: Name, code: i32, message: String, is_out_of_memory: bool, no_backoff: bool },
+    /// The next end of a container counts as its first one.
+    BackOffReset { uid: Uid, container: Name },
+    /// The shell has done something to a pod that the control plane is to record.
+    Noticed { uid: Uid, notice: PodNotice },
     /// A check of a probe has ended.
     ProbeDone { uid: Uid, container: Name, attempt: u32, kind: ProbeKind, result: ProbeResult },
     /// A hook has ended; the error is a sentence.
@@ -256,6 +264,8 @@ impl Input {
             | Self::PullReported { uid, .. }
             | Self::ImageArrived { uid, .. }
             | Self::ContainerExited { uid, .. }
+            | Self::BackOffReset { uid, .. }
+            | Self::Noticed { uid, .. }
             | Self::ProbeDone { uid, .. }
             | Self::HookDone { uid, .. }
             | Self::PodReleased { uid }

@@ -13,7 +13,9 @@ use domain::command::PodReport;
 use domain::config::ConfigKind;
 use domain::csi::VolumeWait;
 use domain::id::{Fence, Key, Name, Uid, VolumeName};
+use domain::notice::{NOTICES_MAX, PodNotice};
 use domain::object::{COMPLETED, ContainerStatus, Phase, PodStatus};
+use domain::profile::NodeSettings;
 use domain::spec::Container;
 use mutants::{Mutant, is_on};
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,6 +56,7 @@ pub(crate) struct Pod {
     is_unmount_forced: bool,
     sizes: Sizes,
     mounts: Mounts,
+    notices: Vec<PodNotice>,
     /// The last report in the outbox. At first, the status that the control plane assumes without any report.
     reported: Option<PodReport>,
 }
@@ -96,6 +99,7 @@ impl Pod {
             sizes: Sizes::default(),
             mounts: Mounts::default(),
             is_unmount_forced: false,
+            notices: Vec::new(),
             reported: Some(reported),
         }
     }
@@ -140,6 +144,7 @@ impl Pod {
             has_ended_first_process: false,
             has_left_with_success: false,
             is_unmount_forced: false,
+            notices: Vec::new(),
             reported: None,
         }
     }
@@ -194,6 +199,7 @@ impl Pod {
     }
 
     pub(crate) fn assign(&mut self, pod: Arc<AssignedPod>) {
+        self.local_volumes.hurry();
         self.assigned = Some(pod);
     }
 
@@ -208,8 +214,13 @@ impl Pod {
 
     /// Handles the result of an action. Results that arrive after [`Output::KillPod`] or [`Output::CleanPod`] are
     /// ignored.
-    pub(crate) fn on_change(&mut self, now_ms: u64, input: Input) {
+    pub(crate) fn on_change(&mut self, now_ms: u64, input: Input, settings: &NodeSettings) {
         match (&mut self.stage, input) {
+            (_, Input::Noticed { notice, .. }) => {
+                if self.notices.len() < NOTICES_MAX && !self.notices.contains(&notice) {
+                    self.notices.push(notice);
+                }
+            }
             (_, Input::Mounted { mount, .. }) => self.mounts.on_mounted(mount),
             (_, Input::MountLost { volume, .. }) => self.mounts.on_lost(volume),
             (_, Input::Unmounted { client, .. }) => self.mounts.on_unmounted(&client),
@@ -246,7 +257,7 @@ impl Pod {
                     self.mounts.on_failed(&volume, failure);
                 }
             },
-            (Stage::Active, input) => self.on_container_change(now_ms, input),
+            (Stage::Active, input) => self.on_container_change(now_ms, input, settings),
             (Stage::Cleaning, Input::PodCleaned { .. }) => {
                 self.stage = Stage::Gone;
                 self.has_left_with_success = self.outcome() == Some(true);
@@ -273,13 +284,13 @@ impl Pod {
         }
     }
 
-    fn on_container_change(&mut self, now_ms: u64, input: Input) {
+    fn on_container_change(&mut self, now_ms: u64, input: Input, settings: &NodeSettings) {
         let assigned = self.assigned.as_ref();
         let runs_of_pod = &mut self.containers;
         match input {
             Input::ContainerStarted { container, pid, runs, started_at_ms, .. } => {
                 let Some(run) = find(runs_of_pod, &container) else { return };
-                run.on_started(now_ms, pid, runs, spec(assigned, &container));
+                run.on_started(now_ms, pid, runs, spec(assigned, &container), settings);
                 if self.started_at_ms == 0 && run.role() == Role::Main {
                     self.started_at_ms = started_at_ms;
                 }
@@ -301,7 +312,13 @@ impl Pod {
             }
             Input::ContainerExited { container, code, message, is_out_of_memory, no_backoff, .. } => {
                 if let Some(run) = find(runs_of_pod, &container) {
-                    run.on_exited(now_ms, Exit { code, is_out_of_memory }, &message, no_backoff);
+                    let first_ms = (!no_backoff).then_some(settings.back_off_first_ms);
+                    run.on_exited(now_ms, Exit { code, is_out_of_memory }, &message, first_ms);
+                }
+            }
+            Input::BackOffReset { container, .. } => {
+                if let Some(run) = find(runs_of_pod, &container) {
+                    run.reset_back_off();
                 }
             }
             Input::ProbeDone { container, attempt, kind, result, .. } => {
@@ -323,6 +340,7 @@ impl Pod {
             | Input::DriversChanged { .. }
             | Input::RecordCsiCalls { .. }
             | Input::FromServer(_)
+            | Input::Noticed { .. }
             | Input::AttachDone { .. }
             | Input::Mounted { .. }
             | Input::MountLost { .. }
@@ -399,6 +417,7 @@ impl Pod {
     }
 
     fn keep_running(&mut self, now_ms: u64, pod: &Arc<AssignedPod>, sources: ValueSources<'_>, out: &mut Vec<Output>) {
+        let settings = &sources.config.settings;
         if self.limits.excess().is_some() {
             self.stop_containers(now_ms, pod, self.limits.grace_ms(pod), out);
             return;
@@ -406,7 +425,7 @@ impl Pod {
         if self.outcome().is_some() {
             // Only sidecars are left.
             self.stop_containers(now_ms, pod, pod.template.grace_ms, out);
-            if pod.template.shares_namespaces()
+            if settings.has_first_process(&pod.template)
                 && !self.has_ended_first_process
                 && self.containers.iter().all(ContainerRun::is_down)
             {
@@ -421,21 +440,27 @@ impl Pod {
         }
         self.mounts.advance(self.uid, pod, out);
         self.sizes.advance(now_ms, self.uid, pod, out);
+        if self.containers.iter().any(ContainerRun::is_waiting) {
+            self.local_volumes.hurry();
+        }
         self.local_volumes.advance(now_ms, self.uid, pod, sources, out);
         let unfenced = self.mounts.obstacle(pod);
         let may_start = self.local_volumes.are_placed() && !self.limits.is_settling() && unfenced.is_none();
         let missing = self.local_volumes.failure().cloned().or(unfenced).unwrap_or_default();
         // Containers may start up to the first one for which the others have to wait.
-        let last = self.last_startable(pod);
+        let mut last = self.last_startable(pod);
         for (index, run) in self.containers.iter_mut().enumerate() {
             if run.is_down() && !(may_start && index <= last) {
                 run.wait_for(&missing);
                 continue;
             }
-            let container = spec(Some(pod), run.name()).filter(|_| run.is_down());
+            let container = spec(Some(pod), run.name()).filter(|_| run.is_down() && !settings.mounts_missing_keys);
             match container.and_then(|container| self.local_volumes.missing_part(pod, container)) {
                 Some(missing) => run.wait_for(&missing),
                 None => run.keep_running(now_ms, self.uid, pod, sources, out),
+            }
+            if settings.waits_for_post_start && run.awaits_post_start(spec(Some(pod), run.name())) {
+                last = last.min(index);
             }
         }
     }
@@ -530,15 +555,15 @@ impl Pod {
         for run in self.containers.iter_mut().filter(|run| run.role() != Role::Sidecar) {
             run.stop(now_ms, uid, spec(Some(pod), run.name()), grace_ms, out);
         }
-        // Sidecars serve the other containers until these have ended. So they are stopped afterwards, in reverse order.
-        for index in (0..self.containers.len()).rev() {
-            let run = &mut self.containers[index];
-            if run.role() == Role::Sidecar {
-                run.stop(now_ms, uid, spec(Some(pod), &run.name().clone()), grace_ms, out);
+        // Sidecars serve the other containers until these have ended. So they get their signals afterwards, in reverse order.
+        let mut is_turn = true;
+        for run in self.containers.iter_mut().rev() {
+            match (run.role(), spec(Some(pod), run.name())) {
+                (Role::Sidecar, spec) if is_turn => run.stop(now_ms, uid, spec, grace_ms, out),
+                (Role::Sidecar, spec) => run.prepare_stop(now_ms, uid, spec, grace_ms, out),
+                (Role::Main | Role::Init, _) => {}
             }
-            if !run.is_down() {
-                break;
-            }
+            is_turn &= run.is_down();
         }
     }
 
@@ -584,6 +609,7 @@ impl Pod {
             is_released: self.stage == Stage::Released,
             mounts: self.mounts.live(),
             unmounted: self.mounts.unmounted(),
+            notices: self.notices.clone(),
         };
         if self.reported.as_ref() == Some(&report) {
             return None;
@@ -659,7 +685,7 @@ impl Pod {
             Stage::Retrying { at_ms } => Some(at_ms).filter(is_later),
             Stage::Active => {
                 let runs = self.containers.iter().filter_map(|run| run.next_at_ms(spec(Some(pod), run.name())));
-                let volumes = self.local_volumes.retries_at_ms().chain(self.limits.next_at_ms());
+                let volumes = self.local_volumes.due_at_ms().chain(self.limits.next_at_ms());
                 runs.chain(volumes).chain(self.sizes.next_at_ms()).filter(is_later).min()
             }
             Stage::Waiting

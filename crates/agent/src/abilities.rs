@@ -17,6 +17,7 @@ use container_runtime::files;
 use container_runtime::refusal::Refusal;
 use container_runtime::sandbox::SandboxKind;
 use container_runtime::sandbox_probe::{self, Probed};
+use domain::profile::Profile;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{AgentError, RuntimeChoice};
@@ -219,6 +220,17 @@ impl Record {
             (None, Err(refusal)) => Err(Obstacle::Undecided(format!("sandboxes: {refusal}"))),
         }
     }
+}
+
+/// The feature that says which parts of the profile `kubernetes` this node cannot follow. `None` with another profile.
+pub(crate) fn of_profile(profile: Profile, context: &NodeContext) -> Option<(&'static str, String)> {
+    let lacks = [
+        (context.sandbox.is_none(), "without sandboxes, no container is PID 1, and none ignores its stop signal"),
+        (context.network.is_none(), "without pod networks, a node without power is not silent"),
+    ];
+    let lacks: Vec<&str> = lacks.into_iter().filter_map(|(is_lacking, lack)| is_lacking.then_some(lack)).collect();
+    let text = if lacks.is_empty() { "on".to_owned() } else { format!("on: {}", lacks.join("; ")) };
+    (profile == Profile::Kubernetes).then_some((domain::profile::FEATURE, text))
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use container_runtime::sandbox_probe::Probed;
 use domain::address::AddressRange;
 use domain::event::Registration;
 use domain::id::{BootId, MachineId, Name};
+use domain::profile::Profile;
 use domain::spec::{Labels, Resources, Taint};
 use pod_network::node::NodeNetwork;
 
@@ -88,6 +89,10 @@ pub struct AgentConfig {
     pub allows_privileged: bool,
     /// `None` unless the node belongs to a confined run.
     pub confinement: Option<crate::confinement::Confinement>,
+    /// How closely pods are treated as in Kubernetes.
+    pub profile: Profile,
+    /// Whether a new volume has the directory `lost+found`.
+    pub adds_lost_and_found: bool,
     /// The node's labels.
     pub labels: Labels,
     /// The node's taints.
@@ -149,6 +154,8 @@ impl AgentConfig {
             runtime: RuntimeChoice::default(),
             allows_privileged: false,
             confinement: None,
+            profile: Profile::default(),
+            adds_lost_and_found: false,
             labels: Labels::new(),
             taints: Vec::new(),
             capacity: None,

@@ -136,6 +136,16 @@ pub fn attempts(pod_dir: &Path, container: &str) -> Vec<u32> {
     attempts
 }
 
+/// The `emptyDir` volumes that a reboot has left, by the uid of their pod and their name.
+pub(crate) fn kept_volumes_dir(data_dir: &Path) -> PathBuf {
+    data_dir.join("kept-volumes")
+}
+
+/// The file with which an experiment lets the end of an attempt count as the first one of its container.
+pub fn back_off_reset_file(attempt_dir: &Path) -> PathBuf {
+    attempt_dir.join("back-off-reset")
+}
+
 /// The file that the launcher creates before `fault crash --no-backoff` kills an attempt. Sandboxes hide its directory.
 pub fn no_backoff_file(attempt_dir: &Path) -> PathBuf {
     attempt_dir.join("no-backoff")

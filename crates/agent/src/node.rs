@@ -40,7 +40,7 @@ use crate::network::pod_names::PodNames;
 use crate::network::service_proxy::{self, ServiceProxy};
 use crate::network::services;
 use crate::node_context::NodeContext;
-use crate::pods::{PodAction, Pods, Runtime, tokens};
+use crate::pods::{PodAction, Pods, Runtime, kept_volumes, tokens};
 use crate::privacy;
 use crate::privileged;
 use crate::session::lookout::Lookout;
@@ -130,9 +130,14 @@ fn run_boxed<'a>(
             ),
             ("feature/service-addresses", config.service_proxy.describe(config.network.is_some())),
         ]);
+        features.extend(abilities::of_profile(config.profile, &context));
         let mut registration = identified(config.registration(&sandbox, &drivers, &features)?, &ledger)?;
         let is_new_boot = ledger.boot_id != registration.boot_id;
         privileged::prepare(&context, is_new_boot)?;
+        if is_new_boot && context.settings.keeps_empty_dirs {
+            let kept = kept_volumes::put_aside(&context.data_dir, &ledger);
+            kept.map_err(|source| AgentError::Directory { path: layout::kept_volumes_dir(&context.data_dir), source })?;
+        }
         let imported = context.csi.import_calls(&mut ledger);
         imported.map_err(|source| AgentError::Directory { path: context.data_dir.clone(), source })?;
         let _serving_csi = serve_csi(&context, &mut registration, is_new_boot);
@@ -145,7 +150,12 @@ fn run_boxed<'a>(
         reconcile_volumes(&context, volumes).await;
         tracing::info!(node = config.node, boot = %registration.boot_id, pods = live.len(), "agent begins");
 
-        let core_config = Config { node: NodeName::new(&config.node), registration, heartbeat_ms: config.heartbeat_ms };
+        let core_config = Config {
+            node: NodeName::new(&config.node),
+            registration,
+            heartbeat_ms: config.heartbeat_ms,
+            settings: config.profile.node_settings(),
+        };
         let core = AgentCore::recover(core_config, ledger, live);
         let session_config = SessionConfig {
             membership,
@@ -237,6 +247,7 @@ fn serve_names(
 ) -> Result<(String, JoinSet<()>), AgentError> {
     let on_machine = dns::Listener::open(&config.dns)?;
     let (mut tasks, mut in_node) = (JoinSet::new(), None);
+    let of_services = known.delayed(Duration::from_millis(context.settings.service_delay_ms), &mut tasks);
     if let Some(network) = &config.network {
         let listen =
             if config.dns == dns::Listen::Off { dns::Listen::Off } else { dns::Listen::Auto(config.node.clone()) };
@@ -248,14 +259,15 @@ fn serve_names(
         in_node = network.namespace.within(open).map_err(|source| AgentError::Machine { source })??;
         if config.service_proxy != ServiceProxy::Off {
             let redirects = network.services().map_err(|source| AgentError::Services { source })?;
-            tasks.spawn(services::redirect(known.clone(), servers, network.addresses, redirects));
+            tasks.spawn(services::redirect(of_services.clone(), servers, network.addresses, redirects));
         }
     }
     let of_pods = in_node.as_ref().or(on_machine.as_ref());
     context.dns = of_pods.map(dns::Listener::address);
     let resolver = of_pods.filter(|listener| listener.is_on_the_usual_port()).map(dns::Listener::address);
     let machine = config.network.as_ref().map(|network| network.addresses.machine());
-    context.names = Arc::new(PodNames::new(context.data_dir.clone(), known.clone(), resolver, machine));
+    let names = PodNames::new(context.data_dir.clone(), known, resolver, machine);
+    context.names = Arc::new(names.with_settings(context.settings, of_services.clone()));
     let description = describe_dns(on_machine.as_ref().map(dns::Listener::address), resolver.is_some());
     // Both are served by this thread, so both reach the resolvers of the machine.
     for listener in on_machine.into_iter().chain(in_node) {
@@ -265,7 +277,7 @@ fn serve_names(
     tasks.spawn(Arc::clone(&context.names).keep_up());
     tasks.spawn(service_proxy::run(
         config.service_proxy,
-        known,
+        of_services,
         config.machine_addresses(),
         config.network.as_ref().map(|network| network.addresses),
         Arc::clone(&context.relay),

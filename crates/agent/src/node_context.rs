@@ -8,6 +8,7 @@ use agent_core::Input;
 use container_runtime::marks::node_mark;
 use container_runtime::runtime::ContainerRuntime;
 use container_runtime::sandbox::SandboxKind;
+use domain::profile::NodeSettings;
 use images::Store;
 use pod_network::node::NodeNetwork;
 use pod_network::relay::Relay;
@@ -52,6 +53,9 @@ pub(crate) struct NodeContext {
     /// Whether containers with `privileged: true` get all rights of root on the machine.
     pub(crate) allows_privileged: bool,
     pub(crate) confinement: Option<Confinement>,
+    pub(crate) settings: NodeSettings,
+    /// Whether a new volume has the directory `lost+found`.
+    pub(crate) adds_lost_and_found: bool,
     /// `None` if the pods share the network of the agent.
     pub(crate) network: Option<Arc<NodeNetwork>>,
     /// The address at which pods reach the agent's DNS server, if it has one.
@@ -124,6 +128,8 @@ impl NodeContext {
             sandbox: None,
             allows_privileged: config.allows_privileged,
             confinement: config.confinement.clone(),
+            settings: config.profile.node_settings(),
+            adds_lost_and_found: config.adds_lost_and_found,
             dns: None,
             api_address: None,
             signer: tokio::sync::watch::channel(None).1,

@@ -103,7 +103,12 @@ async fn run_one(
     let membership = Membership::new(&config, None);
     let _starting = JoinSet::from_iter([hold_until_registered(permit, membership.clone())]);
     let registration = config.registration(&Probed::default(), &[], &[])?;
-    let core_config = Config { node: NodeName::new(&config.node), registration, heartbeat_ms: config.heartbeat_ms };
+    let core_config = Config {
+        node: NodeName::new(&config.node),
+        registration,
+        heartbeat_ms: config.heartbeat_ms,
+        settings: config.profile.node_settings(),
+    };
     let core = AgentCore::recover(core_config, Ledger::default(), Vec::new());
     let (inputs, inbox) = mpsc::channel(INPUTS_MAX);
     let (replies, mut queued_replies) = mpsc::unbounded_channel();

@@ -13,8 +13,22 @@ pub(crate) use domain::kept::{LINKS_SERVICES, MOUNTS_TOKEN};
 /// The flags that `disabled_flags` can name. Earlier servers drop that field, whereas a kept field would change their digest.
 pub(crate) const FLAGS: [&str; 2] = [MOUNTS_TOKEN, LINKS_SERVICES];
 
-/// Moves the flags that are false from the kept fields to `disabled_flags`.
+/// The `fsGroupChangePolicy` that earlier servers drop. They have any other one among the kept fields, and in their digest.
+pub(crate) const ON_ROOT_MISMATCH: &str = "OnRootMismatch";
+pub(crate) const GROUP_POLICY_PATH: &str = "securityContext/fsGroupChangePolicy";
+
+/// The JSON of an `fsGroupChangePolicy` that belongs among the kept fields.
+pub(crate) fn kept_group_policy(spec: &v1::PodSpec) -> Option<String> {
+    let policy = spec.security_context.as_ref()?.fs_group_change_policy.as_str();
+    (!["", ON_ROOT_MISMATCH].contains(&policy)).then(|| serde_json::Value::from(policy).to_string())
+}
+
+/// Moves the flags that are false from the kept fields to `disabled_flags`, and a policy that is to be kept to the kept fields.
 pub(crate) fn set_flags_apart(spec: &mut v1::PodSpec) {
+    if let Some(json) = kept_group_policy(spec) {
+        spec.kept_fields.insert(GROUP_POLICY_PATH.to_owned(), json);
+        spec.security_context.get_or_insert_default().fs_group_change_policy.clear();
+    }
     for flag in FLAGS {
         if spec.kept_fields.get(flag).is_some_and(|json| json == "false") {
             spec.kept_fields.remove(flag);

@@ -31,6 +31,7 @@ pub mod options;
 pub mod output;
 pub mod past;
 pub mod privileged;
+pub mod profile;
 pub mod registry_flags;
 mod request_id;
 mod served;

@@ -22,11 +22,14 @@ use domain::facts::{Backend, Backends, Facts};
 use domain::id::Key;
 use domain::job::{IndexRange, JobSpec, Run, Step, Verdict};
 use domain::names::{Endpoint, NamedPod, NamedService, NamesUpdate};
+use domain::notice::PodNotice;
 use domain::object::{
     Attachment, Binding, Budget, Claim, Class, ContainerStatus, Deletion, Growth, Hold, LeftBehind, Meta, Namespace,
     Node, Phase, Pod, PodClaim, PodEnd, PodStatus, Server, Service, Set, Shutdown, Stall, Stored, TemplateRevision,
     Unplaced, Unreachable, Volume, VolumePhase, WrittenVolume,
 };
+use domain::places::Place;
+use domain::profile::Rules;
 use domain::roll_call::{Inventory, Memory, Past, RollCall, Seen};
 use domain::security::{ContainerSecurity, PodSecurity, Sysctl};
 use domain::spec::{
@@ -59,7 +62,7 @@ record! {
     NodeDriver { 1: name, 2: node_id, 3: topology, 4: volumes_max }
     PodReport {
         1: pod, 2: uid, 3: status, 4: has_volumes, 5: is_gone, 6: grown, 7: is_released since 2,
-        8: mounts since 2, 9: unmounted since 2,
+        8: mounts since 2, 9: unmounted since 2, 10: notices since 5,
     }
     MountReport { 1: volume, 2: client, 3: fenced, 4: unblocked }
     Blocked { 1: address, 2: until }
@@ -113,6 +116,9 @@ variants! {
         51: PodReleased { 1: pod, 2: uid } since 2,
         52: PodGatesChanged { 1: pod, 2: uid, 3: open } since 4,
         53: PodTolerationsChanged { 1: pod, 2: uid, 3: tolerations, 4: kept, 5: spelling } since 4,
+        54: PodPlaceKept { 1: pod, 2: uid } since 5,
+        55: PodPlaceTaken { 1: pod, 2: uid, 3: predecessor } since 5,
+        56: PodNoticed { 1: pod, 2: uid, 3: notice } since 5,
 
         60: ClaimCreated { 1: claim, 2: labels, 3: spec, 4: annotations },
         61: ClaimBound { 1: claim, 2: volume },
@@ -170,6 +176,7 @@ variants! {
         124: ServerRemoved { 1: server },
         140: ServerNamed { 1: server, 2: name } since 1,
         141: ClusterIdentified { 1: identity } since 1,
+        142: RulesChanged { 1: rules } since 5,
 
         150: OwnersChanged { 1: kind, 2: object, 3: owners } since 2,
         151: FinalizersChanged { 1: kind, 2: object, 3: finalizers } since 2,
@@ -204,6 +211,12 @@ variants! {
         8: Scheduled { 1: at_ms },
         9: Skipped { 1: at_ms },
         10: JobCompleted,
+    }
+
+    PodNotice {
+        1: SignalIgnored { 1: container, 2: signal, 3: grace_ms, 4: has_waited },
+        2: GraceExceeded { 1: container, 2: grace_ms },
+        3: ModeChanged { 1: path, 2: before, 3: after },
     }
 
     RemovalCause {
@@ -273,6 +286,7 @@ variants! {
 
         100: NameServer { 1: server, 2: name } since 1,
         101: IdentifyCluster { 1: identity } since 1,
+        102: SetRules { 1: rules } since 5,
 
         110: Put { 1: kind, 2: object, 3: commands } since 2,
         111: Delete { 1: kind, 2: object, 3: propagation, 4: grace_ms, 5: force } since 2,
@@ -367,7 +381,7 @@ record! {
         8: job_labels, 9: job_annotations,
     }
     Schedule { 1: minutes, 2: hours, 3: days, 4: months, 5: weekdays, 6: is_either_day }
-    PodOptions { 1: pull_policies, 2: has_no_token, 3: has_no_service_links, 4: metadata since 3, 5: receiving_mounts since 4 }
+    PodOptions { 1: pull_policies, 2: has_no_token, 3: has_no_service_links, 4: metadata since 3, 5: receiving_mounts since 4, 6: checks_only_root since 5 }
     TemplateMeta { 1: name, 2: generate_name, 3: namespace, 4: owners }
     Rollout { 1: rolling, 2: revision_history_max, 3: progress_deadline_ms, 4: is_paused }
     Rolling { 1: max_surge, 2: max_unavailable }
@@ -450,6 +464,12 @@ record! {
         1: meta, 2: set, 3: owner, 4: ordinal, 5: incarnation, 6: template, 7: revision, 8: service_name, 9: claims,
         10: binding, 11: status, 12: ready_at_ms, 13: is_available, 14: deletion, 15: hold, 16: unplaced,
         17: finalizers, 18: end, 19: released since 2, 20: api since 2, 21: open_gates since 4,
+        22: predecessor since 5, 23: notices since 5,
+    }
+    Place { 1: pod, 2: owner, 3: template_hash, 4: node, 5: boot_id }
+    Rules {
+        1: silence_patience_ms, 2: default_toleration_ms, 3: waits_for_stuck_pods, 4: has_fixed_claim_templates,
+        5: keeps_places,
     }
     PodEnd { 1: cause, 2: at_ms, 3: node }
     PodClaim { 1: volume, 2: claim }
@@ -548,7 +568,7 @@ record! {
         10: volumes, 11: stop_within_ms, 12: annotations,
         20: is_finished,
         21: has_api_address, 22: links_since, 23: pull_secrets, 24: pull_policies, 25: volume_wait,
-        26: forces_unmount,
+        26: forces_unmount, 27: predecessor, 28: checks_only_root,
     }
     AssignedVolume {
         1: name, 2: volume, 3: driver, 4: handle, 5: fence, 6: capacity_bytes, 7: is_growing, 13: stored_fence,

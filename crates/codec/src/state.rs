@@ -51,7 +51,11 @@ const STORED: u32 = 32;
 /// The field number of the revision that raised the event level to 2.
 const LEVEL_TWO_SINCE: u32 = 40;
 
-/// The same of daemon sets, jobs and cron jobs.
+/// The field numbers of the rules, and of the places of pods. There are none before event level 5.
+const RULES: u32 = 60;
+const PLACES: u32 = 61;
+
+/// The field numbers of daemon sets, jobs and cron jobs.
 const DAEMON_SETS: u32 = 50;
 const JOBS: u32 = 51;
 const CRON_JOBS: u32 = 52;
@@ -124,6 +128,8 @@ fn encode<E>(
     state.past.write_field(PAST, out);
     state.left_behind.write_field(LEFT_BEHIND, out);
     state.access.write_field(ACCESS, out);
+    state.rules.write_field(RULES, out);
+    state.places.write_field(PLACES, out);
     state.level_two_since.write_field(LEVEL_TWO_SINCE, out);
     encode_map(&state.namespaces, NAMESPACES, out, &mut written)?;
     for (kind, number) in WORKLOADS {
@@ -241,6 +247,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     let (mut classes, mut services, mut budgets, mut nodes) = (None, None, None, None);
     let (mut servers, mut founders, mut last_server) = (None, None, None);
     let (mut node_incarnations, mut requests, mut configs, mut past) = (None, None, None, None);
+    let (mut rules, mut places) = (None, None);
     let (mut event_level, mut left_behind, mut access, mut namespaces) = (None, None, None, None);
     let mut workloads: ByKind<Option<_>> = ByKind::default();
     let mut stored = None;
@@ -271,6 +278,8 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
             VERSION => input.skip(number, wire)?,
             PAST => Field::read_field(&mut past, wire, &mut input)?,
             LEFT_BEHIND => Field::read_field(&mut left_behind, wire, &mut input)?,
+            RULES => Field::read_field(&mut rules, wire, &mut input)?,
+            PLACES => Field::read_field(&mut places, wire, &mut input)?,
             ACCESS => Field::read_field(&mut access, wire, &mut input)?,
             LEVEL_TWO_SINCE => Field::read_field(&mut level_two_since, wire, &mut input)?,
             NAMESPACES => Field::read_field(&mut namespaces, wire, &mut input)?,
@@ -305,6 +314,8 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     state.configs = Field::finish(configs)?;
     state.event_level = Field::finish(event_level)?;
     state.left_behind = Field::finish(left_behind)?;
+    state.rules = Field::finish(rules)?;
+    state.places = Field::finish(places)?;
     state.access = Field::finish(access)?;
     state.level_two_since = Field::finish(level_two_since)?;
     state.namespaces = Field::finish(namespaces)?;

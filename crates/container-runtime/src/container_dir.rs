@@ -101,6 +101,12 @@ pub struct RunFile {
     /// Whether the agent maps the ids of the sandbox: see [`crate::ids`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_subordinate_ids: bool,
+    /// Whether a PID 1 without a handler for its stop signal runs on until the agent kills it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub waits_for_grace: bool,
+    /// Variables for the commands of experiments, which the container itself does not get.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub withheld_env: BTreeMap<String, String>,
 }
 
 /// The properties of the standard streams of a container, for clients that attach.
@@ -135,9 +141,18 @@ pub struct ExitStatus {
     /// Whether the kernel has killed it because it used more memory than it may.
     #[serde(default)]
     pub is_out_of_memory: bool,
+    /// The stop signal that had no effect, because it was PID 1 and had no handler.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ignored_signal: Option<i32>,
 }
 
 impl RunFile {
+    /// The value of a variable, even if it is withheld from the container.
+    #[must_use]
+    pub fn variable(&self, name: &str) -> Option<&str> {
+        self.env.get(name).or_else(|| self.withheld_env.get(name)).map(String::as_str)
+    }
+
     /// `None`: the container in this directory was never asked for.
     pub fn read(dir: &Path) -> io::Result<Option<Self>> {
         files::read_json_if_whole(&dir.join(RUN_FILE))
@@ -175,6 +190,7 @@ impl ExitStatus {
             finished_at_ms: Timestamp::now().as_millisecond(),
             message: Some(message.to_owned()),
             is_out_of_memory: false,
+            ignored_signal: None,
         }
     }
 }
@@ -194,6 +210,7 @@ mod tests {
         (texts, env, any::<u32>(), privileges).prop_map(
             |(argv, env, umask, (user, dropped_capabilities, has_no_new))| RunFile {
                 cwd: argv.concat().into(),
+                withheld_env: env.clone(),
                 argv,
                 env,
                 log: "/log".into(),
@@ -206,6 +223,7 @@ mod tests {
                 limits: Limits::default(),
                 has_own_network: has_no_new,
                 has_subordinate_ids: user.is_some(),
+                waits_for_grace: has_no_new,
             },
         )
     }
@@ -215,6 +233,7 @@ mod tests {
         known.prop_map(|(code, signal, finished_at_ms, message, is_out_of_memory)| ExitStatus {
             code,
             signal,
+            ignored_signal: signal,
             finished_at_ms,
             message,
             is_out_of_memory,

@@ -33,6 +33,10 @@ const OUTPUT_BYTES_MAX: u64 = 1024;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExecContext {
     pub env: BTreeMap<String, String>,
+    /// See [`RunFile::withheld_env`].
+    pub(crate) withheld_env: BTreeMap<String, String>,
+    /// Whether the processes that a command leaves behind may run on: they end with the container's PID namespace.
+    pub(crate) spares_background: bool,
     pub(crate) cwd: PathBuf,
     dir: PathBuf,
     join: Join,
@@ -58,6 +62,7 @@ impl ExecContext {
         env.insert(CONTAINER_DIR_VARIABLE.to_owned(), dir.display().to_string());
         // In a sandbox, the command changes to its working directory after it has entered.
         let cwd = if run.sandbox.is_some() { dir.to_owned() } else { run.cwd };
+        let spares_background = run.sandbox.as_ref().is_some_and(|sandbox| sandbox.processes_of.is_none());
         let join = match run.sandbox {
             Some(_) => Join::Sandbox { exe: exe.to_owned() },
             None => Join::TakingOn {
@@ -65,7 +70,7 @@ impl ExecContext {
                 arguments: [run.groups.arguments(), run.privileges.arguments()].concat(),
             },
         };
-        Ok(Self { env, cwd, dir: dir.to_owned(), join })
+        Ok(Self { env, withheld_env: run.withheld_env, spares_background, cwd, dir: dir.to_owned(), join })
     }
 
     /// Runs a command to its end. The error is a sentence for users, with the beginning of the command's output.
@@ -91,10 +96,13 @@ impl ExecContext {
             io::Result::Ok((child, group))
         });
         let spawned = spawning.await.map_err(io::Error::other).flatten();
-        let (mut child, _group) = spawned.map_err(|error| format!("running {program}: {error}"))?;
+        let (mut child, mut group) = spawned.map_err(|error| format!("running {program}: {error}"))?;
         let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
         let (out, err, status) = tokio::join!(read_some(stdout), read_some(stderr), child.wait());
         let status = status.map_err(|error| format!("waiting for {program}: {error}"))?;
+        if self.spares_background {
+            group.0 = None;
+        }
         if status.success() {
             return Ok(());
         }
@@ -131,7 +139,7 @@ impl ExecContext {
     }
 }
 
-/// Kills the command and all processes of its group when it has ended or is cancelled.
+/// Kills the command and all processes of its group when this is dropped.
 struct KillGroup(Option<u32>);
 
 impl Drop for KillGroup {

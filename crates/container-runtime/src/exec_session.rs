@@ -63,6 +63,8 @@ pub struct ExecProcess {
     child: Child,
     /// Reaps the process after it was killed.
     reaper: Handle,
+    /// Whether the processes that it has started run on after its regular end.
+    spares_background: bool,
 }
 
 impl ExecProcess {
@@ -71,19 +73,21 @@ impl ExecProcess {
         let spawner = runtime.clone();
         let spawning = tokio::spawn(async move {
             let child = spawner.spawn(command, network).await?;
-            Ok(Self { child, reaper: Handle::current() })
+            Ok(Self { child, reaper: Handle::current(), spares_background: false })
         });
         spawning.await.map_err(|error| RuntimeError::Spawn { exe: runtime.exe().to_owned(), source: error.into() })?
     }
 
-    /// Waits until the command has ended, kills its remaining processes, and returns its exit code in the form of
+    /// Waits until the command has ended, kills its remaining processes unless they are spared, and returns its exit code in the form of
     /// shells.
     pub async fn wait(&mut self) -> io::Result<i32> {
         if let Some(process) = Identity::of(self.child.id().cast_signed()) {
             process.ended().await?;
         }
-        // This comes before the process is reaped, because afterwards another process may get its id.
-        kill_group(self.child.id());
+        if !self.spares_background {
+            // This comes before the process is reaped, because afterwards another process may get its id.
+            kill_group(self.child.id());
+        }
         let status = loop {
             match self.child.try_wait()? {
                 Some(status) => break status,
@@ -120,7 +124,7 @@ pub async fn start(
     start_through(runtime, &[], dir, container, spec, &EnvChanges::new()).await
 }
 
-/// The same for a process that cannot enter the container's network as its agent does. `verb` is a hidden verb with its arguments,
+/// The same for an experiment, which cannot enter the container's network as its agent does. `verb` is a hidden verb with its arguments,
 /// which enters that network and becomes the command that follows it.
 pub async fn start_through(
     runtime: &ContainerRuntime,
@@ -132,6 +136,10 @@ pub async fn start_through(
 ) -> Result<(ExecProcess, ExecStreams), RuntimeError> {
     let inspect = |source| RuntimeError::Inspect { dir: dir.to_owned(), source };
     let mut context = ExecContext::of(dir, runtime.exe()).map_err(inspect)?;
+    let is_of_experiment = !verb.is_empty();
+    if is_of_experiment {
+        context.env.append(&mut context.withheld_env);
+    }
     for (name, value) in env {
         match value {
             Some(value) => context.env.insert(name.clone(), value.clone()),
@@ -148,7 +156,7 @@ pub async fn start_through(
     // In a sandbox, the command takes the terminal there.
     let takes_terminal = spec.has_terminal && !context.has_sandbox();
     let mut command = Command::new(runtime.exe());
-    if !verb.is_empty() {
+    if is_of_experiment {
         command.args(verb).arg(runtime.exe());
     }
     command.args(exec_init::arguments(container.pid, takes_terminal)).arg(inner.get_program()).args(inner.get_args());
@@ -165,8 +173,9 @@ pub async fn start_through(
         let stdin = if spec.has_stdin { Stdio::piped() } else { Stdio::null() };
         command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped());
     }
-    let network = if verb.is_empty() { network::of_container(dir).map_err(inspect)? } else { None };
+    let network = if is_of_experiment { None } else { network::of_container(dir).map_err(inspect)? };
     let mut process = ExecProcess::spawn(runtime, command, network).await?;
+    process.spares_background = context.spares_background && !is_of_experiment;
     let streams = streams(&mut process.child, terminal, spec.has_stdin).map_err(inspect)?;
     Ok((process, streams))
 }

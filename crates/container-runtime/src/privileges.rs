@@ -16,7 +16,7 @@ pub(crate) const PRIVILEGES_FLAG: &str = "--privileges";
 pub struct Privileges {
     pub user: Option<u32>,
     pub group: Option<u32>,
-    /// All groups beside the first.
+    /// The supplementary groups.
     pub groups: Option<Vec<u32>>,
     /// Capabilities that no program has from here on, by their bits.
     pub dropped_capabilities: u64,

@@ -58,6 +58,10 @@ pub struct RunSpec {
     pub privileges: Privileges,
     /// Kept as far as the machine can.
     pub limits: Limits,
+    /// Whether a PID 1 without a handler for its stop signal runs on until it is killed. Otherwise the shim kills it at once.
+    pub waits_for_grace: bool,
+    /// Variables for the commands of experiments, which the container itself does not get.
+    pub withheld_env: BTreeMap<String, String>,
 }
 
 /// A container that has been started.
@@ -407,6 +411,8 @@ impl ContainerRuntime {
             privileges: spec.privileges.clone(),
             groups: self.machine.groups(&group),
             limits: spec.limits,
+            waits_for_grace: spec.waits_for_grace,
+            withheld_env: spec.withheld_env.clone(),
             exe: self.exe.clone(),
             has_own_network,
             has_subordinate_ids: self.ids_for(spec).is_some(),

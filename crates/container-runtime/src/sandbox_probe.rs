@@ -132,6 +132,8 @@ async fn try_kind(runtime: &ContainerRuntime, dir: &Path, number: usize, kind: S
         stdio: StdioOptions::default(),
         privileges: Privileges::default(),
         limits: Limits::default(),
+        waits_for_grace: false,
+        withheld_env: BTreeMap::new(),
     };
     let handle = runtime.start(&dir.join(number.to_string()), &spec).await?;
     let status = runtime.wait(&handle).await?;

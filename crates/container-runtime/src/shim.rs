@@ -172,12 +172,14 @@ async fn supervise(
     // Groups that cannot be removed now are removed by the agent.
     let _ = run.groups.remove();
     let message = fs::read_to_string(dir.join(START_ERROR_FILE)).ok().filter(|message| !message.is_empty());
-    let is_asked = answer == Some(Disposition::Default) && ended.terminating_signal() == Some(Signal::KILL.as_raw());
-    let signal = if is_asked { Some(Signal::TERM.as_raw()) } else { ended.terminating_signal() };
+    let has_ignored = answer == Some(Disposition::Default) && ended.terminating_signal() == Some(Signal::KILL.as_raw());
+    let ignored_signal = has_ignored.then(|| stop_signal(run).as_raw());
+    let signal =
+        if has_ignored && !run.waits_for_grace { Some(Signal::TERM.as_raw()) } else { ended.terminating_signal() };
     let code = signal.map_or_else(|| ended.exit_status().unwrap_or(KILLED_CODE), |signal| 128 + signal);
     let is_out_of_memory = has_memory_kills && code == KILLED_CODE;
     let message = message.or_else(|| is_out_of_memory.then(|| OUT_OF_MEMORY.to_owned()));
-    Ok(ExitStatus { code, signal, finished_at_ms, message, is_out_of_memory })
+    Ok(ExitStatus { code, signal, finished_at_ms, message, is_out_of_memory, ignored_signal })
 }
 
 /// Waits until the first process has executed its command, or has ended. A command that entered the container before that could run
@@ -193,14 +195,17 @@ async fn wait_for_command(container: Identity, mut started: tokio::net::UnixStre
     mounts
 }
 
-/// Sends SIGTERM, or the signal of its image, to the container's first process, unless that has been done. The process itself must end its children.
-/// If it does not handle SIGTERM, it is killed.
+/// SIGTERM, or the signal that the image names.
+fn stop_signal(run: &RunFile) -> Signal {
+    run.sandbox.as_ref().and_then(|sandbox| sys::signals::numbered(sandbox.stop_signal?)).unwrap_or(Signal::TERM)
+}
+
+/// Sends the stop signal to the container's first process, unless that has been done. The process itself must end its children.
 ///
-/// For a PID 1, the kernel ignores SIGTERM by default, instead of ending the process. So to wait for the whole grace
-/// would only take time.
+/// The kernel drops a signal for which a PID 1 has no handler, instead of ending the process. Such a process is killed at once,
+/// unless it is to get its whole grace period.
 fn ask_to_end(run: &RunFile, container: Identity, is_told: bool) -> io::Result<Disposition> {
-    let signal =
-        run.sandbox.as_ref().and_then(|sandbox| sys::signals::numbered(sandbox.stop_signal?)).unwrap_or(Signal::TERM);
+    let signal = stop_signal(run);
     let look = || if run.sandbox.is_some() { processes::disposition(container.pid, signal) } else { Disposition::Own };
     let mut does = look();
     if !is_told {
@@ -210,7 +215,7 @@ fn ask_to_end(run: &RunFile, container: Identity, is_told: bool) -> io::Result<D
         // The first look may have met the end of a wait for signals.
         does = look();
     }
-    if does == Disposition::Default {
+    if does == Disposition::Default && !run.waits_for_grace {
         container.signal(Signal::KILL)?;
     }
     Ok(does)

@@ -315,7 +315,7 @@ impl Control {
         if leader.waits_for_time() && !leader.may_plan(&self.state) {
             self.calls.push_back(Call::own(self.config.id, "clock", Command::PassTime));
         }
-        self.expire_leases();
+        self.expire_leases(None);
     }
 
     fn on_call(&mut self, call: Call) {
@@ -324,6 +324,7 @@ impl Control {
         } else if CALLS_MAX <= self.calls.len() {
             self.refuse_overload(call.waiter);
         } else {
+            self.expire_lease_for(&call.request.command);
             self.calls.push_back(call);
         }
     }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use domain::agent::{FromAgent, ToAgent};
 use domain::id::{Key, Name, Revision};
 use domain::object::Set;
+use domain::profile::Rules;
 use domain::{AppliedBatch, EventLevel, Rejection, Request, State};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,6 +31,8 @@ pub struct Config {
     pub cluster: Name,
     /// A random text, which becomes the identity of the cluster if this server leads one that has none. Empty: it gives none.
     pub drawn_identity: Name,
+    /// The rules that the cluster follows while this server leads.
+    pub rules: Rules,
     /// The commands with which a new cluster begins, such as those for its storage classes.
     pub first_commands: Vec<domain::Command>,
     /// The command that brings a set of an older version up to date, if it needs one. The core cannot do that itself: it does not read
@@ -69,6 +72,7 @@ impl Config {
             founders,
             cluster,
             drawn_identity: Name::default(),
+            rules: Rules::default(),
             first_commands: Vec::new(),
             migration: |_, _, _| None,
             election_ticks: consensus::ELECTION_TICKS,

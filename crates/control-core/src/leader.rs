@@ -403,7 +403,8 @@ mod tests {
             leader.time.advance_to(log_hours * HOUR_MS);
             leader.leases.renew(&NodeName::new("n1"), timing, 0);
             let later = Moment { now_ms: 2_601, wall_ms: later_hours * HOUR_MS };
-            let silent_ms = leader.leases.take_expired(timing, &Heartbeats::default(), later.now_ms)[0].silent_ms;
+            let silent_ms =
+                leader.leases.take_expired(timing, &Heartbeats::default(), later.now_ms, |_| 0)[0].silent_ms;
             let heard_at_ms = leader.stamp_before(later, silent_ms);
             assert_eq!(leader.time.at_ms(later) - heard_at_ms, 2_601);
         }

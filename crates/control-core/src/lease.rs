@@ -161,12 +161,19 @@ impl Leases {
         }
     }
 
-    /// The nodes whose lease has expired. Each is returned once, until its next heartbeat.
-    pub(crate) fn take_expired(&mut self, timing: Timing, heartbeats: &Heartbeats, now_ms: u64) -> Vec<ExpiredLease> {
+    /// The nodes whose lease has been over for their `patience_ms`. Each is returned once, until its next heartbeat.
+    pub(crate) fn take_expired(
+        &mut self,
+        timing: Timing,
+        heartbeats: &Heartbeats,
+        now_ms: u64,
+        patience_ms: impl Fn(&NodeName) -> u64,
+    ) -> Vec<ExpiredLease> {
         let mut expired = Vec::new();
         for (node, lease) in &self.by_node {
             let (since_ms, end_ms) = self.span(lease.phase, timing, heartbeats.last_of(node));
-            if end_ms + lease.extension_ms <= now_ms || is_on(Mutant::ImpatientLeader) {
+            let overdue_ms = now_ms.checked_sub(end_ms + lease.extension_ms);
+            if overdue_ms.is_some_and(|overdue_ms| overdue_ms >= patience_ms(node)) || is_on(Mutant::ImpatientLeader) {
                 expired.push(ExpiredLease { node: node.clone(), silent_ms: now_ms.saturating_sub(since_ms) });
             }
         }
@@ -207,7 +214,7 @@ mod tests {
     /// When the lease of `n1` ends, and how long the node has been silent then.
     fn end(leases: &mut Leases, timing: Timing, heartbeats: &Heartbeats) -> (u64, u64) {
         let ends = |now_ms| {
-            let expired = leases.take_expired(timing, heartbeats, now_ms);
+            let expired = leases.take_expired(timing, heartbeats, now_ms, |_| 0);
             expired.into_iter().find(|lease| lease.node.as_str() == "n1").map(|lease| (now_ms, lease.silent_ms))
         };
         (0..100_000).step_by(50).find_map(ends).expect("every lease ends")
@@ -218,7 +225,7 @@ mod tests {
         let (mut leases, none) = (Leases::new(USUAL, 0, None), Heartbeats::default());
         leases.renew(&"n1".into(), USUAL, 50);
         assert_eq!(end(&mut leases, USUAL, &none), (2_550, 2_500));
-        assert_eq!(leases.take_expired(USUAL, &none, 100_000), []);
+        assert_eq!(leases.take_expired(USUAL, &none, 100_000, |_| 0), []);
     }
 
     #[test]

@@ -12,6 +12,8 @@ use std::sync::Arc;
 const CALLERS_SINCE: EventLevel = EventLevel(1);
 /// Older servers accept `mountPropagation: HostToContainer`, and drop it.
 const RECEIVING_MOUNTS_SINCE: EventLevel = EventLevel(4);
+/// Older servers accept `fsGroupChangePolicy: OnRootMismatch`, and drop it.
+const GROUP_POLICY_SINCE: EventLevel = EventLevel(5);
 
 /// Removes the caller of a request and the checksum in its id, if some server does not know them. Its events are then recorded
 /// without these.
@@ -29,14 +31,19 @@ fn forget_options(command: &mut Command) {
     }
 }
 
-fn forget_receiving_mounts(command: &mut Command) {
+/// Removes the options of a template that servers of this level accept, and drop.
+fn forget_later_options(level: EventLevel, command: &mut Command) {
     if let Command::Put { commands, .. } = command {
-        commands.iter_mut().for_each(forget_receiving_mounts);
+        commands.iter_mut().for_each(|command| forget_later_options(level, command));
     } else if let Command::ApplySet { spec: SetSpec { template, .. }, .. }
     | Command::ApplyWorkload { spec: WorkloadSpec { template, .. }, .. }
     | Command::ApplyPod { template, .. } = command
     {
-        Arc::make_mut(template).options.receiving_mounts.clear();
+        let options = &mut Arc::make_mut(template).options;
+        if level < RECEIVING_MOUNTS_SINCE {
+            options.receiving_mounts.clear();
+        }
+        options.checks_only_root &= level >= GROUP_POLICY_SINCE;
     }
 }
 
@@ -59,9 +66,7 @@ pub fn known_to_all(state: &State, mut request: Request) -> Result<Request, Reje
     {
         spec.forget_template_meta();
     }
-    if state.event_level < RECEIVING_MOUNTS_SINCE {
-        forget_receiving_mounts(&mut request.command);
-    }
+    forget_later_options(state.event_level, &mut request.command);
     let needed = |request: &Request| codec::encode_with_level(request).1;
     if state.event_level < needed(&request)
         && let Command::ApplySet { spec, .. } = &mut request.command

@@ -66,6 +66,16 @@ pub(crate) fn failure(question: &Message, code: ResponseCode) -> Message {
     message
 }
 
+/// Replaces the TTL of all records, and that of a negative answer.
+pub(crate) fn set_ttl(message: &mut Message, seconds: u32) {
+    for record in message.answers.iter_mut().chain(&mut message.authorities).chain(&mut message.additionals) {
+        record.ttl = seconds;
+        if let RData::SOA(soa) = &mut record.data {
+            soa.minimum = seconds;
+        }
+    }
+}
+
 fn begun(question: &Message) -> Message {
     let mut message = Message::response(question.metadata.id, question.metadata.op_code);
     message.metadata = Metadata::response_from_request(&question.metadata);

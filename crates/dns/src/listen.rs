@@ -1,6 +1,6 @@
 //! The sockets: where questions come in and answers go out, over datagrams and streams.
 
-use crate::answer::{Reply, answer, failure};
+use crate::answer::{Reply, answer, failure, set_ttl};
 use crate::counters::Counters;
 use crate::upstream::{NoResponse, Upstreams, read_framed, write_framed};
 use domain::Names;
@@ -64,6 +64,7 @@ pub struct Listener {
     datagrams: UdpSocket,
     streams: TcpListener,
     address: SocketAddr,
+    ttl_seconds: Option<u32>,
 }
 
 impl Listener {
@@ -92,7 +93,12 @@ impl Listener {
         let streams = std::net::TcpListener::bind(address)?;
         datagrams.set_nonblocking(true)?;
         streams.set_nonblocking(true)?;
-        Ok(Self { datagrams: UdpSocket::from_std(datagrams)?, streams: TcpListener::from_std(streams)?, address })
+        Ok(Self {
+            datagrams: UdpSocket::from_std(datagrams)?,
+            streams: TcpListener::from_std(streams)?,
+            address,
+            ttl_seconds: None,
+        })
     }
 
     /// Where it listens.
@@ -131,11 +137,17 @@ impl Listener {
         }
     }
 
+    /// Lets resolvers cache the names of the cluster, and their absence, for another time than the usual ones.
+    #[must_use]
+    pub fn with_ttl(self, ttl_seconds: Option<u32>) -> Self {
+        Self { ttl_seconds, ..self }
+    }
+
     /// Answers for as long as it is polled.
     pub async fn serve(self, names: watch::Receiver<Names>, upstreams: Upstreams, counters: Arc<Counters>) {
         tracing::info!(address = %self.address, "answering names");
         let forwards = Semaphore::new(FORWARDS_MAX);
-        let desk = Arc::new(Desk { names, upstreams, counters, forwards });
+        let desk = Arc::new(Desk { names, upstreams, counters, forwards, ttl_seconds: self.ttl_seconds });
         tokio::join!(datagrams(Arc::new(self.datagrams), &desk), streams(self.streams, &desk));
     }
 }
@@ -156,6 +168,7 @@ struct Desk {
     upstreams: Upstreams,
     counters: Arc<Counters>,
     forwards: Semaphore,
+    ttl_seconds: Option<u32>,
 }
 
 /// A question that came in.
@@ -176,7 +189,10 @@ impl Desk {
         }
         match answer(&self.names.borrow(), &question) {
             Reply::Forward => Asked::Foreign(question),
-            Reply::Answer(message) => {
+            Reply::Answer(mut message) => {
+                if let Some(seconds) = self.ttl_seconds {
+                    set_ttl(&mut message, seconds);
+                }
                 match message.metadata.response_code {
                     ResponseCode::NoError if !message.answers.is_empty() => self.counters.note_answered(),
                     ResponseCode::NoError | ResponseCode::NXDomain => self.counters.note_absent(),

@@ -205,6 +205,10 @@ pub struct AssignedPod {
     pub volume_wait: Option<VolumeWait>,
     /// It was force-deleted, so the node unmounts its volumes without waiting for their CSI drivers.
     pub forces_unmount: bool,
+    /// The pod whose `emptyDir` volumes it gets, if they are on this node.
+    pub predecessor: Option<Uid>,
+    /// Whether it has `fsGroupChangePolicy: OnRootMismatch`.
+    pub checks_only_root: bool,
 }
 
 impl AssignedPod {

@@ -89,6 +89,7 @@ impl State {
             | Event::ClientEnded { .. }
             | Event::ClientRemoved { .. } => self.apply_client(event),
             Event::ClusterIdentified { identity } => self.identity = identity.clone(),
+            Event::RulesChanged { rules } => self.rules = *rules,
             Event::EventLevelRaised { level, .. } => {
                 self.derive_stored_fences();
                 if self.event_level < NOTED_SINCE && NOTED_SINCE <= *level {
@@ -107,6 +108,9 @@ impl State {
             | Event::BarePodCreated { .. }
             | Event::OwnedPodCreated { .. }
             | Event::PodDiscounted { .. }
+            | Event::PodPlaceKept { .. }
+            | Event::PodPlaceTaken { .. }
+            | Event::PodNoticed { .. }
             | Event::JobPodCreated { .. }
             | Event::DaemonPodCreated { .. }
             | Event::PodDismissed { .. }
@@ -280,6 +284,14 @@ impl State {
             Event::PodReleased { pod, uid } => self.release_pod(pod, *uid),
             Event::PodDiscounted { pod, uid } => self.pod_mut(pod, Some(*uid), |p, _| {
                 p.hold.iter_mut().for_each(|hold| Arc::make_mut(hold).is_discounted = true);
+            }),
+            Event::PodPlaceKept { pod, uid } => self.add_place(pod, *uid),
+            Event::PodPlaceTaken { pod, uid, predecessor } => {
+                self.places.remove(predecessor);
+                self.pod_mut(pod, Some(*uid), |p, _| p.predecessor = Some(*predecessor));
+            }
+            Event::PodNoticed { pod, uid, notice } => self.pod_mut(pod, Some(*uid), |p, _| {
+                p.notices = p.notices.iter().chain([notice]).cloned().collect();
             }),
             Event::PodCreated { set, ordinal, revision, claims } => self.create_pod(set, *ordinal, revision, claims),
             Event::PodBound { pod, node, address } => self.bind_pod(pod, node, *address),

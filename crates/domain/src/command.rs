@@ -157,6 +157,8 @@ pub enum Command {
     NameServer { server: ServerId, name: Name },
     /// Gives the cluster its identity, unless it has one.
     IdentifyCluster { identity: Name },
+    /// The leader makes the rules of its profile those of the cluster.
+    SetRules { rules: crate::profile::Rules },
     /// A server is to go, for good.
     RemoveServer { server: ServerId },
     /// Write events of this level from now on: every server knows them.
@@ -197,6 +199,8 @@ pub struct PodReport {
     pub mounts: Vec<crate::storage_client::MountReport>,
     /// Those that were unmounted with all their data written, when it is gone or released.
     pub unmounted: Vec<crate::storage_client::MountReport>,
+    /// All notices that this agent has of the pod.
+    pub notices: Vec<crate::notice::PodNotice>,
 }
 
 /// How large a volume's file system was made.

@@ -87,6 +87,8 @@ pub enum Event {
     ClusterFormed { cluster: Name },
     /// The cluster got its random identity, which tells it from other clusters of the same name.
     ClusterIdentified { identity: Name },
+    /// The cluster follows other rules from now on.
+    RulesChanged { rules: crate::profile::Rules },
     /// Every server knows the events of this level, so they may be written. `version` is the first one of the program that
     /// knows them, for the message of a server that does not.
     EventLevelRaised { level: EventLevel, version: Name },
@@ -113,6 +115,12 @@ pub enum Event {
     OwnedPodCreated { pod: Key, owner: Name },
     /// It stays held, and its replica set no longer counts it, so another pod starts beside it.
     PodDiscounted { pod: Key, uid: Uid },
+    /// A reboot ends this pod, and its [place](crate::places) waits for a successor.
+    PodPlaceKept { pod: Key, uid: Uid },
+    /// A pod that is about to be bound has taken the place of this predecessor.
+    PodPlaceTaken { pod: Key, uid: Uid, predecessor: Uid },
+    /// Its node has reported something that is no part of its status.
+    PodNoticed { pod: Key, uid: Uid, notice: crate::notice::PodNotice },
     /// A job made a pod of its template.
     JobPodCreated { pod: Key, job: Name, index: Option<u32> },
     /// A daemon set made the pod for a node. `revision` is the label of its template.
@@ -473,6 +481,7 @@ impl Event {
             | Self::RollCallBegan { .. }
             | Self::RollCallEnded { .. }
             | Self::ClusterIdentified { .. }
+            | Self::RulesChanged { .. }
             | Self::TokensRequired => (Kind::Cluster, Key::default()),
             Self::TokenCreated { token, .. }
             | Self::TokenRevoked { token }
@@ -489,6 +498,9 @@ impl Event {
             Self::BarePodCreated { pod, .. }
             | Self::OwnedPodCreated { pod, .. }
             | Self::PodDiscounted { pod, .. }
+            | Self::PodPlaceKept { pod, .. }
+            | Self::PodPlaceTaken { pod, .. }
+            | Self::PodNoticed { pod, .. }
             | Self::JobPodCreated { pod, .. }
             | Self::DaemonPodCreated { pod, .. }
             | Self::PodDismissed { pod, .. }

@@ -164,6 +164,10 @@ pub struct Pod {
     pub released: Option<Arc<Binding>>,
     /// The readiness gates of its template whose written conditions are true.
     pub open_gates: Box<[Name]>,
+    /// The pod whose [place](crate::places) it has taken.
+    pub predecessor: Option<Uid>,
+    /// What its node has reported beside its status, oldest first.
+    pub notices: Box<[crate::notice::PodNotice]>,
 }
 
 impl Pod {

@@ -232,6 +232,8 @@ pub struct PodOptions {
     /// The mounts with `mountPropagation: HostToContainer`, each as the name of its container followed by its path. Nodes need not
     /// know them, because every host path receives the mounts of its node.
     pub receiving_mounts: Vec<String>,
+    /// `fsGroupChangePolicy: OnRootMismatch`. Any other policy is among the kept fields.
+    pub checks_only_root: bool,
 }
 
 /// Fields of a manifest that have no field of their own here: the path of each, and its value as JSON. Most have no effect.

@@ -79,6 +79,10 @@ pub struct State {
     pub left_behind: OrdMap<(Key, Uid), LeftBehind>,
     /// The tokens of callers, and the authorities that sign them.
     pub access: Arc<Access>,
+    /// The rules of the cluster's profile.
+    pub rules: crate::profile::Rules,
+    /// The places that wait for a successor, by the uid of the pod that has had them.
+    pub places: OrdMap<Uid, crate::places::Place>,
     pub(crate) index: Index,
 }
 
@@ -131,6 +135,8 @@ impl State {
             requests: _,
             past: _,
             left_behind: _,
+            rules: _,
+            places: _,
             access: _,
             index: _,
         } = self;

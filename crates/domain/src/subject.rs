@@ -23,6 +23,9 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::PodHeld { uid, .. }
         | Event::PodResumed { uid, .. }
         | Event::PodDiscounted { uid, .. }
+        | Event::PodPlaceKept { uid, .. }
+        | Event::PodPlaceTaken { uid, .. }
+        | Event::PodNoticed { uid, .. }
         | Event::PodDismissed { uid, .. }
         | Event::PodReleased { uid, .. }
         | Event::PodOrphaned { uid, .. }
@@ -125,6 +128,7 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::ServerAddressed { .. }
         | Event::ServerNamed { .. }
         | Event::ClusterIdentified { .. }
+        | Event::RulesChanged { .. }
         | Event::ServerRemoved { .. }
         | Event::RollCallBegan { .. }
         | Event::RollCallEnded { .. }

@@ -69,6 +69,7 @@ impl Command {
             | Self::AddressServer { .. }
             | Self::NameServer { .. }
             | Self::IdentifyCluster { .. }
+            | Self::SetRules { .. }
             | Self::RaiseEventLevel { .. } => return "change the cluster".to_owned(),
         };
         format!("{verb} {kind} {name}")

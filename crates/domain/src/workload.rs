@@ -305,18 +305,19 @@ impl State {
         if present.into_iter().chain(former).any(|deployment| deployment.spec.recreates()) {
             return Some(StandIn::Recreates);
         }
-        Some(patience_ms(&pod.template).map_or(StandIn::Tolerated, |ms| StandIn::At(hold.at_ms.saturating_add(ms))))
+        let patience_ms = patience_ms(&pod.template, self.rules.default_toleration_ms);
+        Some(patience_ms.map_or(StandIn::Tolerated, |ms| StandIn::At(hold.at_ms.saturating_add(ms))))
     }
 }
 
 /// How long pods of a template tolerate an unreachable node; `None` is for ever.
-fn patience_ms(template: &Template) -> Option<u64> {
+fn patience_ms(template: &Template, default_ms: u64) -> Option<u64> {
     let taint =
         Taint { key: "node.kubernetes.io/unreachable".into(), value: Name::default(), effect: "NoExecute".into() };
     let matching = template.tolerations.iter().enumerate().filter(|(_, toleration)| toleration.tolerates(&taint));
     let mut times = matching.map(|(index, _)| template.toleration_seconds(index)).peekable();
     if times.peek().is_none() {
-        return Some(0);
+        return Some(default_ms);
     }
     times.flatten().min().map(|seconds| u64::try_from(seconds).unwrap_or(0).saturating_mul(1000))
 }

@@ -1,11 +1,11 @@
 //! The active faults, and their effects on each link. The launcher applies these effects to proxies and processes; the
 //! simulator carries out scenarios with the same table.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use fault_hooks::InjectedFaults;
 use faults::{Endpoint, Fault, FaultKind, ProcessName};
-use pod_network::faults::{Fault as LinkFault, Party};
+use pod_network::faults::{Fault as LinkFault, Harm, Party};
 
 use crate::Refused;
 use crate::link::{Effect, LinkEffects};
@@ -16,6 +16,8 @@ use crate::network::End;
 pub struct Faults {
     last_id: u64,
     active: BTreeMap<u64, Fault>,
+    /// The nodes without power from which no packet comes.
+    pub(crate) silent: BTreeSet<ProcessName>,
     /// Who asks for the next faults.
     pub by: String,
 }
@@ -123,6 +125,15 @@ impl Faults {
         for fault in self.active.values() {
             all.extend(fault.kind.on_links().into_iter().map(|links| LinkFault { id: Some(fault.id), ..links }));
         }
+        all.extend(self.silent.iter().map(|&node| LinkFault {
+            target: node.into(),
+            others: Vec::new(),
+            is_in: true,
+            is_out: true,
+            harm: Harm::Cut,
+            port: None,
+            id: None,
+        }));
         all
     }
 

@@ -248,6 +248,9 @@ impl Launcher {
             let text = format!("{name} has lost its data, and must not vote again under its number");
             return Err(Refused::new(text).hint(format!("holdfast member remove {name}; holdfast member add")).into());
         }
+        if self.faults.silent.remove(&name) {
+            self.impose_on_links()?;
+        }
         let is_first_release = process::is_first_release(&self.parts.executable);
         let arguments = self.arguments(name, is_first_release)?;
         let Parts { layout, executable, .. } = &self.parts;

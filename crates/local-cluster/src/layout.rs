@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use api::cluster_file::{self, DirectoryId, FORMAT};
 use container_runtime::processes::{self, Identity};
+use domain::profile::Profile;
 use faults::{PodLinks, ProcessName};
 use journal::{DirLock, DirLockError};
 use pod_network::addresses::Addresses;
@@ -264,6 +265,12 @@ pub struct ClusterFile {
     /// The zones that the nodes get in turn.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) zones: Vec<String>,
+    /// How closely the cluster follows Kubernetes.
+    #[serde(default, with = "crate::node_options::profile_name")]
+    pub profile: Profile,
+    /// Whether new volumes have the directory `lost+found`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) adds_lost_and_found: bool,
     /// The addresses of nodes and pods, if nodes have networks of their own. `None`: they use the network of the host.
     #[serde(default)]
     pub(crate) network: Option<PodNetwork>,
@@ -312,6 +319,8 @@ impl ClusterFile {
             ceph: None,
             pull: None,
             zones: Vec::new(),
+            profile: Profile::default(),
+            adds_lost_and_found: false,
             network: None,
             pod_networks: None,
             is_network_auto: true,
@@ -371,6 +380,7 @@ impl ClusterFile {
         let mut file = Self { last_server: self.highest_server(), ..Self::new(layout)? };
         (file.images, file.ceph, file.network) = (self.images.clone(), self.ceph.clone(), self.network);
         (file.pull, file.zones) = (self.pull.clone(), self.zones.clone());
+        (file.profile, file.adds_lost_and_found) = (self.profile, self.adds_lost_and_found);
         (file.pod_networks, file.is_network_auto) = (self.pod_networks, self.is_network_auto);
         for &name in self.nodes.keys() {
             file.add_node(name)?;

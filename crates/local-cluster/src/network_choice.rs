@@ -51,6 +51,11 @@ pub(crate) async fn choose(
 ) -> anyhow::Result<Option<PodNetworks>> {
     let has_pods = !process::networks(layout, file)?.is_empty();
     let wanted = wanted(layout, file, options, has_pods)?;
+    if has_pods && options.nodes.profile.is_some_and(|profile| profile != file.profile) {
+        let (data_dir, profile) = (layout.root().display(), file.profile.name());
+        let text = format!("pods of the cluster in {data_dir} still run with --profile={profile}");
+        return Err(Refused::new(text).hint(down(layout)).into());
+    }
     let is_private = options.nodes.record(file, &options.agent_arguments)?;
     if has_pods && is_private != file.pod_networks.is_some_and(|addresses| addresses.is_private()) {
         let text = format!("pods of the cluster in {} still run with other --pod-addresses", layout.root().display());

@@ -1,9 +1,10 @@
-//! The options about images, addresses and zones that a cluster remembers for its nodes.
+//! The profile, and the options about images, addresses and zones, that a cluster remembers for its nodes.
 
 use std::ffi::OsString;
 
 use agent::PullOptions;
 use domain::affinity::ZONE;
+use domain::profile::Profile;
 use faults::ProcessName;
 
 use crate::Refused;
@@ -23,6 +24,10 @@ pub struct NodeOptions {
     pub has_private_addresses: Option<bool>,
     /// The zones that the nodes get in turn.
     pub zones: Vec<String>,
+    /// How closely the cluster follows Kubernetes.
+    pub profile: Option<Profile>,
+    /// Whether new volumes have the directory `lost+found`.
+    pub adds_lost_and_found: Option<bool>,
 }
 
 impl NodeOptions {
@@ -45,6 +50,8 @@ impl NodeOptions {
         if !self.zones.is_empty() {
             file.zones.clone_from(&self.zones);
         }
+        file.profile = self.profile.unwrap_or(file.profile);
+        file.adds_lost_and_found = self.adds_lost_and_found.unwrap_or(file.adds_lost_and_found);
         let had_private = file.pod_networks.is_some_and(|addresses| addresses.is_private());
         Ok(self.has_private_addresses.unwrap_or(if pulls == has_pulled { had_private } else { pulls }))
     }
@@ -55,7 +62,14 @@ impl NodeOptions {
         let addresses =
             self.has_private_addresses.map(|is| format!("--pod-addresses={}", if is { "private" } else { "loopback" }));
         let zones = self.zones.iter().map(|zone| format!("--zones={zone}"));
-        pull.into_iter().chain(addresses).chain(zones).chain(registry_flags(&self.registries)).map(Into::into)
+        let profile = self.profile.map(|profile| format!("--profile={}", profile.name()));
+        let lost_and_found = self.adds_lost_and_found.map(|adds| format!("--lost-and-found={adds}"));
+        [pull, addresses, profile, lost_and_found]
+            .into_iter()
+            .flatten()
+            .chain(zones)
+            .chain(registry_flags(&self.registries))
+            .map(Into::into)
     }
 }
 
@@ -63,7 +77,30 @@ impl NodeOptions {
 pub(crate) fn agent_arguments(file: &ClusterFile, node: ProcessName) -> impl Iterator<Item = OsString> {
     let pull = file.pull.iter().flat_map(|options| ["--pull".to_owned()].into_iter().chain(registry_flags(options)));
     let zone = node.node_number().and_then(|number| file.zones.iter().cycle().nth(usize::from(number) - 1));
-    pull.chain(zone.map(|zone| format!("--label={ZONE}={zone}"))).map(Into::into)
+    let label = zone.map(|zone| format!("--label={ZONE}={zone}"));
+    let lost_and_found = file.adds_lost_and_found.then(|| "--lost-and-found".to_owned());
+    pull.chain(label).chain(lost_and_found).map(Into::into).chain(profile_flag(file))
+}
+
+/// The flag of servers and agents for the profile. The default needs none, so that earlier releases can run in their place.
+pub(crate) fn profile_flag(file: &ClusterFile) -> Option<OsString> {
+    (file.profile != Profile::default()).then(|| format!("--profile={}", file.profile.name()).into())
+}
+
+/// Stores a profile by its name.
+pub(crate) mod profile_name {
+    use domain::profile::Profile;
+    use serde::de::Error as _;
+    use serde::{Deserialize as _, Deserializer, Serializer};
+
+    pub(crate) fn serialize<S: Serializer>(profile: &Profile, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(profile.name())
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Profile, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        Profile::named(&name).ok_or_else(|| D::Error::custom(format!("unknown profile {name:?}")))
+    }
 }
 
 fn registry_flags(options: &PullOptions) -> impl Iterator<Item = String> {

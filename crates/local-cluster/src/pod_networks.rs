@@ -67,8 +67,12 @@ impl PodNetworks {
             .find_map(|addresses| Some((addresses.with_private(is_private), addresses.reserve().ok()?)));
         let taken = "other clusters have taken the addresses for pods (holdfast clusters lists them)";
         let (addresses, reservation) = free.ok_or_else(|| Refusal::passing(taken.to_owned()))?;
-        directory
-            .set_plan(&Plan { addresses, nodes: file.nodes.keys().filter_map(|name| name.node_number()).collect() })?;
+        let nodes = file.nodes.keys().filter_map(|name| name.node_number()).collect();
+        directory.set_plan(&Plan {
+            addresses,
+            nodes,
+            cuts_lookups: file.profile.node_settings().resolves_only_by_dns,
+        })?;
         directory.set_faults(&[])?;
         directory.clear_hits().context("removing the hits of earlier faults")?;
         let directory = Arc::new(directory);

@@ -64,6 +64,7 @@ pub fn server_arguments(
     arguments.flag("--data-dir", layout.process_dir(name));
     arguments.flag("--cluster-id", &file.cluster_id);
     arguments.flag("--routes", layout.routes(name));
+    arguments.0.extend(node_options::profile_flag(file));
     let founders = file.founders();
     if founders.contains(&id) {
         let names: Vec<String> = founders.into_iter().map(|id| ProcessName::Server(id).to_string()).collect();

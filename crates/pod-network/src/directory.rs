@@ -40,6 +40,9 @@ pub const USER_NAMESPACE: u8 = 0;
 pub struct Plan {
     pub addresses: Addresses,
     pub nodes: Vec<u8>,
+    /// Whether a pod that is cut off from everything gets no answers from the DNS server of its node either.
+    #[serde(default)]
+    pub cuts_lookups: bool,
 }
 
 /// A pod with a network.
@@ -92,6 +95,7 @@ pub(crate) enum Request {
     ReadFaults,
     ReadPod(PodKey),
     ListForwards(Ipv4Addr),
+    Unplug(u8),
     /// `id` is the number of the fault. Launchers of earlier releases give none.
     Reset {
         pod: String,
@@ -183,6 +187,11 @@ impl Directory {
     /// Resets the connections of the pod `NAMESPACE/NAME`, in which this process runs. `id` is the number of the fault.
     pub fn reset(&self, pod: String, process: Identity, id: u64) -> io::Result<()> {
         self.ask(&Request::Reset { pod, process, id: Some(id) }).map(drop)
+    }
+
+    /// Removes the wires of all pods of a node. The sockets of killed processes would otherwise close their connections in order.
+    pub fn unplug(&self, node: u8) -> io::Result<()> {
+        self.ask(&Request::Unplug(node)).map(drop)
     }
 
     /// Records that this process keeps these namespaces open.

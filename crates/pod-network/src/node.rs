@@ -118,6 +118,11 @@ impl NodeNetwork {
         }
     }
 
+    /// Removes the wire of a pod now. Until its network is released, that would refuse connections.
+    pub fn unplug(&self, uid: u64) -> io::Result<()> {
+        self.namespace.netlink().remove_link(&link_of(uid))
+    }
+
     /// The redirects for the services that the pods of this node call.
     pub fn services(&self) -> io::Result<Redirects> {
         Redirects::open(&self.namespace, "services")
@@ -170,6 +175,6 @@ impl NodeNetwork {
 }
 
 /// The wire to a pod. The name of a device has at most 15 bytes.
-fn link_of(uid: u64) -> String {
+pub(crate) fn link_of(uid: u64) -> String {
     format!("p{:x}", uid & (u64::MAX >> 8))
 }

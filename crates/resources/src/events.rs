@@ -169,6 +169,7 @@ fn sort_of(event: &Event) -> Option<(&'static str, &str)> {
         Event::PodRemoved { cause, .. } | Event::PodEnded { cause, .. } if cause.is_assertion() => (WARNING, "GivenUp"),
         Event::PodRemoved { .. } | Event::PodEnded { .. } => (NORMAL, "Removed"),
         Event::PodDiscounted { .. } => (NORMAL, "StartedBeside"),
+        Event::PodNoticed { notice, .. } => (WARNING, notice.reason()),
         Event::RunAdvanced { step, .. } => match step {
             Step::Suspended => (NORMAL, "Suspended"),
             Step::PodFailed { .. } => (WARNING, "PodFailed"),

@@ -49,6 +49,8 @@ pub struct ServerConfig {
     pub lease_ms: u64,
     /// The additional time before a silent node is marked as unreachable.
     pub grace_ms: u64,
+    /// The rules that the cluster follows while this server leads.
+    pub rules: domain::profile::Rules,
     /// A snapshot is written after so many applied entries,
     pub snapshot_entries: u64,
     /// or after so many applied bytes.
@@ -113,6 +115,7 @@ impl ServerConfig {
             heartbeat_ms: usual.heartbeat_ms,
             lease_ms: usual.lease_ms,
             grace_ms: usual.grace_ms,
+            rules: usual.rules,
             snapshot_entries: usual.snapshot_entries,
             snapshot_bytes: usual.snapshot_bytes,
             keep_entries: usual.keep_entries,
@@ -174,6 +177,7 @@ impl ServerConfig {
             heartbeat_ms: self.heartbeat_ms,
             lease_ms: self.lease_ms,
             grace_ms: self.grace_ms,
+            rules: self.rules,
             snapshot_entries: self.snapshot_entries,
             snapshot_bytes: self.snapshot_bytes,
             keep_entries: self.keep_entries,

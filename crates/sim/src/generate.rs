@@ -203,6 +203,7 @@ fn setup(seed: u64) -> Setup {
         namesakes: Vec::new(),
         has_blocklist: false,
         has_csi: false,
+        profile: domain::profile::Profile::Quick,
     }
 }
 

@@ -2,6 +2,7 @@
 //! shrinker.
 
 use domain::extra::Propagation;
+use domain::profile::Profile;
 use domain::spec::{BudgetSpec, SetSpec};
 use domain::{Command, EventLevel};
 use std::fmt;
@@ -58,6 +59,8 @@ pub struct Setup {
     pub has_blocklist: bool,
     /// Whether the classes get their volumes from a CSI driver.
     pub has_csi: bool,
+    /// The profile of servers and agents.
+    pub profile: Profile,
 }
 
 /// An agent that uses the name of a node whose own agent is alive.
@@ -108,6 +111,7 @@ impl Setup {
             namesakes: Vec::new(),
             has_blocklist: false,
             has_csi: false,
+            profile: Profile::Quick,
         }
     }
 }

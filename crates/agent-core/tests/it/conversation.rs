@@ -26,7 +26,12 @@ fn registration(boot: &str) -> Registration {
 }
 
 fn config(boot: &str) -> Config {
-    Config { node: NodeName::new("n1"), registration: registration(boot), heartbeat_ms: HEARTBEAT_MS }
+    Config {
+        node: NodeName::new("n1"),
+        registration: registration(boot),
+        heartbeat_ms: HEARTBEAT_MS,
+        ..Config::default()
+    }
 }
 
 fn probe(failure_threshold: u32) -> Probe {
@@ -558,7 +563,8 @@ fn a_ledger_remembers_the_last_boots_and_the_first_id_of_its_directory() {
     for number in 0..FORMER_BOOTS_MAX + 3 {
         let registration =
             Registration { directory_id: format!("d{number}").into(), ..registration(&format!("b{number}")) };
-        let config = Config { node: NodeName::new("n1"), registration, heartbeat_ms: HEARTBEAT_MS };
+        let config =
+            Config { node: NodeName::new("n1"), registration, heartbeat_ms: HEARTBEAT_MS, ..Config::default() };
         let mut core = AgentCore::recover(config, ledger.clone(), Vec::new());
         let out = core.step(1_000, Input::SessionOpened);
         let [Output::SaveLedger(saved), Output::Send(_)] = out.as_slice() else { panic!("{out:?}") };

@@ -1,5 +1,7 @@
 //! Stories of single pods: the variables and files of their containers, and the order in which they start and stop.
 
+mod profiles;
+
 use agent_core::{
     AFTER_HOOK_MS_MIN, AgentCore, BACK_OFF_MS_FIRST, Config, EVICTION_GRACE_MS, Failure, HookKind, Input, Ledger,
     MEASURE_EVERY_MS, Output, PLACE_RETRY_MS, POST_START_MS_MAX, PodFile, ProbeKind, ProbeResult, PullSecret,
@@ -11,6 +13,7 @@ use domain::event::Registration;
 use domain::id::{BootId, Incarnation, Key, Name, NodeName, Revision, Uid};
 use domain::images::{PULL_BACK_OFF, PULL_FAILED, PULLING};
 use domain::object::{Phase, PodStatus};
+use domain::profile::Profile;
 use domain::spec::{
     Container, EnvFrom, EnvValue, EnvVar, FieldFile, Hook, KeyFile, LocalSource, LocalVolume, Mount, Probe, Resources,
     Template,
@@ -57,13 +60,22 @@ struct Agent {
 
 impl Agent {
     fn new() -> Self {
+        Self::with(Profile::Quick)
+    }
+
+    fn with(profile: Profile) -> Self {
         let registration = Registration {
             boot_id: BootId::new("b1"),
             capacity: Resources { cpu_milli: 4_000, memory_bytes: 8 << 30 },
             info: [(Name::new("address"), Name::new("10.0.0.1"))].into(),
             ..Registration::default()
         };
-        let config = Config { node: NodeName::new("n1"), registration, heartbeat_ms: 1_000_000 };
+        let config = Config {
+            node: NodeName::new("n1"),
+            registration,
+            heartbeat_ms: 1_000_000,
+            settings: profile.node_settings(),
+        };
         let ledger = Ledger { boot_id: BootId::new("b1"), incarnation: Incarnation(1), ..Ledger::default() };
         let core = AgentCore::recover(config, ledger, Vec::new());
         let mut agent = Self { core, now_ms: 1_000, revision: 0, status: PodStatus::default() };
@@ -458,8 +470,26 @@ fn a_sidecar_starts_before_the_others_and_ends_after_them() {
     agent.started("main");
     agent.started("proxy");
     assert_eq!(agent.assign(&stopping(&pod, 9_000), &[]), [stop("main", 9_000)]);
-    assert_eq!(agent.exited("main", 0), [stop("proxy", 9_000)]);
+    agent.now_ms += 4_000;
+    assert_eq!(agent.exited("main", 0), [stop("proxy", 5_000)], "all share one grace period");
     assert_eq!(agent.exited("proxy", 0), [Output::CleanPod { uid: UID }]);
+}
+
+#[test]
+fn the_pre_stop_hook_of_a_sidecar_runs_at_once_and_its_signal_waits() {
+    let hook = Hook::Sleep { ms: 1 };
+    let sidecar = Container { is_sidecar: true, pre_stop: Some(hook.clone()), ..named("main") };
+    let pod =
+        pod_of(Template { init_containers: vec![sidecar], containers: vec![named("app")], ..Template::default() });
+    let mut agent = Agent::new();
+    agent.assign(&pod, &[]);
+    agent.started("main");
+    agent.started("app");
+    let hooking = run_hook(0, HookKind::PreStop, hook, 9_000 + AFTER_HOOK_MS_MIN);
+    assert_eq!(agent.assign(&stopping(&pod, 9_000), &[]), [stop("app", 9_000), hooking]);
+    assert_eq!(agent.hooked(0, HookKind::PreStop, Ok(())), []);
+    assert_eq!(agent.after(8_999), []);
+    assert_eq!(agent.after(1), [stop("main", AFTER_HOOK_MS_MIN)]);
 }
 
 #[test]
@@ -503,7 +533,7 @@ struct Watched {
     stopped_ms: Option<u64>,
 }
 
-fn watch(kind: ProbeKind, probe: &Probe, good_from_ms: u64) -> Watched {
+fn watch(profile: Profile, kind: ProbeKind, probe: &Probe, good_from_ms: u64) -> Watched {
     const END_MS: u64 = 21_000;
     let probe = Some(probe.clone());
     let pod = main_with(|main| match kind {
@@ -511,7 +541,7 @@ fn watch(kind: ProbeKind, probe: &Probe, good_from_ms: u64) -> Watched {
         ProbeKind::Liveness => main.liveness = probe,
         ProbeKind::Startup => main.startup = probe,
     });
-    let mut agent = Agent::new();
+    let mut agent = Agent::with(profile);
     agent.assign(&pod, &[]);
     let started_at_ms = agent.now_ms;
     let mut out = agent.started("main");
@@ -592,7 +622,11 @@ fn a_starting_container_is_checked_soon_again_until_its_first_success() {
         ),
     ];
     for (why, kind, probe, good_from_ms, checks_ms, ready_ms, stopped_ms) in table {
-        assert_eq!(watch(kind, &probe, good_from_ms), Watched { checks_ms, ready_ms, stopped_ms }, "{why}");
+        assert_eq!(
+            watch(Profile::Quick, kind, &probe, good_from_ms),
+            Watched { checks_ms, ready_ms, stopped_ms },
+            "{why}"
+        );
     }
 }
 
@@ -604,7 +638,7 @@ fn a_pre_stop_hook_takes_its_time_out_of_the_grace() {
     agent.assign(&pod, &[]);
     agent.started("main");
     let out = agent.assign(&stopping(&pod, 10_000), &[]);
-    assert_eq!(out, [run_hook(0, HookKind::PreStop, hook.clone(), 10_000)]);
+    assert_eq!(out, [run_hook(0, HookKind::PreStop, hook.clone(), 10_000 + AFTER_HOOK_MS_MIN)]);
     agent.now_ms += 4_000;
     assert_eq!(agent.hooked(0, HookKind::PreStop, Ok(())), [stop("main", 6_000)]);
 

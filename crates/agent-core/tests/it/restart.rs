@@ -29,7 +29,16 @@ struct Node {
 
 fn recover(ledger: Ledger, live: Vec<LivePod>) -> AgentCore {
     let registration = Registration { boot_id: BootId::new("b1"), ..Registration::default() };
-    AgentCore::recover(Config { node: NodeName::new("n1"), registration, heartbeat_ms: 1_000_000 }, ledger, live)
+    AgentCore::recover(
+        Config {
+            node: NodeName::new("n1"),
+            registration,
+            heartbeat_ms: 1_000_000,
+            settings: domain::profile::NodeSettings::default(),
+        },
+        ledger,
+        live,
+    )
 }
 
 impl Node {

@@ -17,12 +17,14 @@ use super::messages::{
     VolumeCapability,
 };
 use super::uses::Use;
+use crate::volume::GroupPolicy;
 
 /// A volume that a pod is to have.
 #[derive(Clone, Debug)]
 pub(crate) struct Publication {
     pub(crate) pod: Arc<AssignedPod>,
     pub(crate) volume: AssignedVolume,
+    pub(crate) group_policy: GroupPolicy,
     csi: Arc<CsiVolume>,
     pub(super) record: Use,
 }
@@ -31,7 +33,8 @@ impl Publication {
     /// `None` if the volume has a built-in driver.
     pub(crate) fn new(pod: &Arc<AssignedPod>, volume: &AssignedVolume) -> Option<Self> {
         let csi = volume.csi.clone()?;
-        Some(Self { pod: Arc::clone(pod), volume: volume.clone(), csi, record: Use::of(pod, volume) })
+        let group_policy = GroupPolicy::OnRootMismatch;
+        Some(Self { pod: Arc::clone(pod), volume: volume.clone(), group_policy, csi, record: Use::of(pod, volume) })
     }
 
     /// This publication on a node that has the volume for another use already. The mode of a staged volume cannot change.

@@ -135,7 +135,8 @@ impl CsiVolumes {
         }
         self.check_wanted(record)?;
         if let Some(group) = wanted.group_of_files(&driver.capabilities) {
-            blocking("giving the files to fsGroup", move || give_to_group(&content, group)).await?;
+            let policy = wanted.group_policy;
+            blocking("giving the files to fsGroup", move || give_to_group(&content, group, policy)).await?;
         }
         self.save(Use { is_ready: true, ..record.clone() }).await
     }

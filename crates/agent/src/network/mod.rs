@@ -100,10 +100,17 @@ impl PodNetwork {
         let _ = self.starts.try_send(());
     }
 
-    /// Ends the network of a pod whose containers have ended.
-    pub(crate) async fn close(mut self) {
+    /// Ends the network of a pod whose containers have ended. With the pod's uid, its address is unreachable at once.
+    pub(crate) async fn close(mut self, unplugged: Option<Uid>) {
         drop(self.starts);
         self.publisher.join_next().await;
+        if let Some(uid) = unplugged {
+            let node = Arc::clone(&self.node);
+            let removed = tokio::task::spawn_blocking(move || node.unplug(uid.0)).await;
+            if let Err(error) = removed.map_err(io::Error::other).flatten() {
+                tracing::warn!(pod = %uid, %error, "removing the wire of the pod");
+            }
+        }
         self.node.release(self.namespace);
     }
 }

@@ -13,6 +13,7 @@ use api::internal::agents_client::AgentsClient;
 use domain::Names;
 use domain::names::NamesUpdate;
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tonic::Status;
 
 /// The pauses before names are requested again from a server that does not send them.
@@ -26,6 +27,25 @@ pub(crate) struct Known {
     pub(crate) names: watch::Receiver<Names>,
     /// Whether a server sends changes. While none does, the last known names are used.
     pub(crate) is_told: watch::Receiver<bool>,
+}
+
+impl Known {
+    /// The same names, but each change comes later: by `delay`, or by up to twice that if it follows another one.
+    pub(crate) fn delayed(&self, delay: Duration, tasks: &mut JoinSet<()>) -> Self {
+        if delay.is_zero() {
+            return self.clone();
+        }
+        let mut present = self.names.clone();
+        let (sender, names) = watch::channel(present.borrow().clone());
+        tasks.spawn(async move {
+            while present.changed().await.is_ok() {
+                let names = present.borrow_and_update().clone();
+                tokio::time::sleep(delay).await;
+                sender.send_replace(names);
+            }
+        });
+        Self { names, is_told: self.is_told.clone() }
+    }
 }
 
 /// Receives the names from the server, and publishes them in [`Known`].

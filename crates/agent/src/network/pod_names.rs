@@ -4,7 +4,7 @@
 //!
 //! `/etc/hosts` needs neither privileges nor a running agent. It has the names of the pod's own namespace, and then
 //! those of the others as far as there is room. The agent's DNS server has all names, and ports, too, if the agent may
-//! listen on the port that resolvers use.
+//! listen on the port that resolvers use. With that server and the profile `kubernetes`, the file has only the pod's own names.
 //!
 //! Containers may change both files. While they run, the agent replaces only the marked part of `/etc/hosts`.
 
@@ -20,6 +20,7 @@ use domain::Names;
 use domain::agent::{AssignedPod, ip_of};
 use domain::id::{Key, Name, Revision};
 use domain::names::{CLUSTER_DOMAIN, pod_host, service_host};
+use domain::profile::NodeSettings;
 use serde::{Deserialize, Serialize};
 
 use crate::layout;
@@ -49,6 +50,9 @@ pub(crate) struct PodNames {
     resolver: Option<SocketAddr>,
     /// The address at which pods reach the machine's localhost, if that is not their own.
     machine: Option<Ipv4Addr>,
+    settings: NodeSettings,
+    /// The names that the DNS servers answer with. They may lag.
+    served: Known,
     /// Held while files are written, so that an older version never replaces a newer one.
     turn: Mutex<()>,
 }
@@ -79,13 +83,31 @@ fn alias_line(alias: &domain::spec::HostAlias) -> String {
 }
 
 impl PodNames {
-    pub(crate) const fn new(
+    pub(crate) fn new(
         data_dir: PathBuf,
         known: Known,
         resolver: Option<SocketAddr>,
         machine: Option<Ipv4Addr>,
     ) -> Self {
-        Self { data_dir, known, resolver, machine, turn: Mutex::new(()) }
+        Self {
+            data_dir,
+            served: known.clone(),
+            known,
+            resolver,
+            machine,
+            settings: NodeSettings::default(),
+            turn: Mutex::new(()),
+        }
+    }
+
+    pub(crate) fn with_settings(self, settings: NodeSettings, served: Known) -> Self {
+        Self { settings, served, ..self }
+    }
+
+    /// The lines of `/etc/hosts` for the names of the cluster.
+    fn listed(&self, owner: &Owner, names: &Names) -> String {
+        let is_left_to_dns = self.settings.resolves_only_by_dns && self.resolver.is_some();
+        if is_left_to_dns { String::new() } else { cluster_hosts(owner, names) }
     }
 
     /// The names that are known now.
@@ -100,7 +122,8 @@ impl PodNames {
 
     /// Answers DNS queries. Those for other names go to the resolvers of the machine, except for the one at `skipped`.
     pub(crate) fn serve(&self, listener: dns::Listener, skipped: IpAddr) -> impl Future<Output = ()> + use<> {
-        listener.serve(self.known.names.clone(), dns::Upstreams::of_host(skipped), Arc::default())
+        let listener = listener.with_ttl(self.settings.name_ttl_seconds);
+        listener.serve(self.served.names.clone(), dns::Upstreams::of_host(skipped), Arc::default())
     }
 
     /// Returns the path of each file of a pod in the sandbox and on the host. They are written anew, unless other containers of the
@@ -164,7 +187,7 @@ impl PodNames {
         if !owner.has_marks || owner.resolver != self.resolver {
             return self.write_anew(dir, owner);
         }
-        let names = cluster_hosts(&owner, &self.known.names.borrow());
+        let names = self.listed(&owner, &self.known.names.borrow());
         match read_hosts(dir)?.and_then(|present| with_names(&present, &names)) {
             Some(text) => write_in_place(&dir.join(HOSTS), &text),
             None => Ok(()),
@@ -176,7 +199,7 @@ impl PodNames {
         // Until names are received, the file keeps those of the former agent.
         if names.revision != Revision(0) || !dir.join(HOSTS).exists() {
             let own = own_hosts(&owner, self.machine.unwrap_or(Ipv4Addr::LOCALHOST));
-            write_in_place(&dir.join(HOSTS), &[&own, BEGIN, &cluster_hosts(&owner, &names), END].concat())?;
+            write_in_place(&dir.join(HOSTS), &[&own, BEGIN, &self.listed(&owner, &names), END].concat())?;
         }
         let of_host = fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
         write_in_place(&dir.join(RESOLV_CONF), &resolv_conf(self.resolver, &owner, &of_host))?;

@@ -103,7 +103,7 @@ fn containers_by_socket() -> BTreeMap<u32, PathBuf> {
 }
 
 fn pod_name(attempt_dir: &Path) -> Option<String> {
-    RunFile::read(attempt_dir).ok()??.env.remove("POD_NAME")
+    RunFile::read(attempt_dir).ok()??.variable("POD_NAME").map(str::to_owned)
 }
 
 fn end_of_log(attempt_dir: &Path) -> io::Result<String> {

@@ -8,16 +8,18 @@ use std::time::Duration;
 
 use agent_core::{Exit, FIRST_PROCESS, Failure, Input, LiveContainer, LiveContainerState, Milestones};
 use container_runtime::cleanup::kill_everything_under;
-use container_runtime::container_dir::{ExitStatus, ShimFile, log_path};
+use container_runtime::container_dir::{ExitStatus, KILLED_CODE, ShimFile, log_path};
 use container_runtime::errors::with_causes;
 use container_runtime::exec::ExecContext;
 use container_runtime::runtime::{Adoption, Handle, RunSpec, RuntimeError, WaitingShim};
 use container_runtime::{files, logs};
 use domain::agent::{AssignedPod, ip_of};
 use domain::id::{Name, Uid};
+use domain::notice::PodNotice;
 use domain::spec::{self, ProbeAction};
 use fault_hooks::Observation;
 use pod_network::listeners::Protocol;
+use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -27,7 +29,7 @@ use crate::layout;
 use crate::network::{ports, shared_ports};
 use crate::node_context::NodeContext;
 use crate::pods::run_spec::{IMAGE_PREFIX, failure, run_spec};
-use crate::pods::{milestones, termination, used_images};
+use crate::pods::{claims, milestones, termination, used_images};
 use crate::probe::{self, Network, Probe};
 
 /// The file in the directory of an attempt with the data that a later agent needs.
@@ -55,7 +57,7 @@ struct AttemptRecord {
     /// Whether a loaded image that it runs was put on the list of used images.
     #[serde(default)]
     has_noted_image: bool,
-    /// Why the files of its image may make it fail.
+    /// Why the files of its image or its volumes may make it fail.
     #[serde(default)]
     misfit: String,
 }
@@ -384,7 +386,8 @@ async fn watch_until_exit(
     handle: Handle,
     mut graces: watch::Receiver<Option<Duration>>,
 ) {
-    let status = match wait_or_stop(&context, &handle, &mut graces).await {
+    let mut is_overdue = false;
+    let status = match wait_or_stop(&context, &handle, &mut graces, &mut is_overdue).await {
         Ok(status) => status,
         Err(error) => {
             tracing::warn!(pod = %uid, %container, error = with_causes(&error), "watching; it is killed");
@@ -403,19 +406,53 @@ async fn watch_until_exit(
         };
         conflict = port_conflict(&context, uid, find).await;
     }
+    let grace = graces.borrow().filter(|grace| !grace.is_zero());
+    if let Some(notice) = grace.and_then(|grace| notice_of_kill(&container, &status, grace, is_overdue)) {
+        context.send_input(Input::Noticed { uid, notice }).await;
+    }
+    if layout::back_off_reset_file(&handle.dir).exists() {
+        context.send_input(Input::BackOffReset { uid, container: container.clone() }).await;
+    }
     let ExitStatus { code, is_out_of_memory, .. } = status;
     let no_backoff = layout::no_backoff_file(&handle.dir).exists();
     // This may read a long log.
     let reading = tokio::task::spawn_blocking(move || exit_message(&handle.dir, &status, conflict));
     let message = reading.await.unwrap_or_else(|error| format!("reading the termination message: {error}"));
     tracing::info!(pod = %uid, %container, code, reason = message, "ended");
+    if context.settings.exit_delay_ms != 0 && container.as_str() != FIRST_PROCESS {
+        tokio::time::sleep(Duration::from_millis(context.settings.exit_delay_ms)).await;
+    }
     context.send_input(Input::ContainerExited { uid, container, code, message, is_out_of_memory, no_backoff }).await;
 }
 
+/// Why a container that was asked to stop had to be killed, if it had to.
+fn notice_of_kill(container: &Name, status: &ExitStatus, grace: Duration, is_overdue: bool) -> Option<PodNotice> {
+    let container = container.clone();
+    // A hook may have used a part of the grace. Whole seconds keep the notices of repeated stops equal.
+    let grace_ms = u64::try_from(grace.as_millis().next_multiple_of(1_000)).unwrap_or(u64::MAX);
+    let Some(number) = status.ignored_signal else {
+        return (is_overdue && status.code == KILLED_CODE).then_some(PodNotice::GraceExceeded { container, grace_ms });
+    };
+    let signal = match Signal::from_named_raw(number) {
+        Some(Signal::TERM) => "SIGTERM".to_owned(),
+        Some(Signal::INT) => "SIGINT".to_owned(),
+        Some(Signal::QUIT) => "SIGQUIT".to_owned(),
+        Some(_) | None => format!("signal {number}"),
+    };
+    Some(PodNotice::SignalIgnored {
+        container,
+        signal: signal.into(),
+        grace_ms,
+        has_waited: status.code == KILLED_CODE,
+    })
+}
+
+/// Sets `is_overdue` if the grace ends before the container.
 async fn wait_or_stop(
     context: &NodeContext,
     handle: &Handle,
     graces: &mut watch::Receiver<Option<Duration>>,
+    is_overdue: &mut bool,
 ) -> Result<ExitStatus, RuntimeError> {
     let mut ended = std::pin::pin!(context.runtime.wait(handle));
     let mut kill_at: Option<Instant> = None;
@@ -432,6 +469,7 @@ async fn wait_or_stop(
                 kill_at = Some(kill_at.map_or(offered, |at| at.min(offered)));
             }
             () = sleep_until(kill_at.unwrap_or_else(Instant::now)), if kill_at.is_some() => {
+                *is_overdue = true;
                 return context.runtime.kill(handle).await;
             }
         }
@@ -450,7 +488,11 @@ fn prepare(
     let (mut run, resolved) = run_spec(context, pod_dir, pod, spec, env)?;
     let record = AttemptRecord {
         runs: resolved.description,
-        misfit: resolved.misfit,
+        misfit: run
+            .privileges
+            .user
+            .and_then(|user| claims::misfit(context, pod, spec, user))
+            .unwrap_or(resolved.misfit),
         is_stand_in: resolved.is_stand_in,
         started_at_ms: now_ms(),
         address: Some(ip_of(pod.address)),

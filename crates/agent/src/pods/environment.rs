@@ -9,6 +9,9 @@ use std::path::{Component, Path, PathBuf};
 use agent_core::VARIABLES_BYTES_MAX;
 use container_runtime::marks::NODE_DIR_VARIABLE;
 
+/// Facts about a pod that a container in Kubernetes has only if its manifest asks for them.
+const NOT_IN_KUBERNETES: [&str; 6] = ["POD_NAME", "POD_NAMESPACE", "POD_UID", "POD_IP", "POD_ORDINAL", "NODE_NAME"];
+
 /// The facts about a pod that its containers get as variables.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodFacts {
@@ -71,6 +74,52 @@ pub fn environment(facts: &PodFacts, own: &[(String, String)]) -> Result<BTreeMa
     for (name, path) in &facts.mounts {
         env.insert(mount_variable(name), path.display().to_string());
     }
+    with_expanded(env, own)
+}
+
+/// The variables of a container, by their use.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Variables {
+    /// The environment of its processes.
+    pub env: BTreeMap<String, String>,
+    /// The values of `$(NAME)` in its command, its arguments and `subPathExpr`.
+    pub expandable: BTreeMap<String, String>,
+    /// The facts about its pod that it does not get.
+    pub withheld: BTreeMap<String, String>,
+}
+
+impl Variables {
+    /// With all facts about the pod. `$(NAME)` knows every variable.
+    pub fn with_facts(
+        facts: &PodFacts,
+        of_image: &[(String, String)],
+        own: &[(String, String)],
+    ) -> Result<Self, TooLarge> {
+        let escaped = of_image.iter().map(|(name, value)| (name.clone(), value.replace('$', "$$")));
+        let env = environment(facts, &escaped.chain(own.iter().cloned()).collect::<Vec<_>>())?;
+        Ok(Self { expandable: env.clone(), env, withheld: BTreeMap::new() })
+    }
+
+    /// As from a kubelet: without [`NOT_IN_KUBERNETES`], and `$(NAME)` knows only `own`.
+    pub fn only_declared(
+        facts: &PodFacts,
+        of_image: &[(String, String)],
+        own: &[(String, String)],
+    ) -> Result<Self, TooLarge> {
+        let expandable = with_expanded(BTreeMap::new(), own)?;
+        let (mut withheld, mut env): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            environment(facts, &[])?.into_iter().partition(|(name, _)| NOT_IN_KUBERNETES.contains(&name.as_str()));
+        env.extend(of_image.iter().cloned().chain(expandable.clone()));
+        withheld.retain(|name, _| !env.contains_key(name));
+        Ok(Self { env, expandable, withheld })
+    }
+}
+
+/// Adds variables in their order.
+fn with_expanded(
+    mut env: BTreeMap<String, String>,
+    own: &[(String, String)],
+) -> Result<BTreeMap<String, String>, TooLarge> {
     let mut size = size_of(&env);
     for (name, value) in own {
         let too_large = || TooLarge { place: format!("variable {name}") };

@@ -12,7 +12,7 @@ use std::path::{Component, Path, PathBuf};
 use agent_core::{PodFile, VolumeContent};
 use container_runtime::files;
 
-use crate::volume;
+use crate::volume::{self, GroupPolicy};
 
 /// The link to the current version.
 const DATA: &str = "..data";
@@ -22,6 +22,8 @@ const DATA_ASIDE: &str = "..data_aside";
 const VERSION: &str = "..version-";
 /// All containers of the pod may write, whichever user they run as.
 const EMPTY_MODE: u32 = 0o777;
+/// The same with the sticky bit, as every new tmpfs has it.
+const MEMORY_MODE: u32 = 0o1777;
 
 /// The path of a volume on the host.
 pub(crate) fn dir(pod_dir: &Path, volume: &str) -> PathBuf {
@@ -31,13 +33,13 @@ pub(crate) fn dir(pod_dir: &Path, volume: &str) -> PathBuf {
 /// Creates a volume, or replaces its content. If a group is given, the volume belongs to it. This may be repeated.
 pub(crate) fn place(dir: &Path, content: &VolumeContent, group: Option<u32>) -> io::Result<()> {
     match content {
-        VolumeContent::Empty => place_empty(dir, group),
+        VolumeContent::Empty => place_empty(dir, EMPTY_MODE, group),
         VolumeContent::Memory { size_max_bytes } => {
             fs::create_dir_all(dir)?;
             if !volume::memory::keep_in_memory(dir, *size_max_bytes)? {
                 tracing::warn!(dir = %dir.display(), "may not mount: a volume that is to be in memory is a directory");
             }
-            place_empty(dir, group)
+            place_empty(dir, MEMORY_MODE, group)
         }
         VolumeContent::Files(content) => {
             fs::create_dir_all(dir)?;
@@ -46,10 +48,20 @@ pub(crate) fn place(dir: &Path, content: &VolumeContent, group: Option<u32>) -> 
     }
 }
 
-fn place_empty(dir: &Path, group: Option<u32>) -> io::Result<()> {
+/// An empty directory for the mounts of keys that a volume lacks. No volume can have its name.
+pub(crate) fn place_nothing(pod_dir: &Path) -> io::Result<PathBuf> {
+    let nothing = dir(pod_dir, "..nothing");
+    place_empty(&nothing, EMPTY_MODE, None).map(|()| nothing)
+}
+
+/// A volume with files is left as the pod has made it.
+fn place_empty(dir: &Path, mode: u32, group: Option<u32>) -> io::Result<()> {
     fs::create_dir_all(dir)?;
-    fs::set_permissions(dir, Permissions::from_mode(EMPTY_MODE))?;
-    group.map_or(Ok(()), |group| volume::give_to_group(dir, group))
+    if fs::read_dir(dir)?.next().is_some() {
+        return Ok(());
+    }
+    fs::set_permissions(dir, Permissions::from_mode(mode))?;
+    group.map_or(Ok(()), |group| volume::give_to_group(dir, group, GroupPolicy::OnRootMismatch).map(drop))
 }
 
 fn place_files(dir: &Path, content: &BTreeMap<String, PodFile>, group: Option<u32>) -> io::Result<()> {

@@ -1,6 +1,7 @@
 //! One task per pod, which executes the core's outputs for this pod in order. Decides nothing: each result becomes an
 //! input of the core.
 
+mod claims;
 mod clean_failures;
 pub(crate) mod cleanup;
 pub(crate) mod containers;
@@ -12,6 +13,7 @@ mod host_path;
 pub mod image;
 mod image_wait;
 pub(crate) mod kept_fields;
+pub(crate) mod kept_volumes;
 mod local_volume;
 mod milestones;
 mod mounts;
@@ -48,6 +50,7 @@ use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 use tracing::Instrument as _;
 
+use self::claims::{Preparation, group_of_volumes};
 use self::clean_failures::CleanFailures;
 use self::containers::Container;
 use self::csi_mounts::{CsiMounts, Urgency};
@@ -400,12 +403,17 @@ impl PodTask {
     }
 
     async fn attach(&mut self, pod: &Arc<AssignedPod>, volume: AssignedVolume) {
-        if let Some(wanted) = Publication::new(pod, &volume) {
+        let is_first = self.containers.is_empty();
+        if let Some(mut wanted) = Publication::new(pod, &volume) {
+            if is_first {
+                wanted.group_policy = claims::group_policy(&self.context, pod, &volume);
+            }
             self.probes.spawn(self.csi_mounts.attach(&self.context, wanted));
             return;
         }
         let (context, dir) = (Arc::clone(&self.context), self.dir.clone());
-        let ((), result) = tokio::join!(self.prepare_first_shim(pod), attach_and_link(&context, &dir, pod, &volume));
+        let ((), result) =
+            tokio::join!(self.prepare_first_shim(pod), attach_and_link(&context, &dir, pod, &volume, is_first));
         match &result {
             Ok(_) => tracing::info!(pod = %pod.pod, volume = %volume.volume, fence = %volume.fence, "attached"),
             Err(failure) => {
@@ -492,7 +500,7 @@ impl PodTask {
         for volume in pod.volumes.iter().filter(|volume| !volume.has_clients() && volume.csi.is_none()) {
             let (name, handle) = (volume.name.as_str(), volume.handle.as_str());
             if self.context.volumes.published(self.uid, name, handle).is_err() {
-                attach_and_link(&self.context, &self.dir, pod, volume).await?;
+                attach_and_link(&self.context, &self.dir, pod, volume, false).await?;
             } else if volume.driver.as_str() == DRIVER_FUSE {
                 let volumes = self.context.volumes.clone();
                 let wanted = use_of(pod, volume);
@@ -519,7 +527,14 @@ impl PodTask {
             content = tokens::add(content, (pod, volume), &self.context.node, self.context.signer.borrow().as_deref())?;
         }
         let (dir, group) = (local_volume::dir(&self.dir, volume.as_str()), group_of_volumes(&self.context, pod));
-        let placed = tokio::task::spawn_blocking(move || local_volume::place(&dir, &content, group)).await;
+        let (data_dir, predecessor, volume) = (self.context.data_dir.clone(), pod.predecessor, volume.clone());
+        let place = move || {
+            if let Some(predecessor) = predecessor.filter(|_| content == VolumeContent::Empty) {
+                kept_volumes::hand_over(&data_dir, predecessor, volume.as_str(), &dir)?;
+            }
+            local_volume::place(&dir, &content, group)
+        };
+        let placed = tokio::task::spawn_blocking(place).await;
         placed.map_err(std::io::Error::other).flatten().map_err(|error| error.to_string())
     }
 
@@ -556,7 +571,10 @@ impl PodTask {
 
     /// Starts the sandbox whose namespaces the containers share, if they need one, and it does not run.
     async fn start_first_process(&mut self, pod: &Arc<AssignedPod>) -> Result<(), Failure> {
-        if !pod.template.shares_namespaces() || self.context.sandbox.is_none() || first_process(&self.dir).is_some() {
+        if !self.context.settings.has_first_process(&pod.template)
+            || self.context.sandbox.is_none()
+            || first_process(&self.dir).is_some()
+        {
             return Ok(());
         }
         let (name, attempt) =
@@ -663,10 +681,10 @@ impl PodTask {
             container.wait_until_ended().await;
         }
         self.host_ports = None;
-        let network = self.network.take();
+        let (network, unplugged) = (self.network.take(), self.context.settings.unplugs_ended_pods.then_some(self.uid));
         let closing = async {
             if let Some(network) = network {
-                network.close().await;
+                network.close(unplugged).await;
             }
         };
         tokio::join!(closing, self.remove_until_done(directory));
@@ -734,41 +752,35 @@ async fn next_action(
     }
 }
 
+/// `is_first` is false if containers of the pod may be using the volume.
 async fn attach_and_link(
     context: &NodeContext,
     pod_dir: &Path,
     pod: &Arc<AssignedPod>,
     volume: &AssignedVolume,
+    is_first: bool,
 ) -> Result<Attached, Failure> {
     let targets = targets(&layout::root_dir(pod_dir), pod, &volume.name)?;
     let (volumes, wanted) = (context.volumes.clone(), use_of(pod, volume));
     let is_sandboxed = context.sandbox.is_some();
     // A volume with clients is changed only through a mount that the servers have recorded.
-    let group = group_of_volumes(context, pod).filter(|_| !volume.has_clients());
-    blocking(move || {
+    let preparation = (!volume.has_clients()).then(|| Preparation::of(context, pod, volume, is_first));
+    let attach = move || {
         let attached = volumes.attach(&wanted)?;
         let content = &attached.content;
-        if let Some(group) = group {
-            let given = volume::give_to_group(content, group);
-            given.map_err(VolumeError::io(&wanted.handle.id, "giving fsGroup the content of"))?;
+        let prepared = preparation.map_or(Ok(None), |preparation| preparation.apply(content));
+        let changed = prepared.map_err(VolumeError::io(&wanted.handle.id, "setting the owner and the mode of"))?;
+        // In a sandbox, each container mounts the volume itself.
+        if !is_sandboxed {
+            targets.iter().try_for_each(|target| volume::link(&wanted.handle.id, content, target))?;
         }
-        if is_sandboxed {
-            return Ok(attached); // Each container mounts the volume in its own sandbox.
-        }
-        targets.iter().try_for_each(|target| volume::link(&wanted.handle.id, content, target))?;
-        Ok(attached)
-    })
-    .await
-}
-
-/// The group that owns the content of the pod's volumes. Without root privileges or subordinate ids the agent cannot change
-/// owners, and the containers report that.
-fn group_of_volumes(context: &NodeContext, pod: &AssignedPod) -> Option<u32> {
-    let group = pod.template.security.fs_group?;
-    match context.runtime.subordinate_ids(context.sandbox) {
-        Some(ids) => ids.group_outside(group),
-        None => rustix::process::geteuid().is_root().then_some(group),
+        Ok((attached, changed))
+    };
+    let (attached, changed) = blocking(attach).await?;
+    if let Some(changed) = changed {
+        context.send_input(Input::Noticed { uid: pod.uid, notice: claims::notice(pod, &volume.name, &changed) }).await;
     }
+    Ok(attached)
 }
 
 /// The request of a pod for a volume.

@@ -9,8 +9,9 @@ use domain::driver::{REASON_FENCE_PENDING, REASON_NOT_CLEANED};
 use domain::id::{Name, Uid, VolumeName};
 use tokio::task::JoinHandle;
 
+use super::blocking;
+use super::claims::{group_of_volumes, group_policy, is_written};
 use super::run_spec::failure;
-use super::{blocking, group_of_volumes};
 use crate::node_context::NodeContext;
 use crate::volume::{self, VolumeError};
 
@@ -108,11 +109,14 @@ impl Mounts {
                 return Err(failure(REASON_FENCE_PENDING, format!("the mount of volume {} has died", volume.volume)));
             };
             let group = group_of_volumes(context, pod).filter(|_| !given.is_prepared && is_written(pod, volume));
+            let policy = group_policy(context, pod, volume);
             let (volumes, uid, own) = (context.volumes.clone(), pod.uid, volume.clone());
             let prepare = move || {
                 let content = volumes.published(uid, own.name.as_str(), own.handle.as_str())?;
                 let (done, doing) = match group {
-                    Some(group) => (volume::give_to_group(&content, group), "giving fsGroup the content of"),
+                    Some(group) => {
+                        (volume::give_to_group(&content, group, policy).map(drop), "giving fsGroup the content of")
+                    }
                     None => (std::fs::metadata(&content).map(drop), "looking into"),
                 };
                 done.map_err(VolumeError::io(own.handle.as_str(), doing))
@@ -134,10 +138,4 @@ impl Mounts {
         }
         Ok(())
     }
-}
-
-/// Whether a container of the pod may write to a volume. The `fsGroup` of a reader would take the files from their writers.
-pub(super) fn is_written(pod: &AssignedPod, volume: &AssignedVolume) -> bool {
-    let mut mounts = pod.template.every_container().flat_map(|container| &container.mounts);
-    mounts.any(|mount| mount.volume == volume.name && !mount.read_only)
 }

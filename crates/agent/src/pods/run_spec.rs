@@ -26,7 +26,7 @@ use pod_network::listeners::Protocol;
 use crate::layout;
 use crate::network::ports;
 use crate::node_context::NodeContext;
-use crate::pods::environment::{self, PodFacts, TooLarge, mirrored};
+use crate::pods::environment::{self, PodFacts, TooLarge, Variables, mirrored};
 use crate::pods::host_path::{self, HostPath, Origin};
 use crate::pods::image::{self, Resolved};
 use crate::pods::local_volume;
@@ -53,7 +53,7 @@ pub(crate) fn first_process(pod_dir: &Path) -> Option<Identity> {
 /// The program of a container, and its environment.
 struct Program {
     resolved: Resolved,
-    env: BTreeMap<String, String>,
+    variables: Variables,
     privileges: Privileges,
     /// Its home directory.
     home: String,
@@ -82,7 +82,12 @@ fn privileges(
     let origin = if wanted.is_some() || image.user.is_none() { "" } else { "the image names a user, as if by " };
     let found = powers.privileges(&pod.template, &container);
     let mut privileges = found.map_err(|refusal| failure(REASON_CONFIG, format!("{origin}{refusal}")))?;
-    privileges.groups.iter_mut().zip(account).for_each(|(groups, account)| groups.extend(&account.groups));
+    if let Some(groups) = &mut privileges.groups {
+        // As with containerd, the primary group stays among them when a program changes it.
+        groups.extend(account.iter().flat_map(|account| &account.groups).chain(&privileges.group));
+        groups.sort_unstable();
+        groups.dedup();
+    }
     Ok(privileges)
 }
 
@@ -101,13 +106,20 @@ fn program(
         }
         None => UserDirs::of(&context.user_dirs, user_id),
     };
-    let of_image =
-        image.iter().flat_map(|image| &image.env).map(|(name, value)| (name.clone(), value.replace('$', "$$")));
+    let of_image: Vec<_> =
+        image.iter().flat_map(|image| &image.env).map(|(name, value)| (name.clone(), value.clone())).collect();
     let links = service_links::variables(pod, &context.names.present(), context.api_address);
     let own: Vec<_> =
-        of_image.chain(links).chain(env.iter().map(|(name, value)| (name.to_string(), value.clone()))).collect();
-    let env = environment::environment(&facts(context, root, &user, pod, container), &own).map_err(too_large)?;
-    let expanded = |texts: &[String]| environment::expand_arguments(texts, &env).map_err(too_large);
+        links.into_iter().chain(env.iter().map(|(name, value)| (name.to_string(), value.clone()))).collect();
+    let facts = facts(context, root, &user, pod, container);
+    // Built-in images need the facts.
+    let variables = if image.is_some() && context.settings.has_only_declared_variables {
+        Variables::only_declared(&facts, &of_image, &own)
+    } else {
+        Variables::with_facts(&facts, &of_image, &own)
+    };
+    let variables = variables.map_err(too_large)?;
+    let expanded = |texts: &[String]| environment::expand_arguments(texts, &variables.expandable).map_err(too_large);
     let (command, args, is_sandboxed) =
         (expanded(&container.command)?, expanded(&container.args)?, context.sandbox.is_some());
     let image_context = image::ImageContext {
@@ -117,7 +129,7 @@ fn program(
         pod_ip: ip_of(pod.address).into(),
         has_own_network: context.network.is_some(),
         mounts: container.mounts.iter().map(|mount| mount.path.to_string()).collect(),
-        path: env.get("PATH").cloned().unwrap_or_default(),
+        path: variables.env.get("PATH").cloned().unwrap_or_default(),
     };
     let mut resolved = match image {
         _ if container.name.as_str() == FIRST_PROCESS => Resolved::builtin("pause", &image_context),
@@ -151,7 +163,12 @@ fn program(
     }
     // The security context is meant for the programs of the manifest.
     let is_own = resolved.is_stand_in || container.name.as_str() == FIRST_PROCESS;
-    Ok(Program { resolved, env, privileges: if is_own { Privileges::default() } else { privileges? }, home: user.home })
+    Ok(Program {
+        resolved,
+        variables,
+        privileges: if is_own { Privileges::default() } else { privileges? },
+        home: user.home,
+    })
 }
 
 /// The command of a stand-in. In place of an init container, or of a container of a job, it ends at once.
@@ -210,13 +227,13 @@ pub(crate) fn run_spec(
     if context.confinement.is_some() && name != FIRST_PROCESS && layers.as_ref().is_none_or(Vec::is_empty) {
         return Err(crate::confinement::without_own_files(container));
     }
-    let Program { resolved, mut env, mut privileges, home } =
+    let Program { resolved, variables: Variables { mut env, expandable, withheld }, mut privileges, home } =
         program(context, (pod_dir, &root), (pod, container), image.as_ref(), env)?;
     if is_privileged(context, container) {
         privileges.dropped_capabilities = 0;
         privileges.has_no_new = false;
     }
-    let container = &*with_sub_paths(container, &env)?;
+    let container = &*with_sub_paths(container, &expandable)?;
     let io = |error: io::Error| failure("StartFailed", format!("preparing container {name}: {error}"));
     let (cwd, mut sandbox) = match context.sandbox {
         Some(kind) => {
@@ -255,7 +272,11 @@ pub(crate) fn run_spec(
         cpu_milli: container.limits.cpu_milli,
         pids_max: PIDS_MAX,
     };
-    Ok((RunSpec { argv: resolved.argv.clone(), env, cwd, sandbox, stdio, privileges, limits }, resolved))
+    let (argv, waits_for_grace) = (resolved.argv.clone(), context.settings.waits_for_grace);
+    Ok((
+        RunSpec { argv, env, withheld_env: withheld, cwd, sandbox, stdio, privileges, limits, waits_for_grace },
+        resolved,
+    ))
 }
 
 /// Whether a container gets all rights of root on the machine.
@@ -294,7 +315,13 @@ fn sandbox(
         // A single mounted file keeps its content until the container starts again, as in Kubernetes.
         let shown = local_volume::part(&volume, &sub_path, is_filled);
         let part = shown.and_then(|shown| shown.map(|shown| local_volume::within(&volume, &shown)).transpose());
-        let Some(part) = part.map_err(|error| mount_failed(mount, &error))? else { continue };
+        let (volume, part) = match part.map_err(|error| mount_failed(mount, &error))? {
+            Some(part) => (volume, part),
+            None if context.settings.mounts_missing_keys && origin.is_none() => {
+                (local_volume::place_nothing(pod_dir).map_err(|error| mount_failed(mount, &error))?, PathBuf::new())
+            }
+            None => continue,
+        };
         let is_file = volume.join(&part).metadata().is_ok_and(|found| !found.is_dir());
         let propagation = match origin {
             Some(Origin::Node) if mount.is_bidirectional && !is_file => Some(Propagation::Bidirectional),
@@ -318,7 +345,7 @@ fn sandbox(
     let names = names.map_err(|error| failure("StartFailed", format!("writing the pod's names: {error}")))?;
     let hostname = pod.hostname().to_owned();
     let ended = || failure("StartFailed", "the first process of the pod has ended".to_owned());
-    let is_joining = pod.template.shares_namespaces() && container.name.as_str() != FIRST_PROCESS;
+    let is_joining = context.settings.has_first_process(&pod.template) && container.name.as_str() != FIRST_PROCESS;
     let first = is_joining.then(|| first_process(pod_dir).ok_or_else(ended)).transpose()?;
     Ok(Sandbox {
         has_own_settings: container.security.is_privileged && !is_privileged,
@@ -376,14 +403,20 @@ fn volume(
         (Some(volume), _) => {
             let dir = context.volumes.published(pod.uid, volume.name.as_str(), volume.handle.as_str());
             let dir = dir.map_err(|error| failure("VolumeFailed", with_causes(&error)))?;
-            if !mount.sub_path.is_empty() && volume.has_clients() && !super::mounts::is_written(pod, volume) {
+            if !mount.sub_path.is_empty() && volume.has_clients() && !super::claims::is_written(pod, volume) {
                 // A missing part is not made for a reader.
                 std::fs::symlink_metadata(dir.join(&mount.sub_path)).map_err(|error| mount_failed(mount, &error))?;
             }
             (dir, false)
         }
         (None, Some(LocalVolume { source: LocalSource::HostPath { path, kind }, .. })) => {
-            let found = host_path::find(&context.data_dir, path, kind.as_str(), is_privileged);
+            let found = host_path::find(
+                &context.data_dir,
+                path,
+                kind.as_str(),
+                is_privileged,
+                context.settings.has_root_owned_volumes,
+            );
             let HostPath { top, mut part, origin } = found.map_err(|error| mount_failed(mount, &error))?;
             part.extend((!mount.sub_path.is_empty()).then_some(&mount.sub_path));
             return Ok(MountedVolume {

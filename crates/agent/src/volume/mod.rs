@@ -46,7 +46,7 @@ pub use fuse::{FUSE_FEATURE, FuseDriver};
 pub use loop_image::LoopDriver;
 pub use node_volumes::{Attached, NodeVolumes, Use, release_volumes};
 pub(crate) use node_volumes::{RUN_ROOT, Support, drivers};
-pub(crate) use ownership::give_to_group;
+pub(crate) use ownership::{ChangedMode, GroupPolicy, LOST_AND_FOUND, give_to_group};
 pub(crate) use users::users_of;
 
 /// The error of a volume that cannot be used.
@@ -238,15 +238,17 @@ pub(crate) fn link(handle: &str, content: &Path, target: &Path) -> Result<(), Vo
     })
 }
 
-/// Makes the directory for the content of a new volume. Every user may write to it, as in kind and k3s. One that exists keeps its
-/// mode, which its program may insist on.
+/// Every user may write to a new volume, as in kind and k3s, unless the profile of its first node says otherwise.
+pub(crate) const NEW_VOLUME_MODE: u32 = 0o777;
+
+/// Makes the directory for the content of a new volume. One that exists keeps its mode, which its program may insist on.
 fn make_content_dir(dir: &Path) -> io::Result<()> {
     if dir.try_exists()? {
         return Ok(());
     }
     let aside = dir.with_extension("aside");
     fs::create_dir_all(&aside)?;
-    fs::set_permissions(&aside, fs::Permissions::from_mode(0o777))?;
+    fs::set_permissions(&aside, fs::Permissions::from_mode(NEW_VOLUME_MODE))?;
     fs::rename(aside, dir)
 }
 

@@ -85,6 +85,7 @@ pub fn sentence(event: &Event) -> String {
         | Event::ServerAddressed { .. }
         | Event::ServerNamed { .. }
         | Event::ClusterIdentified { .. }
+        | Event::RulesChanged { .. }
         | Event::ServerRemoved { .. } => server_sentence(&name, event),
         Event::AuthorityAdded { .. }
         | Event::AuthorityRemoved { .. }
@@ -109,6 +110,9 @@ pub fn sentence(event: &Event) -> String {
         | Event::PodDismissed { .. }
         | Event::PodReleased { .. }
         | Event::PodDiscounted { .. }
+        | Event::PodPlaceKept { .. }
+        | Event::PodPlaceTaken { .. }
+        | Event::PodNoticed { .. }
         | Event::PodBound { .. }
         | Event::PodUnplaced { .. }
         | Event::PodReported { .. }
@@ -237,6 +241,11 @@ fn pod_sentence(name: &str, event: &Event) -> String {
         Event::PodDiscounted { .. } => {
             format!("pod {name} stays held, and has no claims: its replicaset starts another pod beside it")
         }
+        Event::PodPlaceKept { .. } => {
+            format!("pod {name} ends with the boot of its node, and keeps its place for a successor")
+        }
+        Event::PodPlaceTaken { .. } => format!("pod {name} takes the place of a pod that a reboot has ended"),
+        Event::PodNoticed { notice, .. } => notice.sentence(format_args!("pod {name}")),
         Event::PodCreated { revision, .. } => format!("pod {name} was created at revision {revision}"),
         Event::PodBound { node, address, .. } => {
             format!("pod {name} was assigned to node {node} with the address {}", address_text(*address))
@@ -457,7 +466,10 @@ fn details(event: &Event) -> BTreeMap<String, String> {
         | Event::PodDismissed { .. }
         | Event::PodReleased { .. }
         | Event::PodDiscounted { .. }
+        | Event::PodPlaceKept { .. }
+        | Event::PodPlaceTaken { .. }
         | Event::NodeTainted { .. } => Vec::new(),
+        Event::PodNoticed { notice, .. } => vec![("reason", notice.reason().to_owned())],
         Event::SetCreated { .. }
         | Event::SetUpdated { .. }
         | Event::SetScaled { .. }
@@ -506,6 +518,7 @@ fn details(event: &Event) -> BTreeMap<String, String> {
         | Event::ServerAddressed { .. }
         | Event::ServerNamed { .. }
         | Event::ClusterIdentified { .. }
+        | Event::RulesChanged { .. }
         | Event::ServerRemoved { .. } => server_details(event),
         Event::AuthorityAdded { .. } | Event::AuthorityRemoved { .. } | Event::TokenCreated { .. } => {
             access_details(event)
@@ -636,6 +649,7 @@ fn server_sentence(name: &str, event: &Event) -> String {
         Event::ServerAddressed { address, .. } => format!("server {name} is at {address}"),
         Event::ServerNamed { name: given, .. } => format!("server {name} has the name {given}"),
         Event::ClusterIdentified { identity } => format!("the cluster has the identity {identity}"),
+        Event::RulesChanged { rules } => format!("the cluster follows the profile {}", rules.profile_name()),
         Event::ServerRemoved { .. } => format!("server {name} does not belong to the control plane any more"),
         _ => unreachable!("sentence sends only events of servers here"),
     }
@@ -648,6 +662,7 @@ fn server_details(event: &Event) -> Vec<(&'static str, String)> {
         }
         Event::ServerNamed { name, .. } => vec![("name", name.to_string())],
         Event::ClusterIdentified { identity } => vec![("identity", identity.to_string())],
+        Event::RulesChanged { rules } => vec![("profile", rules.profile_name().to_owned())],
         Event::ServerAdded { address, .. } | Event::ServerAddressed { address, .. } => {
             vec![("address", address.to_string())]
         }

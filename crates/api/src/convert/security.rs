@@ -91,13 +91,14 @@ fn capability(name: &str, at: At<'_>) -> Result<Name, FieldError> {
     Err(at.refuse(rule))
 }
 
-pub(super) fn pod_security_to_wire(security: &PodSecurity) -> Option<v1::PodSecurityContext> {
+pub(super) fn pod_security_to_wire(security: &PodSecurity, checks_only_root: bool) -> Option<v1::PodSecurityContext> {
     let wire = v1::PodSecurityContext {
         run_as_user: security.run_as_user.map(i64::from),
         run_as_group: security.run_as_group.map(i64::from),
         run_as_non_root: security.run_as_non_root,
         supplemental_groups: security.supplemental_groups.iter().copied().map(i64::from).collect(),
         fs_group: security.fs_group.map(i64::from),
+        fs_group_change_policy: if checks_only_root { crate::kept::ON_ROOT_MISMATCH.to_owned() } else { String::new() },
         sysctls: security
             .sysctls
             .iter()

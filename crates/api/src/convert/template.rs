@@ -145,7 +145,7 @@ pub(super) fn pod_template_from_wire(
         shares_processes: spec.share_process_namespace,
         host_aliases: host_aliases_from_wire(&spec.host_aliases, at)?,
         restart,
-        kept: at.kept(&spec.kept_fields)?,
+        kept: kept_from_wire(spec, at)?,
         node_name: match spec.node_name.as_str() {
             "" => NodeName::default(),
             name => at.to("nodeName").name(name, check_subdomain)?.shared().into(),
@@ -202,6 +202,12 @@ fn ephemeral_from_wire(wire: &v1::PodSpec, at: At<'_>) -> Result<Vec<ClaimTempla
     Ok(templates)
 }
 
+fn kept_from_wire(spec: &v1::PodSpec, at: At<'_>) -> Result<domain::spec::KeptFields, FieldError> {
+    let mut kept = spec.kept_fields.clone();
+    kept.extend(crate::kept::kept_group_policy(spec).map(|json| (crate::kept::GROUP_POLICY_PATH.to_owned(), json)));
+    at.kept(&kept)
+}
+
 fn options_from_wire(spec: &v1::PodSpec, at: At<'_>) -> Result<PodOptions, FieldError> {
     if let Some(unknown) = spec.disabled_flags.iter().find(|flag| !FLAGS.contains(&flag.as_str())) {
         return Err(at
@@ -222,6 +228,10 @@ fn options_from_wire(spec: &v1::PodSpec, at: At<'_>) -> Result<PodOptions, Field
     Ok(PodOptions {
         pull_policies,
         receiving_mounts,
+        checks_only_root: spec
+            .security_context
+            .as_ref()
+            .is_some_and(|security| security.fs_group_change_policy == crate::kept::ON_ROOT_MISMATCH),
         has_no_token: is_disabled(MOUNTS_TOKEN),
         has_no_service_links: is_disabled(LINKS_SERVICES),
         ..PodOptions::default()

@@ -60,7 +60,7 @@ pub(super) fn spec_to_wire(template: &Template) -> v1::PodSpec {
             .chain(template.ephemeral.iter().map(ephemeral_to_wire))
             .chain(template.local_volumes.iter().map(local_volume_to_wire))
             .collect(),
-        security_context: pod_security_to_wire(&template.security),
+        security_context: pod_security_to_wire(&template.security, options.checks_only_root),
         active_deadline_seconds: (template.deadline_ms != 0).then(|| seconds_to_wire(template.deadline_ms)),
         readiness_gates: template
             .readiness_gates

@@ -40,7 +40,6 @@ const HARMLESS: &[(&str, &[(&str, Harmless)])] = &[
         "Container",
         &[("terminationMessagePath", Text("/dev/termination-log")), ("terminationMessagePolicy", Text("File"))],
     ),
-    ("PodSecurityContext", &[("fsGroupChangePolicy", Text("OnRootMismatch"))]),
     ("SecurityContext", &[("procMount", Text("Default"))]),
     ("VolumeMount", &[("recursiveReadOnly", Text("Disabled"))]),
     ("PersistentVolumeClaimSpec", &[("volumeMode", Text("Filesystem"))]),

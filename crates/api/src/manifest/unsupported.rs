@@ -59,11 +59,6 @@ const TREATMENTS: &[(&str, &str, Treatment)] = &[
         "appArmorProfile seLinuxOptions seLinuxChangePolicy seccompProfile windowsOptions",
         PROFILES,
     ),
-    (
-        "PodSecurityContext",
-        "fsGroupChangePolicy",
-        Keep("the files of a volume change their group only if its root has another one"),
-    ),
     ("PodSecurityContext", "supplementalGroupsPolicy", Keep("a container has only the groups that its manifest names")),
     ("SecurityContext", "procMount", Refuse("every container has the same kind of /proc")),
     ("VolumeMount", "recursiveReadOnly", Refuse("readOnly does not apply to the mounts below a volume")),

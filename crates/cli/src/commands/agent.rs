@@ -15,6 +15,7 @@ use tokio::signal::unix::SignalKind;
 
 use crate::daemon::{DnsFlag, LogFormat, listen, start_log, termination_signal};
 use crate::privileged::PrivilegedFlag;
+use crate::profile::ProfileName;
 use crate::registry_flags::RegistryFlags;
 
 /// Users select these log lines by their target, so it does not follow the name of the crate.
@@ -92,6 +93,12 @@ pub struct Agent {
     /// Registry that the images of a confined run may name; can be repeated.
     #[arg(long, hide = true, value_name = "HOST[:PORT]", requires = "confined", value_parser = image_pull::parse_host)]
     allow_registry: Vec<String>,
+    /// How closely the node follows Kubernetes. Give all servers and agents the same profile.
+    #[arg(long, value_enum, default_value = "quick")]
+    profile: ProfileName,
+    /// Give new volumes a directory lost+found, as the disks of most clouds have.
+    #[arg(long, conflicts_with = "simulated")]
+    lost_and_found: bool,
     /// Label of the node; can be repeated.
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = label)]
     labels: Vec<(String, String)>,
@@ -168,6 +175,8 @@ impl Agent {
         config.ceph.clone_from(&self.ceph);
         config.hidden.clone_from(&self.hidden);
         config.runtime = self.runtime.into();
+        config.profile = self.profile.into();
+        config.adds_lost_and_found = self.lost_and_found;
         config.labels = self.labels.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into())).collect();
         let pods_max = if self.simulated.is_some() { SIMULATED_PODS_MAX } else { config.pods_max };
         config.taints.clone_from(&self.taints);

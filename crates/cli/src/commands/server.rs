@@ -9,12 +9,14 @@ use access::{Role, Token};
 use clap::Args;
 use console::duration;
 use console::error::{CliError, Failure};
+use domain::profile::Profile;
 use futures_util::future::LocalBoxFuture;
 
 use self::names::{FirstServers, Listen};
 use crate::daemon::{DnsFlag, LogFormat, start_log, termination_signal};
 use crate::local_images::LocalImages;
 use crate::manifests::class_commands;
+use crate::profile::ProfileName;
 
 /// Users select these log lines by their target, so it does not follow the name of the crate.
 const LOG_TARGET: &str = "holdfast::commands::server";
@@ -89,6 +91,9 @@ pub struct Server {
     /// Call only the webhooks that are pods of the cluster. `experiment run` sets it.
     #[arg(long, hide = true)]
     confined: bool,
+    /// How closely the cluster follows Kubernetes while this server leads. Give all servers and agents the same profile.
+    #[arg(long, value_enum, default_value = "quick")]
+    profile: ProfileName,
     /// Length of a Raft tick.
     #[arg(long, value_name = "TIME", value_parser = duration::parse_ms)]
     tick: Option<u64>,
@@ -172,6 +177,7 @@ impl Server {
             config.first_commands = class_commands();
         }
         config.is_confined = self.confined;
+        config.rules = Profile::from(self.profile).rules();
         config.local_images =
             self.data_dir.parent().and_then(LocalImages::of).map(|images| std::sync::Arc::new(images) as _);
         config.routes.clone_from(&self.routes);

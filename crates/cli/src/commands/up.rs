@@ -41,6 +41,7 @@ const CSI_CLASS: &str = "name: csi-fs-sc";
 const IMAGES_FEATURE: &str = "volumes-loop";
 /// The feature of nodes that can mount FUSE file systems as volumes.
 const FUSE_FEATURE: &str = "volumes-fuse";
+const PROFILE_FEATURE: &str = "profile-kubernetes";
 /// The feature of nodes that can mount volumes on CephFS.
 const CEPH_FEATURE: &str = "volumes-cephfs";
 /// How long a cluster may take to start.
@@ -424,7 +425,16 @@ pub fn describe_runtime(nodes: &[Object]) -> Vec<String> {
     let ceph = nodes.first().and_then(features).and_then(|features| features.get(CEPH_FEATURE));
     let trouble = ceph.filter(|said| !["on", agent::volume::NO_CEPH].contains(&said.as_str()));
     let warning = trouble.map(|said| format!("warning: volumes on CephFS are {said}"));
-    nodes.first().map(describe).unwrap_or_default().into_iter().chain(warning).collect()
+    nodes.first().map(describe).unwrap_or_default().into_iter().chain(warning).chain(describe_profile(nodes)).collect()
+}
+
+/// Names the profile `kubernetes`, and the parts of it that this machine lacks.
+fn describe_profile(nodes: &[Object]) -> Option<String> {
+    match Feature::parse(features(nodes.first()?)?.get(PROFILE_FEATURE)?) {
+        Feature::On("") => Some("profile: kubernetes".to_owned()),
+        Feature::On(lack) => Some(format!("warning: the profile kubernetes is incomplete here: {lack}")),
+        Feature::NotWanted | Feature::Off(_) | Feature::Described(_) => None,
+    }
 }
 
 /// Says how to get the class `fuse` if only its device is lacking, or warns that it misses syncs.

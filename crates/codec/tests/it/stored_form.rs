@@ -313,6 +313,24 @@ fn sysctls_ephemeral_volumes_and_deadlines_need_level_4() {
 }
 
 #[test]
+fn a_snapshot_keeps_rules_places_and_notices() {
+    let mut state = samples::state();
+    let (pod, uid) =
+        state.pods.iter().find(|(_, pod)| pod.binding.is_some()).map(|(key, pod)| (key.clone(), pod.meta.uid)).unwrap();
+    let events = vec![
+        Event::RulesChanged { rules: domain::profile::Profile::Kubernetes.rules() },
+        Event::PodPlaceTaken { pod: pod.clone(), uid, predecessor: domain::id::Uid(1) },
+        Event::PodPlaceKept { pod: pod.clone(), uid },
+        Event::PodNoticed { pod, uid, notice: domain::notice::PodNotice::default() },
+    ];
+    state.apply_batch(&domain::event::Batch { base: state.revision, events, ..Default::default() });
+    assert_eq!(state.places.len(), 1);
+    assert_eq!(encode_with_level(&state).1, EventLevel(5));
+    let back: State = decode(&encode(&state)).unwrap();
+    assert_eq!((back.rules, &back.places, &back.pods), (state.rules, &state.places, &state.pods));
+}
+
+#[test]
 fn commands_that_are_nested_too_deeply_are_refused() {
     let put = |inner, _| Command::Put { kind: ObjectKind::Pod, object: Key::default(), commands: vec![inner] };
     assert_comes_back(&(0..10).fold(Command::PassTime, put));

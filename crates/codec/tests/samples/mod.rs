@@ -482,8 +482,40 @@ pub(crate) fn events() -> Vec<Event> {
         owners::events(),
         client_events(),
         level_four_events(),
+        level_five_events(),
     ]
     .concat()
+}
+
+/// Events and fields that event level 5 added.
+fn level_five_events() -> Vec<Event> {
+    use domain::notice::PodNotice;
+    let options = domain::spec::PodOptions { checks_only_root: true, ..Default::default() };
+    let noticed = |notice| Event::PodNoticed { pod: pod(), uid: Uid(7), notice };
+    vec![
+        Event::RulesChanged { rules: rules() },
+        Event::PodPlaceKept { pod: pod(), uid: Uid(7) },
+        Event::PodPlaceTaken { pod: pod(), uid: Uid(8), predecessor: Uid(7) },
+        Event::BarePodCreated { pod: pod(), template: Arc::new(Template { options, ..Template::default() }) },
+        noticed(PodNotice::SignalIgnored {
+            container: "web".into(),
+            signal: "SIGTERM".into(),
+            grace_ms: 30_000,
+            has_waited: true,
+        }),
+        noticed(PodNotice::GraceExceeded { container: "web".into(), grace_ms: 30_000 }),
+        noticed(PodNotice::ModeChanged { path: "/data/pg".into(), before: 0o700, after: 0o2770 }),
+    ]
+}
+
+const fn rules() -> domain::profile::Rules {
+    domain::profile::Rules {
+        silence_patience_ms: 45_000,
+        default_toleration_ms: 300_000,
+        waits_for_stuck_pods: true,
+        has_fixed_claim_templates: true,
+        keeps_places: true,
+    }
 }
 
 /// Events and fields that event level 4 added.
@@ -780,6 +812,7 @@ pub(crate) fn commands() -> Vec<Command> {
     let node = domain::id::NodeName::new("n1");
     let mut commands = vec![
         Command::FormCluster { cluster: "c-1".into() },
+        Command::SetRules { rules: rules() },
         Command::ApplySet { set: set(), labels: labels.clone(), annotations: labels.clone(), spec: set_spec() },
         Command::ApplySet { set: set(), labels: labels.clone(), annotations: labels.clone(), spec: spec_with_names() },
         Command::ScaleSet { set: set(), replicas: 4, current: Some(0), force_unready: true },
@@ -938,6 +971,8 @@ fn assignment() -> Assignment {
         pull_policies: labels(&[("web", "Always")]),
         volume_wait: None,
         forces_unmount: false,
+        predecessor: None,
+        checks_only_root: false,
         pod: pod(),
         uid: Uid(12),
         uid_text: "uid-12".to_owned(),

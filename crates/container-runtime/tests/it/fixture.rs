@@ -55,6 +55,8 @@ impl Containers {
             stdio: StdioOptions::default(),
             privileges: Privileges::default(),
             limits: Limits::default(),
+            waits_for_grace: false,
+            withheld_env: BTreeMap::new(),
         }
     }
 

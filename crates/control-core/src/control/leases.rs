@@ -7,7 +7,7 @@ use crate::leader::{Call, Leader, Waiter};
 use crate::lease::Timing;
 use domain::Command;
 use domain::id::NodeName;
-use domain::object::Stall;
+use domain::object::{Pod, Stall};
 use mutants::{Mutant, is_on};
 
 impl Control {
@@ -103,10 +103,27 @@ impl Control {
         }
     }
 
-    pub(super) fn expire_leases(&mut self) {
+    /// Ends the patience with the node for which a command takes an exit, so that the exits work in every profile as soon as a lease
+    /// is over.
+    pub(super) fn expire_lease_for(&mut self, command: &Command) {
+        if let Command::RemoveNode { node } | Command::ConfirmRestart { node, .. } = command
+            && self.state.rules.silence_patience_ms > 0
+        {
+            self.expire_leases(Some(node));
+        }
+    }
+
+    /// Reports the silent nodes. There is no patience with `given_up`, nor with a node that has a force-deleted pod.
+    pub(super) fn expire_leases(&mut self, given_up: Option<&NodeName>) {
         let timing = self.timing();
         let Some(leader) = &mut self.leader else { return };
-        for expired in leader.leases.take_expired(timing, &self.heartbeats, self.at.now_ms) {
+        let state = &self.state;
+        let is_forced = |pod: &Pod| pod.deletion.as_ref().is_some_and(|deletion| deletion.is_forced);
+        let patience_ms = |node: &NodeName| {
+            let has_exit = given_up == Some(node) || state.pods_on(node).any(|(_, pod)| is_forced(pod));
+            if has_exit { 0 } else { state.rules.silence_patience_ms }
+        };
+        for expired in leader.leases.take_expired(timing, &self.heartbeats, self.at.now_ms, patience_ms) {
             let Some(node) = self.state.nodes.get(&expired.node) else { continue };
             let (incarnation, heard_at_ms) = (node.incarnation, leader.stamp_before(self.at, expired.silent_ms));
             let command = Command::NoteSilence { node: expired.node, incarnation, heard_at_ms };

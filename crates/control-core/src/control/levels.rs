@@ -9,6 +9,8 @@ use std::ops::Bound;
 
 /// Older servers do not know the identity of a cluster.
 const IDENTITY_SINCE: EventLevel = EventLevel(1);
+/// Older servers know no profiles.
+const RULES_SINCE: EventLevel = EventLevel(5);
 
 impl Control {
     pub(super) fn note_event_level(&mut self, peer: u64, level: EventLevel) {
@@ -35,7 +37,15 @@ impl Control {
     /// The next request of the leader itself that raises the level, or follows from that.
     pub(super) fn upgrade_call(&mut self) -> Option<Call> {
         self.leader.as_ref().filter(|leader| !leader.was_dropped)?;
-        self.level_to_raise().or_else(|| self.identity_to_give()).or_else(|| self.next_migration())
+        let call = self.level_to_raise().or_else(|| self.identity_to_give());
+        call.or_else(|| self.rules_to_set()).or_else(|| self.next_migration())
+    }
+
+    /// The request that gives the cluster the rules of this server, as soon as the level allows it.
+    fn rules_to_set(&self) -> Option<Call> {
+        let (draft, rules) = (self.leader.as_ref()?.draft()?, self.config.rules);
+        let is_due = draft.rules != rules && draft.event_level >= RULES_SINCE;
+        is_due.then(|| Call::own(self.config.id, "server", Command::SetRules { rules }))
     }
 
     /// The request that gives the cluster its identity, as soon as the level allows it.

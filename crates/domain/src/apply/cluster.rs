@@ -77,6 +77,7 @@ impl State {
         match event {
             Event::NodeRegistered { node, incarnation, registration } => {
                 self.count_join(node);
+                self.forget_old_places(node);
                 self.register(node, *incarnation, registration);
                 self.forget_left_behind(node, |uid| !registration.leftovers.contains(&uid));
             }
@@ -123,6 +124,7 @@ impl State {
                     self.index.move_node(node, Some(load(&removed)), None);
                 }
                 self.forget_left_behind(node, |_| true);
+                self.forget_old_places(node);
                 self.stop_awaiting(node);
             }
             _ => unreachable!("apply sends only events of nodes here"),

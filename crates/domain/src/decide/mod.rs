@@ -155,6 +155,9 @@ fn decide_command(state: &State, command: &Command, at_ms: u64) -> Decision {
         Command::AddressServer { server, address } => server::readdress(state, *server, address),
         Command::NameServer { server, name } => server::rename(state, *server, name),
         Command::IdentifyCluster { identity } => Ok(server::identify(state, identity)),
+        Command::SetRules { rules } => {
+            Ok(Vec::from_iter((state.rules != *rules).then_some(Event::RulesChanged { rules: *rules })))
+        }
         Command::RemoveServer { server } => server::remove(state, *server),
         Command::RaiseEventLevel { level } => Ok(server::raise_event_level(state, *level)),
         Command::AddAuthority { .. }
@@ -268,6 +271,7 @@ fn target(command: &Command) -> Option<(ObjectKind, Key)> {
         | Command::AddressServer { .. }
         | Command::NameServer { .. }
         | Command::IdentifyCluster { .. }
+        | Command::SetRules { .. }
         | Command::RemoveServer { .. }
         | Command::RaiseEventLevel { .. }
         | Command::AddAuthority { .. }

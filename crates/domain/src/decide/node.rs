@@ -9,6 +9,7 @@ use crate::command::{PodReport, Rejection};
 use crate::driver::REASON_NOT_CLEANED;
 use crate::event::{Event, Registration, RemovalCause};
 use crate::id::{BootId, Incarnation, Key, MachineId, Name, NodeName, Uid, VolumeName};
+use crate::notice::NOTICES_MAX;
 use crate::object::{Node, Phase, Pod, PodStatus, Stall, Volume};
 use crate::spec::{Labels, Taint};
 use crate::state::State;
@@ -125,7 +126,8 @@ fn accept(state: &State, name: &NodeName, registration: &Registration, running: 
         });
     }
     let cause = RemovalCause::NodeRestarted { old: node.boot_id.clone(), new: registration.boot_id.clone() };
-    let mut events = remove_all_pods(state, name, &cause);
+    let mut events = state.keep_places(name);
+    events.extend(remove_all_pods(state, name, &cause));
     events.extend(storage_clients::end_boot(state, name, &registration.info));
     events.push(registered(state, name, registration, running.to_vec()));
     Ok(events)
@@ -167,7 +169,8 @@ pub(super) fn confirm_restart(state: &State, name: &NodeName, ended: &BootId, ne
         return Err(Rejection::NodeIsReachable { node: name.clone(), boot: ended.clone() });
     }
     let cause = RemovalCause::NodeRestarted { old: ended.clone(), new: new.clone() };
-    let mut events = remove_all_pods(state, name, &cause);
+    let mut events = state.keep_places(name);
+    events.extend(remove_all_pods(state, name, &cause));
     let former: Vec<Uid> = state.left_behind_on(name).map(|(_, uid, _)| uid).collect();
     if !former.is_empty() {
         events.push(Event::LeftoversEnded { node: name.clone(), ended: former });
@@ -304,6 +307,7 @@ pub(super) fn report(
         if let Some(pod) = state.pods.get(&report.pod)
             && (is_own(pod) || is_on(Mutant::SupersededReport))
         {
+            events.extend(new_notices(pod, report));
             // As in Kubernetes, a pod that the shutdown of its node has stopped fails whatever its exit code is.
             let has_succeeded = report.status.phase == Phase::Succeeded && node.shutdown.is_none();
             if report.is_gone && has_succeeded && state.awaits_result(&report.pod, pod) {
@@ -340,6 +344,16 @@ pub(super) fn report(
         }
     }
     Ok(events)
+}
+
+/// Each report repeats the notices of the earlier ones.
+fn new_notices(pod: &Pod, report: &PodReport) -> impl Iterator<Item = Event> {
+    let new = report.notices.iter().filter(|notice| notice.is_within_limit() && !pod.notices.contains(notice));
+    new.take(NOTICES_MAX.saturating_sub(pod.notices.len())).map(|notice| Event::PodNoticed {
+        pod: report.pod.clone(),
+        uid: report.uid,
+        notice: notice.clone(),
+    })
 }
 
 /// Takes pods that have finished from their node, with their volumes. `earlier` may have removed other users of these.

@@ -37,10 +37,12 @@ pub(super) fn apply(state: &State, key: &Key, labels: &Labels, annotations: &Lab
     for (new, old) in spec.claim_templates.iter_mut().zip(&set.spec.claim_templates) {
         new.metadata.complete_from(&old.metadata);
     }
-    if !is_resize(&set.spec.claim_templates, &spec.claim_templates) {
+    let (old_claims, new_claims) = (&set.spec.claim_templates, &spec.claim_templates);
+    let has_other_size = old_claims.iter().zip(new_claims).any(|(old, new)| old.spec != new.spec);
+    if !is_resize(old_claims, new_claims) || has_other_size && state.rules.has_fixed_claim_templates {
         return Err(immutable("spec.volumeClaimTemplates"));
     }
-    refuse_resize(state, key, &set.spec.claim_templates, &spec.claim_templates)?;
+    refuse_resize(state, key, old_claims, new_claims)?;
     set_size::check(key, Some(&set.spec), &spec)?;
     let known = &set.spec.template;
     // A template that comes without a spelling keeps the former one.

@@ -209,6 +209,8 @@ pub(crate) fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> 
         volumes,
         volume_wait: VolumeWait::of(state, pod, node),
         forces_unmount: pod.deletion.as_ref().is_some_and(|deletion| deletion.is_forced) && state.has_csi_volumes(pod),
+        predecessor: pod.predecessor,
+        checks_only_root: pod.template.options.checks_only_root,
         is_finished: state.is_finished(pod),
         stop_within_ms: pod.deletion.as_ref().map(|d| d.grace_ms),
         annotations: pod.meta.annotations.clone(),

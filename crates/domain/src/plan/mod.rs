@@ -44,7 +44,7 @@ impl Event {
     #[must_use]
     pub fn planner(&self) -> &'static str {
         match self {
-            Self::PodBound { .. } | Self::PodUnplaced { .. } => "default-scheduler",
+            Self::PodBound { .. } | Self::PodUnplaced { .. } | Self::PodPlaceTaken { .. } => "default-scheduler",
             Self::AttachmentRequested { .. } | Self::VolumeAttached { .. } | Self::AttachmentReleased { .. } => {
                 "attachdetach-controller"
             }

@@ -146,7 +146,9 @@ pub(super) fn choose(state: &State, key: &Key, pod: &Pod, memo: &mut Memo) -> Re
     memo.work += Zones::update(&mut memo.zones, state, key, pod) + Counts::update(&mut memo.spread, state, key, pod);
     memo.work += memo.closed.update(state, &search.rules);
     let skews = memo.spread.as_ref().map(|counts| counts.skews(state, pod)).unwrap_or_default();
-    for (name, node) in state.nodes_by_load() {
+    let former = state.place_for(key, pod).and_then(|(_, place)| state.nodes.get_key_value(&place.node));
+    let is_former = |name: &NodeName| former.is_some_and(|(former, _)| former == name);
+    for (name, node) in former.into_iter().chain(state.nodes_by_load().filter(|(name, _)| !is_former(name))) {
         memo.work += 1;
         let avoidance = memo.avoidance(&search, name);
         let mut verdict = memo.zones.as_ref().map(|zones| zones.judge(pod, name, node)).unwrap_or_default();
@@ -160,7 +162,7 @@ pub(super) fn choose(state: &State, key: &Key, pod: &Pod, memo: &mut Memo) -> Re
         }
         let score = search.score(name, node, avoidance, verdict);
         // The emptier of two equal nodes is better, and all following nodes are fuller.
-        if search.is_best_possible(&score) {
+        if is_former(name) || search.is_best_possible(&score) {
             return Ok(name.clone());
         }
         best = best.max(Some((score, Reverse(name.clone()))));

@@ -82,7 +82,9 @@ fn bind(draft: &mut Draft, key: &Key, pod: &Pod) {
             draft.dirty.claims.insert(pod_claim.claim.clone());
         }
     }
-    let mut events = vec![Event::PodBound { pod: key.clone(), node: node.clone(), address }];
+    let taken = |(predecessor, _)| Event::PodPlaceTaken { pod: key.clone(), uid: pod.meta.uid, predecessor };
+    let mut events = Vec::from_iter(draft.state().place_for(key, pod).map(taken));
+    events.push(Event::PodBound { pod: key.clone(), node: node.clone(), address });
     events.extend(attachments(draft.state(), pod, &node));
     draft.record_all(events);
 }

@@ -199,6 +199,9 @@ impl Touched {
             | Event::BarePodCreated { .. }
             | Event::OwnedPodCreated { .. }
             | Event::PodDiscounted { .. }
+            | Event::PodPlaceKept { .. }
+            | Event::PodPlaceTaken { .. }
+            | Event::PodNoticed { .. }
             | Event::JobPodCreated { .. }
             | Event::DaemonPodCreated { .. }
             | Event::PodDismissed { .. }
@@ -258,6 +261,7 @@ impl Touched {
             | Event::ServerAddressed { .. }
             | Event::ServerNamed { .. }
             | Event::ClusterIdentified { .. }
+            | Event::RulesChanged { .. }
             | Event::ServerRemoved { .. }
             | Event::AuthorityAdded { .. }
             | Event::AuthorityRemoved { .. }

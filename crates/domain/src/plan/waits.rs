@@ -182,6 +182,9 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::VolumeGrown { .. }
         // Only owners and dependents wait for these.
         | Event::PodDiscounted { .. }
+        | Event::PodPlaceKept { .. }
+        | Event::PodPlaceTaken { .. }
+        | Event::PodNoticed { .. }
         | Event::PodDismissed { .. }
         | Event::RunAdvanced { .. }
         | Event::WorkloadApplied { .. }
@@ -213,6 +216,7 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::ServerAddressed { .. }
             | Event::ServerNamed { .. }
             | Event::ClusterIdentified { .. }
+            | Event::RulesChanged { .. }
         | Event::ServerRemoved { .. }
         | Event::AuthorityAdded { .. }
         | Event::AuthorityRemoved { .. }

@@ -99,8 +99,13 @@ fn explain_kept(state: &State, key: &Key, set: &Set, ordinal: Ordinal) -> Option
         Some(pod) if pod.is_ready() && pod.is_available && pod.deletion.is_none() => None,
         Some(pod) => {
             let inner = pod::explain(state, &pod_key, pod);
-            let sentence = format!("statefulset {name} waits for pod {}: {}", pod_key.name, inner.sentence);
-            Some(Explanation { reason: Reason::WaitsForPod, sentence, blocking, ..inner })
+            let mut sentence = format!("statefulset {name} waits for pod {}: {}", pod_key.name, inner.sentence);
+            let mut exits = inner.exits.clone();
+            if state.blocks_rollout(set, pod) {
+                sentence += "; as in Kubernetes, the rollout does not replace it while it is not ready";
+                exits.push(Exit::DeletePod(pod_key));
+            }
+            Some(Explanation { reason: Reason::WaitsForPod, sentence, blocking, exits, ..inner })
         }
         None => {
             let waits = format!("statefulset {name} waits before it creates pod {}", pod_key.name);

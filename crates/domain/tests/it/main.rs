@@ -27,6 +27,7 @@ mod namespaces;
 mod node_ports;
 mod notes;
 mod precondition;
+mod profiles;
 mod pulling;
 mod reclaim;
 mod refusal;

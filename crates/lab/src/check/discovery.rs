@@ -28,6 +28,7 @@ use crate::scenario::Scenario;
 use crate::scenario::planned::PlannedStep;
 use crate::scenario::words::Words;
 use crate::scenario::writing;
+use crate::verdict::causes;
 use crate::verdict::notes::why_unready;
 
 const READY_MS_DEFAULT: u64 = 300_000;
@@ -149,8 +150,10 @@ impl Discovery<'_> {
                 }
             } else {
                 ready_since = None;
-                let refusal =
-                    |reason: String| CliError { details: why_unready(&state).collect(), ..CliError::refused(reason) };
+                let refusal = |reason: String| CliError {
+                    details: why_unready(&state).chain(causes::of_absent_pods(&state, &state)).collect(),
+                    ..CliError::refused(reason)
+                };
                 if let Some(pod) = objects.lasting_pods().find(|pod| restarts(pod) >= RESTARTS_MAX) {
                     return Err(refusal(format!("the installation fails: {} keeps exiting", name(pod))));
                 }

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use clap::ValueEnum;
+use domain::profile::Profile;
 use faults::arguments::{Links, PowerCut, ProcessOrPod, Timing};
 use faults::{FaultLine, Injection, Selector, Share, SomePods, Targets};
 use serde::{Serialize, Serializer};
@@ -167,6 +168,7 @@ impl Event {
 pub(super) struct Script<'a> {
     pub(super) target: &'a Target,
     pub(super) nodes: u64,
+    pub(super) profile: Profile,
     pub(super) pod_ready_ms: u64,
     pub(super) upgrade: PlannedStep,
 }
@@ -184,7 +186,8 @@ impl Script<'_> {
                 after: None,
                 nth: None,
                 container: None,
-                no_backoff: true,
+                // In Kubernetes the crash counts, so a container that fails at its next start has to wait.
+                no_backoff: self.profile == Profile::Quick,
                 repetition,
             })
         };
@@ -209,7 +212,7 @@ impl Script<'_> {
             Event::Drain => {
                 // A disruption budget lets the pods of a node go one after another, or not at all.
                 let others = (pods.names.len() as u64).div_ceil(self.nodes) - 1;
-                let timeout = writing::time(pods.grace_ms + REMOVAL_MS + others * self.replacement_ms());
+                let timeout = writing::time(pods.grace_ms_of_all + REMOVAL_MS + others * self.replacement_ms());
                 let drain = PlannedStep::command(&format!("drain {{{NODE}}} --timeout {timeout}"));
                 vec![optional(drain), PlannedStep::command(&format!("uncordon {{{NODE}}}"))]
             }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use cli::privileged::PrivilegedFlag;
+use cli::profile::ProfileName;
 use cli::registry_flags::RegistryFlags;
 use console::duration;
 
@@ -158,6 +159,12 @@ pub(super) struct ClusterFlags {
     /// Number of nodes.
     #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..))]
     pub(super) nodes: u64,
+    /// How closely the cluster follows Kubernetes.
+    #[arg(long, value_name = "PROFILE", value_enum, default_value_t = ProfileName::Kubernetes)]
+    pub(super) profile: ProfileName,
+    /// Give each new volume a directory lost+found, as ext4 disks have.
+    #[arg(long)]
+    pub(super) lost_and_found: bool,
     /// Default storage class [default: fuse where it works, otherwise standard].
     #[arg(long, value_name = "CLASS", value_enum)]
     pub(super) storage_class: Option<cli::commands::up::StorageClass>,

@@ -26,6 +26,7 @@ use cli::commands::up::StorageClass;
 use cli::globals::Globals;
 use console::error::{CliError, Failure};
 use console::print;
+use domain::profile::Profile;
 use trace::kept::{self, RUNS_DIR};
 
 use self::discovery::{Found, Target};
@@ -61,6 +62,7 @@ struct Job<'a> {
     protocols: Vec<Protocol>,
     accepted: BTreeSet<String>,
     allows_privileged: bool,
+    profile: Profile,
     /// The storage class of the claims that name none.
     class: Found,
     /// It gets the table, and the scenario and the report of each row.
@@ -73,10 +75,11 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
         print::note("note: check starts its own clusters, and ignores the cluster that you named");
     }
     let job = Job::new(args, globals.namespace.as_deref()).map_err(with_code(Failure::Usage))?;
-    let mut table = Table::new(job.release.name(), job.dir.clone());
+    let mut table = Table::new(job.release.name(), job.profile, job.dir.clone());
     // A process that is killed must not leave the results of an earlier one.
     let unfinished = CliError::refused("holdfast was killed before the check had a result");
     job.write_refusal(&unfinished).map_err(with_code(Failure::Usage))?;
+    print::note(format!("profile: {}", job.profile.name()));
     let result = async {
         let target = Box::pin(runner::run_events(&job, &mut table)).await;
         let target = target.or_else(|error| job.write_refusal(&error).and(Err(error)))?;
@@ -119,6 +122,7 @@ impl<'a> Job<'a> {
             accepted: crate::accepted::read(&args.accept, args.accept_file.as_deref(), events::validate_accepted)?,
             class: default_class(args.cluster.storage_class),
             allows_privileged: args.privileged.consent()?,
+            profile: args.cluster.profile.into(),
             dir: kept::create_dir(out, &format!("{}-check", release.name()))
                 .context("creating a directory for the results; --out names another")?,
             args,

@@ -36,6 +36,8 @@ pub(super) struct DataPods {
     /// Whether one of them has no controller.
     pub(super) are_bare: bool,
     pub(super) grace_ms: u64,
+    /// The longest grace period of any pod of the cluster. A drain may have to wait for it.
+    pub(super) grace_ms_of_all: u64,
     /// Whether a Service selects any of them.
     pub(super) has_service: bool,
     /// The other pods that may have data.
@@ -107,6 +109,7 @@ pub(super) fn find(
             .collect(),
         are_bare: pods.iter().any(|pod| items(&pod["metadata"]["ownerReferences"]).is_empty()),
         grace_ms: pods.iter().map(grace_s).max().unwrap_or(0).saturating_mul(1_000),
+        grace_ms_of_all: objects.lasting_pods().map(|pod| grace_s(&pod)).max().unwrap_or(0).saturating_mul(1_000),
         protocol: servers.first().map(|(protocol, port)| ((*protocol).clone(), port.number)),
         left_out: others_with_data(objects, &pods),
         has_service: pods.iter().any(|pod| services_of(objects, pod).next().is_some()),

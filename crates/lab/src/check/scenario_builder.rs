@@ -64,7 +64,10 @@ fn source(path: &Path, fields: &Fields) -> Source {
 fn installation(job: &Job<'_>, release: &Release, dir: &Path, later: &[PlannedStep]) -> Fields {
     let flags = &job.args.cluster;
     let registries = flags.registries.options();
-    let mut cluster = json!({"servers": 1, "nodes": flags.nodes, "pull": flags.pull});
+    let mut cluster = json!({"servers": 1, "nodes": flags.nodes, "pull": flags.pull, "profile": job.profile.name()});
+    if flags.lost_and_found {
+        cluster["lost-and-found"] = true.into();
+    }
     for (field, values) in [("registry-mirror", registries.mirrors), ("insecure-registry", registries.insecure)] {
         if !values.is_empty() {
             cluster[field] = values.into();
@@ -114,6 +117,7 @@ impl ScenarioBuilder<'_> {
         let script = Script {
             target: self.target,
             nodes: self.job.args.cluster.nodes,
+            profile: self.job.profile,
             pod_ready_ms: self.pod_ready_ms(),
             upgrade: self.job.release.upgrade(dir, self.job.args.timeout_ms),
         };
@@ -133,7 +137,7 @@ impl ScenarioBuilder<'_> {
             } else {
                 own[0].after = Some(Time::of_ms(REST_MS));
                 own[0].when = Some(RECOVERS.to_owned().into());
-                own[0].within = Some(Time::of_ms(3 * self.pod_ready_ms()));
+                own[0].within = Some(Time::of_ms(3 * self.pod_ready_ms() + self.target.pods.grace_ms));
             }
             steps.extend(own);
         }

@@ -28,6 +28,8 @@ const PAUSED_LOOK_EVERY: Duration = Duration::from_millis(10);
 /// Finds the containers that the agents have started.
 #[derive(Debug)]
 pub(super) struct Containers {
+    /// The profile of their cluster.
+    pub(super) profile: domain::profile::Profile,
     records: PathBuf,
     boot_id: String,
     way_in: Arc<WayIn>,
@@ -81,11 +83,13 @@ pub(super) struct Output {
 impl Containers {
     pub(super) fn of(dir: &Path) -> anyhow::Result<Self> {
         let layout = Layout::open(dir)?;
-        let has_networks = ClusterFile::read(&layout)?.is_some_and(|file| file.pod_networks.is_some());
+        let file = ClusterFile::read(&layout)?;
+        let profile = file.as_ref().map(|file| file.profile).unwrap_or_default();
+        let has_networks = file.is_some_and(|file| file.pod_networks.is_some());
         let network = if has_networks { layout.network() } else { PathBuf::new() };
         let way_in = WayIn { runtime: ContainerRuntime::for_commands(std::env::current_exe()?)?, network };
         let boot_id = container_runtime::processes::boot_id()?;
-        Ok(Self { records: layout.records(), boot_id, way_in: Arc::new(way_in), known: Mutex::default() })
+        Ok(Self { profile, records: layout.records(), boot_id, way_in: Arc::new(way_in), known: Mutex::default() })
     }
 
     /// All whose files were there at one of these calls, in the order in which they were found.
@@ -102,8 +106,9 @@ impl Containers {
                 && let Some(processes) = ShimFile::read_of_boot(&dir, &self.boot_id).with_context(|| reading(&dir))?
             {
                 let way_in = Arc::clone(&self.way_in);
-                let address =
-                    RunFile::read(&dir).with_context(|| reading(&dir))?.and_then(|mut run| run.env.remove("POD_IP"));
+                let address = RunFile::read(&dir)
+                    .with_context(|| reading(&dir))?
+                    .and_then(|run| run.variable("POD_IP").map(str::to_owned));
                 all.push(Container {
                     pod,
                     uid,
@@ -132,6 +137,16 @@ impl Container {
         let path = std::fs::read_link(format!("/proc/{}/exe", self.processes.container.pid)).ok()?;
         let is_started = std::env::current_exe().is_ok_and(|own| own != path);
         (is_started && self.is_alive()).then(|| path.display().to_string())
+    }
+
+    /// Lets its exit count as the first one of its container.
+    pub(super) fn reset_back_off(&self) -> anyhow::Result<()> {
+        let marker = agent::layout::back_off_reset_file(&self.dir);
+        match std::fs::write(&marker, "") {
+            // Its pod has just been removed.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            written => written.with_context(|| format!("writing {}", marker.display())),
+        }
     }
 
     /// Whether its log is complete.

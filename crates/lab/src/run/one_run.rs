@@ -23,7 +23,7 @@ use trace::logs::{newest_state, read_logs};
 use trace::source::Source;
 
 use super::container_logs::{self, Collector};
-use super::containers::Containers;
+use super::containers::{Container, Containers};
 use super::ending::{self, wait_for};
 use super::kept_volumes::{self, KeepVolumes};
 use super::load::Clients;
@@ -135,6 +135,11 @@ pub(super) struct Live {
 }
 
 impl Live {
+    /// Lets the next exit of each running container count as its first one.
+    pub(super) fn reset_back_offs(&self) -> anyhow::Result<()> {
+        self.containers.all()?.iter().filter(|one| one.is_alive()).try_for_each(Container::reset_back_off)
+    }
+
     /// The watcher of a recovery from faults that have ended now.
     pub(super) fn watcher<'a>(&'a self, logs: &'a Collector) -> Option<Watcher<'a>> {
         let Self { client, containers, clients, scenario, baseline, .. } = self;

@@ -27,7 +27,7 @@ const REFUTING_LOOKS: u32 = 4;
 pub(super) const ANNOUNCE_AFTER_MS: u64 = 5_000;
 /// A program that makes progress gets so many times its patience.
 const PATIENCES_MAX: u64 = 3;
-/// Back-offs extend the wait by at most three of the longest.
+/// Back-offs and grace periods extend the wait by at most three of the longest back-offs, and the longest grace period.
 const BACK_OFFS_MS_MAX: u64 = 900_000;
 /// A new container counts when it has run for so long. Without a probe, one that ends at once is ready for a moment.
 const STEADY_MS: u64 = 1_000;
@@ -91,6 +91,7 @@ pub(super) struct Watcher<'a> {
 }
 
 /// What earlier looks have seen.
+#[derive(Default)]
 struct Memory {
     /// The time of the first look. Earlier answers do not count, because a program may have stopped working since.
     began_ms: u64,
@@ -99,11 +100,32 @@ struct Memory {
     returned_ms: Option<u64>,
     /// The last time at which each pod waited for the cluster, a back-off or its startup probe.
     waited_ms: BTreeMap<String, u64>,
+    /// When the grace periods of the deleted pods end at the latest, by their uids.
+    grace_ends_ms: BTreeMap<String, u64>,
+    longest_grace_ms: u64,
 }
 
 impl Memory {
     fn new() -> Self {
-        Self { began_ms: duration::now_ms(), returned: BTreeSet::new(), returned_ms: None, waited_ms: BTreeMap::new() }
+        Self { began_ms: duration::now_ms(), ..Self::default() }
+    }
+
+    fn note_deletions(&mut self, pods: &BTreeMap<String, v1::Pod>, now_ms: u64) {
+        let deleted = pods.values().filter(|pod| pod.status.as_ref().is_none_or(|status| status.hold.is_none()));
+        let graces = deleted.filter_map(|pod| {
+            let meta = pod.metadata.as_ref()?;
+            Some((meta.uid.clone(), meta.deletion_grace_period_seconds?.unsigned_abs().saturating_mul(1_000)))
+        });
+        let known = std::mem::take(&mut self.grace_ends_ms);
+        for (uid, grace_ms) in graces {
+            self.longest_grace_ms = self.longest_grace_ms.max(grace_ms);
+            let ends_ms = known.get(&uid).copied().unwrap_or_else(|| now_ms.saturating_add(grace_ms));
+            self.grace_ends_ms.insert(uid, ends_ms);
+        }
+    }
+
+    fn is_any_in_grace(&self) -> bool {
+        self.grace_ends_ms.values().any(|ends_ms| duration::now_ms() < *ends_ms)
     }
 }
 
@@ -111,12 +133,15 @@ impl Watcher<'_> {
     /// With `recovers`, it waits until that is decided, and otherwise for `settle`. `None` if the servers never listed the pods.
     pub(super) async fn wait(&self) -> Result<Option<Recovery>, CliError> {
         let patience_ms = self.scenario.patience_ms();
-        let (limit_ms, back_offs_ms_max) = match self.scenario.expects_recovery() {
-            true => (patience_ms.saturating_mul(PATIENCES_MAX), BACK_OFFS_MS_MAX),
-            false => (self.scenario.settle_ms(), 0),
+        let limit_ms = |memory: &Memory, excused_ms: u64| match self.scenario.expects_recovery() {
+            true => {
+                let excused_ms = excused_ms.min(BACK_OFFS_MS_MAX.saturating_add(memory.longest_grace_ms));
+                patience_ms.saturating_mul(PATIENCES_MAX).saturating_add(excused_ms)
+            }
+            false => self.scenario.settle_ms(),
         };
         let mut memory = Memory::new();
-        let (mut waited_ms, mut back_offs_ms) = (0, 0);
+        let (mut waited_ms, mut excused_ms) = (0, 0);
         let mut refuting_looks = 0;
         loop {
             let seen = match self.list().await {
@@ -124,7 +149,7 @@ impl Watcher<'_> {
                 Err(error) => Err(error),
             };
             let earlier_ms = std::mem::replace(&mut waited_ms, duration::now_ms().saturating_sub(memory.began_ms));
-            let is_over = waited_ms >= limit_ms.saturating_add(back_offs_ms_max.min(back_offs_ms));
+            let is_over = waited_ms >= limit_ms(&memory, excused_ms);
             match seen {
                 Ok(seen) => {
                     let missing = missing(&seen);
@@ -135,8 +160,8 @@ impl Watcher<'_> {
                     if is_over || missing.is_empty() || refuting_looks == REFUTING_LOOKS {
                         return Ok(Some(seen));
                     }
-                    if seen.absent.iter().any(|pod| pod.absence == Absence::BackingOff) {
-                        back_offs_ms += waited_ms.saturating_sub(earlier_ms);
+                    if seen.absent.iter().any(|pod| pod.absence == Absence::BackingOff) || memory.is_any_in_grace() {
+                        excused_ms += waited_ms.saturating_sub(earlier_ms);
                     }
                     if (earlier_ms..waited_ms).contains(&ANNOUNCE_AFTER_MS) {
                         print::note(format!("waiting for {}", print::some_names(missing)));
@@ -184,6 +209,7 @@ impl Watcher<'_> {
         memory: &mut Memory,
     ) -> anyhow::Result<Recovery> {
         let now_ms = duration::now_ms();
+        memory.note_deletions(pods, now_ms);
         let mut containers = self.containers.all()?;
         containers.sort_by_key(|container| container.since_ms);
         let mut absent: Vec<AbsentPod> =

@@ -229,6 +229,7 @@ impl Stage<'_> {
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }
+        self.live.reset_back_offs()?;
         episode.facts.began_ms = self.experiment.begin_steps(&mut self.prepared.steps)?;
         if let Some(baseline) = &mut self.live.baseline {
             baseline.at_ms = episode.facts.began_ms;

@@ -143,6 +143,7 @@ pub(crate) fn judge(scenario: &Scenario, run: &Run, checked: &Checked) -> Judgem
     let wrong = expectations.iter().chain([&checkers]).filter(|one| conclusion == Conclusion::Wrong && one.is_wrong());
     let caveat = notes::disk_caveat(&trace);
     let mut notes = notes::of_run(&trace, scenario, run.never_began);
+    notes.extend(super::causes::of_run(&trace));
     notes.extend(run.note.iter().chain(&caveat).cloned());
     let judgement = Judgement {
         conclusion,

@@ -6,6 +6,7 @@
 
 pub(crate) mod account_hits;
 mod cases;
+pub(crate) mod causes;
 pub(crate) mod checks;
 pub(crate) mod end_state;
 pub(crate) mod evaluation;

@@ -44,6 +44,9 @@ impl Launcher {
         let Outage { nodes, for_ms, torn_seed, trigger } = outage.clone();
         self.check_loses_power(&nodes, torn_seed.map(|_| "--torn"))?;
         self.record_disk_effects()?;
+        if self.parts.file.profile.node_settings().is_silent_without_power {
+            self.silence(&nodes)?;
+        }
         for (_, slot) in self.slots.iter_mut().filter(|(name, _)| nodes.contains(name)) {
             slot.is_ending = true;
         }
@@ -80,6 +83,15 @@ impl Launcher {
             nodes.iter().try_for_each(|&node| self.start(node))?;
         }
         Ok(lines.join("\n"))
+    }
+
+    /// Keeps the peers of these nodes from learning that their processes end. It lasts until each node is started.
+    fn silence(&mut self, nodes: &[ProcessName]) -> anyhow::Result<()> {
+        self.faults.silent.extend(nodes);
+        self.impose_on_links()?;
+        let Some(networks) = &self.parts.pod_networks else { return Ok(()) };
+        let mut numbers = nodes.iter().filter_map(|node| node.node_number());
+        numbers.try_for_each(|number| networks.directory.unplug(number)).context("disconnecting the pods")
     }
 
     /// Starts all nodes that are without power.

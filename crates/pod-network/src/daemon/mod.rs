@@ -60,7 +60,7 @@ impl Daemon {
     /// names the port that takes the place of one that this user may not bind.
     pub fn start(dir: &Path, port_on_machine: fn(u16) -> u16) -> io::Result<Self> {
         let directory = Arc::new(Directory::open(dir)?);
-        let Plan { addresses, nodes } = directory.plan()?;
+        let Plan { addresses, nodes, cuts_lookups } = directory.plan()?;
         let mut kept = directory.namespaces(Holder::Launcher)?;
         let lack_of_ids = match kept.get(&USER_NAMESPACE) {
             Some(namespace) => users::join(namespace).map(|()| None)?,
@@ -75,7 +75,7 @@ impl Daemon {
         outlet::start(&core, addresses)?;
         let open = |node| {
             let namespace = kept.remove(&node).map_or_else(|| wiring::create(Role::Router), Namespace::of)?;
-            let rules = NodeRules::start(&namespace, addresses, node)?;
+            let rules = NodeRules::start(&namespace, addresses, node, cuts_lookups)?;
             Ok((node, (Router::new(namespace, Some(node)), rules)))
         };
         let mut daemon = Self {
@@ -150,10 +150,17 @@ impl Daemon {
                 return Ok(pods.flat_map(|(_, forwards)| forwards.list()).collect());
             }
             Request::Reset { ref pod, process, id } => return self.reset(pod, process, id).map(|()| Vec::new()),
+            Request::Unplug(node) => return self.unplug(node).map(|()| Vec::new()),
             Request::ReadFaults => self.faults = self.directory.faults()?,
             Request::ReadPod(key) => self.read_pod(key).and_then(|()| self.redirect_host_ports())?,
         }
         self.impose_faults().map(|()| Vec::new())
+    }
+
+    fn unplug(&self, node: u8) -> io::Result<()> {
+        let (router, _) = self.nodes.get(&node).ok_or_else(|| io::Error::other("there is no such node"))?;
+        let mut own = self.pods.keys().filter(|(number, _)| *number == node);
+        own.try_for_each(|(_, uid)| router.namespace.netlink().remove_link(&crate::node::link_of(*uid)))
     }
 
     fn reset(&self, pod: &str, process: Identity, id: Option<u64>) -> io::Result<()> {

@@ -1,4 +1,4 @@
-//! The daemon's rules for the packets of a node: host ports, and node ports that a partition silences.
+//! The daemon's rules for the packets of a node: host ports, and the node ports and name lookups that a partition silences.
 //!
 //! A call to these ports at `host.holdfast.internal` is one connection to the machine and one from it. Faults with
 //! `--from` a pod or a node apply to neither.
@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 use netlink_packet_netfilter::nftables::InetHookNumber;
 
 use super::shaper::FaultTable;
-use crate::addresses::{Addresses, forms, private};
+use crate::addresses::{Addresses, RESOLVERS, forms, private};
 use crate::directory::{PodKey, PodRecord};
 use crate::listeners::Protocol;
 use crate::namespace::Namespace;
@@ -19,25 +19,27 @@ use crate::netlink::nftables::{Chain, Hook, Table, Term};
 use crate::redirects::{Redirect, Redirects};
 use crate::refusal::Step;
 
+const DNS_PORT: u16 = 53;
 const NODE_PORTS: RangeInclusive<u16> = 30_000..=32_767;
 
 #[derive(Debug)]
 pub(super) struct NodeRules {
     addresses: Addresses,
     node: u8,
+    cuts_lookups: bool,
     table: Table,
     pub(super) host_ports: Redirects,
 }
 
 impl NodeRules {
     /// This is also the test whether the kernel has all that agents need for services.
-    pub(super) fn start(namespace: &Namespace, addresses: Addresses, node: u8) -> io::Result<Self> {
+    pub(super) fn start(namespace: &Namespace, addresses: Addresses, node: u8, cuts_lookups: bool) -> io::Result<Self> {
         let start = || {
             let mut table = namespace.within(|| Table::open("faults"))?;
             let actions = [Term::Untrack, Term::Snat(addresses.agent()), Term::Refuse(Protocol::Tcp)];
             let trial = actions.map(|action| vec![Term::ToPorts(Protocol::Tcp, 0..=0), Term::OneOf(1), action]);
             table.write(vec![Chain::new("trial", Hook::None, trial.into())])?;
-            Ok(Self { addresses, node, table, host_ports: Redirects::open(namespace, "host-ports")? })
+            Ok(Self { addresses, node, cuts_lookups, table, host_ports: Redirects::open(namespace, "host-ports")? })
         };
         start().map_err(|error| Step::Translation.failed(error))
     }
@@ -54,6 +56,13 @@ impl NodeRules {
             let is_cut = |node: &Ipv4Addr| {
                 faults.effect([caller, *node], &[]).is_cut || faults.effect([*node, caller], &[]).is_cut
             };
+            // The DNS server of a real cluster runs elsewhere. Only a cut from everything includes the machine.
+            if self.cuts_lookups && is_cut(&self.addresses.machine()) {
+                rules.extend(Protocol::ALL.map(|protocol| {
+                    let ports = Term::ToPorts(protocol, DNS_PORT..=DNS_PORT);
+                    vec![Term::From(from.range()), Term::To(RESOLVERS.range()), ports, Term::Drop]
+                }));
+            }
             let cut = nodes.iter().map(|node| self.addresses.node(*node)).filter(is_cut);
             for to in cut.flat_map(|node| [node, private(node)]) {
                 rules.extend(Protocol::ALL.map(|protocol| {

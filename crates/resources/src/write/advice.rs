@@ -72,8 +72,8 @@ pub(super) fn of_rollout(state: &State, key: &Key, commands: &[Command]) -> Vec<
     let claims = spec.into_iter().flat_map(|spec| state.claims_shared_by_rollout(key, spec));
     let warning = |claim: Key| {
         format!(
-            "during a rolling update, an old and a new pod write to the ReadWriteOnce claim {} at the same time, on one node: \
-             use the strategy Recreate, or mount the claim read-only",
+            "during a rolling update, an old and a new pod write to the ReadWriteOnce claim {} at the same time, on one node, and \
+             Kubernetes stalls if they get different nodes: use the strategy Recreate, or mount the claim read-only",
             claim.name
         )
     };

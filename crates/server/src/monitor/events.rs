@@ -192,6 +192,10 @@ fn is_warning(event: &Event) -> Option<bool> {
         | Event::PodResumed { .. }
         | Event::ClusterFormed { .. }
         | Event::ClusterIdentified { .. }
+        | Event::RulesChanged { .. }
+        | Event::PodPlaceKept { .. }
+        | Event::PodPlaceTaken { .. }
+        | Event::PodNoticed { .. }
         | Event::NodeAnswered { .. }
         | Event::EventLevelRaised { .. }
         | Event::TokensRequired => Some(false),

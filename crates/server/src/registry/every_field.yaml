@@ -74,7 +74,8 @@ spec:
   template:
     metadata: {labels: {app: db}}
     spec:
-      securityContext: {runAsUser: 1, runAsGroup: 2, runAsNonRoot: true, supplementalGroups: [4, 3], fsGroup: 5}
+      securityContext: {runAsUser: 1, runAsGroup: 2, runAsNonRoot: true, supplementalGroups: [4, 3], fsGroup: 5,
+                        fsGroupChangePolicy: OnRootMismatch}
       containers:
         - name: main
           image: db

@@ -100,8 +100,8 @@ impl Registry {
 
     /// The warnings about the pod template of an applied object that depend on the nodes.
     pub(crate) fn template_warnings(&self, outcome: &Outcome) -> Vec<String> {
-        let of = |template| template_warnings::of(template, &outcome.committed.state, self.local_images.as_deref());
-        outcome.record().as_ref().and_then(template_warnings::template_of).map(of).unwrap_or_default()
+        let of = |record| template_warnings::of(&record, &outcome.committed.state, self.local_images.as_deref());
+        outcome.record().map(of).unwrap_or_default()
     }
 
     /// The admission webhooks of the cluster.

@@ -303,8 +303,9 @@ impl Attempt {
         // Controllers write the same template again and again.
         let [former, template] =
             [&plan.before, &now].map(|record| record.as_ref().and_then(template_warnings::template_of));
-        if let Some(template) = template.filter(|template| former.is_none_or(|former| former.hash != template.hash)) {
-            plan.warnings.extend(template_warnings::of(template, after, self.local_images.as_deref()));
+        let is_new = template.is_some_and(|template| former.is_none_or(|former| former.hash != template.hash));
+        if let Some(record) = now.as_ref().filter(|_| is_new) {
+            plan.warnings.extend(template_warnings::of(record, after, self.local_images.as_deref()));
         }
         let former_version = plan.before.as_ref().map(Record::version);
         let (record, is_removed) = match batch.and_then(|batch| self.replay(&plan, batch)) {

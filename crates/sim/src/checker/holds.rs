@@ -61,7 +61,9 @@ fn judge_silence(scene: &Scene, committed: &Committed<'_>, before: &State, name:
         return Err(format!("node {name} was called unreachable, and is not there or was called so before"));
     }
     let is_well = scene.machines.get(name).is_some_and(|machine| machine.is_well());
-    let is_settled = scene.calm_since_ms.is_some_and(|since_ms| since_ms + SETTLED_AFTER_MS < committed.at_ms);
+    // A machine that has lost its disk is well, but its former agent stays silent.
+    let settling_ms = SETTLED_AFTER_MS + before.rules.silence_patience_ms;
+    let is_settled = scene.calm_since_ms.is_some_and(|since_ms| since_ms + settling_ms < committed.at_ms);
     if is_settled && is_well {
         return Err(format!("node {name} was called unreachable, and nothing has been in its way for long"));
     }

@@ -1,5 +1,5 @@
 //! `ordered-create`: an ordered set creates a pod only when all lower pods are available, and an available pod has been
-//! ready for the `minReadySeconds` of its set.
+//! ready for the `minReadySeconds` of its set. A pod that takes the place of one that a reboot has ended does not wait.
 
 use super::{Checker, Committed, is_available, member, owner};
 use crate::scene::Scene;
@@ -39,7 +39,8 @@ impl Checker for OrderedCreate {
 
 fn judge_order(state: &State, key: &Key, ordinal: Ordinal) -> Result<(), String> {
     let Some(set) = state.sets.get(key) else { return Ok(()) };
-    if set.spec.policy != PodManagement::OrderedReady {
+    let has_place = state.places.values().any(|place| place.pod == key.pod(ordinal) && place.owner == set.meta.uid);
+    if set.spec.policy != PodManagement::OrderedReady || has_place {
         return Ok(());
     }
     for lower in set.spec.kept().take_while(|lower| *lower < ordinal) {

@@ -1,6 +1,6 @@
 //! `patience`: a rollout waits a minute for a pod that was ready and is not ready now, unless its containers end again and
 //! again. A parallel set replaces at most `maxUnavailable` such pods at a time: the next ones follow when their successors
-//! are available, or after another minute.
+//! are available, or after another minute. With the rules of Kubernetes, an ordered set waits for ever, and a parallel one not at all.
 
 use super::rollout::{is_over, victim, wanted};
 use super::{Checker, Committed, Step, is_available, member};
@@ -62,10 +62,17 @@ impl Patience {
         let (Some(victim), Some(since_ms)) = (victim(step.before, key, uid), self.unready.get(&uid)) else {
             return Ok(());
         };
-        if is_over(victim.pod) || victim.pod.is_ready() {
+        let is_like_kubernetes = step.before.rules.waits_for_stuck_pods;
+        if is_over(victim.pod)
+            || victim.pod.is_ready()
+            || is_like_kubernetes && victim.set.spec.policy == PodManagement::Parallel
+        {
             return Ok(());
         }
         self.judged_count += 1;
+        if is_like_kubernetes {
+            return Err(format!("pod {key} is not ready, and was asked to go by a rollout that must wait for it"));
+        }
         match since_ms {
             Some(since_ms) if at_ms < since_ms + MINUTE_MS && !is_crashing(victim.pod) => {
                 return Err(format!(

@@ -182,14 +182,16 @@ fn judge_discount(state: &State, key: &Key) -> Result<(), String> {
         Some((pod, _, (set_key, set))) if is_recreated(state, set_key, set, pod) => {
             "its deployment has the strategy Recreate"
         }
-        Some((pod, hold, _)) if is_tolerating(pod, state.at_ms.saturating_sub(hold.at_ms)) => "its toleration lasts",
+        Some((pod, hold, _)) if is_tolerating(state, pod, state.at_ms.saturating_sub(hold.at_ms)) => {
+            "its toleration lasts"
+        }
         Some(_) => return Ok(()),
     };
     Err(format!("another pod may start beside pod {key}, yet {why}"))
 }
 
 /// Whether a pod that has been held for so long still tolerates its unreachable node.
-fn is_tolerating(pod: &Pod, held_ms: u64) -> bool {
+fn is_tolerating(state: &State, pod: &Pod, held_ms: u64) -> bool {
     let taint = Taint { key: "node.kubernetes.io/unreachable".into(), effect: "NoExecute".into(), ..Taint::default() };
     let tolerations = pod.template.tolerations.iter().enumerate();
     let matching: Vec<usize> = tolerations.filter(|(_, one)| fit::tolerates(one, &taint)).map(|(at, _)| at).collect();
@@ -197,7 +199,7 @@ fn is_tolerating(pod: &Pod, held_ms: u64) -> bool {
         let seconds = pod.template.kept.get(&format!("tolerations/{at}/tolerationSeconds").into());
         seconds.is_none_or(|seconds| held_ms / 1_000 < seconds.as_str().parse().unwrap_or(0))
     };
-    !matching.is_empty() && matching.iter().all(lasts)
+    if matching.is_empty() { held_ms < state.rules.default_toleration_ms } else { matching.iter().all(lasts) }
 }
 
 /// A replica set deletes a replica only if it has too many, and an available one only after all others.
@@ -285,7 +287,7 @@ fn judge_number(state: &State, key: &Key, set: &Workload) -> Result<(), String> 
     }
     let is_overdue = |pod: &Pod| {
         let held_ms = pod.hold.as_ref().map(|hold| state.at_ms.saturating_sub(hold.at_ms));
-        is_counted(pod) && pod.claims.is_empty() && held_ms.is_some_and(|held_ms| !is_tolerating(pod, held_ms))
+        is_counted(pod) && pod.claims.is_empty() && held_ms.is_some_and(|held_ms| !is_tolerating(state, pod, held_ms))
     };
     if count(state, key, set, |pod| is_overdue(pod) && !is_recreated(state, key, set, pod)) > 0 {
         return Err(format!("replicaset {key} still counts a held pod without claims"));

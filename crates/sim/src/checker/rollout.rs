@@ -222,7 +222,10 @@ impl Victim<'_> {
     fn judge_budget(&self) -> Result<(), String> {
         let UpdateStrategy::RollingUpdate { max_unavailable, .. } = self.set.spec.update else { return Ok(()) };
         let allowed = max_unavailable.of(self.set.spec.replicas);
-        let away = self.kept().filter(|(_, pod)| !pod.is_some_and(|pod| is_available(pod)));
+        // With the rules of Kubernetes, a parallel set does not look at lower pods.
+        let ignores_lower = self.state.rules.waits_for_stuck_pods && !self.is_ordered();
+        let counted = self.kept().filter(|(ordinal, _)| !ignores_lower || *ordinal > self.pod.ordinal);
+        let away = counted.filter(|(_, pod)| !pod.is_some_and(|pod| is_available(pod)));
         let away_count = away.count();
         if away_count < allowed as usize {
             return Ok(());

@@ -13,6 +13,7 @@ use agent_ledger::LedgerJournal;
 use control_core::FallbackHeartbeat;
 use domain::agent::{AssignedPod, AssignedVolume, HEARTBEAT_MS, ToAgent, VolumeRemoval};
 use domain::id::{Name, Revision, Uid, VolumeName};
+use domain::profile::NodeSettings;
 use journal::testing::MemDisk;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -125,8 +126,14 @@ pub(super) enum PodAction {
 }
 
 impl Agent {
-    pub(super) fn recover(machine: &Machine, ledger_file: LedgerJournal<MemDisk>, now_ms: u64) -> Self {
-        let config = Config { node: machine.node(), registration: machine.registration(), heartbeat_ms: HEARTBEAT_MS };
+    pub(super) fn recover(
+        machine: &Machine,
+        ledger_file: LedgerJournal<MemDisk>,
+        settings: NodeSettings,
+        now_ms: u64,
+    ) -> Self {
+        let config =
+            Config { node: machine.node(), registration: machine.registration(), heartbeat_ms: HEARTBEAT_MS, settings };
         let live = machine.live(now_ms);
         let task = |uid: Uid| {
             let volumes = ledger_file

@@ -5,9 +5,9 @@ use super::machine::Machine;
 use super::{Event, World};
 use crate::history::What;
 use crate::scenario::{Operation, Process};
-use domain::State;
 use domain::id::{Ordinal, Revision};
 use domain::spec::UpdateStrategy;
+use domain::{Command, State};
 
 const LOOK_MS: u64 = 1_000;
 /// If everything is as it should be for so long, it stays so.
@@ -95,6 +95,18 @@ impl World<'_> {
         }
     }
 
+    /// With the rules of Kubernetes, people delete the pods at which rollouts are stuck.
+    fn free_rollouts(&mut self, state: &State) {
+        let Some(client) = self.clients.keys().next().copied().filter(|_| self.are_clients_idle()) else { return };
+        let mut pods = state.pods.iter();
+        let stuck =
+            pods.find(|(key, pod)| state.sets.get(&pod.set_key(key)).is_some_and(|set| state.blocks_rollout(set, pod)));
+        if let Some((key, _)) = stuck {
+            let deletion = Command::DeletePod { pod: key.clone(), grace_ms: None, force: false, uid: None };
+            self.operate(client, Operation::Send(deletion.into()));
+        }
+    }
+
     pub(super) fn look(&mut self) {
         // The servers that knew of the removal may have been down when the faults ended.
         self.end_removed_servers();
@@ -102,6 +114,7 @@ impl World<'_> {
         self.remove_nodes_without_memory(&state);
         self.help_roll_call(&state);
         self.clean_up_objects(&state);
+        self.free_rollouts(&state);
         let is_everywhere = self
             .servers
             .values()

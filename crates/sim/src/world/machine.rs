@@ -276,7 +276,7 @@ impl World<'_> {
             }
         };
         machine.life += 1;
-        let agent = Agent::recover(machine, ledger_file, self.now_ms);
+        let agent = Agent::recover(machine, ledger_file, self.setup.profile.node_settings(), self.now_ms);
         machine.agent = Some(agent);
         let (node, life) = (machine.name.clone(), machine.life);
         self.tell(What::AgentStarted { node });

@@ -259,6 +259,7 @@ impl Server {
             snapshot_entries: setup.snapshot_entries,
             keep_entries: KEEP_ENTRIES,
             event_level: self.event_level,
+            rules: setup.profile.rules(),
             migration: super::migration::of_set,
             first_term,
             ..Config::new(number, founders.into_keys().collect(), CLUSTER.into(), seed)

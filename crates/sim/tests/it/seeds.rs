@@ -44,6 +44,20 @@ fn other_seeds_keep_every_promise() {
 }
 
 #[test]
+fn the_profile_kubernetes_keeps_every_promise() {
+    for seed in 1..=6 {
+        for (name, mut scenario) in [
+            ("all faults", generate::scenario(seed)),
+            ("reboots", focus::reboots(seed)),
+            ("rollouts", focus::rollouts(seed)),
+        ] {
+            scenario.setup.profile = domain::profile::Profile::Kubernetes;
+            assert_eq!(judged(&scenario, |_| {}).ended.violation, None, "seed {seed} of {name}");
+        }
+    }
+}
+
+#[test]
 fn trouble_with_one_server_at_a_time_costs_an_election_or_two() {
     for seed in 1..=10 {
         assert_eq!(

@@ -1,12 +1,19 @@
-//! The flags of `up` about images, addresses and zones. The launcher has them, too, and the cluster remembers them.
+//! The flags of `up` about the profile, images, addresses and zones. The launcher has them, too, and the cluster remembers them.
 
 use clap::{Args, ValueEnum};
 use local_cluster::NodeOptions;
 
+use crate::profile::ProfileName;
 use crate::registry_flags::RegistryFlags;
 
 #[derive(Debug, Args)]
 pub(crate) struct NodeFlags {
+    /// How closely the cluster follows Kubernetes [default: as at the last start, or quick].
+    #[arg(long, value_enum)]
+    profile: Option<ProfileName>,
+    /// Give new volumes a directory lost+found, as the disks of most clouds have [default: as at the last start, or false].
+    #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    lost_and_found: Option<bool>,
     /// Pull images from their registries; never run a host program in place of an image [default: as at the last start,
     /// or false].
     #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
@@ -37,12 +44,16 @@ impl NodeFlags {
             registries: self.registries.options(),
             has_private_addresses: self.pod_addresses.map(|kind| kind == PodAddresses::Private),
             zones: self.zones.clone(),
+            profile: self.profile.map(Into::into),
+            adds_lost_and_found: self.lost_and_found,
         }
     }
 
     /// Each flag, and whether it is given.
-    pub(super) const fn given(&self) -> [(&'static str, bool); 4] {
+    pub(super) const fn given(&self) -> [(&'static str, bool); 6] {
         [
+            ("--profile", self.profile.is_some()),
+            ("--lost-and-found", self.lost_and_found.is_some()),
             ("--pull", self.pull.is_some()),
             ("the flags for registries", self.registries.are_given()),
             ("--pod-addresses", self.pod_addresses.is_some()),

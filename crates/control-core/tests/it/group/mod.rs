@@ -2,6 +2,7 @@
 
 mod levels;
 mod members;
+mod profiles;
 mod stalls;
 mod world;
 

@@ -21,9 +21,9 @@ const GROWTH_MAX: f64 = 1.5;
 /// The allowed factor between equal costs, which also depend on the position of a key in its tree.
 const SAME_MAX: f64 = 1.1;
 /// The maximum size of a pod with its claim and its volume, in a state that was built from the log.
-const FOLDED_BYTES_MAX: i64 = 1_648;
+const FOLDED_BYTES_MAX: i64 = 1_680;
 /// The same, in a state that was read from a snapshot.
-const RESTORED_BYTES_MAX: i64 = 1_480;
+const RESTORED_BYTES_MAX: i64 = 1_512;
 
 /// So many changes are counted, so that it does not matter in which of them a buffer grows.
 const CHANGES: u64 = 300;

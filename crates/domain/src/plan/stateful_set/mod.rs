@@ -11,7 +11,7 @@ mod stuck;
 use self::claim::creation;
 use self::revision::{finish_rollout, retarget};
 pub(crate) use self::roster::Roster;
-use self::stuck::{Stuck, is_being_replaced, stuck};
+use self::stuck::{Stuck, is_being_replaced, is_unready_outdated, stuck};
 use crate::draft::Draft;
 use crate::event::Event;
 use crate::id::{Key, Ordinal};
@@ -19,6 +19,7 @@ use crate::object::{Phase, Pod, Set};
 use crate::spec::{PodManagement, UpdateStrategy};
 use crate::state::State;
 use mutants::{Mutant, is_on};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// One step of a set makes no more events than about this many, and ends with the last whole pod.
@@ -150,12 +151,23 @@ fn delete_surplus(Step { state, key, set, .. }: Step<'_>, pod_key: &Key, pod: &P
     events
 }
 
+/// Creates the pods that have a [place](crate::places). In Kubernetes they would all start again at once.
+fn successors(step: Step<'_>) -> Vec<Event> {
+    let ordinal_of = |pod: &Key| Some(Ordinal(pod.name.as_str().rsplit_once('-')?.1.parse().ok()?));
+    let ordinals: BTreeSet<Ordinal> = step.state.places_of(step.set.meta.uid).filter_map(ordinal_of).collect();
+    step.limited(ordinals.into_iter().filter(|ordinal| step.set.spec.keeps(*ordinal)).map(|ordinal| step.fill(ordinal)))
+}
+
 fn ordered(step: Step<'_>) -> Vec<Event> {
     let Step { state, set, roster, .. } = step;
     if is_on(Mutant::CreateWithoutWaiting)
         && let Some(ordinal) = roster.named.missing(step.kept()).next()
     {
         return step.fill(ordinal);
+    }
+    let successors = successors(step);
+    if !successors.is_empty() {
+        return successors;
     }
     if let Some(ordinal) = roster.available.missing(step.kept()).next() {
         match step.member(ordinal) {
@@ -214,6 +226,14 @@ fn stuck_pods(step: Step<'_>, how: Stuck) -> impl DoubleEndedIterator<Item = (&K
     step.members(candidates).filter(move |(_, pod)| !is_over(pod) && stuck(state, set, pod) == Some(how))
 }
 
+/// The pod that Kubernetes replaces next in a parallel set: the highest outdated one, once all above it are available. It does not
+/// look at lower pods.
+fn next_from_the_top(step: Step<'_>) -> Option<(&Key, &Pod)> {
+    let (pod_key, pod) = outdated(step).next_back()?;
+    let waits = step.roster.available.missing(pod.ordinal.0 + 1..step.kept().end).next().is_some();
+    (!waits && (is_available(pod) || is_unready_outdated(step.set, pod))).then_some((pod_key, pod))
+}
+
 fn parallel(step: Step<'_>) -> Vec<Event> {
     let Step { state, set, roster, .. } = step;
     // Pods are deleted before missing ones are created, because the new ones may need their capacity.
@@ -227,6 +247,9 @@ fn parallel(step: Step<'_>) -> Vec<Event> {
     );
     if !events.is_empty() {
         return events;
+    }
+    if state.rules.waits_for_stuck_pods && budget(set) == 1 {
+        return Vec::from_iter(next_from_the_top(step).map(|(pod_key, pod)| deletion(pod_key, pod)));
     }
     let mut failing = stuck_pods(step, Stuck::Failing).rev().peekable();
     if failing.peek().is_some() {

@@ -7,6 +7,7 @@ use super::{budget, is_available};
 use crate::apply::UNREADY_TIMES_SINCE;
 use crate::id::Key;
 use crate::object::{Pod, Set};
+use crate::spec::PodManagement;
 use crate::state::State;
 use mutants::{Mutant, is_on};
 use std::collections::BTreeSet;
@@ -24,10 +25,15 @@ pub(super) enum Stuck {
     Failing,
 }
 
-/// Whether a pod is stuck. A held pod never is, because it may be ready.
-pub(super) fn stuck(state: &State, set: &Set, pod: &Pod) -> Option<Stuck> {
+/// Whether a rollout has yet to replace a pod that is not ready. A held pod does not count, because it may be ready.
+pub(super) fn is_unready_outdated(set: &Set, pod: &Pod) -> bool {
     let is_outdated = pod.revision != *revision_for(set, pod.ordinal);
-    if budget(set) == 0 || pod.hold.is_some() || pod.deletion.is_some() || pod.is_ready() || !is_outdated {
+    is_outdated && budget(set) > 0 && pod.hold.is_none() && pod.deletion.is_none() && !pod.is_ready()
+}
+
+/// Whether a pod is stuck. With the rule of Kubernetes, none is: the rollout waits for it.
+pub(super) fn stuck(state: &State, set: &Set, pod: &Pod) -> Option<Stuck> {
+    if state.rules.waits_for_stuck_pods || !is_unready_outdated(set, pod) {
         return None;
     }
     if !pod.is_failing() {
@@ -54,6 +60,14 @@ pub(super) fn is_being_replaced(state: &State, set: &Set, pod: &Pod) -> bool {
 }
 
 impl State {
+    /// Whether a pod stops the rollout of its ordered set, although that rollout would replace it.
+    #[must_use]
+    pub fn blocks_rollout(&self, set: &Set, pod: &Pod) -> bool {
+        self.rules.waits_for_stuck_pods
+            && set.spec.policy == PodManagement::OrderedReady
+            && is_unready_outdated(set, pod)
+    }
+
     /// Whether the passing of time alone may lead to a decision.
     #[must_use]
     pub fn waits_for_time(&self) -> bool {
@@ -66,7 +80,7 @@ impl State {
 
     /// The pods that were ready, fail now, and are to be replaced by a rollout, each with its set.
     fn failing_outdated(&self) -> impl Iterator<Item = (Key, &Pod)> {
-        self.failing().filter_map(|key| {
+        self.failing().filter(|_| !self.rules.waits_for_stuck_pods).filter_map(|key| {
             let pod = &**self.pods.get(key)?;
             let set_key = pod.set_key(key);
             let set = self.sets.get(&set_key).filter(|set| pod.owner == Some(set.meta.uid))?;

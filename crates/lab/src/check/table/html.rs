@@ -20,7 +20,8 @@ pub(in crate::check) fn page(all: &Table) -> String {
             ("Findings and notes", findings),
             ("The database", table(&["Subject", "Value", "Source"], all.found.iter().map(found))),
         ]);
-    document("A Holdfast check, with real processes on one machine", &all.headline, &body)
+    let kind = format!("A Holdfast check with the profile {}, with real processes on one machine", all.profile);
+    document(&kind, &all.headline, &body)
 }
 
 fn link(row: &Row) -> String {

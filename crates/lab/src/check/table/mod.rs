@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use console::error::CliError;
 use console::print::{self, some_names};
+use domain::profile::Profile;
 use local_cluster::shell_word;
 use serde::{Serialize, Serializer};
 
@@ -19,12 +20,15 @@ use crate::report::{self, junit};
 use crate::verdict::{Cases, Conclusion, Status};
 
 const COLUMNS: [&str; 5] = ["Event", "Writes lost", "No write for", "All ready after", "Conclusion"];
+const LOWER_BOUNDS: &str =
+    "with the profile quick, the times are lower bounds, and a chart that passes may still fail in Kubernetes";
 const NO_DATA: &str = "no data was checked, because the protocol is unknown";
 
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Table {
     name: String,
+    profile: &'static str,
     /// The result in one sentence.
     headline: String,
     #[serde(rename = "conclusion", serialize_with = "serialize_conclusion")]
@@ -45,14 +49,15 @@ pub(super) struct Table {
 }
 
 impl Table {
-    pub(super) fn new(name: String, dir: PathBuf) -> Self {
+    pub(super) fn new(name: String, profile: Profile, dir: PathBuf) -> Self {
         Self {
             name,
+            profile: profile.name(),
             headline: String::new(),
             cases: Cases::default(),
             found: Vec::new(),
             rows: Vec::new(),
-            notes: Vec::new(),
+            notes: Vec::from_iter((profile == Profile::Quick).then(|| LOWER_BOUNDS.to_owned())),
             took_ms: 0,
             is_interrupted: false,
             has_load: false,
@@ -179,6 +184,7 @@ impl Table {
         junit::Suite::new(&self.name, self.took_ms as f64 / 1_000.0, cases)
             .with_case(lacks_error.then(|| cases.summary_case("the check is decided", "")))
             .with_properties([
+                ("profile", self.profile.to_owned()),
                 ("notTried", some_names(not_tried.map(|case| &case.name))),
                 ("report", self.dir.join(report::PAGE_FILE).display().to_string()),
             ])
@@ -214,8 +220,11 @@ mod tests {
                     .described(text, Vec::new()),
             })
         };
-        let mut table =
-            Table { rows: rows.iter().map(row).collect(), has_load, ..Table::new(text.into(), PathBuf::new()) };
+        let mut table = Table {
+            rows: rows.iter().map(row).collect(),
+            has_load,
+            ..Table::new(text.into(), Profile::Kubernetes, PathBuf::new())
+        };
         table.finish(&["drain:unexpected", "no-fault:unexpected"].map(str::to_owned).into());
         table
     }

@@ -606,7 +606,8 @@ impl Shared {
         self.renew_password().await;
         let reads = lock(&self.recorder).all_reads(true);
         let acknowledged = lock(&self.recorder).added_values();
-        let mut rounds = FinalReads::new(acknowledged, self.model.settle_ms.map(Duration::from_millis));
+        let has_silence = self.containers.profile.node_settings().is_silent_without_power;
+        let mut rounds = FinalReads::new(acknowledged, self.model.settle_ms.map(Duration::from_millis), has_silence);
         let began = Instant::now();
         let mut has_tried = false;
         let (mut pause, side_by_side) = match pace {

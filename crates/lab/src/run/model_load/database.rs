@@ -68,7 +68,7 @@ pub(super) fn settings_in(container: &Container, shared: &Settings) -> anyhow::R
     };
     // Without a network of its own, the loopback of a pod is that of the machine, where the user may have a real database.
     let loopback = run.has_own_network.then_some(IpAddr::from(Ipv4Addr::LOCALHOST));
-    let own = run.env.get("POD_IP").and_then(|address| address.parse::<IpAddr>().ok());
+    let own = run.variable("POD_IP").and_then(|address| address.parse::<IpAddr>().ok());
     Ok(Settings {
         localhost: loopback.into_iter().chain(own).collect(),
         hosts: on_machine(&shared.hosts),

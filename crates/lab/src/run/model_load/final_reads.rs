@@ -9,6 +9,9 @@ use crate::scenario::model_load::SETTLE_MS_DEFAULT;
 const QUIET: Duration = Duration::from_secs(10);
 /// The quiet time while the store looks slow: no read succeeds, the replicas differ, or the newest write is missing.
 const QUIET_IF_SLOW: Duration = Duration::from_millis(SETTLE_MS_DEFAULT);
+/// The quiet time while the replicas differ, where one may still be connected to a primary that has lost power. Redis, PostgreSQL and
+/// MySQL give up such a connection after a minute.
+const QUIET_AFTER_SILENCE: Duration = Duration::from_secs(90);
 /// The reads end after so many of these long quiet times, even if they still change.
 const QUIET_TIMES_MAX: u32 = 10;
 /// They also end when they have brought so many values.
@@ -21,8 +24,10 @@ pub(super) type Round = BTreeMap<String, BTreeSet<String>>;
 pub(super) struct FinalReads {
     /// The acknowledged values of a set or of all lists, the newest last.
     acknowledged: Vec<String>,
-    /// Takes the place of both quiet times.
+    /// Takes the place of all quiet times.
     settle: Option<Duration>,
+    /// Whether a node without power leaves its connections open.
+    has_silence: bool,
     /// The latest answer of each container.
     latest: Round,
     changed_at: Duration,
@@ -30,8 +35,8 @@ pub(super) struct FinalReads {
 }
 
 impl FinalReads {
-    pub(super) const fn new(acknowledged: Vec<String>, settle: Option<Duration>) -> Self {
-        Self { acknowledged, settle, latest: BTreeMap::new(), changed_at: Duration::ZERO, values: 0 }
+    pub(super) const fn new(acknowledged: Vec<String>, settle: Option<Duration>, has_silence: bool) -> Self {
+        Self { acknowledged, settle, has_silence, latest: BTreeMap::new(), changed_at: Duration::ZERO, values: 0 }
     }
 
     /// Takes a round that has ended so long after the first began. Returns whether it was the last.
@@ -40,9 +45,14 @@ impl FinalReads {
         if !round.is_empty() && self.acknowledged.iter().all(|value| holders(value) == round.len()) {
             return true;
         }
-        let looks_slow = round.is_empty()
-            || self.acknowledged.last().is_some_and(|newest| holders(newest) == 0)
-            || self.acknowledged.iter().any(|value| (1..round.len()).contains(&holders(value)));
+        let differs = self.acknowledged.iter().any(|value| (1..round.len()).contains(&holders(value)));
+        let usual_quiet = if differs && self.has_silence {
+            QUIET_AFTER_SILENCE
+        } else if differs || round.is_empty() || self.acknowledged.last().is_some_and(|newest| holders(newest) == 0) {
+            QUIET_IF_SLOW
+        } else {
+            QUIET
+        };
         for (container, set) in round {
             self.values += set.len();
             if self.latest.get(&container) != Some(&set) {
@@ -50,7 +60,7 @@ impl FinalReads {
                 self.latest.insert(container, set);
             }
         }
-        let quiet = self.settle.unwrap_or(if looks_slow { QUIET_IF_SLOW } else { QUIET });
+        let quiet = self.settle.unwrap_or(usual_quiet);
         let longest = quiet.max(QUIET_IF_SLOW).saturating_mul(QUIET_TIMES_MAX);
         elapsed - self.changed_at >= quiet || elapsed >= longest || self.values >= VALUES_MAX
     }
@@ -62,7 +72,14 @@ mod tests {
 
     /// The second in which the reads end, if the values 1 to 3 were acknowledged. `answers` has the values of each container.
     fn last_second(settle: Option<Duration>, answers: fn(u64) -> Vec<Vec<u64>>) -> u64 {
-        let mut reads = FinalReads::new(["1", "2", "3"].map(str::to_owned).into(), settle);
+        last_second_of(FinalReads::new(acknowledged(), settle, false), answers)
+    }
+
+    fn acknowledged() -> Vec<String> {
+        ["1", "2", "3"].map(str::to_owned).into()
+    }
+
+    fn last_second_of(mut reads: FinalReads, answers: fn(u64) -> Vec<Vec<u64>>) -> u64 {
         let set = |(container, values): (usize, Vec<u64>)| {
             (container.to_string(), values.iter().map(u64::to_string).collect())
         };
@@ -80,5 +97,13 @@ mod tests {
         assert_eq!(last_second(None, |second| vec![(1..=second / 25).collect()]), 75);
         assert_eq!(last_second(None, |second| vec![vec![second + 10]]), 300);
         assert_eq!(last_second(Some(Duration::from_secs(2)), |_| vec![vec![1, 2]]), 3);
+    }
+
+    #[test]
+    fn a_replica_gets_the_time_to_notice_a_silent_primary() {
+        let reads = || FinalReads::new(acknowledged(), None, true);
+        assert_eq!(last_second_of(reads(), |second| vec![vec![1, 2, 3], (1..=2 + second / 65).collect()]), 65);
+        assert_eq!(last_second_of(reads(), |_| vec![vec![1, 3], vec![1, 2, 3]]), 91);
+        assert_eq!(last_second_of(reads(), |_| vec![vec![1, 3], vec![1, 3]]), 11);
     }
 }

@@ -10,7 +10,7 @@ pub(super) enum Rule {
 }
 
 /// The review looks at the values of `pull`, `runtime` and `network`.
-const ALLOWED_OF_UP: &str = "servers, nodes, pull, registry-mirror, insecure-registry, pod-addresses, zones, runtime, network, history, storage-class";
+const ALLOWED_OF_UP: &str = "servers, nodes, pull, registry-mirror, insecure-registry, pod-addresses, zones, runtime, network, history, storage-class, profile, lost-and-found";
 const REFUSED_OF_UP: &[(&str, &str)] = &[
     ("images, stand-in", "chooses programs of this machine in place of images"),
     ("ceph, moved", "uses a Ceph cluster of yours"),

@@ -1,0 +1,127 @@
+//! Names the rules of Kubernetes that have shaped a run: the stops that waited, and the reasons why a pod did not come back.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use console::print::some_names;
+use domain::feature::Feature;
+use domain::id::Key;
+use domain::notice::PodNotice;
+use domain::object::CRASHING;
+use domain::spec::LocalSource;
+use domain::workload::WorkloadKind;
+use domain::{Event, State};
+use trace::facts::{Trace, seconds};
+use trace::spans::short;
+
+/// A shorter back-off is not worth a sentence.
+const BACK_OFF_MS_MIN: u64 = 5_000;
+
+/// The sentences for a run.
+pub(super) fn of_run(trace: &Trace) -> Vec<String> {
+    let (first, last) = (trace.state_at(trace.facts.began_ms), trace.state_at(trace.facts.ended_ms));
+    let mut causes = of_absent_pods(&last, &first);
+    causes.extend(of_stops(trace));
+    if last.rules != domain::profile::Rules::default() {
+        causes.extend(of_back_offs(trace));
+        causes.extend(of_shared_claims(&first, &last));
+        causes.extend(lack_of_profile(&last));
+    }
+    causes
+}
+
+fn name(key: &Key) -> String {
+    short(&key.to_string()).to_owned()
+}
+
+/// The containers that had to be killed. Pods with the same notice share a sentence.
+fn of_stops(trace: &Trace) -> Vec<String> {
+    let mut all: Vec<(&PodNotice, BTreeSet<String>)> = Vec::new();
+    let during_run = trace.batches().filter(|(at_ms, _)| trace.facts.began_ms <= *at_ms);
+    for event in during_run.flat_map(|(_, batch)| &batch.events) {
+        let Event::PodNoticed { pod, notice, .. } = event else { continue };
+        if matches!(notice, PodNotice::ModeChanged { .. }) {
+            continue;
+        }
+        match all.iter_mut().find(|(known, _)| *known == notice) {
+            Some((_, pods)) => drop(pods.insert(name(pod))),
+            None => all.push((notice, BTreeSet::from([name(pod)]))),
+        }
+    }
+    all.into_iter().map(|(notice, pods)| notice.sentence(some_names(pods))).collect()
+}
+
+/// What the cluster has done to the pods that are not ready in the end. `first` is the state before the faults.
+pub(crate) fn of_absent_pods(state: &State, first: &State) -> Vec<String> {
+    let mut causes = Vec::new();
+    for (key, pod) in state.pods.iter().filter(|(_, pod)| !pod.has_finished()) {
+        // Without a probe, a pod that keeps exiting is ready in between.
+        let has_exited = pod.status.containers.iter().any(|container| container.last_exit.is_some());
+        if pod.is_ready() && !has_exited {
+            continue;
+        }
+        let modes = pod.notices.iter().filter(|notice| matches!(notice, PodNotice::ModeChanged { .. }));
+        causes.extend(modes.map(|notice| {
+            format!("{}; fsGroupChangePolicy: OnRootMismatch would leave it alone", notice.sentence(name(key)))
+        }));
+        let is_new = first.pods.get(key).is_none_or(|former| former.meta.uid != pod.meta.uid);
+        let kept = pod.template.local_volumes.iter().filter(|volume| {
+            is_new
+                && pod.predecessor.is_some()
+                && matches!(volume.source, LocalSource::EmptyDir { in_memory: false, .. })
+        });
+        let kept: Vec<_> = kept.map(|volume| volume.name.to_string()).collect();
+        if !kept.is_empty() {
+            causes.push(format!(
+                "the emptyDir {} of {} has kept its files across the reboot",
+                some_names(kept),
+                name(key)
+            ));
+        }
+        if state.sets.get(&pod.set_key(key)).is_some_and(|set| state.blocks_rollout(set, pod)) {
+            causes.push(format!("the rollout waits until {} is ready, or until somebody deletes it", name(key)));
+        }
+    }
+    causes
+}
+
+/// The pods that have waited between restarts.
+fn of_back_offs(trace: &Trace) -> Vec<String> {
+    let states = trace.states_after(|event| matches!(event, Event::PodReported { .. } | Event::PodRemoved { .. }));
+    let ends = states.iter().skip(1).map(|(at_ms, _)| *at_ms).chain([trace.facts.ended_ms]);
+    let mut waited = BTreeMap::<String, u64>::new();
+    for ((since_ms, state), until_ms) in states.iter().zip(ends) {
+        let lasted_ms = until_ms.saturating_sub(trace.facts.began_ms.max(*since_ms));
+        for (key, _) in state.pods.iter().filter(|(_, pod)| pod.status.reason.as_str() == CRASHING) {
+            *waited.entry(name(key)).or_default() += lasted_ms;
+        }
+    }
+    let long = waited.into_iter().filter(|(_, ms)| BACK_OFF_MS_MIN <= *ms);
+    long.map(|(pod, ms)| format!("{pod} exited more than once, so it waited {} in back-off", seconds(ms))).collect()
+}
+
+/// The Deployments that were rolled out with a claim for one node. Here the new pod joins the old one on its node.
+fn of_shared_claims(first: &State, last: &State) -> Vec<String> {
+    let is_changed = |key: &Key, spec: &domain::workload::WorkloadSpec| {
+        first.workloads[WorkloadKind::Deployment].get(key).is_some_and(|former| former.spec.template != spec.template)
+    };
+    let rolled = last.workloads[WorkloadKind::Deployment].iter().filter(|(key, one)| is_changed(key, &one.spec));
+    let claims =
+        rolled.flat_map(|(key, one)| last.claims_shared_by_rollout(key, &one.spec).map(move |claim| (key, claim)));
+    let sentence = |(key, claim): (&Key, Key)| {
+        format!(
+            "Kubernetes would stall the rollout of {} if the new pod got another node, because the claim {} is ReadWriteOnce",
+            name(key),
+            claim.name
+        )
+    };
+    claims.map(sentence).collect()
+}
+
+fn lack_of_profile(state: &State) -> Option<String> {
+    state.nodes.values().find_map(|node| {
+        match Feature::parse(node.info.get(&domain::profile::FEATURE.into())?.as_str()) {
+            Feature::On(lack) if !lack.is_empty() => Some(format!("the profile kubernetes is incomplete here: {lack}")),
+            _ => None,
+        }
+    })
+}
