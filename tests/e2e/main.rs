@@ -57,6 +57,7 @@ mod pod_networks;
 mod port_forward;
 mod privileged;
 mod procs;
+mod profiles;
 mod random_input;
 mod recovery;
 mod refusal;

@@ -349,3 +349,49 @@ fn a_hook_that_cannot_start_is_named_when_the_installation_times_out() {
     let said = with_helm(&place_with_hook("pre-install"), "check files --pull=false --nodes 1 --timeout 5s");
     assert!(said.code == Some(3) && names_the_hook(&said.stderr), "{said:#?}");
 }
+
+#[test]
+fn the_profile_is_printed_and_saved_and_the_quick_one_gives_lower_bounds() {
+    let place = Cluster::prepared(&[]);
+    place.file("files.yaml", FILES);
+    for (run, flag, profile) in [("files-check-1", "", "kubernetes"), ("files-check-2", " --profile quick", "quick")] {
+        let said = alone(&place, &format!("check files.yaml --pull=false --nodes 1 --events crash-primary{flag}"));
+        assert!(said.stderr.contains(&format!("profile: {profile}\n")), "{said:#?}");
+        assert_eq!(said.stdout.contains("the times are lower bounds"), profile == "quick", "{said:#?}");
+        assert_eq!(result(&place, run)["profile"], profile);
+        for scenario in ["crash-primary.yaml", "all-events.yaml"] {
+            let text = read(&place, &format!("holdfast-runs/{run}/{scenario}"));
+            assert!(text.contains(&format!("profile: {profile}")), "{text}");
+        }
+    }
+}
+
+#[test]
+fn each_row_begins_without_a_back_off() {
+    let place = Cluster::prepared(&[]);
+    place.file("files.yaml", &FILES.replace("spec:\n  selector", "spec:\n  replicas: 2\n  selector"));
+    let said = alone(&place, "check files.yaml --pull=false --nodes 1 --events crash-primary,crash-all");
+    assert_eq!(rows(&result(&place, "files-check-1")), ["crash-primary passed []", "crash-all passed []"]);
+    assert!(!said.stdout.contains("back-off"), "{said:#?}");
+}
+
+#[test]
+#[ignore = "needs root and user namespaces"]
+fn a_row_names_the_group_that_has_broken_a_private_directory_and_the_signal_that_was_ignored() {
+    needs::root();
+    let place = Cluster::prepared(&[]);
+    let strict = "mkdir -p -m 700 /data/pg; test -z \"$(find /data/pg -perm /g=w)\" || exit; cd $HOLDFAST_MOUNT_DATA;";
+    let set = FILES.replace("cd $HOLDFAST_MOUNT_DATA;", strict).replace("exec sleep 100000", "sleep 100000; true");
+    place.file("recipe.yaml", RECIPE);
+    for (policy, code) in [("Always", 1), ("OnRootMismatch", 0)] {
+        let security = format!("securityContext: {{runAsUser: 999, fsGroup: 999, fsGroupChangePolicy: {policy}}}");
+        place.file("files.yaml", &set.replace("containers:", &format!("{security}\n      containers:")));
+        let said = alone(
+            &place,
+            "check files.yaml --pull=false --nodes 1 --events delete-pod --recipe recipe.yaml --timeout 20s",
+        );
+        assert_eq!(said.code, Some(code), "{said:#?}");
+        assert!(said.stdout.contains("files-0 ignored SIGTERM, so each stop takes 1s"), "{said:#?}");
+        assert_eq!(said.stdout.contains("fsGroup has changed the mode of /data/pg in files-0"), code == 1, "{said:#?}");
+    }
+}

@@ -63,10 +63,16 @@ def post_start_delays_the_next_container(t: Run) -> None:
     first = container(lifecycle={"postStart": hook}, readinessProbe=probe("note probe"))
     t.launch(pod(first, container("note second; stay", "second")))
     t.noted("hook")
-    during = t.get()
-    t.see("during the hook", [during["status"]["phase"], condition(during, "Ready")])
+    t.see("Ready during the hook", condition(t.get(), "Ready"))
     t.see("the second container waits for the hook", t.noted("second") >= t.noted("hook done"))
     t.see("the probe waits for the hook", t.noted("probe") >= t.noted("hook done"))
+
+
+@case
+def phase_during_post_start(t: Run) -> None:
+    t.launch(pod(container(lifecycle={"postStart": action("sleep 2; note hook; sleep 8")})))
+    t.noted("hook")
+    t.see("phase", t.get()["status"]["phase"])
 
 
 @case

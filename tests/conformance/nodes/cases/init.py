@@ -32,11 +32,14 @@ def status_while_initialising(t: Run) -> None:
     running = t.get()
     status = running["status"]
     t.see("phase", status["phase"])
-    t.see(
-        "conditions", {kind: condition(running, kind) for kind in ("PodReadyToStartContainers", "Initialized", "Ready")}
-    )
+    t.see("conditions", {kind: condition(running, kind) for kind in ("Initialized", "Ready")})
     t.see("states", [state(each["state"]) for each in status["initContainerStatuses"] + status["containerStatuses"]])
     t.see("has an address", "podIP" in status)
+
+
+@case
+def condition_of_the_sandbox(t: Run) -> None:
+    t.see("PodReadyToStartContainers", condition(t.start(pod()), "PodReadyToStartContainers"))
 
 
 @case

@@ -33,11 +33,7 @@ def see_reboot(t: Run, node: str, seconds: float) -> None:
     t.exec("until [ -e /starts ]; do sleep 0.1; done", "db-0")
     t.sleep_until(t.power_off() + seconds)
     t.power_on()
-    new = rebooted(t, old)
-    status = new["status"]["containerStatuses"][0]
-    t.see("same pod", new["metadata"]["uid"] == old["metadata"]["uid"])
-    t.see("restarts", status["restartCount"])
-    t.see("last state", t.last_state("db-0") if status["restartCount"] else None)
+    rebooted(t, old)
     t.exec("until [ -e /starts ]; do sleep 0.1; done", "db-0")
     files = {
         "runs of the init container in the emptyDir": "/empty/inits",
@@ -73,7 +69,13 @@ def node_status(t: Run) -> None:
     t.took("until the node is not ready", now() - lost, *DETECTION)
     t.sleep_until(now() + 15)
     t.see("Ready of the node", condition(node(), "Ready"))
-    t.see("taints", sorted(f"{each['key']}:{each['effect']}" for each in node()["spec"].get("taints", [])))
+
+
+@loses("n2")
+def taints(t: Run) -> None:
+    t.sleep_until(t.power_off() + DETECTION[1] + 10)
+    spec = t.api.expect_success("GET", "/api/v1/nodes/n2")["spec"]
+    t.see("taints", sorted(f"{each['key']}:{each['effect']}" for each in spec.get("taints", [])))
 
 
 @loses("n2")
@@ -132,6 +134,18 @@ def long_reboot(t: Run) -> None:
 @loses("n3")
 def short_reboot(t: Run) -> None:
     see_reboot(t, "n3", 5)
+
+
+@loses("n3")
+def identity_after_a_reboot(t: Run) -> None:
+    old = start_server(t, "n3")
+    t.power_off()
+    t.power_on()
+    new = rebooted(t, old)
+    restarts = new["status"]["containerStatuses"][0]["restartCount"]
+    t.see("same pod", new["metadata"]["uid"] == old["metadata"]["uid"])
+    t.see("restarts", restarts)
+    t.see("last state", t.last_state("db-0") if restarts else None)
 
 
 @loses("n3")

@@ -21,8 +21,9 @@ def default_variables(t: Run) -> None:
 
 @case
 def no_further_variables(t: Run) -> None:
+    """No chart depends on the absence of Holdfast's own variables."""
     t.start(pod(PLAIN, terminationGracePeriodSeconds=1))
-    t.see_outputs({"names": f"{ENVIRONMENT} | grep -v ^KUBERNETES | cut -d= -f1 | sort"})
+    t.see_outputs({"names": f"{ENVIRONMENT} | grep -v -e ^KUBERNETES -e ^HOLDFAST_ | cut -d= -f1 | sort"})
 
 
 @case

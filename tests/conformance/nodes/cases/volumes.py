@@ -142,7 +142,13 @@ def read_only_mounts(t: Run) -> None:
     main = container(volumeMounts=mounts, securityContext={"readOnlyRootFilesystem": True})
     t.start(pod(main, volumes={"empty": EMPTY_DIR, "config": CONFIG_MAP, "secret": SECRET}))
     files = ["/empty/a", "/config/a", "/secret/a", "/a", "/tmp/a", "/dev/shm/a", "/dev/termination-log"]
-    t.see_outputs({file: f"can touch {file}" for file in [*files, "/etc/hosts", "/etc/resolv.conf", "/etc/hostname"]})
+    t.see_outputs({file: f"can touch {file}" for file in [*files, "/etc/hosts", "/etc/hostname"]})
+
+
+@case
+def resolver_file_with_a_read_only_root(t: Run) -> None:
+    t.start(pod(container(securityContext={"readOnlyRootFilesystem": True})))
+    t.see_outputs({"writable": "can touch /etc/resolv.conf"})
 
 
 @case
