@@ -22,8 +22,8 @@ fn set_with(security: &str) -> String {
 }
 
 fn warns_of_group(cluster: &Cluster, security: &str) -> bool {
-    let file = cluster.file("db.yaml", &set_with(security));
-    let said = cluster.run(&["apply", "--dry-run=server", "-f", file.to_str().unwrap()]);
+    cluster.file("db.yaml", &set_with(security));
+    let said = cluster.run(&["apply", "--dry-run=server", "-f", "db.yaml"]);
     assert_eq!(said.code, Some(0), "{said:#?}");
     said.stderr.contains("fsGroup makes all files of a claim group-writable")
 }
@@ -32,6 +32,7 @@ fn warns_of_group(cluster: &Cluster, security: &str) -> bool {
 fn the_quick_profile_warns_of_a_group_that_kubernetes_would_apply_at_each_mount() {
     let cluster = Cluster::up_with(&SMALL);
     assert!(warns_of_group(&cluster, "fsGroup: 999"));
+    assert!(warns_of_group(&cluster, "fsGroup: 999, fsGroupChangePolicy: Always"));
     assert!(!warns_of_group(&cluster, "fsGroup: 999, fsGroupChangePolicy: OnRootMismatch"));
     assert!(!warns_of_group(&cluster, ""));
 }
@@ -84,9 +85,8 @@ fn assert_pods_notice_the_same(selection: &[&str]) {
     let mut command = Command::new("./with-holdfast");
     command.args(["python3", "-B", "run.py", "check", "--known=known.txt"]).args(selection).current_dir(SUITE);
     command.env("HOLDFAST", env!("CARGO_BIN_EXE_holdfast")).env("TMPDIR", place.working_dir());
-    let said = Said::from(command.output_in_time().unwrap());
+    let said = Said::from(command.output_in_time().expect("the script starts"));
     assert_eq!(said.code, Some(0), "{}\n{}", said.stdout, said.stderr);
-    println!("{}", said.stdout);
 }
 
 #[test]

@@ -223,7 +223,7 @@ pub enum Rejection {
     AlreadyExists { kind: &'static str, name: String },
     /// A field that may not change.
     #[error(
-        "{kind} \"{name}\": {field}: may not be changed; only replicas, ordinals, template, updateStrategy, revisionHistoryLimit, minReadySeconds, persistentVolumeClaimRetentionPolicy and the size of volumeClaimTemplates may"
+        "{kind} \"{name}\": {field}: may not be changed; only replicas, ordinals, template, updateStrategy, revisionHistoryLimit, minReadySeconds, persistentVolumeClaimRetentionPolicy and, with the profile quick, the size of volumeClaimTemplates may"
     )]
     Immutable { kind: &'static str, name: String, field: &'static str },
     /// The object moved on.

@@ -170,10 +170,16 @@ fn an_upgrade_that_kubernetes_would_reject_fails() {
     let place = Cluster::prepared(&[]);
     place.file("old.yaml", FILES);
     place.file("new.yaml", &FILES.replace("16Mi", "32Mi"));
-    let said = alone(&place, "check new.yaml --upgrade-from old.yaml --events upgrade --pull=false --nodes 1");
-    assert!(said.stdout.contains("note: no Service selects the pods"), "{said:#?}");
-    assert!(said.stdout.contains("would reject the change of the volumeClaimTemplates of sts/files"), "{said:#?}");
-    assert_eq!(rows(&result(&place, "new-check-1")), ["upgrade wrong [rejected]"]);
+    for (run, profile, sentence) in [
+        ("new-check-1", "kubernetes", "spec.volumeClaimTemplates: may not be changed"),
+        ("new-check-2", "quick", "would reject the change of the volumeClaimTemplates of sts/files"),
+    ] {
+        let flags = format!("--events upgrade --pull=false --nodes 1 --profile {profile}");
+        let said = alone(&place, &format!("check new.yaml --upgrade-from old.yaml {flags}"));
+        assert!(said.stdout.contains("note: no Service selects the pods"), "{said:#?}");
+        assert!(said.stdout.contains(sentence), "{said:#?}");
+        assert_eq!(rows(&result(&place, run)), ["upgrade wrong [rejected]"]);
+    }
 }
 
 #[test]
@@ -394,4 +400,18 @@ fn a_row_names_the_group_that_has_broken_a_private_directory_and_the_signal_that
         assert!(said.stdout.contains("files-0 ignored SIGTERM, so each stop takes 1s"), "{said:#?}");
         assert_eq!(said.stdout.contains("fsGroup has changed the mode of /data/pg in files-0"), code == 1, "{said:#?}");
     }
+}
+
+#[test]
+#[ignore = "needs user namespaces and /dev/fuse"]
+fn a_power_loss_says_that_an_empty_dir_has_kept_unsynced_data() {
+    let place = Cluster::prepared(&[]);
+    let mounts = "/data}, {name: scratch, mountPath: /scratch}]\n      volumes: [{name: scratch, emptyDir: {}}]\n";
+    place.file("files.yaml", &FILES.replace("/data}]\n", mounts).replace("MOUNT_DATA", "MOUNT_SCRATCH"));
+    place.file("recipe.yaml", &RECIPE.replace("MOUNT_DATA", "MOUNT_SCRATCH"));
+    let said = alone(&place, "check files.yaml --pull=false --nodes 1 --events power-loss --recipe recipe.yaml");
+    assert!(
+        said.stdout.contains("the emptyDir scratch of files-0 has kept its files across the reboot, even"),
+        "{said:#?}"
+    );
 }

@@ -15,6 +15,8 @@ const FILE_MODE: u32 = 0o660;
 /// The permissions that the group gets for directories. New files in them belong to the group, too.
 const DIR_MODE: u32 = 0o2_770;
 
+/// The walk enters no deeper directories. Each level takes stack and open files.
+const DEPTH_MAX: usize = 128;
 /// The directory that `mkfs.ext4` leaves at the root of a file system.
 pub(crate) const LOST_AND_FOUND: &str = "lost+found";
 
@@ -59,7 +61,9 @@ impl Walk {
     fn give(&mut self, entry: &OwnedFd, stat: &Stat) -> io::Result<()> {
         let own = format!("/proc/self/fd/{}", entry.as_raw_fd());
         let kind = FileType::from_raw_mode(stat.st_mode);
-        if kind == FileType::Directory {
+        if kind == FileType::Directory && self.path.components().count() >= DEPTH_MAX {
+            tracing::warn!(dir = %self.path.display(), "fsGroup skips the content of a directory that is nested too deeply");
+        } else if kind == FileType::Directory {
             let listed =
                 rustix::fs::openat(CWD, &own, OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
             self.give_content(listed.as_fd())?;
@@ -108,6 +112,20 @@ mod tests {
     use super::*;
     use std::fs;
     use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
+
+    #[test]
+    fn the_walk_has_a_limited_depth_and_names_the_highest_private_entry() {
+        let dir = tempfile::tempdir().unwrap();
+        let at = |depth: usize| dir.path().join("d/".repeat(depth));
+        fs::create_dir_all(at(DEPTH_MAX + 1)).unwrap();
+        for depth in 1..=DEPTH_MAX + 1 {
+            fs::set_permissions(at(depth), fs::Permissions::from_mode(0o700)).unwrap();
+        }
+        let changed = give_to_group(dir.path(), rustix::process::getegid().as_raw(), GroupPolicy::Always).unwrap();
+        assert_eq!(changed, Some(ChangedMode { path: "d".into(), before: 0o700, after: 0o2_770 }));
+        let mode = |depth| fs::metadata(at(depth)).unwrap().mode() & 0o7_777;
+        assert_eq!((mode(DEPTH_MAX), mode(DEPTH_MAX + 1)), (0o2_770, 0o700));
+    }
 
     #[test]
     #[ignore = "needs root"]

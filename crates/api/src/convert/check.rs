@@ -152,9 +152,9 @@ impl<'a> At<'a> {
         at.within(KEPT_BYTES_MAX, wire.iter())?;
         let field = |(path, json): (&String, &String)| {
             let parts: Vec<&str> = path.split('/').collect();
-            if KEPT_DEPTH_MAX < parts.len()
-                || !parts.last().is_some_and(|last| crate::manifest::kept_field_names().any(|name| name == *last))
-            {
+            let is_kept = path == crate::kept::GROUP_POLICY_PATH
+                || parts.last().is_some_and(|last| crate::manifest::kept_field_names().any(|name| name == *last));
+            if KEPT_DEPTH_MAX < parts.len() || !is_kept {
                 return Err(at.refuse(format_args!("{} is no field without effect", crate::text::quoted(path))));
             }
             let value = parse_json(json.as_bytes()).map_err(|error| at.refuse(format_args!("{path} {error}")))?;

@@ -37,7 +37,7 @@ pub struct Drain {
     /// Do not mention the pods of DaemonSets, which stay in any case.
     #[arg(long)]
     ignore_daemonsets: bool,
-    /// Has no effect, because emptyDir volumes always end with their pod; accepted for scripts that use kubectl.
+    /// Has no effect, because a drain always deletes the emptyDir volumes of its pods; accepted for scripts that use kubectl.
     #[arg(long)]
     delete_emptydir_data: bool,
 }

@@ -431,7 +431,7 @@ pub fn describe_runtime(nodes: &[Object]) -> Vec<String> {
 /// Names the profile `kubernetes`, and the parts of it that this machine lacks.
 fn describe_profile(nodes: &[Object]) -> Option<String> {
     match Feature::parse(features(nodes.first()?)?.get(PROFILE_FEATURE)?) {
-        Feature::On("") => Some("profile: kubernetes".to_owned()),
+        Feature::On("") => Some("pods are treated as in Kubernetes".to_owned()),
         Feature::On(lack) => Some(format!("warning: the profile kubernetes is incomplete here: {lack}")),
         Feature::NotWanted | Feature::Off(_) | Feature::Described(_) => None,
     }

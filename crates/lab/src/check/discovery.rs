@@ -151,7 +151,7 @@ impl Discovery<'_> {
             } else {
                 ready_since = None;
                 let refusal = |reason: String| CliError {
-                    details: why_unready(&state).chain(causes::of_absent_pods(&state, &state)).collect(),
+                    details: why_unready(&state).chain(causes::of_absent_pods(&state)).collect(),
                     ..CliError::refused(reason)
                 };
                 if let Some(pod) = objects.lasting_pods().find(|pod| restarts(pod) >= RESTARTS_MAX) {

@@ -6,7 +6,7 @@ use console::print::some_names;
 use domain::feature::Feature;
 use domain::id::Key;
 use domain::notice::PodNotice;
-use domain::object::CRASHING;
+use domain::object::{CRASHING, Pod};
 use domain::spec::LocalSource;
 use domain::workload::WorkloadKind;
 use domain::{Event, State};
@@ -19,9 +19,10 @@ const BACK_OFF_MS_MIN: u64 = 5_000;
 /// The sentences for a run.
 pub(super) fn of_run(trace: &Trace) -> Vec<String> {
     let (first, last) = (trace.state_at(trace.facts.began_ms), trace.state_at(trace.facts.ended_ms));
-    let mut causes = of_absent_pods(&last, &first);
+    let mut causes = of_absent_pods(&last);
     causes.extend(of_stops(trace));
     if last.rules != domain::profile::Rules::default() {
+        causes.extend(of_kept_volumes(&first, &last));
         causes.extend(of_back_offs(trace));
         causes.extend(of_shared_claims(&first, &last));
         causes.extend(lack_of_profile(&last));
@@ -50,8 +51,8 @@ fn of_stops(trace: &Trace) -> Vec<String> {
     all.into_iter().map(|(notice, pods)| notice.sentence(some_names(pods))).collect()
 }
 
-/// What the cluster has done to the pods that are not ready in the end. `first` is the state before the faults.
-pub(crate) fn of_absent_pods(state: &State, first: &State) -> Vec<String> {
+/// What the cluster has done to the pods that are not ready in the end.
+pub(crate) fn of_absent_pods(state: &State) -> Vec<String> {
     let mut causes = Vec::new();
     for (key, pod) in state.pods.iter().filter(|(_, pod)| !pod.has_finished()) {
         // Without a probe, a pod that keeps exiting is ready in between.
@@ -63,25 +64,32 @@ pub(crate) fn of_absent_pods(state: &State, first: &State) -> Vec<String> {
         causes.extend(modes.map(|notice| {
             format!("{}; fsGroupChangePolicy: OnRootMismatch would leave it alone", notice.sentence(name(key)))
         }));
-        let is_new = first.pods.get(key).is_none_or(|former| former.meta.uid != pod.meta.uid);
-        let kept = pod.template.local_volumes.iter().filter(|volume| {
-            is_new
-                && pod.predecessor.is_some()
-                && matches!(volume.source, LocalSource::EmptyDir { in_memory: false, .. })
-        });
-        let kept: Vec<_> = kept.map(|volume| volume.name.to_string()).collect();
-        if !kept.is_empty() {
-            causes.push(format!(
-                "the emptyDir {} of {} has kept its files across the reboot",
-                some_names(kept),
-                name(key)
-            ));
-        }
         if state.sets.get(&pod.set_key(key)).is_some_and(|set| state.blocks_rollout(set, pod)) {
             causes.push(format!("the rollout waits until {} is ready, or until somebody deletes it", name(key)));
         }
     }
     causes
+}
+
+/// The `emptyDir` volumes that have outlasted a reboot. They may break a pod, or save data that a real disk would lose.
+fn of_kept_volumes(first: &State, last: &State) -> Vec<String> {
+    let node = |pod: &Pod| Some(pod.binding.as_ref()?.node.clone());
+    let sentence = |(key, pod): (&Key, &Pod)| {
+        first.pods.values().find(|former| Some(former.meta.uid) == pod.predecessor && node(former) == node(pod))?;
+        let volumes = pod.template.local_volumes.iter();
+        let kept: Vec<_> = volumes
+            .filter(|volume| matches!(volume.source, LocalSource::EmptyDir { in_memory: false, .. }))
+            .map(|volume| volume.name.to_string())
+            .collect();
+        (!kept.is_empty()).then(|| {
+            format!(
+                "the emptyDir {} of {} has kept its files across the reboot, even unsynced ones, which a real disk may lose",
+                some_names(kept),
+                name(key)
+            )
+        })
+    };
+    last.pods.iter().filter_map(|(key, pod)| sentence((key, pod))).collect()
 }
 
 /// The pods that have waited between restarts.
