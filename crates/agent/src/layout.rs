@@ -142,8 +142,16 @@ pub(crate) fn kept_volumes_dir(data_dir: &Path) -> PathBuf {
 }
 
 /// The file with which an experiment lets the end of an attempt count as the first one of its container.
-pub fn back_off_reset_file(attempt_dir: &Path) -> PathBuf {
+pub(crate) fn back_off_reset_file(attempt_dir: &Path) -> PathBuf {
     attempt_dir.join("back-off-reset")
+}
+
+/// Lets the end of an attempt count as the first one of its container. An attempt whose pod has been removed needs no reset.
+pub fn reset_back_off(attempt_dir: &Path) -> std::io::Result<()> {
+    match std::fs::write(back_off_reset_file(attempt_dir), "") {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
+        written => written,
+    }
 }
 
 /// The file that the launcher creates before `fault crash --no-backoff` kills an attempt. Sandboxes hide its directory.

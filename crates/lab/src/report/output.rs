@@ -166,9 +166,7 @@ mod tests {
     }
 
     /// The files that write by themselves. No user is told to publish their output.
-    const PRIVATE_WRITERS: [&str; 8] = [
-        // Empty markers for agents.
-        "run/containers.rs",
+    const PRIVATE_WRITERS: [&str; 7] = [
         // The files of tests.
         "golden.rs",
         // Scenarios, which must keep their passwords to run.

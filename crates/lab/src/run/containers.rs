@@ -141,12 +141,8 @@ impl Container {
 
     /// Lets its exit count as the first one of its container.
     pub(super) fn reset_back_off(&self) -> anyhow::Result<()> {
-        let marker = agent::layout::back_off_reset_file(&self.dir);
-        match std::fs::write(&marker, "") {
-            // Its pod has just been removed.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            written => written.with_context(|| format!("writing {}", marker.display())),
-        }
+        agent::layout::reset_back_off(&self.dir)
+            .with_context(|| format!("resetting the back-off in {}", self.dir.display()))
     }
 
     /// Whether its log is complete.
