@@ -31,7 +31,7 @@ fn forget_options(command: &mut Command) {
     }
 }
 
-/// Removes the options of a template that servers of this level accept, and drop.
+/// Removes the options of a template that servers of this level accept, and drop. The level is below [`GROUP_POLICY_SINCE`].
 fn forget_later_options(level: EventLevel, command: &mut Command) {
     if let Command::Put { commands, .. } = command {
         commands.iter_mut().for_each(|command| forget_later_options(level, command));
@@ -43,7 +43,7 @@ fn forget_later_options(level: EventLevel, command: &mut Command) {
         if level < RECEIVING_MOUNTS_SINCE {
             options.receiving_mounts.clear();
         }
-        options.checks_only_root &= level >= GROUP_POLICY_SINCE;
+        options.checks_only_root = false;
     }
 }
 
@@ -66,7 +66,9 @@ pub fn known_to_all(state: &State, mut request: Request) -> Result<Request, Reje
     {
         spec.forget_template_meta();
     }
-    forget_later_options(state.event_level, &mut request.command);
+    if state.event_level < GROUP_POLICY_SINCE {
+        forget_later_options(state.event_level, &mut request.command);
+    }
     let needed = |request: &Request| codec::encode_with_level(request).1;
     if state.event_level < needed(&request)
         && let Command::ApplySet { spec, .. } = &mut request.command

@@ -18,10 +18,11 @@ const BACK_OFF_MS_MIN: u64 = 5_000;
 
 /// The sentences for a run.
 pub(super) fn of_run(trace: &Trace) -> Vec<String> {
-    let (first, last) = (trace.state_at(trace.facts.began_ms), trace.state_at(trace.facts.ended_ms));
+    let last = trace.state_at(trace.facts.ended_ms);
     let mut causes = of_absent_pods(&last);
     causes.extend(of_stops(trace));
     if last.rules != domain::profile::Rules::default() {
+        let first = trace.state_at(trace.facts.began_ms);
         causes.extend(of_kept_volumes(&first, &last));
         causes.extend(of_back_offs(trace));
         causes.extend(of_shared_claims(&first, &last));
