@@ -154,10 +154,11 @@ fn add_status(status: &mut Value, pod: &Pod) {
         each(status, list)
             .filter(|container| container["lastState"].is_null())
             .for_each(|container| container["lastState"] = json!({}));
+        // A kubelet always gives a reason, also in the moment before a start.
         each(status, list)
-            .filter_map(|container| container.pointer_mut("/state/waiting/reason"))
-            .filter(|reason| **reason == PULLING || **reason == PULLED)
-            .for_each(|reason| *reason = CREATING.into());
+            .filter_map(|container| container.pointer_mut("/state/waiting").filter(|waiting| waiting.is_object()))
+            .filter(|waiting| matches!(waiting["reason"].as_str(), None | Some("" | PULLING | PULLED)))
+            .for_each(|waiting| waiting["reason"] = CREATING.into());
     }
 }
 
@@ -236,5 +237,22 @@ fn quality_of_service(spec: &Value) -> &'static str {
         "Guaranteed"
     } else {
         "Burstable"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use domain::object::{Binding, CRASHING, ContainerStatus};
+
+    use super::*;
+
+    #[test]
+    fn a_waiting_container_has_a_reason() {
+        for (reason, expected) in [("", CREATING), (PULLING, CREATING), (CRASHING, CRASHING)] {
+            let mut pod = Pod { binding: Some(Binding::default()), ..Pod::default() };
+            pod.status.containers = vec![ContainerStatus { reason: reason.into(), ..ContainerStatus::default() }];
+            let object = super::pod(&State::default(), &Key::new("default", "db-0"), &pod);
+            assert_eq!(object["status"]["containerStatuses"][0]["state"]["waiting"]["reason"], expected);
+        }
     }
 }
