@@ -247,7 +247,10 @@ fn serve_names(
 ) -> Result<(String, JoinSet<()>), AgentError> {
     let on_machine = dns::Listener::open(&config.dns)?;
     let (mut tasks, mut in_node) = (JoinSet::new(), None);
-    let of_services = known.delayed(Duration::from_millis(context.settings.service_delay_ms), &mut tasks);
+    let delay = Duration::from_millis(context.settings.service_delay_ms);
+    let of_services = known.delayed(delay, &mut tasks);
+    // A new pod waits for the routes, and must not know its own name by then.
+    let of_dns = of_services.delayed(delay, &mut tasks);
     if let Some(network) = &config.network {
         let listen =
             if config.dns == dns::Listen::Off { dns::Listen::Off } else { dns::Listen::Auto(config.node.clone()) };
@@ -267,7 +270,7 @@ fn serve_names(
     let resolver = of_pods.filter(|listener| listener.is_on_the_usual_port()).map(dns::Listener::address);
     let machine = config.network.as_ref().map(|network| network.addresses.machine());
     let names = PodNames::new(context.data_dir.clone(), known, resolver, machine);
-    context.names = Arc::new(names.with_settings(context.settings, of_services.clone()));
+    context.names = Arc::new(names.with_settings(context.settings, of_services.clone(), of_dns));
     let description = describe_dns(on_machine.as_ref().map(dns::Listener::address), resolver.is_some());
     // Both are served by this thread, so both reach the resolvers of the machine.
     for listener in on_machine.into_iter().chain(in_node) {

@@ -53,6 +53,8 @@ pub(crate) struct PodNames {
     settings: NodeSettings,
     /// The names that the DNS servers answer with. They may lag.
     served: Known,
+    /// Those by which the addresses of services lead to pods.
+    routed: Known,
     /// Held while files are written, so that an older version never replaces a newer one.
     turn: Mutex<()>,
 }
@@ -92,6 +94,7 @@ impl PodNames {
         Self {
             data_dir,
             served: known.clone(),
+            routed: known.clone(),
             known,
             resolver,
             machine,
@@ -100,8 +103,8 @@ impl PodNames {
         }
     }
 
-    pub(crate) fn with_settings(self, settings: NodeSettings, served: Known) -> Self {
-        Self { settings, served, ..self }
+    pub(crate) fn with_settings(self, settings: NodeSettings, routed: Known, served: Known) -> Self {
+        Self { settings, routed, served, ..self }
     }
 
     /// The lines of `/etc/hosts` for the names of the cluster.
@@ -118,6 +121,13 @@ impl PodNames {
     /// Waits until the names are those of a revision or a later one, or until no more can come.
     pub(crate) async fn reach(&self, revision: Revision) {
         drop(self.known.names.clone().wait_for(|names| revision <= names.revision).await);
+    }
+
+    /// Waits until the addresses of services follow all changes that are known now. A kubelet needs longer to start a pod than
+    /// kube-proxy needs for a change, so a new pod of a set reaches its predecessor through their Service.
+    pub(crate) async fn wait_for_routes(&self) {
+        let revision = self.known.names.borrow().revision;
+        drop(self.routed.names.clone().wait_for(|names| revision <= names.revision).await);
     }
 
     /// Answers DNS queries. Those for other names go to the resolvers of the machine, except for the one at `skipped`.

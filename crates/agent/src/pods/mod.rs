@@ -594,6 +594,9 @@ impl PodTask {
         {
             tracing::warn!(pod = %pod.pod, "no server has sent the newest services, so their variables are missing");
         }
+        if self.containers.is_empty() && attempt == 0 {
+            self.context.names.wait_for_routes().await;
+        }
         self.grow_between_runs(&pod).await;
         let prepared = async {
             self.mounts.prepare(&self.context, &pod).await?;
