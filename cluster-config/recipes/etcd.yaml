@@ -21,3 +21,5 @@ read: [etcdctl, '--endpoints=$(POD_IP):$(PORT)', '--user=$(DB_USER):$(DB_PASSWOR
 primary: [etcdctl, '--endpoints=$(POD_IP):$(PORT)', '--user=$(DB_USER):$(DB_PASSWORD)', endpoint, status]
 # The columns "is leader" and "is learner".
 primaryPrints: ', true, false, '
+# It waits for a socket that does not exist.
+idle: [etcdctl, --endpoints=unix://nowhere, watch, nothing]

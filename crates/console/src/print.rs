@@ -178,6 +178,11 @@ pub fn sentence(text: &str) {
     data((fold(&visible(text), columns(io::stdout())) + "\n").as_bytes());
 }
 
+/// The width of the terminal on standard output. Other outputs have no limit.
+pub fn width() -> usize {
+    columns(io::stdout())
+}
+
 /// The width of a terminal. Other outputs have no limit.
 fn columns(output: impl AsFd) -> usize {
     let size = rustix::termios::tcgetwinsize(output).map_or(0, |size| usize::from(size.ws_col));

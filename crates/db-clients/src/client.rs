@@ -11,7 +11,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::request::Request;
 use crate::response::{Status, Success};
 use crate::target::Role;
-use crate::{Settings, names};
+use crate::{Settings, names, resp};
 
 /// A client with at most one connection.
 pub(crate) struct Client<'a> {
@@ -58,7 +58,7 @@ impl<'a> Client<'a> {
             Request::Operation(operation) => connection.execute(operation).await,
         };
         // After any other error, closing the connection ends its transaction, and lets a Service choose another server.
-        if matches!(result, Ok(_) | Err(Error { kind: ErrorKind::Conflict, .. })) {
+        if !self.settings.reconnects && matches!(result, Ok(_) | Err(Error { kind: ErrorKind::Conflict, .. })) {
             self.connection = Some((address, connection));
         }
         result
@@ -78,7 +78,7 @@ impl<'a> Client<'a> {
     }
 }
 
-/// Connects to the first address of the host whose server has the role.
+/// Connects to the first address of the host whose server has the role. A Sentinel at an address names that server.
 async fn connect(settings: &Settings, role: Role) -> Result<(IpAddr, Connection)> {
     let host = settings.target.host();
     let limit = Duration::from_millis(settings.connect_timeout_ms);
@@ -94,12 +94,16 @@ async fn connect(settings: &Settings, role: Role) -> Result<(IpAddr, Connection)
         let servers_left = if settings.target.is_localhost() { 1 } else { addresses.len() - index };
         let share = limit.saturating_sub(started.elapsed()) / u32::try_from(servers_left).unwrap_or(u32::MAX);
         let attempt = async {
-            let mut connection = Connection::open(address, settings).await?;
+            let server = match &settings.target.sentinel {
+                Some(name) => resp::sentinel::primary(address, name, settings).await?,
+                None => address,
+            };
+            let mut connection = Connection::open(server, settings).await?;
             connection.require(role).await?;
-            Ok(connection)
+            Ok((server.ip(), connection))
         };
         let error = match within(share, Box::pin(attempt)).await {
-            Ok(connection) => return Ok((*ip, connection)),
+            Ok(connected) => return Ok(connected),
             Err(error) => error.context(format!("connecting to {address}")).at(*ip),
         };
         if error.kind == ErrorKind::Unsupported {

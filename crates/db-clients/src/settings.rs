@@ -29,6 +29,8 @@ pub struct Settings {
     pub resolv_conf: PathBuf,
     /// The time for resolving the name, connecting, logging in and running `before`, all together.
     pub connect_timeout_ms: u64,
+    /// Whether each request gets a new connection.
+    pub reconnects: bool,
 }
 
 impl fmt::Debug for Settings {
@@ -43,6 +45,7 @@ impl fmt::Debug for Settings {
             .field("hosts", &self.hosts)
             .field("resolv_conf", &self.resolv_conf)
             .field("connect_timeout_ms", &self.connect_timeout_ms)
+            .field("reconnects", &self.reconnects)
             .finish_non_exhaustive()
     }
 }

@@ -11,6 +11,8 @@ const HAS_PASSWORD: &str = "the URL must not contain a password: use `password: 
 const UNKNOWN_SCHEME: &str = "expected a URL that begins with postgresql://, postgres://, mysql://, mariadb://, redis://, valkey:// or rediss://";
 /// The host that stands for the address of the client's own pod.
 pub(crate) const POD_IP: &str = "$(POD_IP)";
+/// The value of `sentinel` that stands for the only primary of a Sentinel.
+pub(crate) const ONLY_PRIMARY: &str = "*";
 /// The characters that are escaped in the name of a user or a database.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 
@@ -28,6 +30,8 @@ pub struct Target {
     pub(crate) role: Role,
     /// Whether writes need a primary, whatever `role` says.
     pub(crate) writes_at_primary: bool,
+    /// The host is a Sentinel, which knows the primary under this name.
+    pub(crate) sentinel: Option<String>,
 }
 
 /// The wire protocol of a database.
@@ -62,10 +66,24 @@ impl Target {
     /// # Errors
     /// If the scheme is unknown, or does not go with the database.
     pub fn in_own_pod(scheme: &str, user: Option<&str>, port: u16, database: Option<&str>) -> Result<Self, String> {
+        Self::from_parts(scheme, user, (POD_IP, port), database, "writes=primary")
+    }
+
+    /// The URL with these parts. `parameters` may be empty.
+    ///
+    /// # Errors
+    /// If it is invalid.
+    pub fn from_parts(
+        scheme: &str,
+        user: Option<&str>,
+        (host, port): (&str, u16),
+        database: Option<&str>,
+        parameters: &str,
+    ) -> Result<Self, String> {
         let encode = |text| utf8_percent_encode(text, RESERVED);
         let user = user.map(|user| format!("{}@", encode(user))).unwrap_or_default();
         let database = database.map(|name| format!("/{}", encode(name))).unwrap_or_default();
-        format!("{scheme}://{user}{POD_IP}:{port}{database}?writes=primary").parse()
+        format!("{scheme}://{user}{host}:{port}{database}?{parameters}").trim_end_matches('?').parse()
     }
 
     #[must_use]
@@ -77,6 +95,11 @@ impl Target {
     #[must_use]
     pub fn host(&self) -> &str {
         &self.host
+    }
+
+    #[must_use]
+    pub const fn port(&self) -> u16 {
+        self.port
     }
 
     /// Whether the host stands for the client's own pod.
@@ -113,6 +136,10 @@ impl Target {
                     }
                 };
             }
+            ("sentinel", Protocol::Resp) if value.is_empty() => {
+                return Err(format!("invalid sentinel: expected the name of a primary, or {ONLY_PRIMARY}"));
+            }
+            ("sentinel", Protocol::Resp) => self.sentinel = Some(value.to_owned()),
             ("password", _) => return Err(HAS_PASSWORD.into()),
             ("sslmode" | "ssl-mode" | "ssl" | "tls", Protocol::Mysql) => {
                 return Err("the client of MySQL does not support TLS".into());
@@ -123,7 +150,10 @@ impl Target {
             (_, Protocol::Postgresql) => {
                 return Err(format!("unknown parameter {name:?}: expected sslmode, target_session_attrs or writes"));
             }
-            (_, Protocol::Mysql | Protocol::Resp) => {
+            (_, Protocol::Resp) => {
+                return Err(format!("unknown parameter {name:?}: expected sentinel, target_session_attrs or writes"));
+            }
+            (_, Protocol::Mysql) => {
                 return Err(format!("unknown parameter {name:?}: expected target_session_attrs or writes"));
             }
         }
@@ -161,6 +191,7 @@ impl FromStr for Target {
             tls,
             role: Role::Any,
             writes_at_primary: false,
+            sentinel: None,
         };
         for (name, value) in url.query_pairs() {
             target.set_parameter(&name, &value)?;
@@ -257,6 +288,8 @@ mod tests {
             ("mysql://db", "needs a database"),
             ("mysql://db/t?ssl-mode=REQUIRED", "does not support TLS"),
             ("redis://db/t", "expected a number"),
+            ("redis://db?sentinel=", "expected the name of a primary"),
+            ("postgres://db?sentinel=a", "unknown parameter"),
         ] {
             let error = url.parse::<Target>().unwrap_err();
             assert!(error.contains(expected) && !error.contains("hunter2"), "{url}: {error}");

@@ -265,6 +265,9 @@ pub struct ClusterFile {
     /// The zones that the nodes get in turn.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) zones: Vec<String>,
+    /// The node that is kept for the clients of loads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_node: Option<ProcessName>,
     /// How closely the cluster follows Kubernetes.
     #[serde(default, with = "crate::node_options::profile_name")]
     pub profile: Profile,
@@ -319,6 +322,7 @@ impl ClusterFile {
             ceph: None,
             pull: None,
             zones: Vec::new(),
+            client_node: None,
             profile: Profile::default(),
             adds_lost_and_found: false,
             network: None,
@@ -379,7 +383,7 @@ impl ClusterFile {
     pub(crate) fn renewed(&self, layout: &Layout) -> anyhow::Result<Self> {
         let mut file = Self { last_server: self.highest_server(), ..Self::new(layout)? };
         (file.images, file.ceph, file.network) = (self.images.clone(), self.ceph.clone(), self.network);
-        (file.pull, file.zones) = (self.pull.clone(), self.zones.clone());
+        (file.pull, file.zones, file.client_node) = (self.pull.clone(), self.zones.clone(), self.client_node);
         (file.profile, file.adds_lost_and_found) = (self.profile, self.adds_lost_and_found);
         (file.pod_networks, file.is_network_auto) = (self.pod_networks, self.is_network_auto);
         for &name in self.nodes.keys() {

@@ -3,13 +3,15 @@
 use std::ffi::OsString;
 
 use agent::PullOptions;
-use domain::affinity::ZONE;
+use domain::affinity::{HOSTNAME, ZONE};
 use domain::profile::Profile;
 use faults::ProcessName;
 
 use crate::Refused;
 use crate::layout::ClusterFile;
 
+/// The label and the taint of the node that is kept for the clients of loads.
+pub const CLIENT_NODE_KEY: &str = "holdfast.dev/clients";
 /// The flags of agents with which no pulled image could run.
 const WITHOUT_IMAGES: [&str; 2] = ["--stand-in", "--runtime=process"];
 
@@ -24,6 +26,8 @@ pub struct NodeOptions {
     pub has_private_addresses: Option<bool>,
     /// The zones that the nodes get in turn.
     pub zones: Vec<String>,
+    /// The node that is kept for the clients of loads.
+    pub client_node: Option<ProcessName>,
     /// How closely the cluster follows Kubernetes.
     pub profile: Option<Profile>,
     /// Whether new volumes have the directory `lost+found`.
@@ -50,6 +54,7 @@ impl NodeOptions {
         if !self.zones.is_empty() {
             file.zones.clone_from(&self.zones);
         }
+        file.client_node = self.client_node.or(file.client_node);
         file.profile = self.profile.unwrap_or(file.profile);
         file.adds_lost_and_found = self.adds_lost_and_found.unwrap_or(file.adds_lost_and_found);
         let had_private = file.pod_networks.is_some_and(|addresses| addresses.is_private());
@@ -64,7 +69,8 @@ impl NodeOptions {
         let zones = self.zones.iter().map(|zone| format!("--zones={zone}"));
         let profile = self.profile.map(|profile| format!("--profile={}", profile.name()));
         let lost_and_found = self.adds_lost_and_found.map(|adds| format!("--lost-and-found={adds}"));
-        [pull, addresses, profile, lost_and_found]
+        let client_node = self.client_node.map(|node| format!("--client-node={node}"));
+        [pull, addresses, profile, lost_and_found, client_node]
             .into_iter()
             .flatten()
             .chain(zones)
@@ -79,7 +85,18 @@ pub(crate) fn agent_arguments(file: &ClusterFile, node: ProcessName) -> impl Ite
     let zone = node.node_number().and_then(|number| file.zones.iter().cycle().nth(usize::from(number) - 1));
     let label = zone.map(|zone| format!("--label={ZONE}={zone}"));
     let lost_and_found = file.adds_lost_and_found.then(|| "--lost-and-found".to_owned());
-    pull.chain(label).chain(lost_and_found).map(Into::into).chain(profile_flag(file))
+    let for_clients = (file.client_node == Some(node)).then(client_node_flags).into_iter().flatten();
+    pull.chain(label).chain(lost_and_found).chain(for_clients).map(Into::into).chain(profile_flag(file))
+}
+
+/// The node shares the hostname label of the first one. A domain of its own would stay empty, and then a spread constraint would
+/// allow only one pod on each other node.
+fn client_node_flags() -> [String; 3] {
+    [
+        format!("--label={CLIENT_NODE_KEY}=true"),
+        format!("--taint={CLIENT_NODE_KEY}:NoSchedule"),
+        format!("--label={HOSTNAME}={}", ProcessName::Node(1)),
+    ]
 }
 
 /// The flag of servers and agents for the profile. The default needs none, so that earlier releases can run in their place.

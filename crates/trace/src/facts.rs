@@ -86,6 +86,9 @@ pub struct Facts {
     /// `None` unless the run has waited for it.
     #[serde(default)]
     pub recovery: Option<Recovery>,
+    /// `NAMESPACE/NAME` of the pods whose clients closed their connections, because a stop took long.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub closed_connections: BTreeSet<String>,
 }
 
 const fn true_if_absent() -> bool {
@@ -134,6 +137,9 @@ fn pod_in(client: &str) -> &str {
     let words: Vec<&str> = client.split(' ').collect();
     if let ["new", name, "on", ..] = words[..] { name } else { words[0] }
 }
+
+/// The name of the client that goes through the entrance of a load.
+pub const APPLICATION: &str = "application";
 
 /// The operations of a load with a model.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -17,6 +17,19 @@ pub struct Recovery {
     pub stalled_loads: Vec<String>,
     /// The time since the waiting began, a pod came back, or a restarted one showed progress while a load was stalled.
     pub quiet_ms: u64,
+    /// What else keeps the programs from being settled, if the scenario asks for that.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unsettled: Vec<Unsettled>,
+}
+
+/// A reason why the programs of a cluster are not settled.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Unsettled {
+    /// Such as `sts/db has 2 of 3 ready pods`.
+    pub sentence: String,
+    /// Whether it is work that ends by itself, such as a Job.
+    pub is_progress: bool,
 }
 
 /// A pod that should run, and is not back.
@@ -43,7 +56,7 @@ pub struct AbsentPod {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Absence {
-    /// It waits for the cluster: it has no node or no image, is held, or is being deleted.
+    /// It waits for the cluster: it has no node or no image, is held, is being deleted, or is being stopped for a restart.
     Waiting,
     /// Its startup probe has not succeeded yet, or it has only just begun.
     Starting,
@@ -52,4 +65,6 @@ pub enum Absence {
     NotReady,
     /// It is ready, but its clients get no answer.
     Silent,
+    /// It is ready and answers reads, but gets no new writes.
+    Behind,
 }

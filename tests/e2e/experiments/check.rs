@@ -125,7 +125,7 @@ fn a_chart_that_loses_writes_fails_only_its_rows_and_can_be_accepted() {
     assert_eq!(rows(&table), ["crash-primary accepted [lost-writes]", "crash-replica passed []"]);
     assert_eq!(table["notes"][0], "crash-replica:lost-writes is accepted, but did not occur");
     let sentence = table["rows"][0]["sentence"].as_str().unwrap();
-    assert!(sentence.starts_with("Redis ") && sentence.ends_with("from before a crash of its primary"), "{sentence}");
+    assert!(sentence.starts_with("Redis ") && sentence.contains("from before a crash of its primary; "), "{sentence}");
 
     let run = "holdfast-runs/cache-check-1/crash-primary";
     assert!(!read(&place, &format!("{run}/report.html")).contains("appendonly no"));
@@ -261,7 +261,7 @@ fn a_loss_of_all_earlier_writes_is_named_so_and_has_no_negative_time() {
 }
 
 #[test]
-fn an_upgrade_that_removes_the_password_from_its_secret_does_not_pass() {
+fn an_upgrade_that_moves_the_password_to_another_key_passes() {
     let place = Cluster::prepared(&[]);
     let set = FILES.replace("value: open sesame", "valueFrom: {secretKeyRef: {name: login, key: word}}");
     for (file, key) in [("old.yaml", "word"), ("new.yaml", "renamed")] {
@@ -271,8 +271,7 @@ fn an_upgrade_that_removes_the_password_from_its_secret_does_not_pass() {
     place.file("recipe.yaml", RECIPE);
     let flags = "--pull=false --nodes 1 --recipe recipe.yaml";
     let said = alone(&place, &format!("check new.yaml --upgrade-from old.yaml --events upgrade {flags}"));
-    assert!(said.stdout.contains("the key word of the Secret login is gone"), "{said:#?}");
-    assert_eq!(rows(&result(&place, "new-check-1")), ["upgrade undecided []"]);
+    assert_eq!(rows(&result(&place, "new-check-1")), ["upgrade passed []"], "{said:#?}");
 }
 
 #[test]
@@ -376,7 +375,7 @@ fn the_profile_is_printed_and_saved_and_the_quick_one_gives_lower_bounds() {
 fn each_row_begins_without_a_back_off() {
     let place = Cluster::prepared(&[]);
     place.file("files.yaml", &FILES.replace("spec:\n  selector", "spec:\n  replicas: 2\n  selector"));
-    let said = alone(&place, "check files.yaml --pull=false --nodes 1 --events crash-primary,crash-all");
+    let said = alone(&place, "check files.yaml --pull=false --nodes 1 --events crash-primary,crash-all --jobs 1");
     assert_eq!(rows(&result(&place, "files-check-1")), ["crash-primary passed []", "crash-all passed []"]);
     assert!(!said.stdout.contains("back-off"), "{said:#?}");
 }

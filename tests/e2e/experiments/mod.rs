@@ -2,6 +2,7 @@
 
 mod accounts;
 mod agreement;
+mod application;
 mod built_in;
 mod check;
 mod confinement;

@@ -41,6 +41,11 @@ pub(crate) fn read(attempt_dir: &Path) -> io::Result<Option<Milestones>> {
     Ok(file.map(Milestones::from))
 }
 
+/// Whether the agent has begun to stop the attempt in this directory in order to start it again, as after a failed liveness probe.
+pub fn is_restarting(attempt_dir: &Path) -> io::Result<bool> {
+    Ok(read(attempt_dir)?.is_some_and(|milestones| milestones.is_restarting))
+}
+
 impl From<&Milestones> for MilestonesFile {
     fn from(milestones: &Milestones) -> Self {
         let name = |kind: &ProbeKind| match kind {

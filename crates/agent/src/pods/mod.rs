@@ -15,7 +15,7 @@ mod image_wait;
 pub(crate) mod kept_fields;
 pub(crate) mod kept_volumes;
 mod local_volume;
-mod milestones;
+pub(crate) mod milestones;
 mod mounts;
 mod privileges;
 mod run_spec;

@@ -34,6 +34,9 @@ pub struct Drain {
     /// Time after which the command gives up [default: never].
     #[arg(long, value_name = "TIME", value_parser = duration::parse_ms)]
     pub timeout: Option<u64>,
+    /// Give up when a disruption budget has refused one eviction for this long [default: never].
+    #[arg(long, value_name = "TIME", value_parser = duration::parse_ms)]
+    pub eviction_timeout: Option<u64>,
     /// Do not mention the pods of DaemonSets, which stay in any case.
     #[arg(long)]
     ignore_daemonsets: bool,
@@ -72,7 +75,8 @@ pub(crate) async fn run(client: &Client, args: &Drain) -> Result<(), CliError> {
     }
     let deadline = args.timeout.map(|ms| Instant::now() + Duration::from_millis(ms));
     for pod in &pods {
-        evict(client, args, pod, deadline).await?;
+        let own_deadline = args.eviction_timeout.and_then(|ms| Instant::now().checked_add(Duration::from_millis(ms)));
+        evict(client, args, pod, deadline.into_iter().chain(own_deadline).min()).await?;
         print::line(format!("pod/{} evicted", name(pod)));
     }
     let pending = pods.iter().map(metadata).map(|v1::ObjectMeta { namespace, name, uid, .. }| PendingDeletion {

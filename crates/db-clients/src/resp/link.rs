@@ -20,22 +20,28 @@ pub(super) struct Link {
 
 impl Link {
     pub(super) async fn log_in(stream: TcpStream, settings: &Settings) -> Result<Self> {
-        let mut link = if settings.target.tls == TlsMode::Require {
-            let stream = outbound::tls::connect_unverified(stream)
-                .await
-                .map_err(|error| Error::failed(error).context("beginning TLS"))?;
-            Self::new(Box::new(stream)).await?
-        } else {
-            Self::new(stream).await?
-        };
+        let mut link = Self::open(stream, settings).await?;
+        link.authenticate(settings).await?;
+        Ok(link)
+    }
+
+    /// A connection without a login.
+    pub(super) async fn open(stream: TcpStream, settings: &Settings) -> Result<Self> {
+        if settings.target.tls != TlsMode::Require {
+            return Self::new(stream).await;
+        }
+        let stream = outbound::tls::connect_unverified(stream).await;
+        Self::new(Box::new(stream.map_err(|error| Error::failed(error).context("beginning TLS"))?)).await
+    }
+
+    pub(super) async fn authenticate(&mut self, settings: &Settings) -> Result<()> {
         let greeting = match (settings.target.user.as_deref(), settings.password.as_deref()) {
             (Some(user), password) => command(&["AUTH", user, password.unwrap_or_default()]),
             (None, Some(password)) => command(&["AUTH", password]),
             // A server that rejects the connection must do so before a write is sent.
             (None, None) => command(&["PING"]),
         };
-        link.call(greeting).await?;
-        Ok(link)
+        self.call(greeting).await.map(drop)
     }
 
     async fn new(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Result<Self> {

@@ -4,6 +4,7 @@ mod cluster;
 mod commands;
 mod link;
 mod replies;
+pub(crate) mod sentinel;
 
 use std::net::SocketAddr;
 

@@ -86,7 +86,9 @@ pub(super) fn status(sections: Vec<Reply>) -> Result<Status> {
     let mode = field("redis_mode").or_else(|| field("server_mode"));
     let is_sharded = mode == Some("cluster") || field("cluster_enabled") == Some("1");
     if mode == Some("sentinel") {
-        return Err(Error::unsupported("this is a Sentinel, which has no data: use the port of the servers"));
+        return Err(Error::unsupported(
+            "this is a Sentinel, which has no data: use the port of the servers, or the parameter `sentinel`",
+        ));
     }
     // The link of a replica that has never reached its primary is down since -1.
     let is_ready = field("role").is_some()
@@ -108,7 +110,7 @@ fn scalar(reply: &Reply) -> Result<Value> {
     Ok(stored_value(&text(reply)?))
 }
 
-fn text(reply: &Reply) -> Result<String> {
+pub(super) fn text(reply: &Reply) -> Result<String> {
     match reply {
         Reply::BulkString(bytes) => Ok(String::from_utf8_lossy(bytes).into_owned()),
         _ => Err(unexpected(reply)),

@@ -26,6 +26,7 @@ pub(super) fn settings(url: &str, data: Data) -> Settings {
         hosts: "/nonexistent".into(),
         resolv_conf: "/nonexistent".into(),
         connect_timeout_ms: 30_000,
+        reconnects: false,
     }
 }
 

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::contract::{self, txn};
 use super::harness::{PASSWORD, Program, wait_until};
 use super::server::Server;
-use crate::Data;
+use crate::{Data, Settings};
 
 fn start(server: &mut Server, options: &str) {
     server.start(&format!("redis-server --bind 127.0.0.1 --save '' --requirepass {PASSWORD} {options}"), Signal::KILL);
@@ -66,6 +66,33 @@ fn a_connection_that_was_closed_while_idle_is_replaced() {
     server.crash();
     start(&mut server, "--port $PORT");
     set.ok(json!({"f": "add", "value": 1}));
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn a_client_that_reconnects_meets_a_changed_password_at_once() {
+    let server = plain_server();
+    let mut keeping = Program::prepared(&server.settings(Data::Set));
+    let mut reconnecting = Program::prepared(&Settings { reconnects: true, ..server.settings(Data::Set) });
+    server.execute("CONFIG SET requirepass other");
+    keeping.ok(json!({"f": "add", "value": 1}));
+    reconnecting.fails(json!({"f": "add", "value": 2}), "WRONGPASS");
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn a_sentinel_leads_to_its_primary_with_or_without_a_password_of_its_own() {
+    let server = plain_server();
+    for (value, login) in [(1, String::new()), (2, format!("requirepass {PASSWORD}"))] {
+        let mut sentinel = Server::new("redis://localhost:PORT?sentinel=*");
+        let config = format!("sentinel monitor shop 127.0.0.1 {} 1\n{login}\n", server.port);
+        sentinel.run(&format!("printf '{config}' > config"));
+        sentinel.start("redis-server config --sentinel --bind 127.0.0.1 --port $PORT", Signal::KILL);
+        Program::start(&sentinel.settings(Data::Set)).ok(json!({"f": "add", "value": value}));
+        Program::start(&sentinel.settings_with("sentinel=other", Data::Set))
+            .fails(json!({"f": "read"}), "knows no primary \"other\"");
+    }
+    assert_eq!(Program::start(&server.settings(Data::Set)).ok(json!({"f": "read"})), json!([1, 2]));
 }
 
 #[test]

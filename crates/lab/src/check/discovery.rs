@@ -7,36 +7,36 @@ use std::time::Duration;
 use console::duration;
 use console::error::CliError;
 use console::print::{self, some_names};
-use domain::{ObjectKind, State, StoredKind};
+use domain::State;
 use futures_util::future::join_all;
 use serde::Serialize;
 use serde_json::Value;
 use tokio::time::Instant;
 use trace::kept::SecretValue;
 
+use super::entrance::{self, Entrance};
 use super::logins::{self, Login};
-use super::objects::{Objects, POD, items, name, namespace, workload_name};
 use super::pods::{self, DataPods};
 use super::release::Release;
-use super::scenario_builder::{self, ScenarioBuilder};
-use super::{Job, progress};
+use super::scenario_builder::{self, OWN_SECRET, ScenarioBuilder};
+use super::{Job, liveness, progress};
 use crate::report::output;
 use crate::report::secrets::{credentials_among, values_in_state};
 use crate::run::disks::DiskFaults;
 use crate::run::installed::{Installed, Probe};
-use crate::scenario::Scenario;
+use crate::run::objects::{Objects, POD, items, name, namespace, workload_name};
+use crate::run::settling::{OPERATOR_CALM, Settling};
 use crate::scenario::planned::PlannedStep;
 use crate::scenario::words::Words;
 use crate::scenario::writing;
+use crate::scenario::{Load, Scenario};
 use crate::verdict::causes;
 use crate::verdict::notes::why_unready;
 
 const READY_MS_DEFAULT: u64 = 300_000;
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+pub(super) const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// The least time between two notes about the pods that are not ready.
 const REPORT_EVERY: Duration = Duration::from_secs(10);
-/// An operator makes its pods one after another, so all must have been ready for so long.
-const OPERATOR_CALM: Duration = Duration::from_secs(20);
 /// A container that has been restarted so often during the installation will not start.
 const RESTARTS_MAX: u64 = 4;
 /// How long a ready pod may take to accept a login, and to know its role.
@@ -68,12 +68,67 @@ pub(super) struct Target {
     /// The steps that wait until it is ready.
     pub(super) waits: Vec<PlannedStep>,
     pub(super) disk_faults: DiskFaults,
+    pub(super) has_volumes: bool,
+    /// Whether pods have networks of their own.
+    pub(super) has_networks: bool,
+    pub(super) entrance: Option<Entrance>,
+    /// The time by which a liveness probe that is not known to work would have ended its container.
+    pub(super) liveness_deadline_ms: Option<u64>,
     pub(super) found: Vec<Found>,
+    /// The limits of the table.
+    pub(super) notes: Vec<String>,
 }
 
 impl Target {
     pub(super) fn has_replica(&self) -> bool {
-        self.primaries.as_ref().is_some_and(|primaries| primaries.len() < self.pods.names.len())
+        self.replicas().next().is_some()
+    }
+
+    pub(super) fn replicas(&self) -> impl Iterator<Item = &String> {
+        self.pods.names.iter().filter(|pod| self.primaries.as_ref().is_some_and(|primaries| !primaries.contains(pod)))
+    }
+
+    /// The pods that the main pick may be.
+    pub(super) fn victims(&self) -> &[String] {
+        self.primaries.as_ref().unwrap_or(&self.pods.names)
+    }
+
+    /// The target after an upgrade to `release`. `new` is that of an installation of it.
+    pub(super) fn after_upgrade(&self, new: &Self, release: &Release) -> Result<Self, CliError> {
+        let protocol =
+            |target: &Self| target.pods.protocol.as_ref().map(|(protocol, _)| protocol.name.replace("rediss", "redis"));
+        if protocol(self) != protocol(new) {
+            return Err(CliError::refused("the database has another protocol after the upgrade"));
+        }
+        // An application keeps its way in if the new release shows it no other.
+        let mut next = Self { entrance: new.entrance.clone().or_else(|| self.entrance.clone()), ..new.clone() };
+        // A chart may have drawn it at random for each installation.
+        if let Some((password, old)) = next.login.password.as_mut().zip(self.login.password.as_ref())
+            && password.secret.is_none()
+            && password.source == old.source
+            && release.keeps_values()
+        {
+            password.value.clone_from(&old.value);
+        }
+        Ok(next)
+    }
+
+    /// Names the data that the check leaves out.
+    fn note_other_data(&mut self) {
+        let DataPods { left_out, other_servers, .. } = &self.pods;
+        if !left_out.is_empty() {
+            self.found.push(Found::new(
+                "left out",
+                some_names(left_out),
+                "they may have data, too; --selector checks them",
+            ));
+            self.notes.push(format!("these pods may have data, too, and were not checked: {}", some_names(left_out)));
+        }
+        if !other_servers.is_empty() {
+            self.found.push(Found::new("left out", some_names(other_servers), "another database; --port checks it"));
+            self.notes
+                .push(format!("the pods have another database, which was not checked: {}", some_names(other_servers)));
+        }
     }
 }
 
@@ -81,8 +136,8 @@ pub(super) struct Discovery<'a> {
     pub(super) job: &'a Job<'a>,
     pub(super) release: &'a Release,
     pub(super) installed: &'a Installed<'a>,
-    /// Whether the conclusions are printed.
-    pub(super) is_shown: bool,
+    /// The target of the first installation of the new release. `None` in that installation, which prints its conclusions.
+    pub(super) first: Option<&'a Target>,
 }
 
 impl Discovery<'_> {
@@ -91,28 +146,54 @@ impl Discovery<'_> {
         self.wait_until_ready().await?;
         let state = self.state()?;
         let objects = Objects::of_state(&state);
-        let mut target = Target::default();
+        let mut target = Target {
+            has_volumes: !state.volumes.is_empty(),
+            has_networks: self.installed.has_networks(),
+            disk_faults: DiskFaults::from_state(&state),
+            ..Target::default()
+        };
         target.pods = pods::find(&objects, &args.database, protocols, *namespace, &mut target.found)?;
-        if !state.volumes.is_empty() {
+        if target.has_volumes {
             target.found.push(self.job.class.clone());
         }
         self.show(&target.found).await;
         let shown = target.found.len();
-        target.waits = self.waits(&state, &objects, &target.pods);
-        target.disk_faults = DiskFaults::from_state(&state);
-        let probe = match target.pods.protocol {
+        target.waits = self.waits(&objects, &target.pods);
+        let client = match target.pods.protocol {
             Some(_) => Some(self.log_in(&objects, &mut target).await?),
             None => None,
         };
-        self.find_primaries(probe.as_ref(), &mut target).await?;
+        self.find_primaries(client.as_ref().map(|(_, probe)| probe), &mut target).await?;
         self.show(&target.found[shown..]).await;
+        let shown = target.found.len();
         if args.database.selector.is_none() && !target.is_sharded {
             pods::check_is_one_database(&objects, &target.pods, target.primaries.as_deref().unwrap_or_default())?;
         }
-        if let Some(step) = scenario_builder::password_step(&target) {
+        if let Some(step) = scenario_builder::password_step(&target, OWN_SECRET) {
             self.installed.execute(&step).await?;
         }
+        match (&client, self.first.filter(|_| !self.is_former())) {
+            // All rows must measure the same way in.
+            (_, Some(first)) => target.entrance.clone_from(&first.entrance),
+            (Some((load, probe)), None) => Box::pin(entrance::find(self, &objects, (load, probe), &mut target)).await?,
+            (None, None) if !target.pods.has_service => {
+                target
+                    .notes
+                    .push("no Service selects the pods with data, so an application may not reach them".to_owned());
+            }
+            (None, None) => {}
+        }
+        if self.first.is_none() {
+            target.liveness_deadline_ms = Box::pin(liveness::deadline_ms(self.installed, &state, &target)).await;
+        }
+        target.note_other_data();
+        self.show(&target.found[shown..]).await;
         Ok(target)
+    }
+
+    /// Whether it is about the release before the upgrade.
+    pub(super) fn is_former(&self) -> bool {
+        !std::ptr::eq(self.release, &raw const self.job.release)
     }
 
     /// The present state of the cluster. Its Secrets are hidden from now on, also if the check is interrupted.
@@ -123,7 +204,7 @@ impl Discovery<'_> {
     }
 
     async fn show(&self, found: &[Found]) {
-        for Found { subject, value, source } in found.iter().filter(|_| self.is_shown) {
+        for Found { subject, value, source } in found.iter().filter(|_| self.first.is_none()) {
             progress(format!("{:<10}{value} ({source})", format!("{subject}:"))).await;
         }
     }
@@ -135,44 +216,42 @@ impl Discovery<'_> {
     async fn wait_until_ready(&self) -> Result<(), CliError> {
         let mut deadline = Instant::now().checked_add(Duration::from_millis(self.ready_ms()));
         let mut reported = Instant::now();
-        let mut ready_since = None;
+        let mut settling = Settling::default();
         loop {
             let pulling_since = Instant::now();
-            print::recording(self.installed.wait_for_pulls(), 0, self.is_shown).await.0?;
+            print::recording(self.installed.wait_for_pulls(), 0, self.first.is_none()).await.0?;
             deadline = deadline.and_then(|at| at.checked_add(pulling_since.elapsed()));
             let state = self.state()?;
             let objects = Objects::of_state(&state);
-            let awaited = awaited(&objects);
+            let awaited: Vec<String> =
+                settling.look(&objects, duration::now_ms()).into_iter().map(|one| one.sentence).collect();
             if awaited.is_empty() {
-                let calm = if has_operator(&state) { OPERATOR_CALM } else { Duration::ZERO };
-                if ready_since.get_or_insert_with(Instant::now).elapsed() >= calm {
-                    return Ok(());
-                }
-            } else {
-                ready_since = None;
-                let refusal = |reason: String| CliError {
-                    details: why_unready(&state).chain(causes::of_absent_pods(&state)).collect(),
-                    ..CliError::refused(reason)
-                };
-                if let Some(pod) = objects.lasting_pods().find(|pod| restarts(pod) >= RESTARTS_MAX) {
-                    return Err(refusal(format!("the installation fails: {} keeps exiting", name(pod))));
-                }
-                if deadline.is_some_and(|at| Instant::now() >= at) {
-                    let within = duration::format_ms(self.ready_ms());
-                    let reason = format!("the installation is not ready after {within}: {}", some_names(&awaited));
-                    return Err(refusal(reason).hint("--timeout gives it more time"));
-                }
-                if reported.elapsed() >= REPORT_EVERY {
-                    progress(format!("waiting for {}", some_names(&awaited))).await;
-                    reported = Instant::now();
-                }
+                return Ok(());
+            }
+            let refusal = |reason: String| CliError {
+                details: why_unready(&state).chain(causes::of_absent_pods(&state)).collect(),
+                ..CliError::refused(reason)
+            };
+            if let Some(pod) = objects.lasting_pods().find(|pod| restarts(pod) >= RESTARTS_MAX) {
+                return Err(refusal(format!("the installation fails: {} keeps exiting", name(pod))));
+            }
+            if deadline.is_some_and(|at| {
+                Instant::now() >= at + if objects.has_operator() { OPERATOR_CALM } else { Duration::ZERO }
+            }) {
+                let within = duration::format_ms(self.ready_ms());
+                let reason = format!("the installation is not ready after {within}: {}", some_names(&awaited));
+                return Err(refusal(reason).hint("--timeout gives it more time"));
+            }
+            if reported.elapsed() >= REPORT_EVERY && self.first.is_none() {
+                progress(format!("waiting for {}", some_names(&awaited))).await;
+                reported = Instant::now();
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }
     }
 
     /// The steps with which a scenario does the same.
-    fn waits(&self, state: &State, objects: &Objects, pods: &DataPods) -> Vec<PlannedStep> {
+    fn waits(&self, objects: &Objects, pods: &DataPods) -> Vec<PlannedStep> {
         let timeout = writing::time(self.ready_ms());
         let rollout =
             |workload: &Value| (format!("rollout status {}", workload_name(workload)), namespace(workload).to_owned());
@@ -185,13 +264,13 @@ impl Discovery<'_> {
         let step = |(line, namespace): (String, String)| {
             let step = scenario_builder::command_in(&namespace, &format!("{line} --timeout {timeout}"));
             // The object may not exist yet.
-            if has_operator(state) { step.retry_for(self.ready_ms()) } else { step }
+            if objects.has_operator() { step.retry_for(self.ready_ms()) } else { step }
         };
         waits.into_iter().map(step).collect()
     }
 
     /// Sets the first login that a pod accepts.
-    async fn log_in(&self, objects: &Objects, target: &mut Target) -> Result<Probe, CliError> {
+    async fn log_in(&self, objects: &Objects, target: &mut Target) -> Result<(Load, Probe), CliError> {
         let pods = target.pods.clone();
         let (protocol, _) = pods.protocol.as_ref().expect("invariant: only a database has logins");
         let mut attempts = Vec::new();
@@ -217,12 +296,12 @@ impl Discovery<'_> {
             for index in std::mem::take(&mut open) {
                 let (login, pod, container) = &attempts[index];
                 target.login = login.clone();
-                let probe = self.probe(target)?;
+                let (load, probe) = self.probe(target)?;
                 match self.installed.greet(&probe, &format!("{}/{pod}", pods.namespace), container).await {
                     Ok(status) => {
                         target.is_sharded = status["sharded"] == true;
                         target.found.extend(describe(login, pod, &status));
-                        return Ok(probe);
+                        return Ok((load, probe));
                     }
                     Err(refusal) => {
                         open.extend((!refusal.is_final).then_some(index));
@@ -245,10 +324,11 @@ impl Discovery<'_> {
     }
 
     /// Uses the load of the scenario itself.
-    fn probe(&self, target: &Target) -> Result<Probe, CliError> {
-        let source = ScenarioBuilder { job: self.job, release: self.release, target }.of_stage()?;
-        let scenario = Scenario::parse(&source, "", &BTreeMap::new()).map_err(CliError::usage)?;
-        Probe::new(&scenario.loads[0], target.login.password.as_ref().map(|password| password.value.clone()))
+    fn probe(&self, target: &Target) -> Result<(Load, Probe), CliError> {
+        let source = ScenarioBuilder { job: self.job, release: self.release, target, next: None }.of_stage()?;
+        let load = Scenario::parse(&source, "", &BTreeMap::new()).map_err(CliError::usage)?.loads.remove(0);
+        let probe = Probe::new(&load, target.login.password.as_ref().map(|password| password.value.clone()))?;
+        Ok((load, probe))
     }
 
     async fn find_primaries(&self, probe: Option<&Probe>, target: &mut Target) -> Result<(), CliError> {
@@ -305,25 +385,6 @@ fn describe(login: &Login, pod: &str, status: &Value) -> Vec<Found> {
         None => Found::new("password", "none", "the server needs none"),
     });
     found
-}
-
-fn has_operator(state: &State) -> bool {
-    let mut custom = state.kinds().filter(|kind| matches!(kind, ObjectKind::Stored(StoredKind::Custom(_))));
-    custom.any(|kind| state.keys(kind, None).next().is_some())
-}
-
-/// The workloads and the other pods that are not ready.
-fn awaited(objects: &Objects) -> Vec<String> {
-    let of_workload = |workload: &Value| {
-        let wanted = workload["spec"]["replicas"].as_u64().unwrap_or(1);
-        let ready = workload["status"]["readyReplicas"].as_u64().unwrap_or(0);
-        (ready < wanted).then(|| format!("{} ({ready} of {wanted} pods)", workload_name(workload)))
-    };
-    let is_ready = |pod: &Value| {
-        items(&pod["status"]["conditions"]).iter().any(|one| one["type"] == "Ready" && one["status"] == "True")
-    };
-    let others = objects.lasting_pods().filter(|pod| objects.workload_of(pod).is_none() && !is_ready(pod));
-    objects.workloads().filter_map(of_workload).chain(others.map(|pod| format!("pod/{}", name(pod)))).collect()
 }
 
 fn restarts(pod: &Value) -> u64 {

@@ -1,24 +1,15 @@
-//! The events of a check: when each can be tried, its steps, and the evidence that it needs to pass.
+//! The events of a check: when each can be tried, and the evidence that it needs to pass. `script/` has their steps.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use clap::ValueEnum;
-use domain::profile::Profile;
-use faults::arguments::{Links, PowerCut, ProcessOrPod, Timing};
-use faults::{FaultLine, Injection, Selector, Share, SomePods, Targets};
 use serde::{Serialize, Serializer};
-use serde_json::{Value, json};
 
 use super::discovery::Target;
-use super::scenario_builder::{LOAD, NODE, REPLICA, command_in, main_pick};
+use super::pods::SetMember;
 use crate::run::disks::DiskFaults;
-use crate::scenario::expectation::{ANSWERED, KUBERNETES_ACCEPTS, LOGIN_KEPT};
-use crate::scenario::planned::{Action, PlannedStep, REMOVAL_MS, optional};
-use crate::scenario::writing;
-use crate::scenario::yaml::Yaml;
-
-/// How long each pod of a rollout or a drain may take to become ready, unless `--timeout` says so.
-pub(super) const POD_READY_MS_DEFAULT: u64 = 60_000;
+use crate::scenario::planned::PlannedStep;
 
 /// In the order of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -37,17 +28,26 @@ pub(super) enum Event {
     PartitionPrimary,
     PowerLoss,
     Upgrade,
+    LosePrimaryVolume,
+    LoseReplicaVolume,
+    LoseNode,
+    StartCutOff,
+    Scale,
+    PowerLossAll,
+    LaggingFailover,
     /// The row of `--search`.
     #[value(skip)]
     Search,
 }
 
 /// An event as it was run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(super) struct TriedEvent {
     pub(super) event: Event,
-    /// The length of a pause or a partition, once it is over.
-    pub(super) for_ms: Option<u64>,
+    /// With the times that repeat it.
+    pub(super) steps: Vec<PlannedStep>,
+    /// The picks that these use.
+    pub(super) picks: BTreeSet<&'static str>,
 }
 
 impl fmt::Display for Event {
@@ -74,8 +74,19 @@ impl Event {
         Vec::from_iter(self.to_possible_value().map(|_| self.to_string()))
     }
 
+    /// Whether a plain check leaves it out.
+    pub(super) fn is_thorough(self) -> bool {
+        self > Self::Upgrade
+    }
+
+    /// Whether its title has the length of its fault.
     pub(super) const fn lasts(self) -> bool {
-        matches!(self, Self::PausePrimary | Self::PartitionPrimary)
+        matches!(self, Self::PausePrimary | Self::PartitionPrimary | Self::LoseNode | Self::StartCutOff)
+    }
+
+    /// Whether it mostly takes longer than the others.
+    pub(super) const fn is_slow(self) -> bool {
+        self.lasts() || matches!(self, Self::RollingRestart | Self::LaggingFailover)
     }
 
     pub(super) fn title(self, target: &Target) -> String {
@@ -98,32 +109,76 @@ impl Event {
             Self::PartitionPrimary => format!("partition of {pod}"),
             Self::PowerLoss => "power loss of a node".to_owned(),
             Self::Upgrade => "upgrade".to_owned(),
+            Self::LosePrimaryVolume => format!("loss of {pod}'s volume"),
+            Self::LoseReplicaVolume => "loss of a replica's volume".to_owned(),
+            Self::LoseNode => "loss of a node".to_owned(),
+            Self::StartCutOff => "start while cut off".to_owned(),
+            Self::Scale => "scaling out and in".to_owned(),
+            Self::PowerLossAll => "power loss of all nodes".to_owned(),
+            Self::LaggingFailover => "failover with a lagging replica".to_owned(),
             Self::Search => "search for faults".to_owned(),
         }
     }
 
-    /// The reason why it cannot be tried. `has_networks`: whether pods have networks of their own.
-    pub(super) fn obstacle(self, target: &Target, has_networks: bool) -> Option<&'static str> {
+    /// The reason why it cannot be tried, or why no such release could survive it.
+    pub(super) fn obstacle(self, target: &Target) -> Option<&'static str> {
+        use Event::{
+            CrashAll, CrashReplica, DeleteAll, DeletePod, Drain, LaggingFailover, LoseNode, LosePrimaryVolume,
+            LoseReplicaVolume, PartitionPrimary, PowerLoss, PowerLossAll, RollingRestart, Scale, StartCutOff,
+        };
         let pods = &target.pods;
+        let is_alone = pods.names.len() == 1;
         Some(match self {
-            Self::CrashReplica | Self::CrashAll | Self::DeleteAll | Self::PartitionPrimary if pods.names.len() == 1 => {
+            LosePrimaryVolume if is_alone => "no other pod has the data",
+            CrashReplica | CrashAll | DeleteAll | PartitionPrimary | LoseReplicaVolume | StartCutOff | Scale
+            | PowerLossAll | LaggingFailover
+                if is_alone =>
+            {
                 "there is only one pod"
             }
-            Self::CrashReplica if target.primaries.is_none() => "the roles of the pods are unknown",
-            Self::CrashReplica if !target.has_replica() => "each pod is a primary",
-            Self::DeletePod | Self::DeleteAll | Self::Drain | Self::PowerLoss if pods.are_bare => {
+            CrashReplica | LoseReplicaVolume | LaggingFailover if target.primaries.is_none() => {
+                "the roles of the pods are unknown"
+            }
+            CrashReplica | LoseReplicaVolume | LaggingFailover if !target.has_replica() => "each pod is a primary",
+            LosePrimaryVolume if target.is_sharded && !target.has_replica() => "no other pod has the data",
+            Scale | LaggingFailover if target.is_sharded => "the database has shards",
+            DeletePod | DeleteAll | Drain | PowerLoss | LoseNode | PowerLossAll | LaggingFailover if pods.are_bare => {
                 "nothing would replace a pod without a controller"
             }
-            Self::RollingRestart if pods.workloads.is_empty() => "the pods have no StatefulSet or Deployment",
-            Self::RollingRestart if pods.workloads.values().all(|is_rolling| !is_rolling) => {
+            RollingRestart if pods.workloads.is_empty() => "the pods have no StatefulSet or Deployment",
+            RollingRestart if pods.workloads.values().all(|is_rolling| !is_rolling) => {
                 "the update strategy is OnDelete"
             }
-            Self::PartitionPrimary if !has_networks => "pods have no networks of their own here",
-            Self::PowerLoss if target.disk_faults == DiskFaults::None => {
+            LosePrimaryVolume | LoseReplicaVolume | StartCutOff | Scale if pods.of_sets.len() < pods.names.len() => {
+                "the pods have no StatefulSet"
+            }
+            LosePrimaryVolume | LoseReplicaVolume if self.claim_prefixes(target).is_none() => {
+                "the pods have no claim templates in common"
+            }
+            PartitionPrimary | StartCutOff | LaggingFailover if !target.has_networks => {
+                "pods have no networks of their own here"
+            }
+            LoseNode if !target.has_volumes && is_alone => "no volume and no other pod has the data",
+            LoseNode if !target.has_volumes => return None,
+            PowerLoss | LoseNode | PowerLossAll if target.disk_faults == DiskFaults::None => {
                 "it needs volumes, all of the class fuse or loop"
             }
             _ => return None,
         })
+    }
+
+    /// The beginnings of the names of the claims that it deletes, if they are the same for each pod that it may hit.
+    pub(super) fn claim_prefixes(self, target: &Target) -> Option<&[String]> {
+        let pods: Vec<&String> = if self == Self::LoseReplicaVolume {
+            target.replicas().collect()
+        } else {
+            target.victims().iter().collect()
+        };
+        let all: BTreeSet<Option<&[String]>> = pods
+            .into_iter()
+            .map(|pod| target.pods.of_sets.get(pod).map(|SetMember { claim_prefixes, .. }| claim_prefixes.as_slice()))
+            .collect();
+        all.first().copied().flatten().filter(|prefixes| all.len() == 1 && !prefixes.is_empty())
     }
 
     /// The reason why it counts as not tried if it has hit no pod with data. Without one, such a row is undecided.
@@ -133,122 +188,9 @@ impl Event {
             (Self::PartitionPrimary, false) => Some("the pod exchanges no packets with others"),
             (Self::RollingRestart, false) => Some("the restart has replaced no pod with data"),
             (Self::Upgrade, false) => Some("the upgrade has replaced no pod with data"),
+            (Self::Scale, false) => Some("no node takes a further pod; --nodes adds some"),
             _ => None,
         }
-    }
-
-    /// Its expectations, besides those of every event.
-    pub(super) fn expectations(self, target: &Target) -> Vec<Value> {
-        let has_load = target.pods.protocol.is_some();
-        match self {
-            Self::NoFault if has_load => vec![json!({"always": LOAD, "is": ANSWERED})],
-            Self::Upgrade => {
-                let mut all = vec![json!({"succeeds": self}), json!({"always": KUBERNETES_ACCEPTS})];
-                if has_load && target.login.password.is_some() {
-                    all.push(json!({"always": LOAD, "is": LOGIN_KEPT}));
-                }
-                all
-            }
-            _ => Vec::new(),
-        }
-    }
-
-    /// The picks that its steps use.
-    pub(super) fn picks(self, target: &Target) -> Vec<&'static str> {
-        match self {
-            Self::NoFault | Self::CrashAll | Self::DeleteAll | Self::RollingRestart | Self::Upgrade => Vec::new(),
-            Self::CrashReplica => vec![main_pick(target), REPLICA],
-            Self::Drain => vec![main_pick(target), NODE],
-            _ => vec![main_pick(target)],
-        }
-    }
-}
-
-/// Writes the steps of events.
-pub(super) struct Script<'a> {
-    pub(super) target: &'a Target,
-    pub(super) nodes: u64,
-    pub(super) profile: Profile,
-    pub(super) pod_ready_ms: u64,
-    pub(super) upgrade: PlannedStep,
-}
-
-impl Script<'_> {
-    pub(super) fn steps(&self, TriedEvent { event, for_ms }: TriedEvent) -> Vec<PlannedStep> {
-        let pods = &self.target.pods;
-        let main = main_pick(self.target);
-        let pod = |prefix: &str, pick: &str| Targets(vec![faults::Target::from(&*format!("{prefix}pod/{{{pick}}}"))]);
-        let timing = Timing::once(for_ms);
-        let crash = |target| {
-            let repetition = timing.repetition;
-            self.fault(Injection::Crash {
-                target,
-                after: None,
-                nth: None,
-                container: None,
-                // In Kubernetes the crash counts, so a container that fails at its next start has to wait.
-                no_backoff: self.profile == Profile::Quick,
-                repetition,
-            })
-        };
-        let rolling = || pods.workloads.iter().filter(|(_, is_rolling)| **is_rolling).map(|(name, _)| name);
-        let mut steps = match event {
-            Event::NoFault | Event::Search => return vec![PlannedStep::idle()],
-            Event::CrashPrimary => vec![crash(pod("", main))],
-            Event::CrashReplica => vec![crash(pod("", REPLICA))],
-            Event::CrashAll => {
-                let all = SomePods { share: Share::All, namespace: String::new(), labels: pods.labels.clone() };
-                vec![crash(Targets(vec![faults::Target::Selector(Selector::Pods(all))]))]
-            }
-            Event::DeletePod => vec![command_in(&pods.namespace, &format!("delete pod {{{main}}}"))],
-            Event::DeleteAll => {
-                let words = ["delete", "pods", "-l", &pods.labels, "-n", &pods.namespace];
-                vec![PlannedStep::new(Action::Other(words.map(str::to_owned).to_vec()))]
-            }
-            Event::RollingRestart => {
-                let restarts = rolling().map(|name| command_in(&pods.namespace, &format!("rollout restart {name}")));
-                restarts.chain(rolling().map(|name| self.rollout_status(name))).collect()
-            }
-            Event::Drain => {
-                // A disruption budget lets the pods of a node go one after another, or not at all.
-                let others = (pods.names.len() as u64).div_ceil(self.nodes) - 1;
-                let timeout = writing::time(pods.grace_ms_of_all + REMOVAL_MS + others * self.replacement_ms());
-                let drain = PlannedStep::command(&format!("drain {{{NODE}}} --timeout {timeout}"));
-                vec![optional(drain), PlannedStep::command(&format!("uncordon {{{NODE}}}"))]
-            }
-            Event::PausePrimary => vec![self.fault(Injection::Pause(ProcessOrPod { target: pod("", main), timing }))],
-            Event::PartitionPrimary => vec![self.fault(Injection::Partition(Links::of(pod("", main), timing)))],
-            Event::PowerLoss => vec![self.fault(Injection::PowerLoss {
-                targets: vec![pod("node of ", main)],
-                cut: PowerCut::default(),
-                timing,
-            })],
-            Event::Upgrade => {
-                let mut upgrade = optional(self.upgrade.clone());
-                upgrade.name = Some(event.to_string().into());
-                [upgrade].into_iter().chain(rolling().map(|name| self.rollout_status(name))).collect()
-            }
-        };
-        let picks: Vec<Yaml> = event.picks(self.target).into_iter().map(|name| name.to_owned().into()).collect();
-        steps[0].pick = (!picks.is_empty()).then_some(Yaml::List(picks));
-        steps[0].require_hit(pods.as_words());
-        steps
-    }
-
-    fn fault(&self, injection: Injection) -> PlannedStep {
-        let mut line = FaultLine::from(injection);
-        line.namespace = Some(self.target.pods.namespace.clone()).filter(|name| name != "default");
-        PlannedStep::fault(line)
-    }
-
-    fn replacement_ms(&self) -> u64 {
-        self.target.pods.grace_ms + self.pod_ready_ms
-    }
-
-    /// If it times out, the expectation `recovers` says why.
-    fn rollout_status(&self, workload: &str) -> PlannedStep {
-        let timeout = writing::time(self.target.pods.names.len() as u64 * self.replacement_ms());
-        optional(command_in(&self.target.pods.namespace, &format!("rollout status {workload} --timeout {timeout}")))
     }
 }
 
@@ -256,6 +198,32 @@ impl Script<'_> {
 mod tests {
     use super::*;
     use crate::accepted::parse_lines;
+
+    #[test]
+    fn an_event_that_no_such_release_could_survive_is_not_tried() {
+        let target = |count: usize, primaries: usize, is_sharded| {
+            let names: Vec<String> = (0..count).map(|ordinal| format!("db-{ordinal}")).collect();
+            let member = SetMember { set: "sts/db".into(), replicas: 2, claim_prefixes: vec!["data-".into()] };
+            let mut target = Target { is_sharded, has_networks: true, has_volumes: true, ..Target::default() };
+            (target.primaries, target.disk_faults) = (Some(names[..primaries].to_vec()), DiskFaults::All);
+            target.pods.of_sets = names.iter().map(|name| (name.clone(), member.clone())).collect();
+            target.pods.names = names;
+            target
+        };
+        for (target, expected) in [
+            (target(1, 1, false), "lose-node"),
+            (target(2, 2, true), "lose-node start-cut-off power-loss-all"),
+            (target(2, 2, false), "lose-primary-volume lose-node start-cut-off scale power-loss-all"),
+            (
+                Target { has_volumes: false, disk_faults: DiskFaults::None, has_networks: false, ..target(2, 1, true) },
+                "lose-primary-volume lose-replica-volume lose-node",
+            ),
+        ] {
+            let tried =
+                Event::value_variants().iter().filter(|event| event.is_thorough() && event.obstacle(&target).is_none());
+            assert_eq!(tried.map(Event::to_string).collect::<Vec<_>>().join(" "), expected);
+        }
+    }
 
     #[test]
     fn a_file_names_failures_among_comments() {

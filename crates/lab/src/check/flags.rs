@@ -25,9 +25,15 @@ pub struct Check {
     /// Also try the upgrade from this chart, from this version of the same chart, or from these manifests.
     #[arg(long, value_name = "CHART")]
     pub(super) upgrade_from: Option<String>,
-    /// Try only these events [default: all].
+    /// Try only these events [default: those up to upgrade].
     #[arg(long, value_name = "EVENTS", value_enum, value_delimiter = ',')]
     pub(super) events: Vec<Event>,
+    /// Try all events: also lost volumes and nodes, scaling, and harder failovers.
+    #[arg(long, conflicts_with = "events")]
+    pub(super) thorough: bool,
+    /// Number of clusters that try events in parallel [default: two for each processor, at most 4, as far as the memory allows].
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=32))]
+    pub(super) jobs: Option<u8>,
     /// How long the pods may take to become ready, and Helm may wait for a hook [default: 5m at the installation, and 1m without progress after an event].
     #[arg(long = "timeout", value_name = "TIME", value_parser = duration::parse_ms)]
     pub(super) timeout_ms: Option<u64>,
@@ -106,6 +112,12 @@ pub(super) struct HelmFlags {
     /// URL of the repository that has the chart of --upgrade-from [default: that of --repo].
     #[arg(long, value_name = "URL", requires = "upgrade_from")]
     pub(super) upgrade_from_repo: Option<String>,
+    /// File with values for the release before the upgrade, in place of all other values; can be repeated.
+    #[arg(long, value_name = "FILE", value_delimiter = ',')]
+    pub(super) upgrade_from_values: Vec<String>,
+    /// Set values only for the release before the upgrade; can be repeated.
+    #[arg(long, value_name = "KEY=VALUE")]
+    pub(super) upgrade_from_set: Vec<String>,
     /// Get the chart from its registry by plain HTTP.
     #[arg(long)]
     pub(super) plain_http: bool,
@@ -152,11 +164,14 @@ pub(super) struct DatabaseFlags {
     /// Shell command that succeeds only in the primary pod.
     #[arg(long, value_name = "COMMAND")]
     pub(super) primary: Option<String>,
+    /// Service through which an application writes, or POD.SERVICE. With `none`, there is no such client.
+    #[arg(long, value_name = "SERVICE[:PORT]", value_parser = parse_entrance)]
+    pub(super) entrance: Option<NamedEntrance>,
 }
 
 #[derive(Debug, Args)]
 pub(super) struct ClusterFlags {
-    /// Number of nodes.
+    /// Number of nodes for the release. A further one is kept for the application.
     #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..))]
     pub(super) nodes: u64,
     /// How closely the cluster follows Kubernetes.
@@ -173,6 +188,26 @@ pub(super) struct ClusterFlags {
     pub(super) pull: bool,
     #[command(flatten)]
     pub(super) registries: RegistryFlags,
+}
+
+/// The value of `--entrance`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum NamedEntrance {
+    None,
+    Host { name: String, port: Option<u16> },
+}
+
+fn parse_entrance(text: &str) -> Result<NamedEntrance, String> {
+    if text == "none" {
+        return Ok(NamedEntrance::None);
+    }
+    let text = text.strip_prefix("service/").or_else(|| text.strip_prefix("svc/")).unwrap_or(text);
+    let (name, port) = text.split_once(':').map_or((text, None), |(name, port)| (name, Some(port)));
+    let port = port.map(str::parse).transpose().map_err(|_| "expected a port number after the colon")?;
+    if name.split('.').count() > 2 || name.split('.').any(|part| api::name::check_label(part).is_err()) {
+        return Err("expected the name of a Service, POD.SERVICE, or none".to_owned());
+    }
+    Ok(NamedEntrance::Host { name: name.to_owned(), port })
 }
 
 fn parse_secret_key(text: &str) -> Result<SecretKey, String> {

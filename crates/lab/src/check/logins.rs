@@ -10,7 +10,7 @@ use console::error::CliError;
 use serde_json::Value;
 
 use super::flags::DatabaseFlags;
-use super::objects::{CONFIG_MAP, Objects, SECRET, items, name, namespace, pairs, text};
+use crate::run::objects::{CONFIG_MAP, Objects, SECRET, items, name, namespace, pairs, text};
 use crate::scenario::database::SecretKey;
 use crate::scenario::recipe::LoginRule;
 use crate::scenario::words::Words;
@@ -312,8 +312,8 @@ fn without_line_end(setting: Setting) -> Setting {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::objects::POD;
     use crate::check::protocols;
+    use crate::run::objects::POD;
 
     /// The Secret `s` has `one` under `password`, `two` under `PGPASSWORD`, and `three` with a newline under `line`.
     fn logins(container: &str, flags: &DatabaseFlags) -> Result<Vec<String>, CliError> {

@@ -9,6 +9,7 @@ use serde::Serialize;
 use trace::facts::{Facts, Trace};
 use trace::objects::Renderer;
 
+use super::application;
 use super::pods::DataPods;
 use crate::verdict::evidence::faults::touched_pods;
 
@@ -23,8 +24,14 @@ pub(super) struct Measure {
     pub(super) has_ended: bool,
 }
 
+impl std::fmt::Display for Measure {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}{}", if self.has_ended { "" } else { "over " }, trace::facts::seconds(self.ms))
+    }
+}
+
 /// The beginning of the event.
-fn event_ms(facts: &Facts) -> u64 {
+pub(super) fn event_ms(facts: &Facts) -> u64 {
     facts.steps.first().map_or(facts.began_ms, |step| step.at_ms)
 }
 
@@ -33,25 +40,27 @@ pub(super) fn length_of_fault(trace: &Trace) -> u64 {
     lengths.max().unwrap_or(0)
 }
 
-/// The clients in a partitioned pod do not count, because no other client could reach it.
+/// Of the clients inside the pods. Those in a partitioned pod do not count, because no other client could reach it.
 pub(super) fn longest_without_write(trace: &Trace) -> Option<Measure> {
     let facts = &trace.facts;
     let history = facts.histories.first()?;
-    let partitions = facts.faults.iter().filter(|fault| matches!(fault.kind, FaultKind::Partition { .. }));
+    let partitions =
+        facts.faults.iter().filter(|fault| matches!(&fault.kind, FaultKind::Partition { from, .. } if from.is_empty()));
     let cut_off: Vec<_> = partitions
         .map(|fault| (touched_pods(fault, facts), fault.since_ms..fault.until_ms.unwrap_or(u64::MAX)))
         .collect();
     let acknowledged = history.entries.iter().filter(|entry| entry.kind == Kind::Ok && entry.function == Function::Add);
     let reachable = acknowledged.filter(|entry| {
         let pod = history.pod_of(entry).unwrap_or_default();
-        cut_off.iter().all(|(pods, period)| !pods.contains(pod) || !period.contains(&history.time_ms(entry)))
+        !application::is_own(entry)
+            && cut_off.iter().all(|(pods, period)| !pods.contains(pod) || !period.contains(&history.time_ms(entry)))
     });
     let times: Vec<u64> = reachable.map(|entry| history.time_ms(entry)).collect();
     Some(longest_gap(&times, event_ms(facts), facts.loads_ended_ms.unwrap_or(facts.ended_ms)))
 }
 
 /// `times` are in order. The clients were stopped at `end_ms`.
-fn longest_gap(times: &[u64], event_ms: u64, end_ms: u64) -> Measure {
+pub(super) fn longest_gap(times: &[u64], event_ms: u64, end_ms: u64) -> Measure {
     let (earlier, later) = times.split_at(times.partition_point(|at_ms| *at_ms < event_ms));
     let moments = [&[earlier.last().copied().unwrap_or(event_ms)], later].concat();
     let ms = moments.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0);
@@ -60,8 +69,8 @@ fn longest_gap(times: &[u64], event_ms: u64, end_ms: u64) -> Measure {
     Measure { ms: if has_ended { ms } else { ms.max(last_ms) }, has_ended }
 }
 
-/// The time from the beginning of the event until all pods with data were ready for good. It is 0 if none stopped being ready.
-pub(super) fn until_ready(trace: &Trace, pods: &DataPods) -> Option<Measure> {
+/// The time from `since_ms` until all pods with data were ready for good. It is 0 if none stopped being ready.
+pub(super) fn until_ready(trace: &Trace, pods: &DataPods, since_ms: u64) -> Option<Measure> {
     let selector = Selector::parse(&pods.labels).ok()?;
     let renderer = Renderer::default();
     let is_ready = |state: &State| {
@@ -74,11 +83,10 @@ pub(super) fn until_ready(trace: &Trace, pods: &DataPods) -> Option<Measure> {
             pods.workloads.keys().all(|workload| has_all_pods(state, &renderer, &pods.namespace, workload));
         is_complete && !own.is_empty() && own.iter().all(|(_, pod)| pod.is_ready() && pod.deletion.is_none())
     };
-    let event_ms = event_ms(&trace.facts);
     let states = trace.states();
     let ready_from = states.iter().rposition(|(_, state)| !is_ready(state)).map_or(0, |index| index + 1);
     let (at_ms, has_ended) = states.get(ready_from).map_or((trace.facts.ended_ms, false), |(at_ms, _)| (*at_ms, true));
-    Some(Measure { ms: at_ms.saturating_sub(event_ms), has_ended })
+    Some(Measure { ms: at_ms.saturating_sub(since_ms), has_ended })
 }
 
 /// `workload` is `sts/NAME` or `deployment/NAME`. One that is gone lacks no pods.

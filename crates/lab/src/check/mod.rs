@@ -1,32 +1,40 @@
 //! `check` tries a fixed list of events on a chart, and sums them up in a table. docs/reference/check.md has the rules.
 //!
-//! It has no runner and no verdict of its own. `release.rs` knows how to install the chart. `discovery.rs` then looks at the `objects.rs` of
-//! the cluster to find the `pods.rs` with data, their `protocols.rs` and their `logins.rs`. From these, `scenario_builder.rs` writes a scenario for each
-//! of the `events.rs`, which `runner.rs` runs as episodes of a stage. Each gives a `row.rs` with its `measures.rs`, and `table/` prints them.
+//! It has no runner and no verdict of its own. `release.rs` knows how to install the chart. `discovery.rs` then finds the `pods.rs` with
+//! data, their `protocols.rs`, their `logins.rs`, and the `entrance.rs` among their `services.rs`. `schedule.rs` hands the `events.rs` to
+//! several clusters, in which `runner.rs` plays the `script/` of each as an episode of a stage, and `scenario_builder.rs` writes its
+//! scenario. Each gives a `row.rs` with its `measures.rs`, and `table/` prints them.
 
+mod application;
 mod discovery;
+mod entrance;
 mod events;
 mod flags;
+mod liveness;
 mod logins;
 mod measures;
-mod objects;
 mod pods;
 mod protocols;
 mod release;
 mod row;
 mod runner;
 mod scenario_builder;
+mod schedule;
+mod script;
+mod services;
 mod table;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use clap::ValueEnum as _;
 use cli::commands::up::StorageClass;
 use cli::globals::Globals;
 use console::error::{CliError, Failure};
 use console::print;
 use domain::profile::Profile;
+use faults::ProcessName;
 use trace::kept::{self, RUNS_DIR};
 
 use self::discovery::{Found, Target};
@@ -46,6 +54,7 @@ use crate::search::{self, Search, with_code};
 use crate::verdict::Case;
 
 const STANDARD_CLASS: &str = StorageClass::Standard.name();
+const POD_READY_MS_DEFAULT: u64 = 60_000;
 const MARKDOWN_FILE: &str = "table.md";
 /// The scenario that a search takes, unless `--save` names another place.
 const SCENARIO_FILE: &str = "all-events.yaml";
@@ -81,7 +90,7 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
     job.write_refusal(&unfinished).map_err(with_code(Failure::Usage))?;
     print::note(format!("profile: {}", job.profile.name()));
     let result = async {
-        let target = Box::pin(runner::run_events(&job, &mut table)).await;
+        let target = tokio::task::block_in_place(|| runner::run_events(&job, &mut table));
         let target = target.or_else(|error| job.write_refusal(&error).and(Err(error)))?;
         let saved = job.save(&target, &table);
         if let (Ok(saved), Some(for_ms)) = (&saved, args.search_ms.filter(|_| table.can_be_searched())) {
@@ -105,7 +114,7 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
 impl<'a> Job<'a> {
     fn new(args: &'a Check, namespace: Option<&'a str>) -> Result<Self, CliError> {
         let release = Release::new(&args.chart, &args.helm, namespace)?;
-        let former = args.upgrade_from.as_deref().map(|former| release.former(former)).transpose()?;
+        let former = release.before_upgrade(args.upgrade_from.as_deref())?;
         if let Some(labels) = &args.database.selector {
             api::selector::Selector::parse(labels).map_err(|error| CliError::usage(format!("--selector: {error}")))?;
         }
@@ -130,6 +139,26 @@ impl<'a> Job<'a> {
             former,
             namespace,
         })
+    }
+
+    /// The events that get a row.
+    fn events(&self) -> Vec<Event> {
+        let is_wanted = |event: &Event| match self.args.events.as_slice() {
+            _ if *event == Event::Upgrade && self.former.is_none() => false,
+            [] => self.args.thorough || !event.is_thorough(),
+            named => named.contains(event),
+        };
+        Event::value_variants().iter().copied().filter(is_wanted).collect()
+    }
+
+    /// The nodes for the pods of the release.
+    fn nodes(&self) -> Vec<String> {
+        (1..=self.args.cluster.nodes).map(|number| ProcessName::Node(number).to_string()).collect()
+    }
+
+    /// How long a pod may take to become ready after an event.
+    fn pod_ready_ms(&self) -> u64 {
+        self.args.timeout_ms.unwrap_or(POD_READY_MS_DEFAULT)
     }
 
     /// Writes the files of a check that has no table.
@@ -174,8 +203,8 @@ impl<'a> Job<'a> {
     /// Writes one scenario with all events that were tried, and returns its path.
     fn save(&self, target: &Target, table: &Table) -> Result<PathBuf, CliError> {
         let path = self.args.save.clone().unwrap_or_else(|| self.dir.join(SCENARIO_FILE));
-        let tried = table.rows.iter().filter(|row| row.event != Event::Upgrade).filter_map(|row| row.tried);
-        let builder = ScenarioBuilder { job: self, release: &self.release, target };
+        let tried = table.rows.iter().filter(|row| row.event != Event::Upgrade).filter_map(|row| row.tried.clone());
+        let builder = ScenarioBuilder { job: self, release: &self.release, target, next: None };
         let source = builder.of_all(&path, &tried.collect::<Vec<_>>())?;
         writing::save_privately(&source)?;
         Ok(path)

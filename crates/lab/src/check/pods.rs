@@ -14,11 +14,10 @@ use trace::spans::short;
 
 use super::discovery::Found;
 use super::flags::DatabaseFlags;
-use super::objects::{Objects, POD, SERVICE, SET, items, name, namespace, pairs, text, workload_name};
 use super::protocols::{self, Protocol};
-use crate::scenario::pods::OF_SETS;
+use crate::run::objects::{Objects, POD, SERVICE, SET, items, name, namespace, pairs, text, workload_name};
+use crate::scenario::pods::{GRACE_S_DEFAULT, OF_SETS};
 
-const GRACE_S_DEFAULT: u64 = 30;
 /// A Job that fails makes one pod after another.
 const HOOKS_NAMED_MAX: usize = 3;
 const NAMING: &str = "--selector LABELS and -n NAMESPACE name the pods of one database";
@@ -42,8 +41,32 @@ pub(super) struct DataPods {
     pub(super) has_service: bool,
     /// The other pods that may have data.
     pub(super) left_out: Vec<String>,
+    /// The other databases in these pods, in words.
+    pub(super) other_servers: BTreeSet<String>,
+    /// Those of them that belong to a StatefulSet, by their names.
+    pub(super) of_sets: BTreeMap<String, SetMember>,
     /// With its port.
     pub(super) protocol: Option<(Protocol, u16)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct SetMember {
+    /// `sts/NAME`.
+    pub(super) set: String,
+    pub(super) replicas: u64,
+    /// With the name of the pod, they give the names of the claims that its set makes.
+    pub(super) claim_prefixes: Vec<String>,
+}
+
+impl SetMember {
+    fn of(set: &Value) -> Self {
+        let templates = items(&set["spec"]["volumeClaimTemplates"]).iter();
+        Self {
+            set: workload_name(set),
+            replicas: set["spec"]["replicas"].as_u64().unwrap_or(1),
+            claim_prefixes: templates.map(|template| format!("{}-", name(template))).collect(),
+        }
+    }
 }
 
 impl DataPods {
@@ -112,6 +135,17 @@ pub(super) fn find(
         grace_ms_of_all: objects.lasting_pods().map(|pod| grace_s(&pod)).max().unwrap_or(0).saturating_mul(1_000),
         protocol: servers.first().map(|(protocol, port)| ((*protocol).clone(), port.number)),
         left_out: others_with_data(objects, &pods),
+        other_servers: pods
+            .iter()
+            .filter_map(|pod| Some(other_servers(objects, pod, finder.server_in(pod)?.1)))
+            .flatten()
+            .collect(),
+        of_sets: pods
+            .iter()
+            .filter_map(|pod| {
+                Some((name(pod).to_owned(), SetMember::of(objects.workload_of(pod).filter(|one| one["kind"] == SET)?)))
+            })
+            .collect(),
         has_service: pods.iter().any(|pod| services_of(objects, pod).next().is_some()),
         names,
     };
@@ -127,13 +161,6 @@ pub(super) fn find(
         if data_pods.container().is_none() && *container != first_container(pod) {
             return Err(finder.refusal("the containers of the database have different names", &pods));
         }
-    }
-    if !data_pods.left_out.is_empty() {
-        found.push(Found::new(
-            "left out",
-            some_names(&data_pods.left_out),
-            "they may have data, too; --selector checks them",
-        ));
     }
     found.push(finder.describe(servers.first().copied(), &pods));
     Ok(data_pods)
@@ -329,12 +356,14 @@ pub(super) fn failed_hooks(trace: &Trace) -> Vec<String> {
 }
 
 fn services_of<'a>(objects: &'a Objects, pod: &'a Value) -> impl Iterator<Item = &'a Value> {
-    let labels = pairs(&pod["metadata"]["labels"]);
-    objects.all(SERVICE).filter(move |service| {
-        let selector = pairs(&service["spec"]["selector"]);
-        let fits = selector.iter().all(|(key, value)| labels.get(key) == Some(value));
-        namespace(service) == namespace(pod) && !selector.is_empty() && fits
-    })
+    objects.all(SERVICE).filter(move |service| is_behind(service, pod))
+}
+
+/// Whether a Service selects a pod.
+pub(super) fn is_behind(service: &Value, pod: &Value) -> bool {
+    let (selector, labels) = (pairs(&service["spec"]["selector"]), pairs(&pod["metadata"]["labels"]));
+    let fits = selector.iter().all(|(key, value)| labels.get(key) == Some(value));
+    namespace(service) == namespace(pod) && !selector.is_empty() && fits
 }
 
 fn is_stateful(pod: &Value) -> bool {
@@ -350,6 +379,22 @@ fn others_with_data(objects: &Objects, chosen: &[&Value]) -> Vec<String> {
     with_data.map(|pod| name(pod).to_owned()).collect()
 }
 
+/// The databases that other containers of a pod declare, or its own on the usual port of another protocol.
+fn other_servers(objects: &Objects, pod: &Value, chosen: Port<'_>) -> Vec<String> {
+    let protocols = protocols::built_in();
+    let finder = Finder { objects, flags: &DatabaseFlags::default(), protocols: &protocols };
+    let mut numbers = BTreeSet::from([chosen.number]);
+    let ports = finder.ports_of(pod).into_iter().filter(|port| numbers.insert(port.number));
+    let describe = |port: Port<'_>| {
+        let is_named = |protocol: &Protocol| {
+            port.container != chosen.container && protocol.port_names.iter().any(|name| name == port.name)
+        };
+        let protocol = protocols.iter().find(|protocol| protocol.port == port.number || is_named(protocol))?;
+        Some(format!("{} on port {} of the container {}", protocol.name, port.number, port.container))
+    };
+    ports.filter_map(describe).collect()
+}
+
 /// Keeps the pods that fit, if any does. Returns whether one does.
 fn narrow<'a>(pods: &mut Vec<&'a Value>, fits: impl Fn(&'a Value) -> bool) -> bool {
     let has_any = pods.iter().any(|pod| fits(pod));
@@ -357,7 +402,7 @@ fn narrow<'a>(pods: &mut Vec<&'a Value>, fits: impl Fn(&'a Value) -> bool) -> bo
     has_any
 }
 
-fn selects(selector: &Selector, pod: &Value) -> bool {
+pub(super) fn selects(selector: &Selector, pod: &Value) -> bool {
     selector.selects(
         &pairs(&pod["metadata"]["labels"]).into_iter().map(|(key, value)| (key.into(), value.into())).collect(),
     )
@@ -419,8 +464,17 @@ mod tests {
         let objects = Objects::of_yaml(&[redis("one"), redis("two"), set("queue", "")].concat());
         let pods = find(&objects, &DatabaseFlags::default(), &protocols::built_in(), None, &mut Vec::new()).unwrap();
         assert_eq!(pods.left_out, ["queue-0"]);
+        assert!(pods.other_servers.is_empty());
         assert!(check_is_one_database(&objects, &pods, &pods.names[..1]).is_ok());
         assert_eq!(check_is_one_database(&objects, &pods, &pods.names).unwrap_err().details.len(), 2);
+    }
+
+    #[test]
+    fn a_second_database_in_the_same_pod_is_named() {
+        let objects =
+            Objects::of_yaml(&set("one", "{containerPort: 6379}, {containerPort: 26379}, {containerPort: 2379}"));
+        let pods = find(&objects, &DatabaseFlags::default(), &protocols::built_in(), None, &mut Vec::new()).unwrap();
+        assert_eq!(Vec::from_iter(pods.other_servers), ["etcd on port 2379 of the container main"]);
     }
 
     #[test]

@@ -66,16 +66,60 @@ impl Release {
                 "the options of Helm need a chart, and {reference} has no {CHART_FILE}"
             )));
         }
-        if let Some(missing) = helm.values.iter().find(|file| !file.contains("://") && !Path::new(file).is_file()) {
-            return Err(CliError::usage(format!(
-                "--values {missing}: expected a file, which each installation reads again"
-            )));
+        for (flag, files) in [("--values", &helm.values), ("--upgrade-from-values", &helm.upgrade_from_values)] {
+            if let Some(missing) = files.iter().find(|file| !file.contains("://") && !Path::new(file).is_file()) {
+                return Err(CliError::usage(format!(
+                    "{flag} {missing}: expected a file, which each installation reads again"
+                )));
+            }
         }
         Ok(Self { reference: reference.to_owned(), form, helm: helm.clone(), namespace: namespace.map(str::to_owned) })
     }
 
-    /// The release of `--upgrade-from`, which has the same values.
-    pub(super) fn former(&self, given: &str) -> Result<Self, CliError> {
+    /// Whether the release before the upgrade has values of its own.
+    fn has_former_values(&self) -> bool {
+        !self.helm.upgrade_from_values.is_empty() || !self.helm.upgrade_from_set.is_empty()
+    }
+
+    /// Whether it is a chart that gets the same values before and after the upgrade.
+    pub(super) fn keeps_values(&self) -> bool {
+        self.form.is_chart() && !self.has_former_values()
+    }
+
+    /// The release before the upgrade, if there is one. `given` is the value of `--upgrade-from`.
+    pub(super) fn before_upgrade(&self, given: Option<&str>) -> Result<Option<Self>, CliError> {
+        let mut former = match given {
+            Some(given) => self.former(given)?,
+            None if self.has_former_values() => self.clone(),
+            None => return Ok(None),
+        };
+        let HelmFlags {
+            values,
+            set,
+            set_string,
+            set_json,
+            set_literal,
+            set_file,
+            upgrade_from_values,
+            upgrade_from_set,
+            ..
+        } = &mut former.helm;
+        if !upgrade_from_values.is_empty() {
+            values.clone_from(upgrade_from_values);
+            set.clear();
+        }
+        // In Helm, some of these win over a later --set.
+        let is_replaced =
+            |setting: &String| upgrade_from_set.iter().any(|own| own.split('=').next() == setting.split('=').next());
+        for settings in [set_string, set_json, set_literal, set_file] {
+            settings.retain(|setting| upgrade_from_values.is_empty() && !is_replaced(setting));
+        }
+        set.extend(upgrade_from_set.iter().cloned());
+        Ok(Some(former))
+    }
+
+    /// The release of `--upgrade-from`, with the same values.
+    fn former(&self, given: &str) -> Result<Self, CliError> {
         let HelmFlags { upgrade_from_version: own_version, upgrade_from_repo: own_repo, .. } = &self.helm;
         let is_version =
             given.trim_start_matches('v').starts_with(|first: char| first.is_ascii_digit()) && !given.contains('/');
@@ -204,6 +248,8 @@ impl Release {
         }
         let switches = [
             ("--create-namespace", self.namespace.is_some() && verb == "install"),
+            // An upgrade without values would keep the old ones.
+            ("--reset-values", self.has_former_values() && verb == "upgrade"),
             ("--plain-http", helm.plain_http),
             ("--dependency-update", helm.dependency_update),
         ];
@@ -298,7 +344,7 @@ mod tests {
         let local = chart.path().to_str().unwrap();
         let Line { check } = clap::Parser::parse_from(format!("check {line}").replace("LOCAL", local).split(' '));
         let new = Release::find(&check.chart, &check.helm, None)?;
-        let old = new.former(check.upgrade_from.as_deref().unwrap())?;
+        let old = new.before_upgrade(check.upgrade_from.as_deref())?.unwrap();
         let words = |release: &Release, verb| release.helm_words(verb, Path::new("."), check.timeout_ms)[3..].join(" ");
         Ok(format!("{} -> {}", words(&old, "install"), words(&new, "upgrade")).replace(local, "LOCAL"))
     }
@@ -320,6 +366,23 @@ mod tests {
             ("db --repo R --version 2 --upgrade-from LOCAL", "LOCAL -> db --version 2 --repo R"),
             ("db --repo R --upgrade-from oci://r/db --upgrade-from-version 1", "oci://r/db --version 1 -> db --repo R"),
             ("oci://r/db:2 --upgrade-from 1", "oci://r/db --version 1 -> oci://r/db:2"),
+        ] {
+            assert_eq!(helm_arguments(line).unwrap(), expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn the_release_before_an_upgrade_can_have_values_of_its_own() {
+        for (line, expected) in [
+            ("db --upgrade-from-set a=1", "db --set a=1 -> db --reset-values"),
+            (
+                "db --set b=2 --set-string a=2 --upgrade-from-set a=1",
+                "db --set b=2 --set a=1 -> db --set b=2 --set-string a=2 --reset-values",
+            ),
+            (
+                "db --upgrade-from old --set b=2 --set-json c=3 --upgrade-from-values Cargo.toml",
+                "old --values ./Cargo.toml -> db --set b=2 --set-json c=3 --reset-values",
+            ),
         ] {
             assert_eq!(helm_arguments(line).unwrap(), expected, "{line}");
         }

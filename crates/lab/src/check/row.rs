@@ -4,9 +4,9 @@ use console::error::CliError;
 use console::print::some_names;
 use serde::ser::SerializeStruct as _;
 use serde::{Serialize, Serializer};
-use trace::facts::seconds;
 use trace::kept::Run;
 
+use super::application::{self, Hold};
 use super::discovery::Target;
 use super::events::{Event, TriedEvent};
 use super::measures::{self, Measure};
@@ -33,6 +33,12 @@ pub(super) struct Row {
     acknowledged_writes: Option<usize>,
     longest_without_write: Option<Measure>,
     until_ready: Option<Measure>,
+    /// The longest time without a write through the entrance.
+    pub(super) application_outage: Option<Measure>,
+    /// How many of the lost writes went through the entrance.
+    application_lost_writes: Option<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hold: Option<Hold>,
     /// Their paths from the directory of the table.
     pub(super) report: Option<String>,
     pub(super) scenario: Option<String>,
@@ -60,6 +66,9 @@ impl Row {
             acknowledged_writes: None,
             longest_without_write: None,
             until_ready: None,
+            application_outage: None,
+            application_lost_writes: None,
+            hold: None,
             report: None,
             scenario: None,
             tried: None,
@@ -83,10 +92,15 @@ impl Row {
             row.case.details = step_errors;
             return Ok(row);
         }
-        row.title.extend(
-            tried.for_ms.map(|_| measures::length_of_fault(&trace)).map(|ms| format!(", {}s", (ms + 500) / 1_000)),
-        );
+        row.title.extend(event.lasts().then(|| format!(", {}s", (measures::length_of_fault(&trace) + 500) / 1_000)));
         let mut details: Vec<String> = judgement.refuted().iter().map(|one| one.sentence.clone()).collect();
+        let (application_lost_writes, whose) = application::losses(judgement, &trace).unzip();
+        let outage = application::outage(&trace);
+        let (hold, course) =
+            (event == Event::LoseNode).then(|| application::hold(&trace, &target.pods)).flatten().unzip();
+        details.extend(whose.flatten());
+        details.extend(outage.filter(|outage| !outage.has_ended).and_then(|_| application::last_error(&trace)));
+        details.extend(course.into_iter().flatten());
         details.extend(step_errors.iter().map(|error| format!("a step has failed: {error}")));
         details.extend(outcome.last_lines_of_failed_steps().map(|line| consistency::shorten(line, LINE_CHARS_MAX)));
         if !step_errors.is_empty() {
@@ -95,12 +109,17 @@ impl Row {
         details.extend(judgement.not_covered().map(|part| format!("not covered: {part}")));
         details.extend(outcome.notes_of_run().iter().cloned());
         let writes = judgement.findings().find_map(|one| one.history.as_ref()?.verdict.writes);
+        let mut sentence = sentence(&outcome.title, judgement);
+        sentence.extend(outage.map(|outage| format!("; the application's outage was {outage}")));
         Ok(Self {
-            case: row.case.described(sentence(&outcome.title, judgement), details),
+            case: row.case.described(sentence, details),
+            application_outage: outage,
+            application_lost_writes,
+            hold,
             lost_writes: writes.map(|counts| counts.lost),
             acknowledged_writes: writes.map(|counts| counts.acknowledged),
             longest_without_write: measures::longest_without_write(&trace),
-            until_ready: measures::until_ready(&trace, &target.pods),
+            until_ready: measures::until_ready(&trace, &target.pods, measures::event_ms(&trace.facts)),
             tried: Some(tried),
             ..row
         })
@@ -111,14 +130,14 @@ impl Row {
     }
 
     /// The cells of the measures.
-    pub(super) fn measures(&self) -> [String; 3] {
+    pub(super) fn measures(&self) -> [String; 4] {
         let lost = self.lost_writes.zip(self.acknowledged_writes).map(|counts| match counts {
             (0, _) => "0".to_owned(),
             (lost, acknowledged) => format!("{lost} of {acknowledged}"),
         });
-        let time = |Measure { ms, has_ended }| format!("{}{}", if has_ended { "" } else { "over " }, seconds(ms));
-        [lost, self.longest_without_write.map(time), self.until_ready.map(time)]
-            .map(|cell| cell.unwrap_or_else(|| EMPTY.to_owned()))
+        let [inside, ready, outside] =
+            [self.longest_without_write, self.until_ready, self.application_outage].map(|time| Some(time?.to_string()));
+        [lost, inside, ready, outside].map(|cell| cell.unwrap_or_else(|| EMPTY.to_owned()))
     }
 
     /// The conclusion in a few words.
@@ -140,7 +159,13 @@ impl Row {
     pub(super) fn summary(&self) -> String {
         match self.finding() {
             Some(sentence) => format!("{}. {sentence}", self.result()),
-            None => self.result(),
+            None => {
+                self.result()
+                    + &self
+                        .application_outage
+                        .map(|time| format!("; the application's outage was {time}"))
+                        .unwrap_or_default()
+            }
         }
     }
 

@@ -1,149 +1,212 @@
-//! Runs the events of a check as episodes of a stage. After an event that has not passed, it installs the release again.
+//! Runs the events of a check as episodes of stages. Each job has a thread, and one cluster at a time. After an event that has not
+//! passed, it installs the release again.
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use clap::ValueEnum as _;
 use console::duration::{self, now_ms};
 use console::error::CliError;
 use console::print;
-use faults::PodLinks;
+use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 use trace::kept::Run;
 
 use super::discovery::{Discovery, Target};
-use super::events::{Event, TriedEvent};
+use super::events::Event;
 use super::pods::failed_hooks;
-use super::release::Release;
 use super::row::Row;
-use super::scenario_builder::{self, LOAD, REST_MS, SEED, ScenarioBuilder, WRITING_MS, main_pick};
+use super::scenario_builder::{self, REST_MS, SEED, ScenarioBuilder, WRITING_MS};
+use super::schedule::{self, Installation, Schedule};
 use super::table::Table;
-use super::{Job, progress};
+use super::{Job, progress, script};
 use crate::report::{self, Outcome, PAGE_FILE};
 use crate::run::container_logs;
 use crate::run::installed::Installed;
 use crate::run::stage::{self, Stage};
 use crate::scenario::writing;
-use crate::search::reaction::reaction;
-use crate::verdict::{Case, Status};
+use crate::verdict::Status;
 
-const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// The length of a pause when no other pod can take over, or no client could show that one has.
-const SHORT_MS: u64 = 10_000;
+const LOOK_EVERY: Duration = Duration::from_millis(100);
 const OUTPUT_LINES_MAX: usize = 10;
 const INTERRUPTED: &str = "the check was interrupted";
+/// As much as the main thread has.
+const STACK_BYTES: usize = 8 << 20;
+/// The longest wait for a liveness probe.
+const LIVENESS_MS_MAX: u64 = 300_000;
 
-/// The pending events and the finished rows of one release.
-struct ReleaseRun<'a> {
+/// What all jobs share.
+struct Common<'a> {
     job: &'a Job<'a>,
-    release: &'a Release,
-    pending: VecDeque<Event>,
-    /// The event that is being run.
-    present: Option<Event>,
-    rows: Vec<Row>,
-    /// The episodes of the present installation. They are kept when its logs are complete.
-    runs: Vec<(Event, Run)>,
-    /// The most recently discovered target.
-    target: Option<Target>,
+    schedule: Mutex<Schedule>,
+    is_interrupted: AtomicBool,
+    jobs: usize,
+    /// The available memory before the first installation.
+    available_kib: Option<u64>,
 }
 
-/// Ends with the first signal, and remembers it.
-struct Interrupt<'a> {
-    signal: Pin<&'a mut dyn Future<Output = u8>>,
-    has_come: &'a Cell<bool>,
+/// One installation, and the episodes on it.
+struct Installing<'a> {
+    common: &'a Common<'a>,
+    installation: Installation,
+    /// The target of the first installation. `None` in that one.
+    first: Option<Arc<Target>>,
+    /// Whether it has passed without a fault.
+    is_ready: &'a Cell<bool>,
+    /// The event that is being run.
+    present: Option<Event>,
+    /// They are kept when the logs are complete.
+    runs: Vec<(Event, Run)>,
 }
 
 /// Fills the table. An error means that the first installation has failed, so there is no table.
-pub(super) async fn run_events(job: &Job<'_>, table: &mut Table) -> Result<Target, CliError> {
-    let has_come = Cell::new(false);
-    let waiting = console::terminal::wait_for_signal();
-    let signal = std::pin::pin!(async {
-        let code = waiting.await;
-        has_come.set(true);
-        code
-    });
-    let mut interrupt = Interrupt { signal, has_come: &has_come };
-    let is_wanted = |event: &Event| job.args.events.is_empty() || job.args.events.contains(event);
-    let (upgrade, others): (Vec<Event>, Vec<Event>) =
-        Event::value_variants().iter().copied().filter(is_wanted).partition(|event| *event == Event::Upgrade);
-
-    let mut release_run = ReleaseRun::new(job, &job.release, others);
-    if let Err(error) = release_run.install(&mut interrupt).await {
-        if release_run.rows.is_empty() || release_run.target.is_none() {
-            return Err(error);
-        }
-        release_run.give_up(&error.message);
-    }
-    release_run.finish(&mut interrupt).await;
-    let target = release_run.target.expect("invariant: the first installation has one");
-    table.describe(&target);
-    table.rows = release_run.rows;
-    if let Some(former) = &job.former {
-        let mut release_run = ReleaseRun::new(job, former, upgrade);
-        release_run.finish(&mut interrupt).await;
-        if let Some(former) =
-            release_run.target.map(|former| former.pods).filter(|pods| pods.labels != target.pods.labels)
-        {
-            let (old, new) = (&former.labels, &target.pods.labels);
-            let note = format!(
-                "the load stayed with the pods {old}, but the new release has the pods {new}: do they get the data?"
-            );
-            release_run.rows.iter_mut().for_each(|row| row.case.details.push(note.clone()));
-        }
-        table.rows.extend(release_run.rows);
-    }
-    table.rows.sort_by_key(|row| row.event);
-    table.is_interrupted = has_come.get();
-    Ok(target)
+pub(super) fn run_events(job: &Job<'_>, table: &mut Table) -> Result<Target, CliError> {
+    let common = Common {
+        job,
+        schedule: Mutex::new(Schedule::new(job.events())),
+        is_interrupted: AtomicBool::new(false),
+        jobs: schedule::wanted_jobs(job.args.jobs),
+        available_kib: schedule::available_kib(),
+    };
+    let runtime = Handle::current();
+    // Judging a run takes long, and must not delay the steps of other clusters.
+    std::thread::scope(|scope| {
+        (0..common.jobs).try_for_each(|number| {
+            let (common, runtime, signal) = (&common, &runtime, console::terminal::wait_for_signal());
+            let work = move || runtime.block_on(Box::pin(common.work(number, Box::pin(signal))));
+            std::thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, work).map(drop)
+        })
+    })
+    .context("starting a job")?;
+    table.is_interrupted = common.is_interrupted.into_inner();
+    let mut schedule = common.schedule.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let error = schedule.error.take().unwrap_or_else(|| CliError::refused(INTERRUPTED));
+    let has_episode = schedule.rows.iter().any(|row| row.status() != Status::NotTried);
+    let Some(target) = schedule.target.clone().filter(|_| has_episode || schedule.waiting() == 0) else {
+        return Err(error);
+    };
+    schedule.close(if table.is_interrupted { INTERRUPTED } else { &error.message });
+    table.describe(&target, job.args.events.is_empty() && !job.args.thorough);
+    table.rows = schedule.rows;
+    Ok(Target::clone(&target))
 }
 
-impl<'a> ReleaseRun<'a> {
-    fn new(job: &'a Job<'a>, release: &'a Release, events: Vec<Event>) -> Self {
-        Self { job, release, pending: events.into(), present: None, rows: Vec::new(), runs: Vec::new(), target: None }
+impl Common<'_> {
+    fn schedule(&self) -> MutexGuard<'_, Schedule> {
+        self.schedule.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Installs the release until each event has its row.
-    async fn finish(&mut self, interrupt: &mut Interrupt<'_>) {
-        while !self.pending.is_empty() {
-            if interrupt.has_come.get() {
-                return self.give_up(INTERRUPTED);
+    fn is_interrupted(&self) -> bool {
+        self.is_interrupted.load(Ordering::Relaxed)
+    }
+
+    /// Installs releases and tries events on them, as long as any is left.
+    async fn work(&self, number: usize, mut signal: Pin<Box<impl Future<Output = u8>>>) {
+        let mut next = (number == 0).then_some(Installation::New);
+        while next.is_none() && !self.schedule().is_decided() {
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+        while let Some(installation) =
+            next.take().or_else(|| (!self.is_interrupted()).then(|| self.schedule().next_installation(number))?)
+        {
+            let (first, is_ready) = (self.schedule().target.clone(), Cell::new(false));
+            let is_optional = first.is_some() && installation == Installation::New;
+            let is_needless = Cell::new(false);
+            let stop = async {
+                loop {
+                    if let Ok(code) = tokio::time::timeout(LOOK_EVERY, &mut signal).await {
+                        self.is_interrupted.store(true, Ordering::Relaxed);
+                        return code;
+                    }
+                    if is_optional && !is_ready.get() && self.schedule().waiting() == 0 {
+                        is_needless.set(true);
+                        return 0;
+                    }
+                }
+            };
+            let installing =
+                Installing { common: self, installation, first, is_ready: &is_ready, present: None, runs: Vec::new() };
+            let outcome = Box::pin(installing.run(stop)).await;
+            let mut schedule = self.schedule();
+            if installation == Installation::New && !is_ready.get() {
+                schedule.end_installing();
             }
-            if let Err(error) = self.install(interrupt).await {
+            let Some(error) = outcome.err().filter(|_| !is_needless.get()) else { continue };
+            let has_table = installation == Installation::Former || is_optional || is_ready.get();
+            if has_table && !self.is_interrupted() {
                 print::error(&error);
-                self.give_up(&error.message);
+            }
+            match installation {
+                Installation::Former if schedule.rows.iter().any(|row| row.event == Event::Upgrade) => {}
+                Installation::Former => schedule.add_undecided(Event::Upgrade, &error.message),
+                // Another one would fail, too.
+                Installation::New => return schedule.error = Some(error),
             }
         }
     }
 
-    fn give_up(&mut self, reason: &str) {
-        let target = self.target.clone().unwrap_or_default();
-        let rows = self.pending.drain(..).map(|event| Row::new(event, &target, |name| Case::undecided(name, reason)));
-        self.rows.extend(rows);
+    /// How many jobs the machine allows beside the first installation.
+    async fn allowed_jobs(&self, target: &Target) -> usize {
+        let given = self.job.args.jobs.is_some();
+        if !target.has_networks {
+            if given && self.jobs > 1 {
+                progress("note: one cluster runs at a time, because pods share the ports of this machine").await;
+            }
+            return 1;
+        }
+        let memory = self.available_kib.zip(schedule::available_kib()).filter(|_| !given);
+        memory.map_or(self.jobs, |(before, after)| self.jobs.min(schedule::jobs_that_fit(before, after)))
     }
+}
 
+impl Installing<'_> {
     /// Runs events on one installation. After an error, another one is pointless.
-    async fn install(&mut self, interrupt: &mut Interrupt<'_>) -> Result<(), CliError> {
-        let Self { job, release, .. } = *self;
-        let is_first = self.target.is_none();
-        print::note(format!("installing {}{}", release.reference, if is_first { "" } else { " again" }));
+    async fn run(mut self, stop: impl Future<Output = u8>) -> Result<(), CliError> {
+        let (common, job, first) = (self.common, self.common.job, self.first.clone());
+        let former = job.former.as_ref().filter(|_| self.installation == Installation::Former);
+        let release = former.unwrap_or(&job.release);
+        let purpose = match (former, &first) {
+            (Some(_), _) => " for the upgrade",
+            (None, Some(_)) => " in another cluster",
+            (None, None) => "",
+        };
+        print::note(format!("installing {}{purpose}", release.reference));
         let discovered = RefCell::new(None);
         let complete = async |installed: &Installed<'_>| {
-            let target = Box::pin(Discovery { job, release, installed, is_shown: is_first }.run()).await?;
-            let source = ScenarioBuilder { job, release, target: &target }.of_stage()?;
-            discovered.replace(Some(target));
+            let target = Box::pin(Discovery { job, release, installed, first: first.as_deref() }.run()).await?;
+            let next = first
+                .as_deref()
+                .filter(|_| former.is_some())
+                .map(|first| target.after_upgrade(first, &job.release))
+                .transpose()?;
+            if let Some(step) = next.as_ref().and_then(scenario_builder::next_password_step) {
+                installed.execute(&step).await?;
+            }
+            let source = ScenarioBuilder { job, release, target: &target, next: next.as_ref() }.of_stage()?;
+            if first.is_none() {
+                let jobs = common.allowed_jobs(&target).await;
+                common.schedule().open(Arc::new(target.clone()), jobs);
+            }
+            discovered.replace(Some((target, next)));
             Ok(Some(source))
         };
         let try_events = async |stage: &mut Stage<'_>| {
-            let target: Target = discovered.take().expect("invariant: the discovery comes first");
-            self.target = Some(target.clone());
-            Box::pin(self.try_events(stage, &ScenarioBuilder { job, release, target: &target })).await
+            let (target, next): (Target, Option<Target>) =
+                discovered.take().expect("invariant: the discovery comes first");
+            Box::pin(self.try_events(stage, &ScenarioBuilder { job, release, target: &target, next: next.as_ref() }))
+                .await
         };
-        let options = stage::Options { seed: SEED, allows_privileged: job.allows_privileged, shows_setup: is_first };
+        let options = stage::Options {
+            seed: SEED,
+            allows_privileged: job.allows_privileged,
+            shows_setup: first.is_none(),
+            watches_events: false,
+        };
         let source = scenario_builder::of_installation(job, release);
-        let closed = Box::pin(stage::open(&source, options, interrupt.signal.as_mut(), complete, try_events)).await;
+        let closed = Box::pin(stage::open(&source, options, stop, complete, try_events)).await;
         closed.left_behind.iter().for_each(|cluster| cluster.warn());
 
         for (event, mut run) in std::mem::take(&mut self.runs) {
@@ -151,13 +214,11 @@ impl<'a> ReleaseRun<'a> {
             block_in_place(|| keep(job, &event.to_string(), &run))?;
         }
         let Err(mut error) = closed.outcome else { return Ok(()) };
-        if interrupt.has_come.get() {
+        if common.is_interrupted() {
             error = CliError::refused(INTERRUPTED);
         }
-        if let (Some(event), Some(target)) =
-            (self.present.take().filter(|event| *event != Event::NoFault), &self.target)
-        {
-            self.rows.push(Row::new(event, target, |name| Case::undecided(name, &error.message)));
+        if let Some(event) = self.present.take() {
+            common.schedule().add_undecided(event, &error.message);
             return Ok(());
         }
         match closed.not_started {
@@ -167,104 +228,99 @@ impl<'a> ReleaseRun<'a> {
     }
 
     async fn try_events(&mut self, stage: &mut Stage<'_>, builder: &ScenarioBuilder<'_>) -> Result<(), CliError> {
-        let target = builder.target;
-        let (mut quiet, run) = self.episode(stage, builder, Event::NoFault).await?;
-        if quiet.status() != Status::PASSED {
-            if quiet.status() == Status::UNDECIDED {
-                quiet.case.details.push("--selector can leave out pods that are no part of the database".to_owned());
+        let (common, target) = (self.common, builder.target);
+        let (quiet, run) = episode(stage, builder, Event::NoFault, None).await?;
+        if self.installation == Installation::Former {
+            if quiet.status() == Status::PASSED {
+                return self.try_event(stage, builder, Event::Upgrade).await.map(drop);
             }
-            progress(quiet.summary()).await;
-            if self.pending.contains(&Event::Upgrade) {
-                self.give_up(&format!("the previous release does not pass without a fault: {}", quiet.case.message));
-                return Ok(());
-            }
-            self.rows.push(quiet);
-            self.runs.push((Event::NoFault, run));
-            self.give_up("the installation must pass without a fault first");
+            let reason = format!("the previous release does not pass without a fault: {}", quiet.case.message);
+            common.schedule().add_undecided(Event::Upgrade, &reason);
             return Ok(());
         }
-        let has_networks = run.facts.pod_links == PodLinks::All;
-        for event in std::mem::take(&mut self.pending) {
-            match event.obstacle(target, has_networks) {
-                Some(reason) => self.rows.push(Row::new(event, target, |name| Case::not_tried(name, reason))),
-                None => self.pending.push_back(event),
+        self.is_ready.set(true);
+        common.schedule().end_installing();
+        if quiet.status() != Status::PASSED {
+            common.schedule().give_up("the installation must pass without a fault first");
+            self.note_failure_without_fault(quiet, run).await;
+            return Ok(());
+        }
+        if let Some(deadline_ms) = target.liveness_deadline_ms.filter(|deadline_ms| now_ms() < *deadline_ms) {
+            let wait_ms = deadline_ms.saturating_sub(now_ms()).min(LIVENESS_MS_MAX);
+            progress(format!(
+                "waiting {} to see whether the liveness probes succeed",
+                duration::format_ms(wait_ms.next_multiple_of(1_000))
+            ))
+            .await;
+            self.present = Some(Event::NoFault);
+            let (quiet, run) = episode(stage, builder, Event::NoFault, Some(now_ms() + wait_ms)).await?;
+            self.present = None;
+            if quiet.status() != Status::PASSED {
+                self.note_failure_without_fault(quiet, run).await;
+                return Ok(());
             }
         }
-        while let Some(event) = self.pending.pop_front() {
-            progress(format!("trying the {} ({} more to come)", event.title(target), self.pending.len())).await;
-            let (row, run) = self.episode(stage, builder, event).await?;
-            progress(format!("  {}", row.summary())).await;
-            let needs_reinstall = !matches!(row.status(), Status::PASSED | Status::NotTried);
-            self.rows.push(row);
-            self.runs.push((event, run));
-            if needs_reinstall {
-                break;
+        loop {
+            let Some(event) = common.schedule().next_event() else { return Ok(()) };
+            if !self.try_event(stage, builder, event).await? {
+                return Ok(());
             }
         }
-        Ok(())
     }
 
-    async fn episode(
+    /// Only the first installation that fails so gets a row.
+    async fn note_failure_without_fault(&mut self, mut row: Row, run: Run) {
+        if row.status() == Status::UNDECIDED {
+            row.case.details.push("--selector can leave out pods that are no part of the database".to_owned());
+        }
+        let line = format!("  {}: {}", row.title, row.summary());
+        {
+            let rows = &mut self.common.schedule().rows;
+            if rows.iter().any(|known| known.event == Event::NoFault) {
+                return;
+            }
+            rows.push(row);
+        }
+        self.runs.push((Event::NoFault, run));
+        progress(line).await;
+    }
+
+    /// Returns whether the installation is fit for another event.
+    async fn try_event(
         &mut self,
         stage: &mut Stage<'_>,
         builder: &ScenarioBuilder<'_>,
         event: Event,
-    ) -> Result<(Row, Run), CliError> {
+    ) -> Result<bool, CliError> {
         self.present = Some(event);
-        let mut tried = TriedEvent { event, for_ms: None };
-        stage.begin(&[]).await?;
-        tokio::time::sleep(Duration::from_millis(WRITING_MS)).await;
-        let mut is_done = true;
-        for step in builder.steps(tried, &self.job.dir) {
-            is_done &= stage.execute(&step).await?;
-        }
-        let mut note = None;
-        if event.lasts() {
-            let began_ms = now_ms();
-            note = if is_done { self.wait_for_takeover(stage, builder.target).await } else { None };
-            // In a new cluster, a takeover may take longer.
-            let lasted_ms = now_ms().saturating_sub(began_ms);
-            tried.for_ms = Some((lasted_ms * 5 / 4).min(self.limit_ms(builder.target)).max(1).next_multiple_of(1_000));
-        }
-        let rest_ms = if event == Event::NoFault { 0 } else { REST_MS };
-        let mut run = stage.finish(builder.of_event(tried)?, rest_ms).await?;
-        run.picked.retain(|name, _| event.picks(builder.target).contains(&name.as_str()));
-        run.note = note;
-        let row = block_in_place(|| Row::from_run(tried, builder.target, &run))?;
+        let waiting = self.common.schedule().waiting();
+        progress(format!("trying the {} ({waiting} more to come)", event.title(builder.target))).await;
+        let (row, run) = episode(stage, builder, event, None).await?;
         self.present = None;
-        Ok((row, run))
-    }
-
-    /// The longest pause or partition.
-    fn limit_ms(&self, target: &Target) -> u64 {
-        let longest_ms = self.job.args.longest_ms;
-        if can_show_takeover(target) { longest_ms } else { longest_ms.min(SHORT_MS) }
-    }
-
-    /// Waits until the clients of the other pods can write. Returns a note if they cannot within the limit.
-    async fn wait_for_takeover(&self, stage: &Stage<'_>, target: &Target) -> Option<String> {
-        let victim = format!("{}/{}", target.pods.namespace, stage.picked(main_pick(target)).unwrap_or_default());
-        let primaries = || stage.holders().remove(LOAD).unwrap_or_default();
-        let former_primaries = primaries();
-        let began_ms = now_ms();
-        while now_ms().saturating_sub(began_ms) < self.limit_ms(target) {
-            tokio::time::sleep(LOOK_EVERY).await;
-            let mut writes = stage.writes_since(began_ms);
-            writes.retain(|write| write.pod != victim && write.server.as_ref() != Some(&victim));
-            // The other shards take writes all the time.
-            let lacks_promotion = target.is_sharded && primaries().is_subset(&former_primaries);
-            if !lacks_promotion && reaction(&writes, None, began_ms, now_ms()).is_some() {
-                return None;
-            }
-        }
-        let limit = duration::format_ms(self.limit_ms(target));
-        can_show_takeover(target)
-            .then(|| format!("no other pod took over within {limit}; --longest waits longer for a failover"))
+        progress(format!("  {}: {}", row.title, row.summary())).await;
+        let is_fit = matches!(row.status(), Status::PASSED | Status::NotTried);
+        self.common.schedule().rows.push(row);
+        self.runs.push((event, run));
+        Ok(is_fit)
     }
 }
 
-fn can_show_takeover(target: &Target) -> bool {
-    target.pods.names.len() > 1 && target.pods.protocol.is_some()
+async fn episode(
+    stage: &mut Stage<'_>,
+    builder: &ScenarioBuilder<'_>,
+    event: Event,
+    quiet_until_ms: Option<u64>,
+) -> Result<(Row, Run), CliError> {
+    stage.begin(&[]).await?;
+    tokio::time::sleep(Duration::from_millis(WRITING_MS)).await;
+    let (tried, notes) = Box::pin(script::play(stage, builder, event, quiet_until_ms)).await?;
+    let rest_ms = if event == Event::NoFault { 0 } else { REST_MS };
+    let mut run = stage.finish(builder.of_event(&tried)?, rest_ms).await?;
+    run.picked.retain(|name, _| tried.picks.contains(name.as_str()));
+    run.note = (!notes.is_empty()).then(|| notes.join("; "));
+    let target = builder.next.filter(|_| event == Event::Upgrade).unwrap_or(builder.target);
+    let row = block_in_place(|| Row::from_run(tried, target, &run))?;
+    Ok((row, run))
 }
 
 /// Writes the scenario of a run, and keeps the run with its report in the directory `name`.
@@ -279,8 +335,8 @@ fn keep(job: &Job<'_>, name: &str, run: &Run) -> Result<Outcome, CliError> {
 
 /// Keeps an installation that has failed. The error gets the output of Helm, and loses the name of the scenario.
 fn explain(job: &Job<'_>, run: &Run, mut error: CliError) -> Result<CliError, CliError> {
-    let name = (1..).map(|number| format!("installation-{number}")).find(|name| !job.dir.join(name).exists());
-    let name = name.expect("invariant: the numbers do not end");
+    static FAILED: AtomicUsize = AtomicUsize::new(0);
+    let name = format!("installation-{}", FAILED.fetch_add(1, Ordering::Relaxed) + 1);
     let outcome = block_in_place(|| keep(job, &name, run))?;
     let lines: Vec<&str> = outcome.output_of_failed_step().lines().collect();
     if !lines.is_empty() {

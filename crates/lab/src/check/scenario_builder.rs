@@ -4,19 +4,21 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use console::error::CliError;
+use faults::ProcessName;
 use local_cluster::shell_word;
 use serde_json::{Value, json};
 use trace::source::{Source, dir_of};
 
 use super::Job;
 use super::discovery::Target;
-use super::events::{POD_READY_MS_DEFAULT, Script, TriedEvent};
+use super::events::{Event, TriedEvent};
+use super::flags::NamedEntrance;
 use super::release::{Release, seen_from};
 use crate::run::disks::CLASS_FIELD;
 use crate::save::ABOUT_CHECK;
 use crate::scenario::database::SecretKey;
-use crate::scenario::expectation::RECOVERS;
-use crate::scenario::planned::{Action, PlannedStep, Time};
+use crate::scenario::expectation::{ANSWERED, KUBERNETES_ACCEPTS, LOGIN_KEPT, RECOVERS, SETTLED, STAYS_UP, UPDATED};
+use crate::scenario::planned::{Action, PlannedStep, Time, optional};
 use crate::scenario::yaml::{Fields, Yaml};
 use crate::scenario::{recipe, writing};
 
@@ -29,7 +31,9 @@ pub(super) const WRITING_MS: u64 = 3_000;
 /// A program may end some seconds after its start.
 pub(super) const REST_MS: u64 = 5_000;
 /// The Secret for a password that no other one has.
-const OWN_SECRET: &str = "holdfast-check";
+pub(super) const OWN_SECRET: &str = "holdfast-check";
+/// The same for the release after an upgrade.
+const NEXT_SECRET: &str = "holdfast-check-next";
 const OWN_KEY: &str = "password";
 
 /// The pick of the pod that most events hit.
@@ -42,12 +46,23 @@ pub(super) fn command_in(namespace: &str, line: &str) -> PlannedStep {
     PlannedStep::command(&if namespace == "default" { line.to_owned() } else { format!("{line} -n {namespace}") })
 }
 
-/// The step that puts the password into a Secret, unless it is in one.
-pub(super) fn password_step(target: &Target) -> Option<PlannedStep> {
+/// The step that puts the password into the Secret `secret`, unless it is in one.
+pub(super) fn password_step(target: &Target, secret: &str) -> Option<PlannedStep> {
     let password = target.login.password.as_ref().filter(|password| password.secret.is_none())?;
     let literal = format!("--from-literal={OWN_KEY}={}", password.value);
-    let words = ["create", "secret", "generic", OWN_SECRET, &literal, "-n", &target.pods.namespace];
+    let words = ["create", "secret", "generic", secret, &literal, "-n", &target.pods.namespace];
     Some(PlannedStep::new(Action::Other(words.map(str::to_owned).to_vec())))
+}
+
+/// The step that makes the Secret which the clients need after the upgrade, if they need one.
+pub(super) fn next_password_step(next: &Target) -> Option<PlannedStep> {
+    password_step(next, NEXT_SECRET)
+}
+
+pub(super) fn upgrade_step(job: &Job<'_>) -> PlannedStep {
+    let mut step = optional(job.release.upgrade(&job.dir, job.args.timeout_ms));
+    step.name = Some(Event::Upgrade.to_string().into());
+    step
 }
 
 /// The scenario that only installs a release.
@@ -65,6 +80,10 @@ fn installation(job: &Job<'_>, release: &Release, dir: &Path, later: &[PlannedSt
     let flags = &job.args.cluster;
     let registries = flags.registries.options();
     let mut cluster = json!({"servers": 1, "nodes": flags.nodes, "pull": flags.pull, "profile": job.profile.name()});
+    if !job.protocols.is_empty() && job.args.database.entrance != Some(NamedEntrance::None) {
+        cluster["nodes"] = (flags.nodes + 1).into();
+        cluster["client-node"] = ProcessName::Node(flags.nodes + 1).to_string().into();
+    }
     if flags.lost_and_found {
         cluster["lost-and-found"] = true.into();
     }
@@ -91,6 +110,8 @@ pub(super) struct ScenarioBuilder<'a> {
     pub(super) job: &'a Job<'a>,
     pub(super) release: &'a Release,
     pub(super) target: &'a Target,
+    /// The target after the upgrade, for the release before it.
+    pub(super) next: Option<&'a Target>,
 }
 
 impl ScenarioBuilder<'_> {
@@ -98,58 +119,72 @@ impl ScenarioBuilder<'_> {
     pub(super) fn of_stage(&self) -> Result<Source, CliError> {
         let mut picks = BTreeSet::from([main_pick(self.target), NODE]);
         picks.extend(self.target.has_replica().then_some(REPLICA));
-        let upgrade = self.job.former.iter().map(|_| self.job.release.upgrade(&self.job.dir, self.job.args.timeout_ms));
+        let upgrade = self.next.iter().map(|_| upgrade_step(self.job));
         let fields = self.fields(&self.job.dir, "", &picks, &upgrade.collect::<Vec<_>>())?;
         Ok(source(&self.job.dir.join("installation.yaml"), &fields))
     }
 
-    pub(super) fn of_event(&self, tried: TriedEvent) -> Result<Source, CliError> {
+    pub(super) fn of_event(&self, tried: &TriedEvent) -> Result<Source, CliError> {
         let about = format!("One event of `holdfast check`: {}.", tried.event.title(self.target));
-        self.of_events(&self.job.dir.join(format!("{}.yaml", tried.event)), &about, &[tried])
+        self.of_events(&self.job.dir.join(format!("{}.yaml", tried.event)), &about, std::slice::from_ref(tried))
     }
 
     pub(super) fn of_all(&self, path: &Path, tried: &[TriedEvent]) -> Result<Source, CliError> {
         self.of_events(path, ABOUT_CHECK, tried)
     }
 
-    /// The steps of an event, for a scenario in `dir`.
-    pub(super) fn steps(&self, tried: TriedEvent, dir: &Path) -> Vec<PlannedStep> {
-        let script = Script {
-            target: self.target,
-            nodes: self.job.args.cluster.nodes,
-            profile: self.job.profile,
-            pod_ready_ms: self.pod_ready_ms(),
-            upgrade: self.job.release.upgrade(dir, self.job.args.timeout_ms),
-        };
-        script.steps(tried)
-    }
-
-    fn pod_ready_ms(&self) -> u64 {
-        self.job.args.timeout_ms.unwrap_or(POD_READY_MS_DEFAULT)
-    }
-
     fn of_events(&self, path: &Path, about: &str, tried: &[TriedEvent]) -> Result<Source, CliError> {
         let mut steps = Vec::new();
         for one in tried {
-            let mut own = self.steps(*one, dir_of(path));
+            let mut own = one.steps.clone();
             if steps.is_empty() {
                 own[0].at = Some(Time::of_ms(WRITING_MS));
             } else {
                 own[0].after = Some(Time::of_ms(REST_MS));
                 own[0].when = Some(RECOVERS.to_owned().into());
-                own[0].within = Some(Time::of_ms(3 * self.pod_ready_ms() + self.target.pods.grace_ms));
+                own[0].within = Some(Time::of_ms(3 * self.job.pod_ready_ms() + self.target.pods.grace_ms));
             }
             steps.extend(own);
         }
-        let picks = tried.iter().flat_map(|one| one.event.picks(self.target)).collect();
+        let picks = tried.iter().flat_map(|one| one.picks.iter().copied()).collect();
         let mut fields = self.fields(dir_of(path), about, &picks, &steps)?;
         let mut expectations = Vec::new();
         expectations
             .extend(self.target.pods.protocol.as_ref().map(|_| json!({"always": LOAD, "is": "acknowledged-kept"})));
         expectations.push(json!({"end": RECOVERS}));
-        expectations.extend(tried.iter().flat_map(|one| one.event.expectations(self.target)));
+        expectations.extend(tried.iter().flat_map(|one| self.expectations(one.event)));
         fields.insert("expect".to_owned(), json!(expectations).into());
         Ok(source(path, &fields))
+    }
+
+    /// Those of an event, besides those of every event.
+    fn expectations(&self, event: Event) -> Vec<Value> {
+        let has_load = self.target.pods.protocol.is_some();
+        let mut all = Vec::new();
+        if event == Event::NoFault {
+            all.push(json!({"always": STAYS_UP}));
+            all.extend(has_load.then(|| json!({"always": LOAD, "is": ANSWERED})));
+        }
+        if let Some(next) = self.next.filter(|_| event == Event::Upgrade) {
+            let updated = format!("{UPDATED} {}", next.pods.as_words());
+            all.extend([json!({"succeeds": event}), json!({"always": KUBERNETES_ACCEPTS}), json!({"end": updated})]);
+            all.extend((has_load && next.login.password.is_some()).then(|| json!({"always": LOAD, "is": LOGIN_KEPT})));
+        }
+        all
+    }
+
+    /// The field `then` of the load `first`, unless the upgrade leaves the pods, the login and the entrance as they are.
+    fn successor(&self, first: &Value, dir: &Path) -> Result<Option<Value>, CliError> {
+        let Some(next) = self.next.map(|next| load(next, NEXT_SECRET, dir)).transpose()?.flatten() else {
+            return Ok(None);
+        };
+        let mut then = json!({"after": Event::Upgrade});
+        for field in
+            ["in", "client", "port", "user", "password", "entrance"].into_iter().filter(|field| !next[field].is_null())
+        {
+            then[field] = next[field].clone();
+        }
+        Ok((next != *first).then_some(then))
     }
 
     fn fields(
@@ -159,13 +194,20 @@ impl ScenarioBuilder<'_> {
         picks: &BTreeSet<&str>,
         steps: &[PlannedStep],
     ) -> Result<Fields, CliError> {
-        let later = [self.target.waits.clone(), Vec::from_iter(password_step(self.target))].concat();
+        let mut later = self.target.waits.clone();
+        later.extend(password_step(self.target, OWN_SECRET));
+        later.extend(self.next.and_then(next_password_step));
         let mut fields = installation(self.job, self.release, dir, &later);
-        let mut others = json!({"about": about, "seed": SEED, "rest": writing::time(REST_MS)});
+        let mut others = json!({"about": about, "seed": SEED, "recovery": SETTLED, "rest": writing::time(REST_MS)});
         for name in picks {
             others["pick"][name] = self.pick(name);
         }
-        if let Some(load) = self.load(dir)? {
+        if let Some(mut load) = load(self.target, OWN_SECRET, dir)? {
+            // The scenario of the episode without a fault has no such step.
+            let has_upgrade = steps.iter().any(|step| step.name == upgrade_step(self.job).name);
+            if let Some(then) = self.successor(&load, dir)?.filter(|_| has_upgrade) {
+                load["then"] = then;
+            }
             others["load"] = json!([load]);
         }
         fields.extend(Yaml::from(others).into_fields());
@@ -199,35 +241,40 @@ impl ScenarioBuilder<'_> {
         }
         json!({"pod": pod})
     }
+}
 
-    fn load(&self, dir: &Path) -> Result<Option<Value>, CliError> {
-        let Target { pods, login, .. } = self.target;
-        let Some((protocol, port)) = &pods.protocol else { return Ok(None) };
-        let mut place = pods.as_words();
-        place.extend(pods.container().map(|name| format!(" -c {name}")));
-        let [user, _, database] = login.values();
-        let mut load = if protocol.recipe.is_some() {
-            let is_built_in = recipe::built_in(protocol.name.as_ref()).is_some();
-            let named = if is_built_in { protocol.name.clone() } else { seen_from(dir, &protocol.name) };
-            // An operation may have to start a program first.
-            let mut load = json!({"recipe": named, "port": port, "every": "250ms", "timeout": "20s"});
-            if let Some(user) = user {
-                load["user"] = user.into();
-            }
-            load
-        } else {
-            let url = db_clients::Target::in_own_pod(&protocol.name, user, *port, database).map_err(CliError::usage)?;
-            // In a partition, a client of a sharded database mostly waits for other shards. Several keep their own shard busy.
-            let (clients, every) = if self.target.is_sharded { (3, "250ms") } else { (1, "50ms") };
-            json!({"model": "set", "client": url, "clients": clients, "every": every, "timeout": "4s"})
-        };
-        load["name"] = LOAD.into();
-        load["in"] = place.into();
-        if let Some(password) = &login.password {
-            let own = SecretKey { secret: OWN_SECRET.to_owned(), key: OWN_KEY.to_owned() };
-            let SecretKey { secret, key } = password.secret.clone().unwrap_or(own);
-            load["password"] = json!({"secret": secret, "key": key});
+/// `own_secret` has the password if no other Secret does.
+fn load(target: &Target, own_secret: &str, dir: &Path) -> Result<Option<Value>, CliError> {
+    let Target { pods, login, .. } = target;
+    let Some((protocol, port)) = &pods.protocol else { return Ok(None) };
+    let mut place = pods.as_words();
+    place.extend(pods.container().map(|name| format!(" -c {name}")));
+    let [user, _, database] = login.values();
+    let mut load = if protocol.recipe.is_some() {
+        let is_built_in = recipe::built_in(protocol.name.as_ref()).is_some();
+        let named = if is_built_in { protocol.name.clone() } else { seen_from(dir, &protocol.name) };
+        // An operation may have to start a program first.
+        let mut load = json!({"recipe": named, "port": port, "every": "250ms", "timeout": "20s"});
+        if let Some(user) = user {
+            load["user"] = user.into();
         }
-        Ok(Some(load))
+        load
+    } else {
+        let url = db_clients::Target::in_own_pod(&protocol.name, user, *port, database).map_err(CliError::usage)?;
+        // In a partition, a client of a sharded database mostly waits for other shards. Several keep their own shard busy.
+        let (clients, every) = if target.is_sharded { (3, "250ms") } else { (1, "50ms") };
+        json!({"model": "set", "client": url, "clients": clients, "every": every, "timeout": "4s"})
+    };
+    load["name"] = LOAD.into();
+    load["in"] = place.into();
+    if let Some(password) = &login.password {
+        let own = SecretKey { secret: own_secret.to_owned(), key: OWN_KEY.to_owned() };
+        let SecretKey { secret, key } = password.secret.clone().unwrap_or(own);
+        load["password"] = json!({"secret": secret, "key": key});
     }
+    if let Some(entrance) = &target.entrance {
+        let mut addresses: Vec<String> = entrance.addresses(target)?.iter().map(ToString::to_string).collect();
+        load["entrance"] = if addresses.len() == 1 { addresses.remove(0).into() } else { addresses.into() };
+    }
+    Ok(Some(load))
 }

@@ -78,7 +78,10 @@ fn subject(judged: &Judged, with_data: &BTreeSet<&str>, trace: &Trace) -> Option
 fn causes(scenario: &Scenario, trace: &Trace, with_data: &BTreeSet<&str>, preposition: &str) -> String {
     let mut all = faults::of(scenario, trace);
     all.retain(|fault| fault.period.is_some());
-    let upgrades = scenario.steps.iter().any(|step| step.words[0] == "helm" && step.has_verb("upgrade"));
+    let upgrades = scenario
+        .steps
+        .iter()
+        .any(|step| step.words[0] == "helm" && step.has_verb("upgrade") || step.name.as_deref() == Some("upgrade"));
     // The deletions without a step of their own are those of the upgrade.
     all.retain(|fault| !upgrades || fault.line.is_some());
     let mut names: Vec<String> = all.iter().map(|fault| describe(fault, trace, with_data)).collect();
@@ -94,6 +97,7 @@ fn describe(fault: &FaultEvidence, trace: &Trace, with_data: &BTreeSet<&str>) ->
     let noun = match fault.verb {
         "rollout" => return "a rolling restart".to_owned(),
         "drain" => return "a drain".to_owned(),
+        "scale" => return "scaling".to_owned(),
         "delete" => "the deletion".to_owned(),
         "power-loss" => "a power loss".to_owned(),
         verb @ ("crash" | "pause" | "partition" | "restart" | "shutdown" | "split" | "delay" | "reset") => {

@@ -14,9 +14,12 @@ use container_runtime::runtime::ContainerRuntime;
 use container_runtime::streams::Source;
 use fault_hooks::{FACTS, Observation};
 use local_cluster::{ClusterFile, Layout};
+use tokio::task::block_in_place;
+use trace::logs::newest_state;
 use trace::spans::is_of_user;
 
 use super::enter;
+use super::objects::Objects;
 use crate::scenario::words::Words;
 
 /// A command that prints more has failed.
@@ -30,6 +33,8 @@ const PAUSED_LOOK_EVERY: Duration = Duration::from_millis(10);
 pub(super) struct Containers {
     /// The profile of their cluster.
     pub(super) profile: domain::profile::Profile,
+    /// The data directory of their cluster.
+    pub(super) dir: PathBuf,
     records: PathBuf,
     boot_id: String,
     way_in: Arc<WayIn>,
@@ -89,7 +94,14 @@ impl Containers {
         let network = if has_networks { layout.network() } else { PathBuf::new() };
         let way_in = WayIn { runtime: ContainerRuntime::for_commands(std::env::current_exe()?)?, network };
         let boot_id = container_runtime::processes::boot_id()?;
-        Ok(Self { profile, records: layout.records(), boot_id, way_in: Arc::new(way_in), known: Mutex::default() })
+        Ok(Self {
+            profile,
+            dir: dir.to_owned(),
+            records: layout.records(),
+            boot_id,
+            way_in: Arc::new(way_in),
+            known: Mutex::default(),
+        })
     }
 
     /// All whose files were there at one of these calls, in the order in which they were found.
@@ -125,6 +137,15 @@ impl Containers {
         *lengths = present;
         Ok(all.clone())
     }
+
+    pub(super) fn have_networks(&self) -> bool {
+        !self.way_in.network.as_os_str().is_empty()
+    }
+
+    /// The objects of their cluster, from the logs of its servers.
+    pub(super) fn objects(&self) -> anyhow::Result<Objects> {
+        Ok(Objects::of_state(&*block_in_place(|| newest_state(&self.dir))?))
+    }
 }
 
 impl Container {
@@ -143,6 +164,12 @@ impl Container {
     pub(super) fn reset_back_off(&self) -> anyhow::Result<()> {
         agent::layout::reset_back_off(&self.dir)
             .with_context(|| format!("resetting the back-off in {}", self.dir.display()))
+    }
+
+    /// Whether its agent is stopping it for a restart, as after a failed liveness probe.
+    pub(super) fn is_restarting(&self) -> anyhow::Result<bool> {
+        Ok(self.is_alive()
+            && agent::is_restarting(&self.dir).with_context(|| format!("reading {}", self.dir.display()))?)
     }
 
     /// Whether its log is complete.

@@ -1,18 +1,22 @@
 //! The end of a run, and of an episode of a stage.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use client::Client;
+use consistency::Conclusion;
 use console::duration;
 use console::error::CliError;
 use tokio::time::Instant;
 use trace::facts::Facts;
+use trace::recovery::{Absence, Recovery};
 
 use super::model_load::Pace;
 use super::one_run::{Live, Prepared};
 use crate::scenario::condition::TIMEOUT_MS_DEFAULT;
 use crate::scenario::expectation::{Expectation, Mode};
 use crate::scenario::{Scenario, WARM_UP_MS};
+use crate::verdict::recovery::judge;
 
 /// Ends the faults, waits for the recovery, lets the operator rest, and reads the data for the last time. A run whose step has failed
 /// has no `rest_ms`, and does not wait. The inner error is that of a load.
@@ -31,7 +35,10 @@ pub(super) async fn end(
         tokio::time::sleep(Duration::from_millis(rest_ms)).await;
         let were_met = wait_for_end_conditions(&steps.client, scenario).await;
         if let Some(watcher) = watcher {
-            facts.recovery = watcher.wait().await?;
+            // A stage may have given up between two steps.
+            if facts.recovery.is_none() {
+                facts.recovery = watcher.wait().await?;
+            }
             // Right after a fault, the servers may not have known of it.
             if were_met {
                 wait_for_end_conditions(&steps.client, scenario).await;
@@ -45,7 +52,16 @@ pub(super) async fn end(
         }
     }
     facts.loads_ended_ms = Some(duration::now_ms());
-    Ok(live.clients.read_last(pace).await)
+    facts.closed_connections = live.clients.take_closed_connections();
+    let behind = facts.recovery.as_ref().map(|seen| behind_for_good(seen, &live.scenario)).unwrap_or_default();
+    Ok(live.clients.read_last(pace, &behind).await)
+}
+
+/// The replicas that no longer follow. The final reads would wait for them in vain, and then call the history undecided.
+fn behind_for_good(seen: &Recovery, scenario: &Scenario) -> BTreeSet<String> {
+    let is_refuted = scenario.expects_recovery() && judge(seen, scenario.patience_ms()).conclusion == Conclusion::Wrong;
+    let behind = seen.absent.iter().filter(|pod| is_refuted && pod.absence == Absence::Behind);
+    behind.map(|pod| pod.pod.clone()).collect()
 }
 
 /// Returns whether they are met. One that stays false is reported with the other expectations.

@@ -1,6 +1,8 @@
 //! The cluster of a stage after its setup, and before its loads. A caller looks at it to complete the scenario.
 
+use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use cli::commands::pulls::until_all_pulled;
@@ -11,20 +13,64 @@ use tokio::task::block_in_place;
 use trace::logs::newest_state;
 
 use super::containers::Container;
+use super::model_load::application;
+pub(crate) use super::model_load::application::TRIAL_VALUES;
 pub(crate) use super::model_load::probe::{Probe, Refusal};
 use super::picking::COMMAND_WITHIN;
 use super::steps::Steps;
+use crate::scenario::entrance::Address;
 use crate::scenario::planned::PlannedStep;
 use crate::scenario::step::SETUP;
 use crate::scenario::words::Words;
-use crate::scenario::{Place, Scenario};
+use crate::scenario::{Load, Place, Scenario};
 
 pub(crate) struct Installed<'a> {
     pub(super) scenario: &'a Scenario,
     pub(super) steps: &'a Steps,
 }
 
+/// The running pod from which entrances are tried.
+pub(crate) struct Application(Container);
+
 impl Installed<'_> {
+    /// Whether each pod has a network of its own.
+    pub(crate) fn has_networks(&self) -> bool {
+        self.steps.containers.have_networks()
+    }
+
+    pub(crate) async fn start_application(
+        &self,
+        load: &Load,
+        probe: &Probe,
+        within_ms: u64,
+    ) -> Result<Application, CliError> {
+        let Steps { client, containers, .. } = self.steps;
+        Box::pin(application::start_pod(client, containers, &load.name, probe, within_ms)).await.map(Application)
+    }
+
+    /// Writes the values to an address, and finds them in a container of the pod `NAMESPACE/NAME`.
+    pub(crate) async fn try_entrance(
+        &self,
+        (load, probe): (&Load, &Probe),
+        (application, address): (&Application, &Address),
+        (pod, container): (&str, &str),
+        values: Range<u64>,
+    ) -> Result<(), Refusal> {
+        let primary = self.container(pod, container).map_err(|error| Refusal::passing(format!("{error:#}")))?;
+        Box::pin(probe.try_entrance(
+            (&application.0, &primary),
+            address,
+            values,
+            Duration::from_millis(load.timeout_ms),
+        ))
+        .await
+    }
+
+    /// When a running container of the pod `NAMESPACE/NAME` was started.
+    pub(crate) fn started_ms(&self, pod: &str, container: &str) -> anyhow::Result<u64> {
+        Ok(self.container(pod, container)?.since_ms)
+    }
+
     pub(crate) fn state(&self) -> Result<Arc<State>, CliError> {
         Ok(block_in_place(|| newest_state(&self.steps.dir))?)
     }
@@ -44,7 +90,7 @@ impl Installed<'_> {
     /// Logs in at the server in a container of the pod `NAMESPACE/NAME`.
     pub(crate) async fn greet(&self, probe: &Probe, pod: &str, container: &str) -> Result<Value, Refusal> {
         let container = self.container(pod, container);
-        let container = container.map_err(|error| Refusal { reason: format!("{error:#}"), is_final: false })?;
+        let container = container.map_err(|error| Refusal::passing(format!("{error:#}")))?;
         Box::pin(probe.greet(&container)).await
     }
 

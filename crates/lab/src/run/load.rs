@@ -1,5 +1,6 @@
 //! The clients of the loads of one run.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::Path;
 use std::process::Stdio;
@@ -44,11 +45,12 @@ pub(super) struct Clients {
     changes: Arc<Mutex<Vec<Change>>>,
     config_maps: Vec<String>,
     with_models: Vec<ModelClients>,
-    /// The loads that have pods of their own.
-    with_pods: Vec<String>,
+    /// The loads that have pods of their own, each after the namespace of these.
+    with_pods: Vec<(String, String)>,
     /// The name and the text of the token for programs beside a node.
     token: Option<(String, String)>,
     observations: Arc<Observations>,
+    must_settle: bool,
 }
 
 /// What one client does each time.
@@ -69,8 +71,8 @@ struct Program {
 
 impl Clients {
     /// The holders of the roles of the loads are noted in `observations`.
-    pub(super) fn new(observations: Arc<Observations>) -> Self {
-        Self { observations, ..Self::default() }
+    pub(super) fn new(observations: Arc<Observations>, must_settle: bool) -> Self {
+        Self { observations, must_settle, ..Self::default() }
     }
 
     /// Starts the clients of one load.
@@ -85,10 +87,20 @@ impl Clients {
     ) -> Result<(), CliError> {
         let client = Client::new(&ClusterAddress::Directory(dir.to_owned()));
         if let Some(model) = &load.model {
-            self.with_pods.extend(model.image.as_ref().map(|_| load.name.clone()));
+            self.with_pods.extend(
+                (model.image.is_some() || model.has_application())
+                    .then(|| (model.pods.namespace.clone(), load.name.clone())),
+            );
             let observations = Arc::clone(&self.observations);
-            let starting =
-                ModelClients::start((load, model), (client, dir), Arc::clone(containers), observations, seed, ready_ms);
+            let starting = ModelClients::start(
+                (load, model),
+                (client, dir),
+                Arc::clone(containers),
+                observations,
+                seed,
+                ready_ms,
+                self.must_settle,
+            );
             self.with_models.push(starting.await?);
             return Ok(());
         }
@@ -158,9 +170,32 @@ impl Clients {
         try_join_all(self.with_models.iter_mut().map(ModelClients::wait_for_answers)).await.map(drop)
     }
 
-    /// The loads with a model that have had writes acknowledged, but none that began at this time or later.
+    /// The loads with a model that have had writes acknowledged, but none that began at this time or later, and their applications
+    /// that have had no such write.
     pub(super) fn stalled_loads(&self, since_ms: u64) -> Vec<String> {
-        self.with_models.iter().filter(|load| load.is_stalled(since_ms)).map(|load| load.name().to_owned()).collect()
+        let stalled = |load: &ModelClients| {
+            load.is_stalled(since_ms).then(|| load.name().to_owned()).or_else(|| load.stalled_application(since_ms))
+        };
+        self.with_models.iter().filter_map(stalled).collect()
+    }
+
+    /// Whether each application has had a write acknowledged that began at this time or later.
+    pub(super) fn have_applications_written(&self, since_ms: u64) -> bool {
+        self.with_models.iter().all(|load| load.stalled_application(since_ms).is_none())
+    }
+
+    /// When the data of a pod last changed, if it must follow the others and has none of their writes from this time on.
+    pub(super) fn behind_since(&self, pod: &str, since_ms: u64) -> Option<u64> {
+        self.with_models.iter().find_map(|load| load.behind_since(pod, since_ms))
+    }
+
+    pub(super) fn take_closed_connections(&self) -> BTreeSet<String> {
+        self.with_models.iter().flat_map(ModelClients::take_closed_connections).collect()
+    }
+
+    /// Tells the loads that the step with this name has succeeded.
+    pub(super) async fn follow_step(&self, name: &str) -> Result<(), CliError> {
+        try_join_all(self.with_models.iter().map(|load| load.follow_step(name))).await.map(drop)
     }
 
     /// Whether the pod `NAMESPACE/NAME` has clients that should get answers, but have had none since this time.
@@ -168,13 +203,14 @@ impl Clients {
         self.with_models.iter().any(|load| load.is_silent(pod, since_ms))
     }
 
-    /// Stops the loads with a model, and reads their data. The other loads go on after an episode, whose pace is quick.
-    pub(super) async fn read_last(&mut self, pace: Pace) -> Result<(), CliError> {
+    /// Stops the loads with a model, and reads their data in all pods but the `skipped` ones. The other loads go on after an
+    /// episode, whose pace is quick.
+    pub(super) async fn read_last(&mut self, pace: Pace, skipped: &BTreeSet<String>) -> Result<(), CliError> {
         if matches!(pace, Pace::Calm) {
             self.must_stop.send_replace(true);
         }
         self.with_models.iter().for_each(ModelClients::stop);
-        join_all(self.with_models.iter_mut().map(|load| load.finish(pace))).await.into_iter().collect()
+        join_all(self.with_models.iter_mut().map(|load| load.finish(pace, skipped))).await.into_iter().collect()
     }
 
     /// Copies the results so far to `facts`. The changes of the loads without a model are compared with the log of the episode, so only
@@ -248,8 +284,8 @@ impl Clients {
         if let Some((name, _)) = self.token {
             change!(client, TokensClient.revoke(v1::RevokeTokenRequest { name, request_id: new_request_id()? }))?;
         }
-        for load in &self.with_pods {
-            remove_client_pods(client, load).await?;
+        for (namespace, load) in &self.with_pods {
+            remove_client_pods(client, namespace, load).await?;
         }
         for name in self.config_maps {
             match objects::delete(client, Resource::ConfigMap, "default", &name, &DeleteOptions::default()).await {

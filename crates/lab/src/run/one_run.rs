@@ -35,6 +35,7 @@ use super::preparation::Preparation;
 use super::recovery::{Baseline, Watcher};
 use super::roles::RoleWatcher;
 use super::rounds::Results;
+use super::settling::Settling;
 use super::steps::{Before, Steps};
 use crate::report::junit::Suite;
 use crate::report::{self, Outcome, secrets};
@@ -61,6 +62,8 @@ pub(super) struct Experiment<'a> {
     pub(super) results: &'a Results,
     /// Whether its steps come from a stage, and so are not known beforehand.
     pub(super) is_staged: bool,
+    /// Whether such steps may wait for events.
+    pub(super) watches_events: bool,
 }
 
 /// A run that is kept.
@@ -269,7 +272,7 @@ impl Experiment<'_> {
 
     /// Whether a step may wait for an event.
     fn has_events(&self, scenario: &Scenario) -> bool {
-        self.is_staged || scenario.steps.iter().any(|step| step.events().next().is_some())
+        self.watches_events || scenario.steps.iter().any(|step| step.events().next().is_some())
     }
 
     pub(super) fn parse(&self, picked: &BTreeMap<String, String>) -> Result<Scenario, CliError> {
@@ -344,7 +347,7 @@ impl Experiment<'_> {
         let observations = self.has_events(&scenario).then_some(&steps.observations);
         Ok(Live {
             roles: RoleWatcher::start(&scenario, &steps.client, &steps.containers, observations),
-            clients: Clients::new(Arc::clone(&steps.observations)),
+            clients: Clients::new(Arc::clone(&steps.observations), scenario.must_settle),
             scenario,
             baseline: None,
             client: steps.client.clone(),
@@ -374,7 +377,11 @@ impl Experiment<'_> {
             || scenario.loads.iter().any(|load| load.model.is_some());
         if steady.is_ok() && awaits_recovery {
             let within_ms = if scenario.expects_recovery() { scenario.patience_ms() } else { 0 };
-            live.baseline = Some(Baseline::take(&live.client, within_ms).await?);
+            let mut baseline = Baseline::take(&live.client, within_ms).await?;
+            if scenario.must_settle {
+                baseline.settling = Some(Settling::after(&live.containers.objects()?));
+            }
+            live.baseline = Some(baseline);
         }
         course.began_after = Some(block_in_place(|| newest_state(&self.dir))?.revision);
         course.since_ms = prepared_ms;

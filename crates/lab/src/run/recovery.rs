@@ -18,7 +18,9 @@ use super::container_logs::Collector;
 use super::containers::{Container, Containers};
 use super::load::Clients;
 use super::rollouts::outdated_pods;
+use super::settling::Settling;
 use crate::scenario::Scenario;
+use crate::scenario::pods::grace_ms;
 use crate::verdict::recovery::judge;
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -40,6 +42,8 @@ pub(super) struct Baseline {
     /// Each with its owner.
     ready: BTreeMap<String, String>,
     unready: BTreeMap<String, String>,
+    /// `None` unless the programs must settle.
+    pub(super) settling: Option<Settling>,
 }
 
 impl Baseline {
@@ -59,6 +63,10 @@ impl Baseline {
             pods.insert(name, owner(&pod));
         }
         Ok(baseline)
+    }
+
+    pub(super) fn was_ready(&self, pod: &str) -> bool {
+        self.ready.contains_key(pod)
     }
 
     /// The pods that are gone, unless as many new ones have come. A step may have scaled down, or an operator may have failed.
@@ -100,24 +108,27 @@ struct Memory {
     returned_ms: Option<u64>,
     /// The last time at which each pod waited for the cluster, a back-off or its startup probe.
     waited_ms: BTreeMap<String, u64>,
-    /// When the grace periods of the deleted pods end at the latest, by their uids.
+    /// When the grace periods end at the latest, by the uid of a deleted pod, or the directory of a container that is restarted.
     grace_ends_ms: BTreeMap<String, u64>,
     longest_grace_ms: u64,
+    settling: Option<Settling>,
 }
 
 impl Memory {
-    fn new() -> Self {
-        Self { began_ms: duration::now_ms(), ..Self::default() }
+    fn new(baseline: &Baseline) -> Self {
+        Self { began_ms: duration::now_ms(), settling: baseline.settling.clone(), ..Self::default() }
     }
 
-    fn note_deletions(&mut self, pods: &BTreeMap<String, v1::Pod>, now_ms: u64) {
+    fn note_stops(&mut self, pods: &BTreeMap<String, v1::Pod>, restarting: &[&Container], now_ms: u64) {
         let deleted = pods.values().filter(|pod| pod.status.as_ref().is_none_or(|status| status.hold.is_none()));
         let graces = deleted.filter_map(|pod| {
             let meta = pod.metadata.as_ref()?;
             Some((meta.uid.clone(), meta.deletion_grace_period_seconds?.unsigned_abs().saturating_mul(1_000)))
         });
         let known = std::mem::take(&mut self.grace_ends_ms);
-        for (uid, grace_ms) in graces {
+        let restarts =
+            restarting.iter().filter_map(|one| Some((one.dir.display().to_string(), grace_ms(pods.get(&one.pod)?))));
+        for (uid, grace_ms) in graces.chain(restarts) {
             self.longest_grace_ms = self.longest_grace_ms.max(grace_ms);
             let ends_ms = known.get(&uid).copied().unwrap_or_else(|| now_ms.saturating_add(grace_ms));
             self.grace_ends_ms.insert(uid, ends_ms);
@@ -140,7 +151,7 @@ impl Watcher<'_> {
             }
             false => self.scenario.settle_ms(),
         };
-        let mut memory = Memory::new();
+        let mut memory = Memory::new(self.baseline);
         let (mut waited_ms, mut excused_ms) = (0, 0);
         let mut refuting_looks = 0;
         loop {
@@ -180,7 +191,7 @@ impl Watcher<'_> {
 
     /// Waits until the pods are back and writes succeed. The error names those that are missing in the end.
     pub(super) async fn wait_until_back(&self, until: Instant) -> Result<(), CliError> {
-        let mut memory = Memory::new();
+        let mut memory = Memory::new(self.baseline);
         let mut awaited = vec!["the servers".to_owned()];
         while Instant::now() < until {
             // The servers may be recovering, too.
@@ -209,11 +220,18 @@ impl Watcher<'_> {
         memory: &mut Memory,
     ) -> anyhow::Result<Recovery> {
         let now_ms = duration::now_ms();
-        memory.note_deletions(pods, now_ms);
         let mut containers = self.containers.all()?;
         containers.sort_by_key(|container| container.since_ms);
-        let mut absent: Vec<AbsentPod> =
-            pods.iter().filter_map(|(name, pod)| self.absence(name, pod, &containers, memory.began_ms)).collect();
+        let mut restarting = Vec::new();
+        for container in &containers {
+            restarting.extend(container.is_restarting()?.then_some(container));
+        }
+        memory.note_stops(pods, &restarting, now_ms);
+        let absence = |(name, pod): (&String, &v1::Pod)| {
+            let is_stopping = restarting.iter().any(|container| container.pod == *name);
+            self.absence(name, pod, &containers, is_stopping, memory.began_ms)
+        };
+        let mut absent: Vec<AbsentPod> = pods.iter().filter_map(absence).collect();
         let back: BTreeSet<&String> = pods.keys().filter(|name| absent.iter().all(|one| one.pod != **name)).collect();
         self.baseline.excuse(&mut absent, pods);
         let excused = pods.keys().filter(|name| !back.contains(name) && absent.iter().all(|one| one.pod != **name));
@@ -231,7 +249,7 @@ impl Watcher<'_> {
         memory.returned_ms = Some(returned_ms);
         for pod in &mut absent {
             let waited_ms = memory.waited_ms.entry(pod.pod.clone()).or_default();
-            if !matches!(pod.absence, Absence::NotReady | Absence::Silent) {
+            if !matches!(pod.absence, Absence::NotReady | Absence::Silent | Absence::Behind) {
                 *waited_ms = now_ms;
             }
             pod.quiet_ms = pod.quiet_ms.min(now_ms.saturating_sub(*waited_ms));
@@ -248,6 +266,14 @@ impl Watcher<'_> {
             };
             absent.extend(outdated.into_iter().map(waiting));
         }
+        let mut unsettled = Vec::new();
+        match &mut memory.settling {
+            Some(settling) if absent.is_empty() => unsettled = settling.look(&self.containers.objects()?, now_ms),
+            Some(settling) if absent.iter().any(|pod| !matches!(pod.absence, Absence::Silent | Absence::Behind)) => {
+                settling.disturb(now_ms)
+            }
+            _ => {}
+        }
         let stalled_loads = self.clients.stalled_loads(restarted_ms.max(memory.began_ms));
         // A pod without a probe seems to be back while it is still starting.
         let news = restarted().filter(|_| !stalled_loads.is_empty()).map(|one| self.logs.news_ms(one));
@@ -259,11 +285,19 @@ impl Watcher<'_> {
             absent,
             exempt,
             stalled_loads,
+            unsettled,
         })
     }
 
     /// `None` if the pod is back. `containers` are those of all pods, the oldest first. Answers count from `since_ms` on.
-    fn absence(&self, name: &str, pod: &v1::Pod, containers: &[Container], since_ms: u64) -> Option<AbsentPod> {
+    fn absence(
+        &self,
+        name: &str,
+        pod: &v1::Pod,
+        containers: &[Container],
+        is_stopping: bool,
+        since_ms: u64,
+    ) -> Option<AbsentPod> {
         let now_ms = duration::now_ms();
         let status = pod.status.as_ref()?;
         let newest = containers.iter().rfind(|one| one.pod == name);
@@ -280,17 +314,20 @@ impl Watcher<'_> {
         let started_ms = newest.map_or(0, |one| one.since_ms).max(self.healed_ms);
         let is_deleted = pod.metadata.as_ref().is_some_and(|meta| !meta.deletion_timestamp.is_empty());
         let first = status.container_statuses.first();
+        let behind_since_ms = self.clients.behind_since(name, started_ms.max(since_ms));
         let (container, absence) = match troubles.min_by_key(|(one, _)| std::cmp::Reverse(one.restart_count)) {
-            _ if is_deleted || status.hold.is_some() || first.is_none() => (None, Absence::Waiting),
+            _ if is_deleted || is_stopping || status.hold.is_some() || first.is_none() => (None, Absence::Waiting),
             Some((container, absence)) => (Some(container), absence),
             None if status.phase != "Running" => (None, Absence::Waiting),
             None if !is_ready(pod) => (first, Absence::NotReady),
             None if self.clients.is_silent(name, started_ms.max(since_ms)) => (first, Absence::Silent),
+            None if behind_since_ms.is_some() => (first, Absence::Behind),
             None => return None,
         };
+        let progress_ms = started_ms.max(behind_since_ms.filter(|_| absence == Absence::Behind).unwrap_or(0));
         let attempts = container.map(attempts).unwrap_or_default();
         let failed: Vec<&Container> = attempts.iter().copied().filter(|one| self.has_failed(one)).collect();
-        let shown = failed.last().filter(|_| absence != Absence::Silent).or(attempts.last());
+        let shown = failed.last().filter(|_| !matches!(absence, Absence::Silent | Absence::Behind)).or(attempts.last());
         Some(AbsentPod {
             pod: name.to_owned(),
             absence,
@@ -298,7 +335,7 @@ impl Watcher<'_> {
             container: container.map(|one| one.name.clone()).unwrap_or_default(),
             failed_starts: failed.len(),
             failing_ms: failed.last().map_or(0, |one| one.since_ms - self.healed_ms),
-            quiet_ms: now_ms.saturating_sub(attempts.last().map_or(0, |one| self.logs.news_ms(one)).max(started_ms)),
+            quiet_ms: now_ms.saturating_sub(attempts.last().map_or(0, |one| self.logs.news_ms(one)).max(progress_ms)),
             exit_code: container
                 .and_then(|one| exit_code(one.state.as_ref()).or_else(|| exit_code(one.last_state.as_ref()))),
             last_lines: shown.map(|one| self.logs.last_lines(one)).unwrap_or_default(),
@@ -338,6 +375,7 @@ impl Watcher<'_> {
 /// The pods and the writes that a recovery lacks, in words.
 fn missing(seen: &Recovery) -> Vec<String> {
     let pods = seen.absent.iter().map(|pod| format!("{} ({})", short(&pod.pod), pod.status));
+    let pods = pods.chain(seen.unsettled.iter().map(|one| one.sentence.clone()));
     pods.chain(seen.stalled_loads.iter().map(|load| format!("a write of {load}"))).collect()
 }
 

@@ -149,6 +149,7 @@ async fn run_rounds(
             seed: first_seed.wrapping_add(round.into()),
             results: options.results,
             is_staged: false,
+            watches_events: false,
             archive: options.archive,
         };
         let watch = secret_watch::start(&experiment.dir);

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use api::manifest::Object;
 use client::{Resource, objects};
+use consistency::Conclusion;
 use console::error::CliError;
 use console::{duration, print};
 use tokio::task::{JoinSet, block_in_place};
@@ -18,6 +19,7 @@ use super::disks::{OperationCounts, take_operation_counts};
 use super::installed::Installed;
 use super::model_load::Pace;
 pub(crate) use super::model_load::writes::{Write, WriteOutcome};
+use super::objects::Objects;
 pub(crate) use super::observations::{Observation, Seen};
 use super::one_run::{Course, Experiment, Interrupt, Live, Prepared, unless_interrupted};
 use super::own_cluster::{LeftBehind, OwnCluster};
@@ -28,6 +30,7 @@ use crate::scenario::manifests::Applied;
 use crate::scenario::planned::PlannedStep;
 use crate::scenario::step::STEPS;
 use crate::scenario::{Place, Scenario, WARM_UP_MS};
+use crate::verdict::recovery::judge;
 
 /// An episode begins after this time even if some clients have had no answer.
 const ANSWERS_MS_MAX: u64 = 5_000;
@@ -63,6 +66,8 @@ pub(crate) struct Options {
     pub(crate) allows_privileged: bool,
     /// Whether the progress of the cluster's start and of the setup is printed.
     pub(crate) shows_setup: bool,
+    /// Whether steps may wait for log lines, starts and roles. Watching them closely takes processor time.
+    pub(crate) watches_events: bool,
 }
 
 /// Starts a cluster and the loads of a scenario without steps, calls `execute`, and removes the cluster. `stop` cancels everything but
@@ -87,7 +92,7 @@ pub(crate) async fn open(
 
 async fn run_in_own_cluster(
     source: &Source,
-    Options { seed, allows_privileged, shows_setup }: Options,
+    Options { seed, allows_privileged, shows_setup, watches_events }: Options,
     stop: impl Future<Output = u8>,
     complete: impl AsyncFnOnce(&Installed<'_>) -> Result<Option<Source>, CliError>,
     execute: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
@@ -119,6 +124,7 @@ async fn run_in_own_cluster(
         seed,
         results: &results,
         is_staged: true,
+        watches_events,
         archive: None,
     };
     let mut course = Course::new();
@@ -250,6 +256,37 @@ impl Stage<'_> {
         self.step_count += 1;
         Box::pin(steps.execute(step, self.live.watcher(logs), &mut self.repetitions)).await?;
         Ok(steps.last_done(|done| done.index == place.index).is_some_and(|done| done.error.is_none()))
+    }
+
+    /// The error of the last step, if that has failed.
+    pub(crate) fn last_error(&self) -> Option<String> {
+        self.prepared.steps.last_done(|_| true)?.error
+    }
+
+    /// Waits between two steps until the recovery is decided, and returns whether the programs have recovered. If they have not, that
+    /// is the result of the episode, and no step may follow.
+    pub(crate) async fn wait_for_recovery(&mut self) -> Result<bool, CliError> {
+        let watcher = self.live.watcher(&self.prepared.logs).expect("invariant: a stage has a baseline");
+        let seen = Box::pin(watcher.wait()).await?;
+        let patience_ms = self.live.scenario.patience_ms();
+        let has_recovered = seen.as_ref().is_some_and(|seen| judge(seen, patience_ms).conclusion == Conclusion::Right);
+        self.episode.facts.recovery = seen.filter(|_| !has_recovered);
+        Ok(has_recovered)
+    }
+
+    /// Whether a pod that was ready before the first episode has started a container at this time or later.
+    pub(crate) fn has_restart_since(&self, at_ms: u64) -> Result<bool, CliError> {
+        let was_ready = |pod: &str| self.live.baseline.as_ref().is_some_and(|baseline| baseline.was_ready(pod));
+        Ok(self.prepared.steps.containers.all()?.iter().any(|one| one.since_ms >= at_ms && was_ready(&one.pod)))
+    }
+
+    pub(crate) fn objects(&self) -> Result<Objects, CliError> {
+        Ok(self.prepared.steps.containers.objects()?)
+    }
+
+    /// Whether each application has had a write acknowledged that began at this time or later.
+    pub(crate) fn have_applications_written(&self, since_ms: u64) -> bool {
+        self.live.clients.have_applications_written(since_ms)
     }
 
     /// The present value of a pick.

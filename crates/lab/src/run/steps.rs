@@ -102,8 +102,11 @@ impl Steps {
         self.event_pod = None;
         let step = Box::pin(self.prepare(step, watcher)).await?;
         self.previous_ms = duration::now_ms();
-        match step {
-            Some(step) => Box::pin(self.run_one(step, repetitions)).await,
+        let Some(step) = step else { return Ok(()) };
+        let name = step.name.clone();
+        Box::pin(self.run_one(step, repetitions)).await?;
+        match name.zip(watcher).filter(|_| self.last_done(|_| true).is_some_and(|done| done.error.is_none())) {
+            Some((name, watcher)) => watcher.clients.follow_step(&name).await,
             None => Ok(()),
         }
     }

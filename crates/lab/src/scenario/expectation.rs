@@ -18,6 +18,10 @@ use super::{Load, Step};
 
 const TWO_AT_ONCE: &str = "two-at-once";
 pub(crate) const RECOVERS: &str = "recovers";
+/// The value of the field `recovery` for the stricter meaning of [`RECOVERS`].
+pub(crate) const SETTLED: &str = "settled";
+pub(crate) const STAYS_UP: &str = "stays-up";
+pub(crate) const UPDATED: &str = "updated";
 pub(crate) const ANSWERED: &str = "answered";
 pub(crate) const LOGIN_KEPT: &str = "login-kept";
 pub(crate) const KUBERNETES_ACCEPTS: &str = "kubernetes-accepts";
@@ -64,6 +68,8 @@ pub(crate) enum Claim {
     OperatorRests,
     /// None of its containers ends without a fault.
     OperatorStaysUp,
+    /// No container ends without a fault.
+    StaysUp,
     /// The run has this evidence. Without it the run is undecided, and never wrong.
     Observed(Requirement),
     /// No step has made a change that Holdfast allows and Kubernetes rejects.
@@ -86,6 +92,8 @@ pub(crate) enum Requirement {
     Answered(String),
     /// The password of a load is still in its Secret, in this namespace.
     LoginKept(String, SecretKey),
+    /// In the end, each of these pods that has a set is of its newest revision.
+    Updated(Pods),
     /// The servers have dropped no event of the run.
     WholeLog,
 }
@@ -320,10 +328,13 @@ impl FileExpectation {
                 (requirement, text) = Requirement::of_load(is, &name, loads)?;
                 Claim::Observed(requirement)
             }
-            (None, word) if mode == Mode::Always && [KUBERNETES_ACCEPTS, WHOLE_LOG].contains(&word.as_str()) => {
-                let claim;
-                (claim, text) = Claim::of_run(&word);
-                claim
+            (None, filled) if mode == Mode::End && filled.split(' ').next() == Some(UPDATED) => {
+                Claim::updated(&line, reader, &mut text).map_err(in_field)?
+            }
+            (None, word)
+                if mode == Mode::Always && [KUBERNETES_ACCEPTS, STAYS_UP, WHOLE_LOG].contains(&word.as_str()) =>
+            {
+                Claim::of_run(&word, &mut text)
             }
             (Some(other), _) if model == Some(Model::Append) => {
                 return Err(format!("is: expected one of {}, not {other:?}", Level::ALL.map(Level::as_str).join(", ")));
@@ -445,6 +456,7 @@ impl Requirement {
         if is == ANSWERED {
             return Ok((Self::Answered(name.to_owned()), format!("each pod of {name:?} responds")));
         }
+        let model = model.last();
         let password = model.password().ok_or_else(|| format!("{name:?} is no load with a `password`"))?;
         let text = format!("the password of {name:?} stays in its Secret");
         Ok((Self::LoginKept(model.pods.namespace.clone(), password.clone()), text))
@@ -452,13 +464,22 @@ impl Requirement {
 }
 
 impl Claim {
-    /// Reads `kubernetes-accepts` or `whole-log`, and returns its text, too.
-    fn of_run(word: &str) -> (Self, String) {
-        if word == WHOLE_LOG {
-            (Self::Observed(Requirement::WholeLog), "the log has all events of the run".to_owned())
-        } else {
-            (Self::KubernetesAccepts, "Kubernetes would accept the changes of the steps".to_owned())
-        }
+    /// Reads `kubernetes-accepts`, `stays-up` or `whole-log`, and sets its text.
+    fn of_run(word: &str, text: &mut String) -> Self {
+        let (claim, words) = match word {
+            WHOLE_LOG => (Self::Observed(Requirement::WholeLog), "the log has all events of the run"),
+            STAYS_UP => (Self::StaysUp, "no container ends without a fault"),
+            _ => (Self::KubernetesAccepts, "Kubernetes would accept the changes of the steps"),
+        };
+        words.clone_into(text);
+        claim
+    }
+
+    /// Reads `updated pods -l LABELS`, and sets its text.
+    fn updated(line: &str, reader: &Reader<'_>, text: &mut String) -> Result<Self, String> {
+        let pods = Pods::parse_hits(reader.words(line)?.split_off(1))?;
+        *text = format!("each {pods} is updated");
+        Ok(Self::Observed(Requirement::Updated(pods)))
     }
 
     fn checker(name: String, is_excused: bool) -> Result<Self, String> {

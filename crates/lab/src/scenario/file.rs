@@ -13,7 +13,7 @@ use trace::source::Source;
 use super::command::StepCommand;
 use super::condition::{self, Asked};
 use super::examples;
-use super::expectation::{Claim, Expectation, FileExpectation};
+use super::expectation::{Claim, Expectation, FileExpectation, SETTLED};
 use super::load::{FileLoad, LOADS_MAX, Load};
 use super::model_load::{READY_MS_DEFAULT, SETTLE_MS_DEFAULT};
 use super::operator::{FileOperator, Operator};
@@ -68,6 +68,8 @@ pub(crate) struct Scenario {
     pub(crate) expectations: Vec<Expectation>,
     /// The pause between the end of all faults and the check.
     pub(crate) rest_ms: u64,
+    /// Whether a recovery needs more than pods that are back, and a write.
+    pub(crate) must_settle: bool,
     /// The seeds that the simulator runs, and how often a real cluster does.
     pub(crate) seeds: Option<RangeInclusive<u64>>,
     pub(crate) times: u32,
@@ -110,6 +112,7 @@ struct File {
     expect: Vec<Spanned<FileExpectation>>,
     ready: Option<String>,
     rest: Option<String>,
+    recovery: Option<String>,
     #[serde(default)]
     repeat: FileRepeat,
 }
@@ -268,6 +271,17 @@ impl Scenario {
         }
         let steps = read_steps(STEPS, file.steps.unwrap_or_default(), &mut reader)?;
         check_names(&steps, &picks, &loads)?;
+        for load in &loads {
+            let after = load.model.as_ref().and_then(|model| model.then.as_ref()).map(|(name, _)| name);
+            if let Some(name) = after.filter(|_| steps.iter().all(|step| step.name.as_ref() != after)) {
+                return Err(format!("{}: then: after: no step is called {name:?}", load.place));
+            }
+        }
+        let must_settle = match file.recovery.as_ref().map(|text| reader.fill(text)).as_deref() {
+            None | Some("ready") => false,
+            Some(SETTLED) => true,
+            Some(other) => return Err(format!("recovery: expected ready or {SETTLED}, not {other:?}")),
+        };
         let mut expectations = Vec::new();
         for (index, line) in file.steady.into_iter().enumerate() {
             let place = placed("steady", index, line.referenced.line());
@@ -305,6 +319,7 @@ impl Scenario {
             actions,
             expectations,
             rest_ms: reader.time("rest", file.rest.as_ref())?.unwrap_or(REST_MS_DEFAULT),
+            must_settle,
             seeds: file.repeat.seeds.map(|text| read_seeds(&reader.fill(&text))).transpose()?,
             times: file.repeat.times.map_or(1, Into::into),
             parameters,

@@ -9,6 +9,7 @@ use serde::Deserialize;
 use super::expectation::RESERVED;
 use super::file::Reader;
 use super::model_load::ModelLoad;
+use super::words::Words;
 
 pub(super) const LOADS_MAX: usize = 16;
 pub(super) const CLIENTS_MAX: u32 = 64;
@@ -72,7 +73,7 @@ impl Load {
     }
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct FileLoad {
     pub(super) name: String,
@@ -101,9 +102,31 @@ pub(super) struct FileLoad {
     pub(super) isolation: Option<String>,
     pub(super) before: Option<serde_json::Value>,
     pub(super) operations: Option<Vec<consistency::Function>>,
+    pub(super) entrance: Option<Words>,
+    pub(super) then: Option<FileSuccessor>,
+}
+
+/// The fields that say where the database of a load is after a step, and how to log in.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct FileSuccessor {
+    after: String,
+    #[serde(rename = "in")]
+    within: String,
+    client: Option<String>,
+    port: Option<String>,
+    user: Option<String>,
+    password: Option<serde_json::Value>,
+    entrance: Option<Words>,
 }
 
 impl FileLoad {
+    /// The step that `then` names, and the load after it.
+    pub(super) fn successor(&self) -> Option<(String, Self)> {
+        let FileSuccessor { after, within, client, port, user, password, entrance } = self.then.clone()?;
+        Some((after, Self { within: Some(within), client, port, user, password, entrance, then: None, ..self.clone() }))
+    }
+
     /// `dir` is the directory of the scenario.
     pub(super) fn read(self, place: &str, reader: &Reader<'_>, former: &[Load], dir: &Path) -> Result<Load, String> {
         api::name::check_set_name(&self.name).map_err(|error| format!("name: {error}"))?;

@@ -7,6 +7,7 @@ pub(crate) mod condition;
 pub(crate) mod confinement;
 pub(crate) mod database;
 pub(crate) mod document;
+pub(crate) mod entrance;
 mod examples;
 pub(crate) mod expectation;
 mod file;

@@ -7,6 +7,7 @@ use std::path::Path;
 use consistency::{Function, Model};
 
 use super::database::{Database, SecretKey};
+use super::entrance::Address;
 use super::file::Reader;
 use super::load::{CLIENTS_MAX, FileLoad};
 use super::pods::Pods;
@@ -15,7 +16,7 @@ use super::words::Words;
 
 /// The label and the namespace of the pods that are made for a load with an image.
 pub(crate) const CLIENTS_LABEL: &str = "holdfast.dev/load";
-pub(crate) const CLIENTS_NAMESPACE: &str = "default";
+const CLIENTS_NAMESPACE: &str = "default";
 /// How long the pods of a load may take to run and to answer, unless the scenario has `ready`.
 pub(crate) const READY_MS_DEFAULT: u64 = 60_000;
 pub(crate) const SETTLE_MS_DEFAULT: u64 = 30_000;
@@ -39,6 +40,10 @@ pub(crate) struct ModelLoad {
     pub(crate) readers: u32,
     /// How long the program may take to recover, and to show a write, if the file says so.
     pub(crate) settle_ms: Option<u64>,
+    /// Unless it is empty, a further client writes to these addresses from the node for clients.
+    pub(crate) entrance: Vec<Address>,
+    /// The name of a step, and the load that takes over the data when that has succeeded.
+    pub(crate) then: Option<(String, Box<Self>)>,
 }
 
 /// How an operation is carried out.
@@ -76,6 +81,9 @@ impl ModelLoad {
         let Some(model) = given.model.as_deref().or(given.recipe.as_ref().map(|_| "set")) else {
             let has_place = given.within.is_some() || given.image.is_some() || given.client.is_some();
             let has_others = given.keys.is_some() || given.fails_with.is_some() || given.operations.is_some();
+            if given.entrance.is_some() || given.then.is_some() {
+                return Err("`entrance` and `then` need `model`".to_owned());
+            }
             if has_place || has_others || given.settle.is_some() || given.readers.is_some() || !lines.is_empty() {
                 return Err(
                     "`in`, `image`, `client`, `keys`, `readers`, `settle` and the fields for operations need `model`"
@@ -122,7 +130,27 @@ impl ModelLoad {
             },
             _ => return Err("a load with a model needs one of `in` and `image`".to_owned()),
         };
+        if (given.entrance.is_some() || given.then.is_some()) && (model != Model::Set || given.within.is_none()) {
+            return Err("`entrance` and `then` need `model: set` and `in`".to_owned());
+        }
+        let entrance = given.entrance.as_ref().map(|entrance| Address::read_all(entrance, &way, reader));
+        let entrance = entrance.transpose().map_err(|error| format!("entrance: {error}"))?.unwrap_or_default();
+        let then = match given.successor() {
+            Some((step, next)) => {
+                let next = Self::read(&next, program, reader, dir).map_err(|error| format!("then: {error}"))?;
+                let next = next.expect("invariant: it has the same model");
+                if let (Way::Client(old), Way::Client(new)) = (&way, &next.way)
+                    && old.target.protocol() != new.target.protocol()
+                {
+                    return Err("then: client: expected the same protocol".to_owned());
+                }
+                Some((step, Box::new(next)))
+            }
+            None => None,
+        };
         Ok(Some(Self {
+            entrance,
+            then,
             model,
             pods,
             image: given.image.as_ref().map(|image| reader.fill(image)),
@@ -138,6 +166,16 @@ impl ModelLoad {
     /// The namespace and the labels of the pods in which its clients run, unless they have pods of their own.
     pub(crate) fn host_pods(&self) -> Option<(&str, &str)> {
         self.image.is_none().then_some((&self.pods.namespace, &self.pods.selector))
+    }
+
+    /// The form that it has in the end, if all steps succeed.
+    pub(crate) fn last(&self) -> &Self {
+        self.then.as_ref().map_or(self, |(_, next)| next)
+    }
+
+    /// Whether it has a client at an entrance, now or later.
+    pub(crate) fn has_application(&self) -> bool {
+        !self.entrance.is_empty() || !self.last().entrance.is_empty()
     }
 
     pub(crate) fn password(&self) -> Option<&SecretKey> {
@@ -161,7 +199,11 @@ impl ModelLoad {
         };
         match &self.image {
             Some(image) => format!("{model}, in a pod of the image {image} on each node"),
-            None => format!("{model}, in each {}", self.pods),
+            None if self.entrance.is_empty() => format!("{model}, in each {}", self.pods),
+            None => {
+                let entrance = console::print::some_names(self.entrance.iter().map(Address::place));
+                format!("{model}, in each {}, and as an application through {entrance}", self.pods)
+            }
         }
     }
 
@@ -276,6 +318,19 @@ mod tests {
             ("model: set, in: pods, client: 'redis://a', password: hunter2", "{secret: NAME, key: KEY}"),
             ("model: set, in: pods, client: 'redis://a', before: select 1", "before: expected a list"),
             ("model: set, in: pods, client: 'http://a'", "client: "),
+            ("entrance: 'db:1'", "need `model`"),
+            ("model: set, in: pods, run: p, entrance: 'db:1'", "entrance: it needs `client` or `recipe`"),
+            ("model: register, in: pods, client: 'redis://a', entrance: 'redis://b'", "need `model: set`"),
+            ("model: set, in: pods, client: 'redis://a', entrance: 'postgres://b'", "the protocol of `client`"),
+            ("model: set, in: pods, client: 'redis://a', entrance: 'redis://localhost'", "the name of a Service"),
+            ("recipe: etcd, in: pods, entrance: []", "expected 1 to 64 addresses"),
+            ("recipe: etcd, in: pods, entrance: [db:1, 'a;b:1']", "expected HOST:PORT"),
+            ("recipe: etcd, in: pods, then: {after: a, in: pods}", "then: after: no step is called \"a\""),
+            ("recipe: etcd, in: pods, then: {after: a, in: nodes}", "then: in: expected"),
+            (
+                "model: set, in: pods, client: 'redis://a', then: {after: a, in: pods, client: 'postgres://a'}",
+                "same protocol",
+            ),
             ("model: set, in: pods, add: a", "a set needs `add` and `read`"),
             ("model: set, in: pods, add: a, read: r, write: w", "a set needs `add` and `read`"),
             ("model: set, add: a, read: r", "one of `in` and `image`"),

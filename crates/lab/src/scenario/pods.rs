@@ -11,11 +11,27 @@ use console::error::CliError;
 /// The value of a picked pod before it is known.
 pub(super) const UNKNOWN_POD: &str = "picked-pod";
 
+pub(crate) const GRACE_S_DEFAULT: u64 = 30;
+
 /// Every pod of a StatefulSet has this label.
 pub(crate) const OF_SETS: &str = "statefulset.kubernetes.io/pod-name";
 
 pub(crate) fn is_stateful(pod: &domain::object::Pod) -> bool {
     !pod.claims.is_empty() || pod.meta.labels.get(&OF_SETS.into()).is_some()
+}
+
+/// Whether the set of a pod has a newer template.
+pub(crate) fn is_outdated(state: &domain::State, key: &domain::id::Key, pod: &domain::object::Pod) -> bool {
+    !pod.has_finished()
+        && state
+            .sets
+            .get(&pod.set_key(key))
+            .is_some_and(|set| pod.owner == Some(set.meta.uid) && pod.revision != set.update_revision)
+}
+
+pub(crate) fn grace_ms(pod: &api::v1::Pod) -> u64 {
+    let seconds = pod.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds);
+    seconds.map_or(GRACE_S_DEFAULT, i64::unsigned_abs).saturating_mul(1_000)
 }
 
 /// One container of each pod with some labels.
@@ -34,6 +50,9 @@ pub(crate) struct Member {
     pub(crate) container: String,
     /// Empty until it has one.
     pub(crate) address: String,
+    pub(crate) image: String,
+    pub(crate) is_deleted: bool,
+    pub(crate) grace_ms: u64,
 }
 
 /// The value of a field `in`.
@@ -71,10 +90,16 @@ impl Pods {
         let (_, found) = objects::list(client, Resource::Pod, &self.namespace, &self.selector).await?;
         let member = |object: &Object| {
             let Object::Pod(pod) = object else { return None };
-            let mut names = pod.spec.iter().flat_map(|spec| &spec.containers).map(|container| &container.name);
-            let container = names.find(|name| self.container.as_ref().is_none_or(|wanted| wanted == *name))?.clone();
-            let address = pod.status.as_ref().map(|status| status.pod_ip.clone()).unwrap_or_default();
-            Some((format!("{}/{}", self.namespace, object.name()), Member { container, address }))
+            let mut containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+            let container = containers.find(|one| self.container.as_ref().is_none_or(|wanted| *wanted == one.name))?;
+            let member = Member {
+                container: container.name.clone(),
+                address: pod.status.as_ref().map(|status| status.pod_ip.clone()).unwrap_or_default(),
+                image: container.image.clone(),
+                is_deleted: pod.metadata.as_ref().is_some_and(|meta| !meta.deletion_timestamp.is_empty()),
+                grace_ms: grace_ms(pod),
+            };
+            Some((format!("{}/{}", self.namespace, object.name()), member))
         };
         Ok(found.iter().filter_map(member).collect())
     }

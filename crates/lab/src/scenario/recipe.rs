@@ -34,6 +34,7 @@ const EXAMPLES: &settings::Examples = &[
     ("run", "./client"),
     ("primary", "redis-cli role"),
     ("primaryPrints", "master"),
+    ("idle", "[redis-cli, subscribe, nothing]"),
 ];
 
 /// Each with its text.
@@ -63,6 +64,8 @@ pub(crate) struct Recipe {
     pub(crate) primary: Option<Words>,
     /// Matches the output of that command in the primary.
     pub(crate) primary_prints: Option<Pattern>,
+    /// A command that never ends. It keeps the pod of the application running, if the image has no shell.
+    pub(crate) idle: Option<Words>,
 }
 
 /// The places of a login in a container. In each field, the first entry that has a value counts: `$NAME` is a variable, and any other
@@ -103,7 +106,7 @@ impl Recipe {
             (None, None, Some(_)) if recipe.fails_with.is_empty() => {}
             _ => return Err("expected `add` and `read`, with an optional `failsWith`, or else `run`".to_owned()),
         }
-        let commands = [&recipe.add, &recipe.read, &recipe.run, &recipe.primary];
+        let commands = [&recipe.add, &recipe.read, &recipe.run, &recipe.primary, &recipe.idle];
         if commands.into_iter().flatten().any(|command| command.texts().is_empty()) {
             return Err("a command is an empty list".to_owned());
         }
@@ -113,6 +116,11 @@ impl Recipe {
         super::model_load::check_exit_codes(&recipe.fails_with)?;
         recipe.check_variables().map_err(|(field, reason)| format!("{}: {reason}", place_of(field, text)))?;
         Ok(recipe)
+    }
+
+    /// Whether its writes go to `POD_IP`, so that they can go elsewhere.
+    pub(crate) fn takes_address(&self) -> bool {
+        self.add.iter().chain(&self.run).flat_map(Words::texts).any(|text| text.contains("POD_IP"))
     }
 
     /// The error has the field, and the reason.

@@ -15,7 +15,7 @@ use super::planned::{Action, PlannedStep, Time};
 use super::yaml::{Fields, Yaml, is_plain};
 
 /// The order of the fields that scenarios have. Others follow by name.
-const ORDER: [&str; 37] = [
+const ORDER: [&str; 38] = [
     "apiVersion",
     "kind",
     "metadata",
@@ -27,6 +27,7 @@ const ORDER: [&str; 37] = [
     "sets",
     "apply",
     "ready",
+    "recovery",
     "setup",
     "with",
     "pick",

@@ -91,8 +91,12 @@ impl Cluster {
             let mut ending = Ending::Plain;
             let execute = async |stage: &mut Stage<'_>| Box::pin(self.execute(stage)).await.map(|last| ending = last);
             let source = self.draft.source_for(&self.plan(Vec::new()));
-            let options =
-                stage::Options { seed: self.seed, allows_privileged: self.allows_privileged, shows_setup: false };
+            let options = stage::Options {
+                seed: self.seed,
+                allows_privileged: self.allows_privileged,
+                shows_setup: false,
+                watches_events: true,
+            };
             let closed = Box::pin(stage::open(&source, options, stop, async |_| Ok(None), execute)).await;
             closed.left_behind.iter().for_each(|cluster| cluster.warn());
             match &mut ending {

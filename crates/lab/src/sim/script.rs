@@ -226,6 +226,9 @@ fn action(command: &StepCommand) -> Result<(Action, Option<Awaited>), String> {
         Verb::Rollout(verb) => rollout(verb),
         Verb::Cordon(args) => operate(each_node(&args.nodes, |node| Operation::Cordon { node })?),
         Verb::Uncordon(args) => operate(each_node(&args.nodes, |node| Operation::Uncordon { node })?),
+        Verb::Drain(args) if args.eviction_timeout.is_some() => {
+            Err("the simulator has no --eviction-timeout: use --timeout".to_owned())
+        }
         Verb::Drain(args) => Ok((Action::Drain { node: node(&args.node)?, timeout_ms: args.timeout }, None)),
         Verb::Delete(args) => deletions(args),
         Verb::Member(Member::Add { .. }) => operate(vec![Operation::AddServer]),

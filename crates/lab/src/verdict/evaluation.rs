@@ -220,11 +220,16 @@ fn states_for(expectations: &[Expectation], trace: &Trace) -> Vec<(u64, State)> 
 fn sentence(expectation: &Expectation, is_met: bool, seen: &str) -> String {
     match (&expectation.claim, is_met) {
         (Claim::History(load, _), _) => format!("{load}: {seen}"),
-        (Claim::Object(_) | Claim::OperatorRests | Claim::OperatorStaysUp | Claim::KubernetesAccepts, true) => {
-            expectation.text.clone()
-        }
+        (
+            Claim::Object(_)
+            | Claim::OperatorRests
+            | Claim::OperatorStaysUp
+            | Claim::StaysUp
+            | Claim::KubernetesAccepts,
+            true,
+        ) => expectation.text.clone(),
         (Claim::Observed(_), true) if seen == "true" => expectation.text.clone(),
-        (Claim::Recovers | Claim::KubernetesAccepts, false) => seen.to_owned(),
+        (Claim::Recovers | Claim::StaysUp | Claim::KubernetesAccepts, false) => seen.to_owned(),
         (_, true) => format!("{} ({seen})", expectation.text),
         (Claim::State(_), false) if ["true", "false", "still"].iter().any(|word| seen.starts_with(word)) => {
             format!("the condition was {seen} (expected: {})", expectation.text)
@@ -333,6 +338,9 @@ impl Evaluator<'_> {
             }
             Claim::OperatorRests => self.decide_rest(),
             Claim::OperatorStaysUp => self.decide_stays_up(),
+            Claim::StaysUp => {
+                super::notes::first_own_end(self.trace).map_or((true, "true".to_owned()), |end| (false, end))
+            }
             Claim::Observed(requirement) => {
                 self.observe(requirement).map_or_else(|lack| (false, lack), |seen| (true, seen))
             }
@@ -389,7 +397,7 @@ impl Evaluator<'_> {
             Claim::History(..) | Claim::Object(_) | Claim::Recovers | Claim::OperatorRests | Claim::Observed(_) => {
                 false
             }
-            Claim::Checker { .. } | Claim::OperatorStaysUp | Claim::KubernetesAccepts => true,
+            Claim::Checker { .. } | Claim::OperatorStaysUp | Claim::StaysUp | Claim::KubernetesAccepts => true,
         }
     }
 

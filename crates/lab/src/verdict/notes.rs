@@ -33,6 +33,17 @@ pub(crate) fn restarts(trace: &Trace) -> Vec<String> {
     ends.into_iter().map(sentence).collect()
 }
 
+/// A sentence about the first container that has ended without a fault, with the words of its agent, which name a failed probe.
+pub(super) fn first_own_end(trace: &Trace) -> Option<String> {
+    let (process, at_ms) = own_ends(&trace.facts).min_by_key(|(_, at_ms)| *at_ms)?;
+    let (namespace, name) = process.pod.split_once('/')?;
+    let messages = [at_ms, trace.facts.ended_ms]
+        .map(|at_ms| Some(trace.state_at(at_ms).pods.get(&Key::new(namespace, name))?.status.message.clone()));
+    let reason = messages.into_iter().flatten().find(|text| !text.as_str().is_empty()).map(|text| format!(": {text}"));
+    let (container, pod, time) = (&process.container, short(&process.pod), trace.time(at_ms));
+    Some(format!("container {container} of {pod} ended at {time} without a fault{}", reason.unwrap_or_default()))
+}
+
 /// The faults that did not take effect, the containers that have ended without one, and the pods that were not ready at the first
 /// step, or when the run gave up.
 pub(super) fn of_run(trace: &Trace, scenario: &Scenario, never_began: bool) -> Vec<String> {
@@ -40,6 +51,12 @@ pub(super) fn of_run(trace: &Trace, scenario: &Scenario, never_began: bool) -> V
         .into_iter()
         .filter(|fault| matches!(fault.effect, Effect::Refused | Effect::NoOperation));
     let mut notes: Vec<String> = refused.map(|fault| fault.sentence()).chain(restarts(trace)).collect();
+    notes.extend(trace.facts.closed_connections.iter().map(|pod| {
+        format!(
+            "{} was still stopping after 30s, so its clients closed their connections, which may have held it up",
+            short(pod)
+        )
+    }));
     let state = trace.state_at(if never_began { trace.facts.ended_ms } else { trace.facts.began_ms });
     if never_began {
         notes.extend(why_unready(&state).take(EXPLAINED_MAX));

@@ -14,18 +14,19 @@ const PODS_SHOWN: usize = 3;
 
 /// `patience_ms`: how long a program may show no progress.
 pub(crate) fn judge(recovery: &Recovery, patience_ms: u64) -> Verdict {
-    let Recovery { took_ms, pods_back, absent, exempt, stalled_loads, quiet_ms } = recovery;
+    let Recovery { took_ms, pods_back, absent, exempt, stalled_loads, quiet_ms, unsettled } = recovery;
     let has_failed = |pod: &AbsentPod| pod.failed_starts >= FAILED_STARTS_MIN && pod.failing_ms >= patience_ms / 2;
     // An attempt that still runs may be the one that succeeds.
     let has_failed_again = absent.iter().any(|pod| has_failed(pod) && pod.absence == Absence::BackingOff);
     let keeps_ending = |pod: &AbsentPod| has_failed_again && has_failed(pod);
+    let is_ready = |pod: &AbsentPod| matches!(pod.absence, Absence::Silent | Absence::Behind);
     let mut pods: Vec<&AbsentPod> = absent.iter().collect();
-    pods.sort_by_key(|pod| (!keeps_ending(pod), pod.absence != Absence::BackingOff, pod.absence == Absence::Silent));
+    pods.sort_by_key(|pod| (!keeps_ending(pod), pod.absence != Absence::BackingOff, is_ready(pod)));
     let may_return = |pod: &&&AbsentPod| match pod.absence {
         Absence::Waiting => true,
         _ if keeps_ending(pod) => false,
         Absence::Starting | Absence::BackingOff => true,
-        Absence::NotReady | Absence::Silent => pod.quiet_ms.min(*quiet_ms) < patience_ms,
+        Absence::NotReady | Absence::Silent | Absence::Behind => pod.quiet_ms.min(*quiet_ms) < patience_ms,
     };
     let wrong = |fact: String| Verdict::new(Conclusion::Wrong, format!("it does not recover: {fact}"));
     let stuck = |fact: String| wrong(format!("{fact}, and nothing has changed for {}", seconds(patience_ms)));
@@ -36,8 +37,9 @@ pub(crate) fn judge(recovery: &Recovery, patience_ms: u64) -> Verdict {
             Verdict::undecided(&format!("{} waits for the cluster ({})", short(&pod.pod), pod.status))
         }
         (Some(pod), _) => Verdict::undecided(&format!(
-            "{} is still starting after {}; a longer `ready` gives it more time",
+            "{} is still {} after {}; a longer `ready` gives it more time",
             short(&pod.pod),
+            if pod.absence == Absence::Behind { "catching up" } else { "starting" },
             seconds(*took_ms)
         )),
         (None, Some(pod)) if keeps_ending(pod) => {
@@ -46,7 +48,15 @@ pub(crate) fn judge(recovery: &Recovery, patience_ms: u64) -> Verdict {
         (None, Some(pod)) if pod.absence == Absence::Silent => {
             stuck(format!("the clients in {} get no response", short(&pod.pod)))
         }
+        (None, Some(pod)) if pod.absence == Absence::Behind => {
+            stuck(format!("{} is ready, but gets no new writes", short(&pod.pod)))
+        }
         (None, Some(pod)) => stuck(format!("{} is not ready", short(&pod.pod))),
+        (None, None) if !unsettled.is_empty() => {
+            let fact = format!("{} has not settled", some_names(unsettled.iter().map(|one| &one.sentence)));
+            let may_settle = *quiet_ms < patience_ms || unsettled.iter().any(|one| one.is_progress);
+            if may_settle { Verdict::undecided(&format!("{fact} after {}", seconds(*took_ms))) } else { stuck(fact) }
+        }
         (None, None) if !stalled_loads.is_empty() && *quiet_ms >= patience_ms => stuck(no_write),
         (None, None) if !stalled_loads.is_empty() => {
             Verdict::undecided(&format!("{no_write} yet, but pods still change"))
@@ -100,11 +110,22 @@ mod tests {
             (vec![pod(Absence::NotReady, 60)], false, 5, Undecided, "still starting"),
             (vec![pod(Absence::Starting, 99)], true, 99, Undecided, "still starting"),
             (vec![pod(Absence::Silent, 60)], false, 60, Wrong, "the clients in db-0 get no response"),
+            (vec![pod(Absence::Behind, 60)], false, 60, Wrong, "db-0 is ready, but gets no new writes"),
+            (vec![pod(Absence::Behind, 5)], false, 60, Undecided, "still catching up"),
         ] {
             let stalled_loads = is_stalled.then(|| "w".to_owned()).into_iter().collect();
             let verdict = judge(&Recovery { pods_back: 1, absent, stalled_loads, quiet_ms, ..Recovery::default() }, 60);
             assert!(verdict.conclusion == conclusion && format!("{verdict:?}").contains(words), "{words}: {verdict:?}");
         }
         assert_eq!(judge(&Recovery::default(), 60).conclusion, Undecided);
+    }
+
+    #[test]
+    fn a_missing_pod_is_a_failure_and_an_unfinished_job_is_not() {
+        for (is_progress, quiet_ms, conclusion) in [(false, 60, Wrong), (false, 59, Undecided), (true, 99, Undecided)] {
+            let unsettled = vec![trace::recovery::Unsettled { sentence: "it".into(), is_progress }];
+            let verdict = judge(&Recovery { pods_back: 1, unsettled, quiet_ms, ..Recovery::default() }, 60);
+            assert!(verdict.conclusion == conclusion && verdict.sentence.contains("it has not settled"), "{verdict:?}");
+        }
     }
 }

@@ -11,7 +11,7 @@ fn a_safe_setting_passes_all_events_and_so_does_the_saved_scenario() {
         &place,
         "check cache --pull=false --set appendonly=true --storage-class standard --longest 3s --save all.yaml",
     );
-    assert_eq!(said.code, Some(0), "{said:#?}");
+    assert!(said.code == Some(0) && said.stdout.ends_with("; --thorough adds 5 events\n"), "{said:#?}");
     let mut rows = rows(&result(&place, "cache-check-1"));
     assert_eq!(rows.pop().unwrap(), "power-loss notTried []");
     assert!(rows.len() == 9 && rows.iter().all(|row| row.ends_with(" passed []")), "{rows:?}");

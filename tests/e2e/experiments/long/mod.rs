@@ -1,5 +1,6 @@
 //! The long tests of experiments, which `.ci/long` runs.
 
+mod application;
 mod check;
 mod databases;
 mod findings;

@@ -1,6 +1,7 @@
 //! The flags of `up` about the profile, images, addresses and zones. The launcher has them, too, and the cluster remembers them.
 
 use clap::{Args, ValueEnum};
+use faults::ProcessName;
 use local_cluster::NodeOptions;
 
 use crate::profile::ProfileName;
@@ -27,6 +28,10 @@ pub(crate) struct NodeFlags {
     /// start, or none].
     #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = zone)]
     zones: Vec<String>,
+    /// Keep this node for the clients of loads: it gets a taint that repels other pods [default: as at the last start, or
+    /// none].
+    #[arg(long, value_name = "NODE", value_parser = node)]
+    client_node: Option<ProcessName>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -44,13 +49,14 @@ impl NodeFlags {
             registries: self.registries.options(),
             has_private_addresses: self.pod_addresses.map(|kind| kind == PodAddresses::Private),
             zones: self.zones.clone(),
+            client_node: self.client_node,
             profile: self.profile.map(Into::into),
             adds_lost_and_found: self.lost_and_found,
         }
     }
 
     /// Each flag, and whether it is given.
-    pub(super) const fn given(&self) -> [(&'static str, bool); 6] {
+    pub(super) const fn given(&self) -> [(&'static str, bool); 7] {
         [
             ("--profile", self.profile.is_some()),
             ("--lost-and-found", self.lost_and_found.is_some()),
@@ -58,8 +64,14 @@ impl NodeFlags {
             ("the flags for registries", self.registries.are_given()),
             ("--pod-addresses", self.pod_addresses.is_some()),
             ("--zones", !self.zones.is_empty()),
+            ("--client-node", self.client_node.is_some()),
         ]
     }
+}
+
+fn node(text: &str) -> Result<ProcessName, String> {
+    let node = text.parse().ok().filter(|name| matches!(name, ProcessName::Node(_)));
+    node.ok_or_else(|| "expected a node, such as n4".to_owned())
 }
 
 fn zone(text: &str) -> Result<String, String> {

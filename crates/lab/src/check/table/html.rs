@@ -7,8 +7,10 @@ use crate::report::html::{code, document, escape, sections, table};
 use crate::verdict::Status;
 
 const LEGEND: &str = "<p class=aside>Clients in each pod added numbers to a set during each event. A write is <b>lost</b> if it was \
-    acknowledged, and no pod had it in the end. <b>No write for</b> is the longest time in which no write was acknowledged. \
-    <b>All ready after</b> counts from the beginning of the event; it is 0 if no pod stopped being ready.</p>";
+    acknowledged, and no pod had it in the end. <b>No write for</b> is the longest time in which no write of these clients was acknowledged. \
+    <b>All ready after</b> counts from the beginning of the event; it is 0 if no pod stopped being ready. \
+    <b>Application outage</b> is the longest time without a write for a client in a pod of its own, which opens a new \
+    connection through the entrance for each.</p>";
 
 pub(in crate::check) fn page(all: &Table) -> String {
     let notes: String = all.notes.iter().map(|note| format!("<p>{}.</p>", escape(note))).collect();
@@ -37,7 +39,7 @@ fn cells(row: &Row) -> Vec<String> {
         Status::NotTried => "failed",
     };
     let measures = row.measures().map(|cell| if row.tried.is_some() { escape(&cell) } else { String::new() });
-    [[link(row)].as_slice(), &measures, &[format!("<span class={class}>{}</span>", escape(&row.result()))]].concat()
+    super::cells(link(row), measures, format!("<span class={class}>{}</span>", escape(&row.result()))).into()
 }
 
 fn finding(all: &Table, row: &Row) -> String {

@@ -2,15 +2,16 @@
 
 use console::error::CliError;
 
-use super::{COLUMNS, Table};
+use super::{COLUMNS, Table, cells};
 use crate::verdict::Status;
 
 pub(in crate::check) fn of(table: &Table) -> String {
-    let mut text = format!("### {}\n\n| {} |\n|---|--:|--:|--:|---|\n", escape(&table.headline), COLUMNS.join(" | "));
+    let mut text =
+        format!("### {}\n\n| {} |\n|---|--:|--:|--:|---|--:|\n", escape(&table.headline), COLUMNS.join(" | "));
     for row in &table.rows {
         let result = escape(&row.result());
         let result = if row.status() == Status::WRONG { format!("**{result}**") } else { result };
-        text += &format!("| {} | {} | {result} |\n", escape(&row.title), row.measures().join(" | "));
+        text += &format!("| {} |\n", cells(escape(&row.title), row.measures(), result).join(" | "));
     }
     text.push('\n');
     for row in table.rows.iter().filter(|row| !row.details().is_empty()) {

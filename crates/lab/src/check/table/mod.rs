@@ -2,11 +2,13 @@
 
 pub(super) mod html;
 pub(super) mod markdown;
+mod terminal;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Instant;
 
+use clap::ValueEnum as _;
 use console::error::CliError;
 use console::print::{self, some_names};
 use domain::profile::Profile;
@@ -19,7 +21,11 @@ use super::row::Row;
 use crate::report::{self, junit};
 use crate::verdict::{Cases, Conclusion, Status};
 
-const COLUMNS: [&str; 5] = ["Event", "Writes lost", "No write for", "All ready after", "Conclusion"];
+/// A new one comes last, because scripts count them.
+const COLUMNS: [&str; 6] =
+    ["Event", "Writes lost", "No write for", "All ready after", "Conclusion", "Application outage"];
+/// The index of the conclusion among them.
+const CONCLUSION: usize = 4;
 const LOWER_BOUNDS: &str =
     "with the profile quick, the times are lower bounds, and a chart that passes may still fail in Kubernetes";
 const NO_DATA: &str = "no data was checked, because the protocol is unknown";
@@ -42,6 +48,9 @@ pub(super) struct Table {
     pub(super) is_interrupted: bool,
     #[serde(skip)]
     has_load: bool,
+    /// How many further events `--thorough` would try.
+    #[serde(skip)]
+    thorough_count: usize,
     #[serde(skip)]
     dir: PathBuf,
     #[serde(skip)]
@@ -61,22 +70,19 @@ impl Table {
             took_ms: 0,
             is_interrupted: false,
             has_load: false,
+            thorough_count: 0,
             dir,
             began: Instant::now(),
         }
     }
 
-    pub(super) fn describe(&mut self, target: &Target) {
+    /// A check `is_plain` unless flags have chosen its events.
+    pub(super) fn describe(&mut self, target: &Target, is_plain: bool) {
         self.found.clone_from(&target.found);
-        if !target.pods.left_out.is_empty() {
-            self.notes.push(format!(
-                "these pods may have data, too, and were not checked: {}",
-                some_names(&target.pods.left_out)
-            ));
-        }
-        if !target.pods.has_service {
-            self.notes.push("no Service selects the pods with data, so an application may not reach them".to_owned());
-        }
+        self.notes.extend(target.notes.iter().cloned());
+        let further =
+            Event::value_variants().iter().filter(|event| event.is_thorough() && event.obstacle(target).is_none());
+        self.thorough_count = if is_plain { further.count() } else { 0 };
         self.has_load = target.pods.protocol.is_some();
     }
 
@@ -87,7 +93,8 @@ impl Table {
             row.case = cases.apply_accepted(row.case.clone());
         }
         for row in &self.rows {
-            let measures = COLUMNS[1..].iter().zip(row.measures()).map(|(column, cell)| format!("{column}: {cell}"));
+            let columns = COLUMNS[1..CONCLUSION].iter().chain(&COLUMNS[CONCLUSION + 1..]);
+            let measures = columns.zip(row.measures()).map(|(column, cell)| format!("{column}: {cell}"));
             let details = measures.chain(row.case.details.iter().cloned()).chain(self.again(row)).collect();
             cases.add(row.case.clone().described(row.summary(), details));
         }
@@ -103,6 +110,13 @@ impl Table {
         self.took_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.cases = cases;
         self.headline = self.headline();
+        let outages = self.rows.iter().filter_map(|row| Some((row.application_outage?, row)));
+        if let Some((outage, row)) = outages.max_by_key(|(outage, _)| outage.ms) {
+            self.headline += &format!("; the application's longest outage was {outage} ({})", row.title);
+        }
+        if self.thorough_count > 0 {
+            self.headline += &format!("; --thorough adds {}", count_events(self.thorough_count));
+        }
     }
 
     /// Why the rows prove too little, whatever their conclusions are.
@@ -154,12 +168,10 @@ impl Table {
     }
 
     pub(super) fn print(&self) {
-        let mut table = print::Table::new(COLUMNS.map(str::to_uppercase));
-        for row in &self.rows {
-            table.row([[row.title.clone()].as_slice(), &row.measures(), &[row.result()]].concat());
-        }
+        let rows: Vec<Cells> =
+            self.rows.iter().map(|row| cells(row.title.clone(), row.measures(), row.result())).collect();
         print::line("");
-        table.print();
+        terminal::print(&rows);
         for row in self.rows.iter().filter(|row| !row.details().is_empty()) {
             print::line("");
             print::section(&format!("{}:", row.title), row.details().into_iter().map(str::to_owned));
@@ -192,11 +204,22 @@ impl Table {
     }
 }
 
+/// The cells of a row, in the order of [`COLUMNS`].
+type Cells = [String; COLUMNS.len()];
+
+fn cells(title: String, [lost, inside, ready, outside]: [String; 4], conclusion: String) -> Cells {
+    [title, lost, inside, ready, conclusion, outside]
+}
+
+fn count_events(count: usize) -> String {
+    format!("{count} {}", if count == 1 { "event" } else { "events" })
+}
+
 /// Such as `6 events (2 more could not be tried)`.
 fn count_tried(cases: &Cases) -> String {
     let not_tried = cases.count(Status::NotTried);
     let tried = cases.iter().count() - not_tried;
-    let events = format!("{tried} {}", if tried == 1 { "event" } else { "events" });
+    let events = count_events(tried);
     if not_tried == 0 { events } else { format!("{events} ({not_tried} more could not be tried)") }
 }
 

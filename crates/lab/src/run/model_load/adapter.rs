@@ -1,6 +1,8 @@
 //! Carries out an operation in a container: by a command, or by a lasting program such as a ready-made client.
 
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use consistency::{Function, Kind, Model};
@@ -37,6 +39,8 @@ pub(super) struct Adapter<'a> {
     timeout: Duration,
     /// It is kept only while it answers: a late answer would be taken for that of the next operation.
     program: Option<Program>,
+    /// A count that rises when connections are to be closed, and its value at the last request.
+    closings: (Arc<AtomicU64>, u64),
 }
 
 #[derive(Debug)]
@@ -72,14 +76,19 @@ struct Reply {
 }
 
 impl<'a> Adapter<'a> {
-    pub(super) const fn new(
+    pub(super) fn new(
         load: &'a ModelLoad,
         settings: Option<&'a Settings>,
         env: &'a EnvChanges,
         container: &'a Container,
         timeout: Duration,
     ) -> Self {
-        Self { load, settings, env, container, timeout, program: None }
+        Self { load, settings, env, container, timeout, program: None, closings: Default::default() }
+    }
+
+    /// Ends the lasting program, and so its connection, whenever the count has risen.
+    pub(super) fn closing_at(self, count: &Arc<AtomicU64>) -> Self {
+        Self { closings: (Arc::clone(count), count.load(Ordering::Relaxed)), ..self }
     }
 
     pub(super) async fn perform(&mut self, request: &Request) -> Response {
@@ -105,6 +114,10 @@ impl<'a> Adapter<'a> {
     /// Starts a ready-made client unless it runs. If that took the time of an operation, then on a busy machine each time-out would
     /// cause the next one. After a failure, the operation tries again and records the reason.
     pub(super) async fn warm_up(&mut self) {
+        let (count, known) = &mut self.closings;
+        if std::mem::replace(known, count.load(Ordering::Relaxed)) != *known {
+            self.program = None;
+        }
         if self.settings.is_some() && self.program.is_none() {
             Self::within(START_WITHIN, self.ask(json!({"f": "ping"}).to_string(), |_| Ok(Value::Null))).await;
         }

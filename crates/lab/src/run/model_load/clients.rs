@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -16,15 +16,18 @@ use local_cluster::Layout;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior};
-use trace::facts::{Change, LoadHistory, Role};
+use tokio::time::{Instant, Interval, MissedTickBehavior};
+use trace::facts::{APPLICATION, Change, LoadHistory, Role};
 use trace::spans::short;
 
 use super::adapter::Adapter;
+use super::application::{self, TRIAL_VALUES};
+use super::client_pods::ClientPods;
 use super::final_reads::{FinalReads, Round};
 use super::probe::Probe;
 use super::recorder::{Answer, Caller, Recorder, Request, Response};
 use super::servers::{self, Servers};
+use super::stops::Stops;
 use super::writes::{Write, WriteOutcome, Writes};
 use super::{client_pods, transactions};
 use crate::run::containers::{Container, Containers};
@@ -32,11 +35,11 @@ use crate::run::observations::Observations;
 use crate::run::recovery::ANNOUNCE_AFTER_MS;
 use crate::run::roles;
 use crate::scenario::Load;
-use crate::scenario::model_load::{ModelLoad, READY_MS_DEFAULT, SETTLE_MS_DEFAULT};
+use crate::scenario::model_load::{ModelLoad, READY_MS_DEFAULT, SETTLE_MS_DEFAULT, Way};
 use crate::scenario::pods::Member;
 
 /// How often new containers are looked for.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+pub(super) const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// How long the servers may take to list the pods while there may be faults.
 const LIST_WITHIN: Duration = Duration::from_secs(1);
 /// How long a server may take to make a table, and to sync it.
@@ -78,16 +81,16 @@ pub(in crate::run) struct ModelClients {
 }
 
 #[derive(Debug)]
-struct Shared {
-    load: Load,
+pub(super) struct Shared {
+    pub(super) load: Load,
     model: ModelLoad,
     client: Client,
-    containers: Arc<Containers>,
-    recorder: Mutex<Recorder>,
+    pub(super) containers: Arc<Containers>,
+    pub(super) recorder: Mutex<Recorder>,
     members: Mutex<Members>,
     /// Only for a ready-made client.
     target: Option<Target>,
-    /// It has the password that its Secret had at the last look.
+    /// It has the present pods and entrance, and the password that its Secret had at the last look.
     probe: Mutex<Arc<Probe>>,
     servers: Mutex<Servers>,
     layout: Layout,
@@ -98,6 +101,14 @@ struct Shared {
     writes: Mutex<Writes>,
     /// The pods with a further reader in this episode, and whether that has had an answer.
     episode_readers: Mutex<BTreeMap<String, bool>>,
+    /// `NAMESPACE/NAME` of the application's pod.
+    pub(super) application_pod: Option<String>,
+    /// How often the application has turned to the next address of its entrance.
+    pub(super) address_changes: AtomicUsize,
+    /// Whether replicas must follow, and the clients must not hold up a stop.
+    must_settle: bool,
+    /// The pods whose clients have closed their connections for that.
+    closed_connections: Mutex<BTreeSet<String>>,
 }
 
 /// Counts that change whenever data may have been lost.
@@ -122,6 +133,21 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+pub(super) fn turns(every_ms: u64) -> Interval {
+    let mut turns = tokio::time::interval(Duration::from_millis(every_ms));
+    turns.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    turns
+}
+
+/// Returns false if the client must stop instead.
+pub(super) async fn next_turn(turns: &mut Interval, must_stop: &mut watch::Receiver<bool>) -> bool {
+    tokio::select! {
+        biased;
+        _ = must_stop.wait_for(|must_stop| *must_stop) => false,
+        _ = turns.tick() => true,
+    }
+}
+
 impl ModelClients {
     /// Returns when all pods of the load run, and a ready-made client has its table.
     pub(in crate::run) async fn start(
@@ -131,11 +157,25 @@ impl ModelClients {
         observations: Arc<Observations>,
         seed: u64,
         ready_ms: Option<u64>,
+        must_settle: bool,
     ) -> Result<Self, CliError> {
+        let within_ms = ready_ms.unwrap_or(READY_MS_DEFAULT);
         if let Some(image) = &model.image {
-            client_pods::create(&client, dir, &load.name, image).await?;
+            let pods = ClientPods {
+                load: &load.name,
+                namespace: &model.pods.namespace,
+                image: Some(image),
+                idle: None,
+                is_application: false,
+            };
+            client_pods::create(&client, dir, &pods).await?;
         }
         let probe = Probe::open(load, &client).await?;
+        let mut application_pod = None;
+        if model.has_application() {
+            let starting = application::start_pod(&client, &containers, &load.name, &probe, within_ms);
+            application_pod = Some(Box::pin(starting).await?.pod);
+        }
         let (recorder, members) = (Mutex::new(Recorder::new(&load.name, model, seed)), Mutex::default());
         let shared = Arc::new(Shared {
             load: load.clone(),
@@ -153,8 +193,11 @@ impl ModelClients {
             observations,
             writes: Mutex::default(),
             episode_readers: Mutex::default(),
+            application_pod,
+            address_changes: AtomicUsize::new(0),
+            must_settle,
+            closed_connections: Mutex::default(),
         });
-        let within_ms = ready_ms.unwrap_or(READY_MS_DEFAULT);
         shared.wait_for_pods(within_ms).await?;
         if shared.target.is_some() {
             shared.prepare(within_ms).await?;
@@ -174,6 +217,9 @@ impl ModelClients {
     pub(in crate::run) fn resume(&mut self) {
         self.must_stop.send_replace(false);
         self.supervisor.spawn(Arc::clone(&self.shared).supervise(self.must_stop.subscribe()));
+        if self.shared.application_pod.is_some() {
+            self.supervisor.spawn(Arc::clone(&self.shared).work_as_application(self.must_stop.subscribe()));
+        }
     }
 
     pub(in crate::run) fn add_readers(&self, pods: &[String]) {
@@ -184,7 +230,9 @@ impl ModelClients {
     pub(in crate::run) fn has_answers(&self, since_ms: u64) -> bool {
         let readers = lock(&self.shared.episode_readers).clone();
         let has_answered = |pod: &String| !self.is_silent(pod, since_ms) && readers.get(pod) != Some(&false);
-        !self.is_stalled(since_ms) && self.shared.running_pods().iter().all(has_answered)
+        !self.is_stalled(since_ms)
+            && self.stalled_application(since_ms).is_none()
+            && self.shared.running_pods().iter().all(has_answered)
     }
 
     pub(in crate::run) fn writes_since(&self, at_ms: u64) -> Vec<Write> {
@@ -241,6 +289,36 @@ impl ModelClients {
             && lock(&self.shared.recorder).written_ms.is_some_and(|at_ms| at_ms < since_ms)
     }
 
+    /// The application in words, if no write of it that began at this time or later was acknowledged.
+    pub(in crate::run) fn stalled_application(&self, since_ms: u64) -> Option<String> {
+        let entrance = self.shared.probe().model.entrance.first()?.place();
+        let is_stalled = self.is_frequent() && lock(&self.shared.recorder).entered_ms < Some(since_ms);
+        is_stalled.then(|| format!("the {APPLICATION} through {entrance}"))
+    }
+
+    /// When the data of a pod last changed, if writes succeed, and it has none from this time on.
+    pub(in crate::run) fn behind_since(&self, pod: &str, since_ms: u64) -> Option<u64> {
+        let has_clients = lock(&self.shared.members).pods.contains_key(pod);
+        let must_follow = self.shared.must_settle && has_clients && self.is_frequent();
+        let recorder = lock(&self.shared.recorder);
+        recorder.behind_since(pod, since_ms).filter(|_| must_follow && recorder.written_ms >= Some(since_ms))
+    }
+
+    pub(in crate::run) fn take_closed_connections(&self) -> BTreeSet<String> {
+        std::mem::take(&mut lock(&self.shared.closed_connections))
+    }
+
+    /// Moves to the pods, the login and the entrance of `then`, if it names this step.
+    pub(in crate::run) async fn follow_step(&self, name: &str) -> Result<(), CliError> {
+        let shared = &self.shared;
+        let Some((_, next)) = shared.model.then.as_ref().filter(|(step, _)| step == name) else { return Ok(()) };
+        let (probe, pods) = (shared.probe().handed_to(&shared.load, next)?, next.pods.list(&shared.client).await?);
+        let probe = shared.with_present_password(&probe).await.unwrap_or(probe);
+        *lock(&shared.probe) = Arc::new(probe);
+        lock(&shared.members).pods = pods;
+        Ok(())
+    }
+
     pub(in crate::run) fn is_silent(&self, pod: &str, since_ms: u64) -> bool {
         let has_clients = lock(&self.shared.members).pods.contains_key(pod);
         let recorder = lock(&self.shared.recorder);
@@ -255,10 +333,10 @@ impl ModelClients {
         self.must_stop.send_replace(true);
     }
 
-    /// After [`Self::stop`]: waits for the present operations, and reads all the data once more.
-    pub(in crate::run) async fn finish(&mut self, pace: Pace) -> Result<(), CliError> {
+    /// After [`Self::stop`]: waits for the present operations, and reads all the data once more, except in the `skipped` pods.
+    pub(in crate::run) async fn finish(&mut self, pace: Pace, skipped: &BTreeSet<String>) -> Result<(), CliError> {
         let stopped = std::mem::take(&mut self.supervisor).join_all().await.into_iter().collect::<Result<(), _>>();
-        let finished = self.shared.read_last(pace).await.and(stopped).and(self.shared.check_support());
+        let finished = self.shared.read_last(pace, skipped).await.and(stopped).and(self.shared.check_support());
         finished.map_err(|error| self.shared.in_load(&error))
     }
 
@@ -333,7 +411,7 @@ impl Shared {
     fn server_of(&self, said: String, container: &Container) -> Option<String> {
         // Redis Cluster redirects a client to other pods.
         let is_own = container.address.as_ref().is_none_or(|own| *own == said) || said == "127.0.0.1";
-        if is_own && self.target.as_ref().is_some_and(Target::is_localhost) {
+        if is_own && !self.is_application(container) && self.target.as_ref().is_some_and(Target::is_localhost) {
             return Some(short(&container.pod).to_owned());
         }
         let in_namespace = format!("{}/{said}", self.model.pods.namespace);
@@ -346,6 +424,10 @@ impl Shared {
             && said.chars().all(|char| char.is_alphanumeric() || "-._".contains(char));
         let name = is_name.then_some(said);
         pods.first().filter(|_| pods.len() == 1).map(|pod| (*pod).to_owned()).or(name)
+    }
+
+    fn is_application(&self, container: &Container) -> bool {
+        self.application_pod.as_ref() == Some(&container.pod)
     }
 
     /// `NAMESPACE/NAME` of the running pod with this short name.
@@ -418,7 +500,7 @@ impl Shared {
     }
 
     /// Records the version and the role of the server that the ready-made clients of a container reach.
-    async fn watch_server(self: Arc<Self>, name: String, container: Container) {
+    async fn watch_server(self: Arc<Self>, name: String, container: Container, closings: Arc<AtomicU64>) {
         let Some(target) = &self.target else { return };
         let server = |address: &str| match lock(&self.members).pods.iter().find(|(_, pod)| pod.address == address) {
             _ if target.is_localhost() => name.clone(),
@@ -430,9 +512,21 @@ impl Shared {
             let pod = address.and_then(|address| self.pod_named(&self.server_of(address.to_owned(), &container)?));
             self.observations.set_holder(&self.load.name, &witness, pod.as_deref());
         };
-        let probe = self.probe();
-        let adapter = probe.adapter(&container, self.timeout());
-        servers::watch(&self.servers, &self.load.name, server, note_primary, &container, adapter).await;
+        while self.has_clients(&container) {
+            let probe = self.probe();
+            let adapter = probe.adapter(&container, self.timeout()).closing_at(&closings);
+            let goes_on = || self.has_clients(&container) && self.is_present(&probe);
+            servers::watch(&self.servers, &self.load.name, &server, &note_primary, goes_on, adapter).await;
+        }
+    }
+
+    /// Whether a container runs, and the load has not moved away from its pod.
+    fn has_clients(&self, container: &Container) -> bool {
+        container.is_alive() && lock(&self.members).pods.contains_key(&container.pod)
+    }
+
+    pub(super) fn is_present(&self, probe: &Arc<Probe>) -> bool {
+        Arc::ptr_eq(probe, &self.probe())
     }
 
     /// The containers of the load that run, each with the name of its clients.
@@ -459,6 +553,7 @@ impl Shared {
         let (mut clients, mut served) = (JoinSet::<Result<(), CliError>>::new(), BTreeSet::<(PathBuf, u64)>::new());
         let mut watchers = JoinSet::new();
         let mut with_reader = BTreeSet::new();
+        let mut stops = Stops::default();
         let mut are_new = false;
         while !*must_stop.borrow() {
             while let Some(ended) = clients.try_join_next() {
@@ -468,15 +563,29 @@ impl Shared {
             let faults = local_cluster::record::recorded_faults(&self.layout).map_err(anyhow::Error::from)?;
             let ended =
                 faults.iter().filter(|fault| fault.until_ms.is_some_and(|until_ms| until_ms <= duration::now_ms()));
-            self.ended_faults.store(ended.count(), Ordering::Relaxed);
+            let ended = ended.count();
+            self.ended_faults.store(ended, Ordering::Relaxed);
+            // In a network partition, an old connection shows a split brain.
+            let may_close = self.must_settle && self.keeps_connections() && ended == faults.len();
             for (name, container) in self.running()? {
                 let key = (container.dir.clone(), container.since_ms);
+                let closings = stops.closings(&container);
+                let pod = lock(&self.members).pods.get(&container.pod).filter(|_| may_close).cloned();
+                if let Some(pod) = pod
+                    && stops.look(&container, &pod, duration::now_ms())?
+                {
+                    lock(&self.closed_connections).insert(container.pod.clone());
+                }
                 let mut new = Vec::new();
                 if served.insert(key.clone()) {
                     if are_new {
                         self.renew_password().await;
                     }
-                    watchers.spawn(Arc::clone(&self).watch_server(name.clone(), container.clone()));
+                    watchers.spawn(Arc::clone(&self).watch_server(
+                        name.clone(),
+                        container.clone(),
+                        Arc::clone(&closings),
+                    ));
                     let count = self.load.clients;
                     let numbered = |number: u32| if count == 1 { name.clone() } else { format!("{name} #{number}") };
                     new.extend((1..=count).map(|number| (numbered(number), Duty::AllOperations)));
@@ -488,7 +597,14 @@ impl Shared {
                     new.push((format!("{name} reader #{}", self.model.readers + 1), Duty::EpisodeReads));
                 }
                 for (name, duty) in new {
-                    clients.spawn(Arc::clone(&self).work(name, duty, container.clone(), are_new, must_stop.clone()));
+                    clients.spawn(Arc::clone(&self).work(
+                        name,
+                        duty,
+                        container.clone(),
+                        are_new,
+                        Arc::clone(&closings),
+                        must_stop.clone(),
+                    ));
                 }
                 if CLIENTS_MAX < clients.len() {
                     return Err(CliError::refused(format!("a load has at most {CLIENTS_MAX} clients in all its pods")));
@@ -499,11 +615,18 @@ impl Shared {
                 break;
             }
             // A fault may have taken the servers away. New pods get their clients when they are back.
-            if let Ok(Ok(pods)) = tokio::time::timeout(LIST_WITHIN, self.model.pods.list(&self.client)).await {
+            let probe = self.probe();
+            if let Ok(Ok(pods)) = tokio::time::timeout(LIST_WITHIN, probe.model.pods.list(&self.client)).await
+                && self.is_present(&probe)
+            {
                 lock(&self.members).pods.extend(pods);
             }
         }
         clients.join_all().await.into_iter().collect()
+    }
+
+    fn keeps_connections(&self) -> bool {
+        matches!(self.probe().model.way, Way::Client(_) | Way::Program(_))
     }
 
     /// A write would hide that a register was lost. So a client reads each key first in each epoch, and if its container `is_new`.
@@ -513,82 +636,121 @@ impl Shared {
         duty: Duty,
         container: Container,
         is_new: bool,
+        closings: Arc<AtomicU64>,
         mut must_stop: watch::Receiver<bool>,
     ) -> Result<(), CliError> {
         let mut caller = lock(&self.recorder).add_caller(name, &container.pod);
-        let probe = self.probe();
-        let mut adapter = probe.adapter(&container, self.timeout());
-        let mut turns = tokio::time::interval(Duration::from_millis(self.load.every_ms));
-        turns.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let mut turns = turns(self.load.every_ms);
         let mut epoch = if is_new { None } else { Some(self.epoch()?) };
         let mut first_reads = Vec::new();
         loop {
-            tokio::select! {
-                biased;
-                _ = must_stop.wait_for(|must_stop| *must_stop) => return Ok(()),
-                _ = turns.tick() => {}
-            }
-            if !container.is_alive() {
-                self.observations.set_holder(&self.load.name, &container.pod, None);
-                return Ok(());
-            }
-            let reached_limit = lock(&self.recorder).reached_limit();
-            if let Some(limit) = reached_limit {
-                return Err(CliError::refused(format!(
-                    "the clients have stopped after {limit} operations: give the load a longer `every`"
-                )));
-            }
-            if duty != Duty::AllOperations {
-                let request = lock(&self.recorder).choose_read(&caller);
-                if let Some(request) = request {
+            let probe = self.probe();
+            let mut adapter = probe.adapter(&container, self.timeout()).closing_at(&closings);
+            // A client keeps its login while that works.
+            while !caller.has_failed || self.is_present(&probe) {
+                if !next_turn(&mut turns, &mut must_stop).await {
+                    return Ok(());
+                }
+                if !self.has_clients(&container) {
+                    self.observations.set_holder(&self.load.name, &container.pod, None);
+                    return Ok(());
+                }
+                self.check_limit()?;
+                if duty != Duty::AllOperations {
+                    self.read_once(&mut caller, &mut adapter, duty).await;
+                    continue;
+                }
+                if self.model.model == Model::Register && epoch.replace(self.epoch()?) != epoch {
+                    first_reads = lock(&self.recorder).all_reads(false);
+                }
+                while let Some(read) = first_reads.last()
+                    && self.perform(&mut caller, &mut adapter, read.clone()).await.is_some()
+                {
+                    first_reads.pop();
+                }
+                self.read_unrecorded(&mut caller, &mut adapter).await;
+                if first_reads.is_empty() || caller.is_write_overdue() {
+                    let request = lock(&self.recorder).choose(&mut caller);
                     self.perform(&mut caller, &mut adapter, request).await;
                 }
-                if duty == Duty::EpisodeReads {
-                    lock(&self.episode_readers).insert(container.pod.clone(), caller.has_had_answer);
-                }
-                continue;
             }
-            if self.model.model == Model::Register && epoch.replace(self.epoch()?) != epoch {
-                first_reads = lock(&self.recorder).all_reads(false);
-            }
-            while let Some(read) = first_reads.last()
-                && self.perform(&mut caller, &mut adapter, read.clone()).await.is_some()
-            {
-                first_reads.pop();
-            }
-            if first_reads.is_empty() || caller.is_write_overdue() {
-                let request = lock(&self.recorder).choose(&mut caller);
-                self.perform(&mut caller, &mut adapter, request).await;
-            }
+            caller.has_failed = false;
         }
     }
 
-    const fn timeout(&self) -> Duration {
+    pub(super) fn check_limit(&self) -> Result<(), CliError> {
+        lock(&self.recorder).reached_limit().map_or(Ok(()), |limit| {
+            Err(CliError::refused(format!(
+                "the clients have stopped after {limit} operations: give the load a longer `every`"
+            )))
+        })
+    }
+
+    /// The turn of a client that only reads.
+    async fn read_once(&self, caller: &mut Caller, adapter: &mut Adapter<'_>, duty: Duty) {
+        let request = lock(&self.recorder).choose_read(caller);
+        if let Some(request) = request {
+            self.perform(caller, adapter, request).await;
+        }
+        if duty == Duty::EpisodeReads {
+            lock(&self.episode_readers).insert(adapter.container.pod.clone(), caller.has_had_answer);
+        }
+    }
+
+    /// When the history takes no more reads of a set, others show whether the pod follows.
+    async fn read_unrecorded(&self, caller: &mut Caller, adapter: &mut Adapter<'_>) {
+        if self.must_settle && caller.is_read_due() && !lock(&self.recorder).may_read() {
+            let read = lock(&self.recorder).all_reads(false).remove(0);
+            let response = adapter.perform(&read).await;
+            lock(&self.recorder).note_read(caller, &response.answer);
+        }
+    }
+
+    pub(super) const fn timeout(&self) -> Duration {
         Duration::from_millis(self.load.timeout_ms)
     }
 
-    fn probe(&self) -> Arc<Probe> {
+    pub(super) fn probe(&self) -> Arc<Probe> {
         Arc::clone(&lock(&self.probe))
     }
 
     /// New clients take the present value of the Secret, as a new pod of an application does. An upgrade may have changed it, with
-    /// or without the password of the server. While the servers are away or the Secret is missing, the last value counts.
+    /// or without the password of the server.
     async fn renew_password(&self) {
-        let Some(key) = self.model.password() else { return };
-        let reading = key.value(&self.client, &self.model.pods.namespace);
-        if let Ok(Ok(password)) = tokio::time::timeout(LIST_WITHIN, reading).await {
+        let former = self.probe();
+        if let Some(renewed) = self.with_present_password(&former).await {
             let probe = &mut *lock(&self.probe);
-            *probe = Arc::new(probe.with_password(&password));
+            if Arc::ptr_eq(probe, &former) {
+                *probe = Arc::new(renewed);
+            }
         }
     }
 
+    /// `None` if the password is the same, and while the servers are away or the Secret is missing.
+    async fn with_present_password(&self, probe: &Probe) -> Option<Probe> {
+        let reading = probe.model.password()?.value(&self.client, &probe.model.pods.namespace);
+        probe.with_password(&tokio::time::timeout(LIST_WITHIN, reading).await.ok()?.ok()?)
+    }
+
     /// Returns the answer if it was acknowledged.
-    async fn perform(&self, caller: &mut Caller, adapter: &mut Adapter<'_>, request: Request) -> Option<Value> {
+    pub(super) async fn perform(
+        &self,
+        caller: &mut Caller,
+        adapter: &mut Adapter<'_>,
+        request: Request,
+    ) -> Option<Value> {
         adapter.warm_up().await;
         let began = lock(&self.recorder).begin(caller, &request);
-        let write = (!request.is_read()).then(|| lock(&self.writes).begin(&adapter.container.pod));
+        let is_of_pod = !self.is_application(adapter.container);
+        let write = (is_of_pod && !request.is_read()).then(|| lock(&self.writes).begin(&adapter.container.pod));
         let mut response = adapter.perform(&request).await;
-        self.note_support(&response);
+        if is_of_pod {
+            self.note_support(&response);
+        }
+        if let (Answer::Done(Value::Array(values)), Some(_)) = (&mut response.answer, self.model.recipe()) {
+            values.retain(|value| value.as_u64().is_none_or(|value| !TRIAL_VALUES.contains(&value)));
+        }
+        caller.has_failed = response.answer.reason().is_some() && response.role.is_none();
         response.server = response.server.and_then(|said| self.server_of(said, adapter.container));
         if let Some(index) = write {
             self.end_write(index, &adapter.container.pod, &request, &response);
@@ -602,7 +764,7 @@ impl Shared {
     }
 
     /// Reads in each container, in rounds, until the data is complete or has come to rest.
-    async fn read_last(&self, pace: Pace) -> Result<(), CliError> {
+    async fn read_last(&self, pace: Pace, skipped: &BTreeSet<String>) -> Result<(), CliError> {
         self.renew_password().await;
         let reads = lock(&self.recorder).all_reads(true);
         let acknowledged = lock(&self.recorder).added_values();
@@ -618,11 +780,18 @@ impl Shared {
             tokio::time::sleep(pause).await;
             pause = LAST_READS_PAUSE;
             let mut round = Round::new();
-            for group in self.running()?.chunks(side_by_side) {
+            let mut readers = self.running()?;
+            readers.retain(|(_, container)| !skipped.contains(&container.pod));
+            let has_readers = !readers.is_empty();
+            for group in readers.chunks(side_by_side) {
                 has_tried = true;
                 let reading = group.iter().map(|(name, container)| self.read_all(name.clone(), container, &reads));
                 let answers = group.iter().zip(join_all(reading).await);
                 round.extend(answers.filter_map(|((name, _), values)| Some((name.clone(), values?))));
+            }
+            if let Some(container) = self.application_container()?.filter(|_| has_readers) {
+                let values = self.read_all(APPLICATION.to_owned(), &container, &reads).await;
+                round.extend(values.map(|values| (APPLICATION.to_owned(), values)));
             }
             if rounds.is_last(round, began.elapsed()) {
                 break;
@@ -644,10 +813,12 @@ impl Shared {
 
     /// `None` unless all reads are answered. Otherwise the values of a set or of all lists; a register has none.
     async fn read_all(&self, name: String, container: &Container, reads: &[Request]) -> Option<BTreeSet<String>> {
-        let name = if self.load.clients == 1 { name } else { format!("{name} #1") };
+        let is_application = self.is_application(container);
+        let name = if self.load.clients == 1 || is_application { name } else { format!("{name} #1") };
         let mut caller = lock(&self.recorder).add_caller(name, &container.pod);
+        let mut probe =
+            if is_application { self.application_probe(&self.probe())? } else { Probe::clone(&self.probe()) };
         // A replica that hangs while a client connects may have the missing writes. It must not seem to have refused.
-        let mut probe = Probe::clone(&self.probe());
         if let Some(settings) = &mut probe.settings {
             settings.connect_timeout_ms = self.load.timeout_ms.saturating_add(1_000);
         }

@@ -47,6 +47,7 @@ impl Database {
             resolv_conf: "/etc/resolv.conf".into(),
             // An operation without a connection has certainly failed, if the client can say so in time.
             connect_timeout_ms: load.timeout_ms / 2,
+            reconnects: false,
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Decides when the final reads of a load may end. A store that is only slow must not seem to have lost writes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use crate::scenario::model_load::SETTLE_MS_DEFAULT;
@@ -28,15 +29,16 @@ pub(super) struct FinalReads {
     settle: Option<Duration>,
     /// Whether a node without power leaves its connections open.
     has_silence: bool,
-    /// The latest answer of each container.
-    latest: Round,
+    /// The hashes of all answers with their containers. A Service may lead to one of several servers that differ, so an answer that
+    /// comes again is no change.
+    answers: BTreeSet<u64>,
     changed_at: Duration,
     values: usize,
 }
 
 impl FinalReads {
     pub(super) const fn new(acknowledged: Vec<String>, settle: Option<Duration>, has_silence: bool) -> Self {
-        Self { acknowledged, settle, has_silence, latest: BTreeMap::new(), changed_at: Duration::ZERO, values: 0 }
+        Self { acknowledged, settle, has_silence, answers: BTreeSet::new(), changed_at: Duration::ZERO, values: 0 }
     }
 
     /// Takes a round that has ended so long after the first began. Returns whether it was the last.
@@ -55,9 +57,10 @@ impl FinalReads {
         };
         for (container, set) in round {
             self.values += set.len();
-            if self.latest.get(&container) != Some(&set) {
+            let mut hasher = DefaultHasher::new();
+            (container, set).hash(&mut hasher);
+            if self.answers.insert(hasher.finish()) {
                 self.changed_at = elapsed;
-                self.latest.insert(container, set);
             }
         }
         let quiet = self.settle.unwrap_or(usual_quiet);
@@ -96,6 +99,7 @@ mod tests {
         assert_eq!(last_second(None, |_| Vec::new()), 30);
         assert_eq!(last_second(None, |second| vec![(1..=second / 25).collect()]), 75);
         assert_eq!(last_second(None, |second| vec![vec![second + 10]]), 300);
+        assert_eq!(last_second(None, |second| vec![vec![1 + second % 2]]), 32);
         assert_eq!(last_second(Some(Duration::from_secs(2)), |_| vec![vec![1, 2]]), 3);
     }
 

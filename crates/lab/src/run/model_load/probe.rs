@@ -11,14 +11,15 @@ use db_clients::Settings;
 use serde_json::Value;
 
 use super::adapter::Adapter;
-use super::recorder::{Answer, Request};
+use super::recorder::{Answer, Request, Response};
 use crate::run::containers::Container;
 use crate::scenario::Load;
+use crate::scenario::entrance::Address;
 use crate::scenario::model_load::{ModelLoad, Way};
 use crate::scenario::recipe::{Recipe, RecipeUse};
 
 /// How long a program may take to start and to ask its server.
-const ANSWER_WITHIN: Duration = Duration::from_secs(30);
+pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 const PASSWORD_VARIABLE: &str = "DB_PASSWORD";
 static NO_CHANGES: EnvChanges = EnvChanges::new();
 
@@ -28,7 +29,7 @@ pub(crate) struct Probe {
     pub(super) model: ModelLoad,
     /// Only for a ready-made client.
     pub(super) settings: Option<Settings>,
-    recipe: Option<Recipe>,
+    pub(super) recipe: Option<Recipe>,
 }
 
 /// The reason why a server has not answered.
@@ -37,6 +38,19 @@ pub(crate) struct Refusal {
     pub(crate) reason: String,
     /// Whether another attempt is useless, because the server has rejected the login or cannot be tested.
     pub(crate) is_final: bool,
+    /// Whether a working server has refused because of its role.
+    pub(crate) is_of_replica: bool,
+}
+
+impl Refusal {
+    /// One that another attempt may not meet.
+    pub(in crate::run) fn passing(reason: impl Into<String>) -> Self {
+        Self { reason: reason.into(), is_final: false, is_of_replica: false }
+    }
+
+    pub(crate) fn lasting(reason: impl Into<String>) -> Self {
+        Self { is_final: true, ..Self::passing(reason) }
+    }
 }
 
 impl Probe {
@@ -69,14 +83,38 @@ impl Probe {
         })
     }
 
-    /// The same with another password.
-    pub(super) fn with_password(&self, password: &str) -> Self {
+    /// The same with another password. `None` if it has this one.
+    pub(super) fn with_password(&self, password: &str) -> Option<Self> {
         let mut probe = self.clone();
         if let Some(settings) = &mut probe.settings {
             settings.password = Some(password.to_owned());
         }
         for (_, value) in probe.model.variables.iter_mut().filter(|(name, _)| *name == PASSWORD_VARIABLE) {
             password.clone_into(value);
+        }
+        let old = self.settings.as_ref().map(|settings| settings.password.as_deref());
+        (old.is_some_and(|old| old != Some(password)) || probe.model.variables != self.model.variables).then_some(probe)
+    }
+
+    /// The way to the same data for the load that takes over. It has no password yet.
+    pub(super) fn handed_to(&self, load: &Load, next: &ModelLoad) -> Result<Self, CliError> {
+        let mut probe = Self::new(&Load { model: Some(next.clone()), ..load.clone() }, None)?;
+        if let Some((new, old)) = probe.settings.as_mut().zip(self.settings.as_ref()) {
+            new.table.clone_from(&old.table);
+        }
+        Ok(probe)
+    }
+
+    /// The way of an application to the same data.
+    pub(super) fn through(&self, address: &Address) -> Self {
+        let mut probe = self.clone();
+        match (address, &mut probe.settings) {
+            (Address::Url(target), Some(settings)) => (settings.target, settings.reconnects) = (target.clone(), true),
+            (Address::Host { name, port }, None) => {
+                probe.model.variables.retain(|(variable, _)| *variable != "PORT");
+                probe.model.variables.extend([("POD_IP", name.clone()), ("PORT", port.to_string())]);
+            }
+            _ => unreachable!("invariant: ready-made clients have URLs, and recipes have hosts"),
         }
         probe
     }
@@ -92,13 +130,21 @@ impl Probe {
         let read = Request { function: Function::Read, key: Value::Null, value: Value::Null, is_final: false };
         let response =
             if self.settings.is_some() { adapter.call("status").await } else { adapter.perform(&read).await };
+        self.value_of(response)
+    }
+
+    pub(super) fn value_of(&self, response: Response) -> Result<Value, Refusal> {
         let reason = match response.answer {
             Answer::Done(value) => return Ok(value),
             Answer::Failed(reason) | Answer::Unknown(reason) | Answer::Silent(reason) => reason,
         };
         let denied = self.recipe.as_ref().and_then(|recipe| recipe.denied.as_ref());
         let is_denied = response.is_denied || denied.is_some_and(|pattern| pattern.0.is_match(&reason));
-        Err(Refusal { reason: self.without_password(reason), is_final: is_denied || response.is_unsupported })
+        Err(Refusal {
+            reason: self.without_password(reason),
+            is_final: is_denied || response.is_unsupported,
+            is_of_replica: response.role.is_some(),
+        })
     }
 
     pub(in crate::run) async fn is_primary(&self, container: &Container) -> anyhow::Result<bool> {

@@ -8,7 +8,7 @@ use console::duration;
 use serde::Serialize;
 use serde_json::{Value, json};
 use sim::chance::{Chance, Stream};
-use trace::facts::{Change, LoadHistory};
+use trace::facts::{APPLICATION, Change, LoadHistory};
 
 use super::transactions::{self, Transactions};
 use crate::scenario::model_load::ModelLoad;
@@ -101,6 +101,8 @@ pub(super) struct Caller {
     /// A client that is slower than its reads are due still writes between them.
     has_written: bool,
     pub(super) has_had_answer: bool,
+    /// Whether its last operation has failed, and not because of a role.
+    pub(super) has_failed: bool,
     /// The keys of a register that it must read before it writes them, because another server may have taken over.
     unread_keys: BTreeSet<u64>,
     /// Since when it has done nothing but fail to read.
@@ -108,6 +110,15 @@ pub(super) struct Caller {
 }
 
 impl Caller {
+    fn is_application(&self) -> bool {
+        self.name == APPLICATION
+    }
+
+    /// Whether it should read the whole set.
+    pub(super) fn is_read_due(&self) -> bool {
+        self.has_written && !self.is_application() && SET_READ_EVERY <= self.read_at.elapsed()
+    }
+
     /// Whether it may try one write without a read before it. A server may refuse all reads, and yet answer writes.
     pub(super) fn is_write_overdue(&self) -> bool {
         self.blocked_at.is_some_and(|at| at.elapsed() >= BLOCKED_MAX)
@@ -140,6 +151,12 @@ pub(super) struct Recorder {
     pub(super) written_ms: Option<u64>,
     /// The last reason for which an operation was not acknowledged, by the pod of its client.
     pub(super) last_errors: BTreeMap<String, String>,
+    /// When the latest acknowledged write of the application began. The fields above leave that client out.
+    pub(super) entered_ms: Option<u64>,
+    /// When each value of a set was chosen.
+    chosen_ms: Vec<u64>,
+    /// The highest value of the last read of a set in each pod, and since when it has been that.
+    highest: BTreeMap<String, (u64, u64)>,
 }
 
 impl Recorder {
@@ -163,6 +180,9 @@ impl Recorder {
             answered_ms: BTreeMap::new(),
             written_ms: None,
             last_errors: BTreeMap::new(),
+            entered_ms: None,
+            chosen_ms: Vec::new(),
+            highest: BTreeMap::new(),
         }
     }
 
@@ -176,6 +196,7 @@ impl Recorder {
             read_at: Instant::now(),
             has_written: false,
             has_had_answer: false,
+            has_failed: false,
             unread_keys: BTreeSet::new(),
             blocked_at: None,
         }
@@ -203,9 +224,8 @@ impl Recorder {
 
     /// Each value is written once, so that a read shows which write it has seen.
     pub(super) fn choose(&mut self, caller: &mut Caller) -> Request {
-        let is_read_due = caller.has_written && SET_READ_EVERY <= caller.read_at.elapsed();
         let (function, key) = match self.model {
-            Model::Set if is_read_due && self.may_read() => (Function::Read, Value::Null),
+            Model::Set if caller.is_read_due() && self.may_read() => (Function::Read, Value::Null),
             Model::Set => (Function::Add, Value::Null),
             Model::Append => (Function::Txn, Value::Null),
             Model::Register => {
@@ -222,6 +242,9 @@ impl Recorder {
         };
         caller.has_written = function != Function::Read;
         self.values += u64::from(function != Function::Read);
+        if function == Function::Add {
+            self.chosen_ms.push(duration::now_ms());
+        }
         let (function, value) = match (function, self.latest.get(&key.to_string())) {
             (Function::Read, _) => (function, Value::Null),
             (Function::Txn, _) => (function, self.transactions.draw(&mut self.chance)),
@@ -242,6 +265,23 @@ impl Recorder {
             Model::Append => (Function::Txn, Value::Null, self.transactions.draw_reads(&mut self.chance)),
         };
         Some(Request { function, key, value, is_final: false })
+    }
+
+    /// Notes how far the set in the pod of a client has got. The read need not be in the history.
+    pub(super) fn note_read(&mut self, caller: &mut Caller, answer: &Answer) {
+        caller.read_at = Instant::now();
+        let Answer::Done(Value::Array(values)) = answer else { return };
+        let highest = values.iter().filter_map(Value::as_u64).filter(|value| *value <= self.values).max().unwrap_or(0);
+        if self.highest.get(&caller.pod).is_none_or(|(known, _)| *known != highest) {
+            self.highest.insert(caller.pod.clone(), (highest, duration::now_ms()));
+        }
+    }
+
+    /// When the set in a pod last changed, if it has no value that was chosen at this time or later.
+    pub(super) fn behind_since(&self, pod: &str, since_ms: u64) -> Option<u64> {
+        let (highest, changed_ms) = *self.highest.get(pod)?;
+        let earlier = self.chosen_ms.partition_point(|at_ms| *at_ms < since_ms);
+        (highest <= earlier as u64).then_some(changed_ms)
     }
 
     /// The reads that see all the data.
@@ -278,7 +318,14 @@ impl Recorder {
     pub(super) fn end(&mut self, caller: &mut Caller, mut request: Request, began: Duration, response: Response) {
         let is_read = request.is_read();
         let at_ms = self.began_ms + began.as_millis() as u64;
-        self.note_answer(caller, &request, at_ms, &response);
+        if !caller.is_application() {
+            self.note_answer(caller, &request, at_ms, &response);
+        } else if !is_read && response.answer.reason().is_none() {
+            self.entered_ms = Some(at_ms);
+        }
+        if is_read && self.model == Model::Set {
+            self.note_read(caller, &response.answer);
+        }
         let Response { answer, server, role, error: read_error, .. } = response;
         let (kind, error) = match answer {
             Answer::Done(steps) if request.function == Function::Txn => {
@@ -409,6 +456,18 @@ mod tests {
             let mut recorder = recorder(model);
             let caller = recorder.add_caller("db-0".into(), "default/db-0");
             assert!((0..50).all(|_| recorder.choose_read(&caller).unwrap().is_read()));
+        }
+    }
+
+    #[test]
+    fn a_pod_is_behind_until_it_has_a_value_from_the_time_in_question() {
+        let mut recorder = recorder(Model::Set);
+        (recorder.values, recorder.chosen_ms) = (3, vec![10, 20, 30]);
+        let mut caller = recorder.add_caller("db-1".into(), "default/db-1");
+        assert_eq!(recorder.behind_since("default/db-1", 20), None);
+        for (values, is_behind) in [(json!([]), true), (json!([1, 9]), true), (json!([2]), false), (json!([1]), true)] {
+            recorder.note_read(&mut caller, &Answer::Done(values));
+            assert_eq!(recorder.behind_since("default/db-1", 20).is_some(), is_behind);
         }
     }
 

@@ -10,7 +10,6 @@ use serde_json::Value;
 use super::adapter::Adapter;
 use super::clients::lock;
 use super::recorder::Answer;
-use crate::run::containers::Container;
 use crate::run::roles;
 
 const PAUSE: Duration = Duration::from_secs(1);
@@ -25,14 +24,14 @@ pub(super) struct Servers {
     pub(super) primaries: roles::Record,
 }
 
-/// Asks as long as the container runs. `name_of` gives the name of the server at an address. `note_primary` gets the
+/// Asks as long as `goes_on`. `name_of` gives the name of the server at an address. `note_primary` gets the
 /// address of the primary after each question.
 pub(super) async fn watch(
     servers: &Mutex<Servers>,
     load: &str,
     name_of: impl Fn(&str) -> String,
     note_primary: impl Fn(Option<&str>),
-    container: &Container,
+    goes_on: impl Fn() -> bool,
     mut adapter: Adapter<'_>,
 ) {
     let mut former: Option<String> = None;
@@ -43,7 +42,7 @@ pub(super) async fn watch(
         }
         former = primary;
     };
-    while container.is_alive() {
+    while goes_on() {
         // A server that does not answer is no primary for its clients, and their operations record the error.
         let status = if let Answer::Done(status) = adapter.call("status").await.answer { status } else { Value::Null };
         let primary = status["address"].as_str().filter(|_| status["primary"] == true);

@@ -80,6 +80,7 @@ impl<'a> Review<'a> {
             parameters: _,
             values: _,
             has_field_steps: _,
+            must_settle: _,
         } = scenario;
         match own_cluster {
             Some(options) => self.cluster(options),
@@ -145,6 +146,9 @@ impl<'a> Review<'a> {
             keys: _,
             readers: _,
             settle_ms: _,
+            entrance: _,
+            // It has the same commands.
+            then: _,
         }) = model
         else {
             self.outside.extend(program.iter().map(|words| format!("{place}: runs {} on this machine", words[0])));

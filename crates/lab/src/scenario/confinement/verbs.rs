@@ -10,7 +10,7 @@ pub(super) enum Rule {
 }
 
 /// The review looks at the values of `pull`, `runtime` and `network`.
-const ALLOWED_OF_UP: &str = "servers, nodes, pull, registry-mirror, insecure-registry, pod-addresses, zones, runtime, network, history, storage-class, profile, lost-and-found";
+const ALLOWED_OF_UP: &str = "servers, nodes, pull, registry-mirror, insecure-registry, pod-addresses, zones, client-node, runtime, network, history, storage-class, profile, lost-and-found";
 const REFUSED_OF_UP: &[(&str, &str)] = &[
     ("images, stand-in", "chooses programs of this machine in place of images"),
     ("ceph, moved", "uses a Ceph cluster of yours"),
@@ -25,7 +25,10 @@ const ALLOWED: &[(&str, &str)] = &[
     ("status", "output, check, fail-on-two-copies"),
     ("member list, member add, member remove, member transfer-leader", "output, timeout"),
     ("cordon, uncordon, kustomize, example", ""),
-    ("drain", "grace-period, force, disable-eviction, timeout, ignore-daemonsets, delete-emptydir-data"),
+    (
+        "drain",
+        "grace-period, force, disable-eviction, timeout, eviction-timeout, ignore-daemonsets, delete-emptydir-data",
+    ),
     (
         "get",
         "output, show-labels, label-columns, sort-by, all-namespaces, selector, field-selector, watch, watch-only, \

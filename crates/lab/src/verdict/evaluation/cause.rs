@@ -69,6 +69,7 @@ impl Evaluator<'_> {
             | Claim::Kept(_)
             | Claim::Recovers
             | Claim::OperatorStaysUp
+            | Claim::StaysUp
             | Claim::KubernetesAccepts
             | Claim::Checker { .. } => Some(Cause::Claim),
         };

@@ -11,7 +11,7 @@ use trace::spans::short;
 use super::Evaluator;
 use crate::scenario::database::SecretKey;
 use crate::scenario::expectation::Requirement;
-use crate::scenario::pods::Pods;
+use crate::scenario::pods::{Pods, is_outdated};
 use crate::verdict::evidence::{Evidence, FaultEvidence, faults};
 
 /// The pods that a step was to hit.
@@ -64,6 +64,18 @@ impl Evaluator<'_> {
                     None => {
                         Err(format!("the key {key} of the Secret {secret} is gone, so a new client has no password"))
                     }
+                }
+            }
+            Requirement::Updated(pods) => {
+                let selector = Selector::parse(&pods.selector).map_err(|error| error.to_string())?;
+                let state = self.trace.state_at(self.trace.facts.ended_ms);
+                let outdated = state.pods.iter().filter(|(key, pod)| {
+                    let is_selected = key.namespace.as_str() == pods.namespace && selector.selects(&pod.meta.labels);
+                    is_selected && is_outdated(&state, key, pod)
+                });
+                match Vec::from_iter(outdated.map(|(key, _)| key.name.as_str())).as_slice() {
+                    [] => Ok("true".to_owned()),
+                    names => Err(format!("the new revision has not reached {}", some_names(names))),
                 }
             }
             Requirement::WholeLog if self.trace.facts.lacks_first_batches => Err("its log is incomplete".to_owned()),

@@ -22,7 +22,7 @@ const ROLLOUT: &str = "rollout";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct FaultEvidence {
-    /// The word after `fault`; or `delete`, `rollout` or `drain`.
+    /// The word after `fault`; or `delete`, `rollout`, `drain` or `scale`.
     pub(crate) verb: &'static str,
     pub(crate) line: Option<u64>,
     /// The only port that it is about.
@@ -222,8 +222,12 @@ fn authors_of_deletion<'a>(steps: impl Iterator<Item = (&'a Step, &'a StepDone)>
 fn verb_of(step: &Step, all: &[Step]) -> Option<&'static str> {
     let Some(injection) = step.command.injection() else {
         let is_of_pods = |word: &String| matches!(word.split('/').next(), Some("pod" | "pods" | "po"));
-        let verbs =
-            [("delete", step.words.iter().any(is_of_pods)), (ROLLOUT, step.has_verb("restart")), ("drain", true)];
+        let verbs = [
+            ("delete", step.words.iter().any(is_of_pods)),
+            (ROLLOUT, step.has_verb("restart")),
+            ("drain", true),
+            ("scale", step.hits.is_some()),
+        ];
         return verbs.into_iter().find(|(verb, fits)| *fits && step.has_verb(verb)).map(|(verb, _)| verb);
     };
     let mut earlier = all[..step.place.index].iter().filter_map(|step| step.command.injection());

@@ -1,0 +1,225 @@
+//! Finds the entrance through which an application writes, by trying the Services of a release.
+
+use std::time::Duration;
+
+use console::error::CliError;
+use console::print::some_names;
+use tokio::time::Instant;
+
+use super::discovery::{Discovery, Found, LOOK_EVERY, Target};
+use super::flags::NamedEntrance;
+use super::services::{Candidate, Kind, candidates};
+use crate::run::installed::{Application, Probe, Refusal, TRIAL_VALUES};
+use crate::run::objects::Objects;
+use crate::scenario::Load;
+use crate::scenario::entrance::Address;
+
+const SUBJECT: &str = "entrance";
+/// Further ones are not tried.
+const CANDIDATES_MAX: usize = 16;
+/// A Service gives its connections to its pods in turn. So many writes show whether all of them take one.
+const WRITES_MAX: usize = 8;
+/// A proxy or a Sentinel needs some time to find the primary.
+const OPEN_WITHIN: Duration = Duration::from_secs(15);
+const POD_WITHIN_MS: u64 = 60_000;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Entrance {
+    hosts: Vec<String>,
+    port: u16,
+    /// Those of the URL of a ready-made client.
+    parameters: &'static str,
+}
+
+impl Entrance {
+    fn of(candidate: &Candidate, target: &Target) -> Self {
+        let parameters = match candidate.kind {
+            Kind::Sentinel => "sentinel=*&target_session_attrs=primary",
+            // A proxy may send the question about the role to a replica, and a shard passes writes on.
+            _ if candidate.kind == Kind::Proxy || target.is_sharded => "",
+            _ => "target_session_attrs=primary",
+        };
+        Self { hosts: candidate.hosts.clone(), port: candidate.port, parameters }
+    }
+
+    /// With the protocol and the login of `target`.
+    pub(super) fn addresses(&self, target: &Target) -> Result<Vec<Address>, CliError> {
+        let Some((protocol, _)) = &target.pods.protocol else { return Ok(Vec::new()) };
+        let [user, _, database] = target.login.values();
+        let address = |host: &String| match protocol.recipe {
+            Some(_) => Ok(Address::Host { name: host.clone(), port: self.port }),
+            None => db_clients::Target::from_parts(&protocol.name, user, (host, self.port), database, self.parameters)
+                .map(Address::Url),
+        };
+        self.hosts.iter().map(address).collect::<Result<_, _>>().map_err(CliError::usage)
+    }
+
+    pub(super) fn words(&self) -> String {
+        some_names(self.hosts.iter().map(|host| format!("{host}:{}", self.port)))
+    }
+}
+
+/// Sets the entrance of `target`, or notes why it has none.
+pub(super) async fn find(
+    discovery: &Discovery<'_>,
+    objects: &Objects,
+    (load, probe): (&Load, &Probe),
+    target: &mut Target,
+) -> Result<(), CliError> {
+    let mut candidates = candidates(objects, target);
+    let recipe = target.pods.protocol.as_ref().and_then(|(protocol, _)| protocol.recipe.as_ref());
+    let ignores_address = recipe.is_some_and(|recipe| !recipe.takes_address());
+    let chosen = match &discovery.job.args.database.entrance {
+        Some(NamedEntrance::None) => Err("--entrance is none".to_owned()),
+        Some(_) if ignores_address => return Err(CliError::usage("--entrance: the recipe does not write to $POD_IP")),
+        Some(NamedEntrance::Host { name, port }) => match named(&candidates, name, *port) {
+            Some(candidate) => Ok((candidate, "--entrance")),
+            // The release before an upgrade may have other Services.
+            None if discovery.is_former() => Trial::new(discovery, load, probe).choose(candidates, target).await,
+            None => {
+                let details = candidates
+                    .iter()
+                    .map(|candidate| format!("{}:{}: {}", candidate.service, candidate.port, candidate.kind.words()));
+                let error = CliError::usage(format!("--entrance: no Service {name} has such a port for the database"));
+                return Err(CliError { details: details.collect(), ..error });
+            }
+        },
+        None if candidates.is_empty() && !target.pods.has_service => {
+            Err("no Service selects the pods with data".to_owned())
+        }
+        None if ignores_address => Err("the recipe does not write to $POD_IP".to_owned()),
+        None => {
+            candidates.truncate(CANDIDATES_MAX);
+            Trial::new(discovery, load, probe).choose(candidates, target).await
+        }
+    };
+    match chosen {
+        Ok((candidate, source)) => {
+            let entrance = Entrance::of(&candidate, target);
+            target.found.push(Found::new(SUBJECT, entrance.words(), source));
+            target.entrance = Some(entrance);
+            target
+                .pods
+                .left_out
+                .retain(|pod| !candidate.pods.contains(pod) || !matches!(candidate.kind, Kind::Proxy | Kind::Sentinel));
+        }
+        Err(reason) => {
+            target.notes.push(format!("there is no entrance, so the outage of an application is unknown: {reason}"));
+            target.found.push(Found::new(SUBJECT, "none", reason));
+        }
+    }
+    Ok(())
+}
+
+/// The candidate that `--entrance` names: `SERVICE`, or `POD.SERVICE`.
+fn named(candidates: &[Candidate], host: &str, port: Option<u16>) -> Option<Candidate> {
+    let (pod, service) = host.split_once('.').map_or((None, host), |(pod, service)| (Some(pod), service));
+    let fits = |candidate: &&Candidate| {
+        candidate.service == service
+            && port.is_none_or(|port| port == candidate.port)
+            && pod.is_none_or(|pod| candidate.kind == Kind::Headless && candidate.pods.iter().any(|own| own == pod))
+    };
+    let candidate = candidates.iter().find(fits)?.clone();
+    Some(if pod.is_some() { Candidate { hosts: vec![host.to_owned()], ..candidate } } else { candidate })
+}
+
+struct Trial<'a> {
+    discovery: &'a Discovery<'a>,
+    load: &'a Load,
+    probe: &'a Probe,
+    next_value: u64,
+}
+
+impl<'a> Trial<'a> {
+    const fn new(discovery: &'a Discovery<'a>, load: &'a Load, probe: &'a Probe) -> Self {
+        Self { discovery, load, probe, next_value: TRIAL_VALUES.start }
+    }
+
+    /// The first candidate that takes writes, with the reason for it. The error says why there is none.
+    async fn choose(
+        mut self,
+        mut candidates: Vec<Candidate>,
+        target: &mut Target,
+    ) -> Result<(Candidate, &'static str), String> {
+        let note_spreading = |candidate: &Candidate, target: &mut Target| {
+            target.notes.push(format!(
+                "{}:{} is no entrance: {}",
+                candidate.service,
+                candidate.port,
+                Kind::Spreading.words()
+            ));
+        };
+        candidates
+            .iter()
+            .filter(|candidate| candidate.kind == Kind::Spreading)
+            .for_each(|candidate| note_spreading(candidate, target));
+        candidates.retain(|candidate| candidate.kind < Kind::Spreading);
+        if candidates.is_empty() {
+            return Err("no Service leads to the primary alone".to_owned());
+        }
+        let starting = self.discovery.installed.start_application(self.load, self.probe, POD_WITHIN_MS);
+        let application = starting.await.map_err(|error| error.message)?;
+        for candidate in candidates {
+            match self.try_candidate(&application, &candidate, target).await {
+                Ok(()) if candidate.kind == Kind::Dead => return Ok((candidate, "it takes writes")),
+                Err(refusal) if candidate.kind != Kind::Dead && refusal.is_of_replica => {
+                    if candidate.kind == Kind::Members && candidate.pods.len() > 1 {
+                        note_spreading(&candidate, target);
+                    }
+                }
+                Err(refusal) if candidate.kind != Kind::Dead => {
+                    let note = format!("{}:{} takes no write: {}", candidate.service, candidate.port, refusal.reason);
+                    target.notes.extend(candidate.is_declared.then_some(note));
+                }
+                // An application would use a dead one, so the release fails by it.
+                _ => {
+                    let source = candidate.kind.words();
+                    return Ok((candidate, source));
+                }
+            }
+        }
+        Err("no Service takes a write; --entrance names one".to_owned())
+    }
+
+    async fn try_candidate(
+        &mut self,
+        application: &Application,
+        candidate: &Candidate,
+        target: &Target,
+    ) -> Result<(), Refusal> {
+        let addresses =
+            Entrance::of(candidate, target).addresses(target).map_err(|error| Refusal::lasting(error.message))?;
+        let pods = &target.pods;
+        let primary =
+            target.primaries.as_ref().and_then(|all| pods.names.iter().position(|pod| all.contains(pod))).unwrap_or(0);
+        let pod = format!("{}/{}", pods.namespace, pods.names[primary]);
+        let count = if candidate.kind == Kind::Members { candidate.pods.len().clamp(1, WRITES_MAX) } else { 1 };
+        let began = Instant::now();
+        loop {
+            let mut outcome = Ok(());
+            for address in &addresses {
+                let values = self.next_value..self.next_value + count as u64;
+                if values.end > TRIAL_VALUES.end {
+                    return Err(Refusal::lasting("too many writes were tried"));
+                }
+                self.next_value = values.end;
+                let inside = (pod.as_str(), pods.containers[primary].as_str());
+                outcome = self
+                    .discovery
+                    .installed
+                    .try_entrance((self.load, self.probe), (application, address), inside, values)
+                    .await;
+                if outcome.is_ok() {
+                    break;
+                }
+            }
+            let may_open = candidate.is_declared && candidate.kind != Kind::Dead && began.elapsed() < OPEN_WITHIN;
+            match outcome {
+                Err(refusal) if may_open && !refusal.is_final && !refusal.is_of_replica => {
+                    tokio::time::sleep(LOOK_EVERY).await
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+}

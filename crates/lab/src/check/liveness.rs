@@ -1,0 +1,51 @@
+//! Finds the liveness probes that may never succeed. Each event restarts their pods, and with them the count of failures, so only
+//! waiting shows that.
+
+use domain::State;
+use domain::spec::{Container, Probe, ProbeAction};
+
+use super::discovery::Target;
+use crate::run::installed::Installed;
+use crate::scenario::words::Words;
+
+/// The time at which each probe that is not known to work has ended its container, if it fails.
+pub(super) async fn deadline_ms(installed: &Installed<'_>, state: &State, target: &Target) -> Option<u64> {
+    let mut latest_ms = None;
+    for (key, pod) in state.pods.iter().filter(|(_, pod)| pod.is_ready()) {
+        let has_data = key.namespace.as_str() == target.pods.namespace
+            && target.pods.names.iter().any(|name| name == key.name.as_str());
+        let open_port = target.pods.protocol.as_ref().filter(|_| has_data).map(|(_, port)| u32::from(*port));
+        let lasting =
+            pod.template.containers.iter().chain(pod.template.init_containers.iter().filter(|one| one.is_sidecar));
+        for container in lasting {
+            let Some(probe) = container.liveness.as_ref().filter(|probe| !is_proven(probe, container, open_port))
+            else {
+                continue;
+            };
+            let (pod, name) = (key.to_string(), container.name.as_str());
+            if let ProbeAction::Exec(words) = &probe.action
+                && matches!(installed.succeeds(&Words::List(words.clone()), &pod, name).await, Ok(true))
+            {
+                continue;
+            }
+            // Liveness probes wait for a startup probe.
+            let started_ms = installed.started_ms(&pod, name).ok().filter(|_| container.startup.is_none());
+            let began_ms = started_ms.unwrap_or_else(console::duration::now_ms);
+            latest_ms = latest_ms.max(Some(began_ms.saturating_add(fatal_after_ms(probe))));
+        }
+    }
+    latest_ms
+}
+
+/// Whether a ready container has already done what the probe asks. `open_port` has taken a login.
+fn is_proven(probe: &Probe, container: &Container, open_port: Option<u32>) -> bool {
+    let mut others = container.readiness.iter().chain(&container.startup);
+    others.any(|other| other.action == probe.action && other.http == probe.http)
+        || open_port.is_some_and(|port| probe.action == ProbeAction::TcpSocket { port })
+}
+
+/// The first check may come a whole period after the delay.
+fn fatal_after_ms(probe: &Probe) -> u64 {
+    let checks_ms = probe.period_ms.max(probe.timeout_ms).saturating_mul(probe.failure_threshold.max(1).into());
+    probe.initial_delay_ms.saturating_add(checks_ms).saturating_add(probe.timeout_ms) + 2_000
+}

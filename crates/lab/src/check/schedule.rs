@@ -1,0 +1,172 @@
+//! Hands the events of a check to its clusters, and collects their rows.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use console::error::CliError;
+
+use super::discovery::Target;
+use super::events::Event;
+use super::row::Row;
+use crate::verdict::Case;
+
+const JOBS_MAX_DEFAULT: usize = 4;
+/// A cluster mostly waits.
+const JOBS_PER_PROCESSOR: usize = 2;
+
+/// The next work of a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Installation {
+    /// The release, for any of its events.
+    New,
+    /// The release before the upgrade.
+    Former,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Schedule {
+    pending: VecDeque<Event>,
+    /// How many jobs are installing the release.
+    installing: usize,
+    /// How many jobs may work. It is 0 until the first installation is known.
+    jobs: usize,
+    pub(super) rows: Vec<Row>,
+    /// That of the first installation.
+    pub(super) target: Option<Arc<Target>>,
+    /// Why the latest installation has failed.
+    pub(super) error: Option<CliError>,
+}
+
+/// How many jobs there are, unless the machine allows fewer.
+pub(super) fn wanted_jobs(given: Option<u8>) -> usize {
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    given.map_or_else(|| JOBS_MAX_DEFAULT.min(processors * JOBS_PER_PROCESSOR), usize::from)
+}
+
+/// `MemAvailable` of the machine.
+pub(super) fn available_kib() -> Option<u64> {
+    let text = std::fs::read_to_string("/proc/meminfo").ok()?;
+    text.lines().find_map(|line| line.strip_prefix("MemAvailable:")?.split_whitespace().next()?.parse().ok())
+}
+
+/// How many clusters fit, from the available memory before and after the first. Each further one gets room to double.
+pub(super) fn jobs_that_fit(before_kib: u64, after_kib: u64) -> usize {
+    let further = after_kib.checked_div(before_kib.saturating_sub(after_kib) * 2).unwrap_or(u64::MAX);
+    usize::try_from(further).unwrap_or(usize::MAX).saturating_add(1)
+}
+
+impl Schedule {
+    /// The first job is installing the release.
+    pub(super) fn new(events: Vec<Event>) -> Self {
+        Self { pending: events.into(), installing: 1, ..Self::default() }
+    }
+
+    /// Lets the other jobs begin. The events that cannot be tried get their rows.
+    pub(super) fn open(&mut self, target: Arc<Target>, jobs: usize) {
+        for event in std::mem::take(&mut self.pending) {
+            match event.obstacle(&target) {
+                Some(reason) => self.rows.push(Row::new(event, &target, |name| Case::not_tried(name, reason))),
+                None => self.pending.push_back(event),
+            }
+        }
+        if jobs > 1 {
+            // Otherwise one slow event may run alone in the end.
+            self.pending.make_contiguous().sort_by_key(|event| !event.is_slow());
+        }
+        (self.target, self.jobs) = (Some(target), jobs);
+    }
+
+    /// Whether the first installation is known, or has failed.
+    pub(super) const fn is_decided(&self) -> bool {
+        self.target.is_some() || self.error.is_some()
+    }
+
+    /// The number of events that wait for an installation of the release.
+    pub(super) fn waiting(&self) -> usize {
+        self.pending.iter().filter(|event| **event != Event::Upgrade).count()
+    }
+
+    /// `None` if the job with this number, which counts from 0, is not needed any more.
+    pub(super) fn next_installation(&mut self, job: usize) -> Option<Installation> {
+        let upgrade = self.pending.iter().position(|event| *event == Event::Upgrade);
+        let is_needed = self.waiting() > self.installing;
+        match upgrade {
+            _ if job >= self.jobs => None,
+            Some(index) if job > 0 || !is_needed => self.pending.remove(index).map(|_| Installation::Former),
+            _ if is_needed => {
+                self.installing += 1;
+                Some(Installation::New)
+            }
+            _ => None,
+        }
+    }
+
+    /// Notes that an installation of the release is ready for events, or has ended before that.
+    pub(super) const fn end_installing(&mut self) {
+        self.installing -= 1;
+    }
+
+    /// The next event for an installation of the release.
+    pub(super) fn next_event(&mut self) -> Option<Event> {
+        self.pending.remove(self.pending.iter().position(|event| *event != Event::Upgrade)?)
+    }
+
+    pub(super) fn add_undecided(&mut self, event: Event, reason: &str) {
+        let target = self.target.clone().unwrap_or_default();
+        self.rows.push(Row::new(event, &target, |name| Case::undecided(name, reason)));
+    }
+
+    /// Gives up the events that wait for an installation of the release.
+    pub(super) fn give_up(&mut self, reason: &str) {
+        while let Some(event) = self.next_event() {
+            self.add_undecided(event, reason);
+        }
+    }
+
+    /// Gives each event that is left an undecided row.
+    pub(super) fn close(&mut self, reason: &str) {
+        for event in std::mem::take(&mut self.pending) {
+            self.add_undecided(event, reason);
+        }
+        self.rows.sort_by_key(|row| row.event);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Installation::{Former, New};
+    use super::*;
+
+    fn opened(events: &[Event], jobs: usize) -> Schedule {
+        let mut schedule = Schedule::new(events.to_vec());
+        schedule.open(Arc::default(), jobs);
+        schedule
+    }
+
+    #[test]
+    fn a_cluster_is_started_only_for_an_event_that_no_other_will_take() {
+        let events = [Event::CrashPrimary, Event::PausePrimary, Event::Upgrade];
+        let mut schedule = opened(&events, 4);
+        assert_eq!([1, 2, 3].map(|job| schedule.next_installation(job)), [Some(Former), Some(New), None]);
+        assert_eq!(
+            [(); 3].map(|()| schedule.next_event()),
+            [Some(Event::PausePrimary), Some(Event::CrashPrimary), None]
+        );
+
+        let mut schedule = opened(&events, 1);
+        schedule.end_installing();
+        assert_eq!((schedule.next_installation(1), schedule.next_event()), (None, Some(Event::CrashPrimary)));
+        assert_eq!(schedule.next_installation(0), Some(New));
+        schedule.end_installing();
+        schedule.give_up("no");
+        assert_eq!([0, 0].map(|job| schedule.next_installation(job)), [Some(Former), None]);
+        assert_eq!(schedule.rows.len(), 1);
+    }
+
+    #[test]
+    fn further_clusters_need_twice_the_memory_of_the_first() {
+        for (before, after, jobs) in [(7, 4, 1), (7, 5, 2), (24, 22, 6), (5, 6, usize::MAX)] {
+            assert_eq!(jobs_that_fit(before, after), jobs);
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! The steps of the events of a plain check.
+
+use console::duration::now_ms;
+use console::error::CliError;
+use domain::profile::Profile;
+use faults::arguments::{Links, PowerCut, ProcessOrPod, Repetition, Timing};
+use faults::{Injection, Selector, Share, SomePods, Targets};
+
+use super::{Script, for_replay, picked_pod};
+use crate::check::events::Event;
+use crate::check::scenario_builder::{NODE, REPLICA, main_pick};
+use crate::scenario::planned::{Action, PlannedStep, REMOVAL_MS, optional};
+use crate::scenario::writing;
+
+impl Script<'_, '_> {
+    pub(super) async fn play_basic(&mut self) -> Result<(), CliError> {
+        let (pods, main) = (&self.target.pods, main_pick(self.target));
+        let rolling = || pods.workloads.iter().filter(|(_, is_rolling)| **is_rolling).map(|(name, _)| name);
+        let (picks, mut steps): (&[&'static str], _) = match self.tried.event {
+            Event::CrashPrimary => (&[main], vec![self.crash(picked_pod("", main))]),
+            Event::CrashReplica => (&[main, REPLICA], vec![self.crash(picked_pod("", REPLICA))]),
+            Event::CrashAll => {
+                let all = SomePods { share: Share::All, namespace: String::new(), labels: pods.labels.clone() };
+                (&[], vec![self.crash(Targets(vec![faults::Target::Selector(Selector::Pods(all))]))])
+            }
+            Event::DeletePod => (&[main], vec![self.command(&format!("delete pod {{{main}}}"))]),
+            Event::DeleteAll => {
+                let words = ["delete", "pods", "-l", &pods.labels, "-n", &pods.namespace];
+                (&[], vec![PlannedStep::new(Action::Other(words.map(str::to_owned).to_vec()))])
+            }
+            Event::RollingRestart => {
+                let restarts = rolling().map(|name| self.command(&format!("rollout restart {name}")));
+                (&[], restarts.chain(rolling().map(|name| self.rollout_status(self.target, name))).collect())
+            }
+            Event::Drain => (&[main, NODE], vec![self.drain(), PlannedStep::command(&format!("uncordon {{{NODE}}}"))]),
+            Event::PausePrimary => {
+                return self
+                    .lasting(|timing| Injection::Pause(ProcessOrPod { target: picked_pod("", main), timing }))
+                    .await;
+            }
+            Event::PartitionPrimary => {
+                return self.lasting(|timing| Injection::Partition(Links::of(picked_pod("", main), timing))).await;
+            }
+            Event::PowerLoss => (&[main], vec![self.power_loss(vec![picked_pod("node of ", main)], None)]),
+            other => unreachable!("invariant: {other} has a script of its own"),
+        };
+        let first = self.hitting(steps.remove(0));
+        let first = if picks.is_empty() { first } else { self.picking(first, picks) };
+        for step in [first].into_iter().chain(steps) {
+            self.execute(step).await?;
+        }
+        Ok(())
+    }
+
+    fn crash(&self, target: Targets) -> PlannedStep {
+        self.fault(Injection::Crash {
+            target,
+            after: None,
+            nth: None,
+            container: None,
+            // In Kubernetes the crash counts, so a container that fails at its next start has to wait.
+            no_backoff: self.job.profile == Profile::Quick,
+            repetition: Repetition::default(),
+        })
+    }
+
+    pub(super) fn power_loss(&self, targets: Vec<Targets>, for_ms: Option<u64>) -> PlannedStep {
+        self.fault(Injection::PowerLoss { targets, cut: PowerCut::default(), timing: Timing::once(for_ms) })
+    }
+
+    /// A disruption budget lets the pods of a node go one after another, or not at all.
+    fn drain(&self) -> PlannedStep {
+        let pods = &self.target.pods;
+        let others = (pods.names.len() as u64).div_ceil(self.job.args.cluster.nodes) - 1;
+        let timeout = writing::time(pods.grace_ms_of_all + REMOVAL_MS + others * self.replacement_ms());
+        let refusal = writing::time(if others == 0 {
+            self.job.pod_ready_ms()
+        } else {
+            self.job.pod_ready_ms() + pods.grace_ms.min(self.job.pod_ready_ms())
+        });
+        optional(PlannedStep::command(&format!("drain {{{NODE}}} --timeout {timeout} --eviction-timeout {refusal}")))
+    }
+
+    /// A fault of the main pick that lasts until another pod has taken over.
+    async fn lasting(&mut self, injection: impl Fn(Timing) -> Injection) -> Result<(), CliError> {
+        let step = self.hitting(self.fault(injection(Timing::once(None))));
+        let step = self.picking(step, &[main_pick(self.target)]);
+        let is_done = self.execute(step).await?;
+        let began_ms = now_ms();
+        if is_done {
+            self.wait_for_takeover(self.limit_ms()).await;
+        }
+        self.has_lasted(for_replay(began_ms, self.limit_ms()), injection);
+        Ok(())
+    }
+}

@@ -1,0 +1,143 @@
+//! The steps of an upgrade. It must reach each pod with data, so the pods that it leaves with old settings are replaced.
+
+use std::collections::BTreeSet;
+
+use api::selector::Selector;
+use console::error::CliError;
+use console::print::some_names;
+use serde_json::Value;
+
+use super::Script;
+use crate::check::discovery::Target;
+use crate::check::pods::selects;
+use crate::check::scenario_builder::{LOAD, command_in, upgrade_step};
+use crate::run::objects::{CONFIG_MAP, Objects, SECRET, SET, name, namespace, text, workload_name};
+use crate::scenario::planned::optional;
+use crate::scenario::writing;
+
+impl Script<'_, '_> {
+    pub(super) async fn upgrade(&mut self) -> Result<(), CliError> {
+        let next = self.next.expect("invariant: the new release is installed first");
+        let (old, new) = (&self.target.pods, &next.pods);
+        let before = self.stage.objects()?;
+        let mut step = upgrade_step(self.job);
+        if (&old.namespace, &old.labels) == (&new.namespace, &new.labels) {
+            step = self.hitting(step);
+        } else {
+            self.notes.push(format!("the data was read from the pods of the new release: {}", some_names(&new.names)));
+        }
+        if let Some((old, new)) =
+            self.target.entrance.as_ref().zip(next.entrance.as_ref()).filter(|(old, new)| old != new)
+        {
+            self.notes.push(format!("applications must move from {} to {}", old.words(), new.words()));
+        }
+        if !self.execute(step).await? {
+            return Ok(());
+        }
+        for (workload, _) in new.workloads.iter().filter(|(_, is_rolling)| **is_rolling) {
+            if !self.execute(self.rollout_status(next, workload)).await? {
+                return Ok(());
+            }
+        }
+        self.replace_outdated(&before, next).await
+    }
+
+    async fn replace_outdated(&mut self, before: &Objects, next: &Target) -> Result<(), CliError> {
+        let (after, pods) = (self.stage.objects()?, &next.pods);
+        let selector = Selector::parse(&pods.labels).map_err(CliError::usage)?;
+        let mut restarted = BTreeSet::new();
+        let mut deleted = Vec::new();
+        for pod in after.lasting_pods().filter(|pod| namespace(pod) == pods.namespace && selects(&selector, pod)) {
+            let Some(workload) = after.workload_of(pod) else { continue };
+            let is_on_delete = workload["kind"] == SET && workload["spec"]["updateStrategy"]["type"] == "OnDelete";
+            let has_old_template =
+                pod["metadata"]["labels"]["controller-revision-hash"] != workload["status"]["updateRevision"];
+            let has_old_settings = has_old_settings(pod, before, &after);
+            if is_on_delete && (has_old_template || has_old_settings) {
+                deleted.push(name(pod).to_owned());
+            } else if has_old_settings {
+                restarted.insert(workload_name(workload));
+            }
+        }
+        for workload in &restarted {
+            self.notes.push(format!(
+                "the upgrade has changed settings of {workload} and replaced no pod, so it was restarted"
+            ));
+            self.require(command_in(&pods.namespace, &format!("rollout restart {workload}"))).await?;
+            self.execute(self.rollout_status(next, workload)).await?;
+        }
+        if !deleted.is_empty() {
+            self.notes.push(format!("with OnDelete, these pods were deleted in turn: {}", some_names(&deleted)));
+        }
+        let primaries = self.stage.holders().remove(LOAD).unwrap_or_default();
+        // As in a rollout, the highest ordinal goes first, but the primary last.
+        deleted.sort_by_key(|pod| {
+            (primaries.contains(&format!("{}/{pod}", pods.namespace)), std::cmp::Reverse((pod.len(), pod.clone())))
+        });
+        for pod in deleted {
+            // An old pod may reject the new login, so only the new one is waited for.
+            let timeout = writing::time(self.replacement_ms());
+            self.require(command_in(&pods.namespace, &format!("delete pod {pod} --wait --timeout {timeout}"))).await?;
+            let ready =
+                command_in(&pods.namespace, &format!("wait --for=condition=Ready pod/{pod} --timeout {timeout}"));
+            if !self.execute(optional(ready.retry_for(self.replacement_ms()))).await? {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether a pod has outlasted the upgrade, and uses a ConfigMap or a Secret that this has changed.
+fn has_old_settings(pod: &Value, before: &Objects, after: &Objects) -> bool {
+    let mut sources = BTreeSet::new();
+    add_sources(&pod["spec"], &mut sources);
+    let has_changed = |(kind, source): (&str, &str)| {
+        before.data(kind, namespace(pod), source) != after.data(kind, namespace(pod), source)
+    };
+    before.with_uid(text(&pod["metadata"]["uid"])).is_some() && sources.into_iter().any(has_changed)
+}
+
+/// Adds the kind and the name of each ConfigMap and Secret that volumes and variables name.
+fn add_sources<'a>(value: &'a Value, sources: &mut BTreeSet<(&'static str, &'a str)>) {
+    match value {
+        Value::Array(items) => items.iter().for_each(|item| add_sources(item, sources)),
+        Value::Object(fields) => {
+            for (field, inner) in fields {
+                let source = inner["name"].as_str().or_else(|| inner["secretName"].as_str());
+                match field.as_str() {
+                    "configMap" | "configMapRef" | "configMapKeyRef" => {
+                        sources.extend(source.map(|name| (CONFIG_MAP, name)))
+                    }
+                    "secret" | "secretRef" | "secretKeyRef" => sources.extend(source.map(|name| (SECRET, name))),
+                    _ => add_sources(inner, sources),
+                }
+            }
+        }
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pod_has_old_settings_if_it_has_outlasted_a_change_of_a_source() {
+        let objects = |uid: &str, spec: &str, value: &str| {
+            Objects::of_yaml(&format!(
+                "[{{kind: Pod, metadata: {{name: db, uid: {uid}}}, spec: {spec}}}, {{kind: ConfigMap, metadata: {{name: a}}, data: {{key: {value}}}}}]"
+            ))
+        };
+        for (spec, uid, value, expected) in [
+            ("{volumes: [{configMap: {name: a}}]}", "old", "new", true),
+            ("{containers: [{env: [{valueFrom: {configMapKeyRef: {name: a}}}]}]}", "old", "new", true),
+            ("{volumes: [{configMap: {name: a}}]}", "new", "new", false),
+            ("{volumes: [{configMap: {name: a}}]}", "old", "old", false),
+            ("{volumes: [{secret: {secretName: a}}]}", "old", "new", false),
+        ] {
+            let (before, after) = (objects("old", spec, "old"), objects(uid, spec, value));
+            assert_eq!(has_old_settings(after.lasting_pods().next().unwrap(), &before, &after), expected, "{spec}");
+        }
+    }
+}

@@ -1,0 +1,254 @@
+//! Ranks the ports of the Services of a release by how likely an application is to write to them.
+
+use std::cmp::Reverse;
+
+use serde_json::Value;
+
+use super::discovery::Target;
+use super::pods::is_behind;
+use super::protocols::Protocol;
+use crate::run::objects::{Objects, SERVICE, items, name, namespace, pairs, text};
+use crate::scenario::pods::OF_SETS;
+
+const SENTINEL_PORT: u16 = 26_379;
+/// Those of ProxySQL, PgBouncer, MySQL Router and Pgpool. They may run beside the database.
+const PROXY_PORTS: [u16; 4] = [6033, 6432, 6446, 9999];
+/// Parts of the names of ports that are for no database.
+const OTHER_PORTS: [&str; 5] = ["admin", "exporter", "http", "metrics", "stats"];
+/// The last words of the names of Services that may have no pod, because there is no replica.
+const FOR_READS: [&str; 7] = ["read", "readonly", "repl", "replica", "replicas", "ro", "slave"];
+
+/// The likeliest comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Kind {
+    Proxy,
+    Sentinel,
+    /// It selects the primary alone.
+    Primary,
+    /// It selects several pods that may all take writes, or somebody else keeps its endpoints.
+    Members,
+    /// It has the port of the database, and leads to no pod that has it.
+    Dead,
+    Headless,
+    /// Each pod has such a Service.
+    OfOnePod,
+    /// It selects the primary and a replica.
+    Spreading,
+    Replicas,
+}
+
+/// A port of a Service.
+#[derive(Clone, Debug)]
+pub(super) struct Candidate {
+    pub(super) service: String,
+    pub(super) kind: Kind,
+    /// The names to which a client connects.
+    pub(super) hosts: Vec<String>,
+    pub(super) port: u16,
+    /// The pods that it selects.
+    pub(super) pods: Vec<String>,
+    /// Whether its number or its name says that it is for the database.
+    pub(super) is_declared: bool,
+}
+
+impl Kind {
+    pub(super) const fn words(self) -> &'static str {
+        match self {
+            Self::Proxy => "a proxy of the release",
+            Self::Sentinel => "Sentinel, which is asked for the primary",
+            Self::Primary => "it selects the primary",
+            Self::Members => "each of its pods takes writes",
+            Self::Dead => "it has the port of the database, but leads to no pod with that port",
+            Self::Headless => "a headless Service, whose pods are tried in turn",
+            Self::OfOnePod => "the Service of one pod",
+            Self::Spreading => "it spreads connections over the primary and its replicas",
+            Self::Replicas => "it selects only replicas",
+        }
+    }
+}
+
+struct Ranking<'a> {
+    objects: &'a Objects,
+    target: &'a Target,
+    protocol: &'a Protocol,
+    /// The port of the database in its pods.
+    port: u16,
+}
+
+/// The likeliest comes first. Without a protocol there are none.
+pub(super) fn candidates(objects: &Objects, target: &Target) -> Vec<Candidate> {
+    let Some((protocol, port)) = &target.pods.protocol else { return Vec::new() };
+    let ranking = Ranking { objects, target, protocol, port: *port };
+    let mut all: Vec<Candidate> = ranking.services().flat_map(|service| ranking.candidates_of(service)).collect();
+    let is_for_clients = |candidate: &Candidate| {
+        candidate.is_declared && matches!(candidate.kind, Kind::Proxy | Kind::Primary | Kind::Members)
+    };
+    if all.iter().any(is_for_clients) {
+        all.retain(|candidate| candidate.kind != Kind::Dead);
+    }
+    all.sort_by_key(|candidate| {
+        (candidate.kind, !candidate.is_declared, Reverse(candidate.pods.len()), candidate.service.len())
+    });
+    all
+}
+
+fn number(value: &Value) -> Option<u16> {
+    u16::try_from(value.as_u64()?).ok()
+}
+
+/// The number of the port that a pod declares under this name or number.
+fn declared_port(pod: &Value, wanted: &Value) -> Option<u16> {
+    let mut ports = items(&pod["spec"]["containers"]).iter().flat_map(|container| items(&container["ports"]));
+    number(&ports.find(|port| port["name"] == *wanted || port["containerPort"] == *wanted)?["containerPort"])
+}
+
+impl Ranking<'_> {
+    fn services(&self) -> impl Iterator<Item = &Value> {
+        self.objects.all(SERVICE).filter(|service| namespace(service) == self.target.pods.namespace)
+    }
+
+    fn has_data(&self, pod: &Value) -> bool {
+        self.target.pods.names.iter().any(|own| own == name(pod))
+    }
+
+    fn candidates_of(&self, service: &Value) -> Vec<Candidate> {
+        let implied = [serde_json::json!({"port": self.port})];
+        let is_headless = service["spec"]["clusterIP"] == "None";
+        let ports = match items(&service["spec"]["ports"]) {
+            [] if is_headless => &implied,
+            ports => ports,
+        };
+        let tcp = ports.iter().filter(|port| matches!(text(&port["protocol"]), "" | "TCP"));
+        tcp.filter_map(|port| self.candidate(service, port, is_headless)).collect()
+    }
+
+    fn candidate(&self, service: &Value, port: &Value, is_headless: bool) -> Option<Candidate> {
+        let (outer, port_name) = (number(&port["port"])?, text(&port["name"]));
+        let wanted = port.get("targetPort").unwrap_or(&port["port"]);
+        let mut pods: Vec<&Value> = self.objects.lasting_pods().filter(|pod| is_behind(service, pod)).collect();
+        pods.retain(|pod| wanted.is_number() || declared_port(pod, wanted).is_some());
+        let inner = number(wanted).or_else(|| declared_port(pods.first()?, wanted));
+        let has_number = |numbers: &[u16]| numbers.iter().any(|one| *one == outer || Some(*one) == inner);
+        let is_declared = has_number(&[self.port, self.protocol.port])
+            || self.protocol.port_names.iter().any(|name| name == port_name);
+        let is_sentinel = self.protocol.name.starts_with("redis")
+            && (has_number(&[SENTINEL_PORT]) || port_name.ends_with("sentinel"));
+        let leads_to_data = pods.iter().any(|pod| self.has_data(pod));
+        let has_selector = !pairs(&service["spec"]["selector"]).is_empty();
+        let is_for_reads = name(service).rsplit('-').next().is_some_and(|word| FOR_READS.contains(&word));
+        let lacks_port = leads_to_data && pods.iter().all(|pod| declared_port(pod, wanted).is_none());
+        let is_direct = leads_to_data && inner == Some(self.port);
+        let kind = if is_sentinel && !pods.is_empty() {
+            Kind::Sentinel
+        } else if is_headless {
+            is_direct.then_some(Kind::Headless)?
+        } else if is_direct {
+            self.kind_of_direct(service, &pods)
+        } else if !has_selector {
+            is_declared.then_some(Kind::Members)?
+        } else if has_number(&PROXY_PORTS) && !pods.is_empty() {
+            Kind::Proxy
+        } else if pods.is_empty() || lacks_port {
+            (is_declared && !is_for_reads).then_some(Kind::Dead)?
+        } else {
+            let may_be_proxy = !leads_to_data && OTHER_PORTS.iter().all(|word| !port_name.contains(word));
+            (is_declared || may_be_proxy).then_some(Kind::Proxy)?
+        };
+        // A ready-made client tries all addresses of a name.
+        let has_pod_names = kind == Kind::Headless
+            && self.protocol.recipe.is_some()
+            && pods.iter().all(|pod| pod["spec"]["subdomain"] == name(service));
+        let pod_name = |pod: &&Value| format!("{}.{}", name(pod), name(service));
+        Some(Candidate {
+            service: name(service).to_owned(),
+            kind,
+            hosts: if has_pod_names { pods.iter().map(pod_name).collect() } else { vec![name(service).to_owned()] },
+            port: inner.filter(|_| is_headless).unwrap_or(outer),
+            pods: pods.iter().map(|pod| name(pod).to_owned()).collect(),
+            is_declared: is_declared || is_sentinel || has_number(&PROXY_PORTS),
+        })
+    }
+
+    /// The kind of a Service with an address, which leads to the port of the database in `pods`.
+    fn kind_of_direct(&self, service: &Value, pods: &[&Value]) -> Kind {
+        let Target { primaries, is_sharded, pods: data, .. } = self.target;
+        let has_own = |pod: &String| self.services().any(|other| other["spec"]["selector"][OF_SETS] == **pod);
+        if service["spec"]["selector"][OF_SETS].is_string() && data.names.len() > 1 && data.names.iter().all(has_own) {
+            return Kind::OfOnePod;
+        }
+        let Some(primaries) = primaries.as_ref().filter(|_| !is_sharded) else { return Kind::Members };
+        match pods.iter().filter(|pod| primaries.iter().any(|primary| primary == name(pod))).count() {
+            1 if pods.len() == 1 => Kind::Primary,
+            // The members of etcd and ZooKeeper pass writes on to their leader.
+            count if count == pods.len() || self.protocol.recipe.is_some() => Kind::Members,
+            0 => Kind::Replicas,
+            _ => Kind::Spreading,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::pods::DataPods;
+    use crate::check::protocols;
+
+    /// Each service is `NAME SPEC`. db-0 is the primary, db-1 its replica, and proxy another pod.
+    fn ranked(protocol: &str, services: &[&str]) -> String {
+        let pod = |name: &str, labels: &str| {
+            format!(
+                "- {{kind: Pod, metadata: {{namespace: a, name: {name}, labels: {{{labels}, {OF_SETS}: {name}}}}},
+                     spec: {{subdomain: all, containers: [{{ports: [{{name: data, containerPort: 6379}}]}}]}}}}\n"
+            )
+        };
+        let mut text = pod("db-0", "app: db, role: primary")
+            + &pod("db-1", "app: db, role: replica")
+            + &pod("proxy", "app: proxy");
+        for (name, spec) in services.iter().map(|service| service.split_once(' ').unwrap()) {
+            text += &format!(
+                "- {{kind: Service, metadata: {{namespace: a, name: {name}}}, spec: {{{}}}}}\n",
+                spec.replace("POD", OF_SETS)
+            );
+        }
+        let protocol = protocols::built_in().into_iter().find(|one| one.name == protocol).unwrap();
+        let names = vec!["db-0".to_owned(), "db-1".to_owned()];
+        let pods = DataPods { namespace: "a".into(), names, protocol: Some((protocol, 6379)), ..DataPods::default() };
+        let target = Target { pods, primaries: Some(vec!["db-0".into()]), ..Target::default() };
+        let all = candidates(&Objects::of_yaml(&text), &target);
+        all.iter()
+            .map(|candidate| format!("{:?} {}:{}", candidate.kind, candidate.hosts.join("+"), candidate.port))
+            .collect::<Vec<_>>()
+            .join(", ")
+    }
+
+    #[test]
+    fn the_service_that_an_application_would_take_comes_first() {
+        let headless = "all clusterIP: None, selector: {app: db}";
+        let spreading = "any selector: {app: db}, ports: [{port: 6379}]";
+        let primary = "rw selector: {role: primary}, ports: [{port: 80, targetPort: data}]";
+        let sentinel = "watch selector: {app: db}, ports: [{port: 26379}, {port: 9121}]";
+        let proxy = "front selector: {app: proxy}, ports: [{name: stats, port: 1}, {port: 2}, {port: 6379}]";
+        let dead = "typo selector: {app: bd}, ports: [{port: 6379}]";
+        let own =
+            ["zero selector: {POD: db-0}, ports: [{port: 6379}]", "one selector: {POD: db-1}, ports: [{port: 6379}]"];
+        for (protocol, services, expected) in [
+            ("redis", &[spreading, headless, primary][..], "Primary rw:80, Headless all:6379, Spreading any:6379"),
+            (
+                "redis",
+                &[primary, sentinel, proxy],
+                "Proxy front:6379, Proxy front:2, Sentinel watch:26379, Primary rw:80",
+            ),
+            ("redis", &[headless, dead], "Dead typo:6379, Headless all:6379"),
+            ("redis", &[primary, dead], "Primary rw:80"),
+            ("redis", &["db-ro selector: {app: none}, ports: [{port: 6379}]"], ""),
+            ("redis", &["db selector: {app: db}, ports: [{port: 6379, targetPort: 6380}]"], "Dead db:6379"),
+            ("redis", &["db selector: {app: db}, ports: [{port: 6379, targetPort: typo}]"], "Dead db:6379"),
+            ("redis", &["db ports: [{port: 6379}]", "api ports: [{port: 443}]"], "Members db:6379"),
+            ("redis", &[own[0]], "Primary zero:6379"),
+            ("redis", &[own[0], own[1], headless], "Headless all:6379, OfOnePod one:6379, OfOnePod zero:6379"),
+            ("etcd", &[headless, spreading], "Members any:6379, Headless db-0.all+db-1.all:6379"),
+        ] {
+            assert_eq!(ranked(protocol, services), expected);
+        }
+    }
+}

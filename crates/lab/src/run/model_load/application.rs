@@ -1,0 +1,156 @@
+//! The client that writes through the entrance of a load, from a pod of its own. It shares the data and the history with the others.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use client::Client;
+use consistency::Function;
+use console::duration;
+use console::error::CliError;
+use local_cluster::{ClusterFile, Layout};
+use serde_json::Value;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use trace::facts::APPLICATION;
+
+use super::client_pods::{self, ClientPods};
+use super::clients::{LOOK_EVERY, Shared, lock, next_turn, turns};
+use super::probe::{ANSWER_WITHIN, Probe, Refusal};
+use super::recorder::Request;
+use crate::run::containers::{Container, Containers};
+use crate::scenario::entrance::Address;
+use crate::scenario::model_load::CLIENTS_LABEL;
+use crate::scenario::pods::Pods;
+
+/// The values with which entrances are tried. A recipe has only one set, so its load ignores them.
+pub(crate) const TRIAL_VALUES: Range<u64> = 1_000_000_000..1_000_010_000;
+/// A new connection costs a server much more than a write.
+const EVERY_MS_MIN: u64 = 200;
+/// How long a write through an entrance may take to show in a pod.
+const ARRIVAL_WITHIN: Duration = Duration::from_secs(5);
+
+/// Makes the pod of the application unless it exists, and returns its running container.
+pub(in crate::run) async fn start_pod(
+    client: &Client,
+    containers: &Containers,
+    load: &str,
+    probe: &Probe,
+    within_ms: u64,
+) -> Result<Container, CliError> {
+    let layout = Layout::open(&containers.dir).map_err(anyhow::Error::from)?;
+    if ClusterFile::read(&layout)?
+        .is_none_or(|file| file.client_node.is_none_or(|node| !file.nodes.contains_key(&node)))
+    {
+        let error = CliError::refused("entrance: the cluster has no node for clients");
+        return Err(error.hint("give it one, as in `cluster: {nodes: 4, client-node: n4}`"));
+    }
+    let data = &probe.model.pods;
+    let mut image = None;
+    if probe.recipe.is_some() {
+        let first = data.list(client).await?.pop_first();
+        image = Some(first.ok_or_else(|| CliError::refused(format!("there is no {data}")))?.1.image);
+    }
+    let idle = probe.recipe.as_ref().and_then(|recipe| recipe.idle.as_ref());
+    let wanted = ClientPods { load, namespace: &data.namespace, image: image.as_deref(), idle, is_application: true };
+    client_pods::create(client, &containers.dir, &wanted).await?;
+    let own = Pods { namespace: data.namespace.clone(), selector: format!("{CLIENTS_LABEL}={load}"), container: None };
+    let began = Instant::now();
+    loop {
+        let pods = own.list(client).await?;
+        let mut attempts = containers.all()?;
+        attempts.retain(|one| pods.contains_key(&one.pod));
+        // A command that the image lacks ends at once.
+        let is_steady = |one: &Container| image.is_none() || one.since_ms + 1_000 <= duration::now_ms();
+        match attempts.pop() {
+            Some(last) if last.is_alive() && is_steady(&last) => return Ok(last),
+            Some(last) if !last.is_alive() && image.is_some() => {
+                let reason = "entrance: the pod of the application has ended; an image without a shell needs `idle` in the recipe";
+                return Err(CliError::refused(reason));
+            }
+            _ if began.elapsed() >= Duration::from_millis(within_ms) => {
+                return Err(CliError::refused("entrance: the pod of the application does not start"));
+            }
+            _ => tokio::time::sleep(LOOK_EVERY).await,
+        }
+    }
+}
+
+impl Probe {
+    /// Writes each value to an address, with a connection of its own, and finds it in the server of `primary`.
+    pub(in crate::run) async fn try_entrance(
+        &self,
+        (application, primary): (&Container, &Container),
+        address: &Address,
+        values: Range<u64>,
+        timeout: Duration,
+    ) -> Result<(), Refusal> {
+        let mut inside = self.adapter(primary, ANSWER_WITHIN);
+        if self.settings.is_some() {
+            self.value_of(inside.call("prepare").await)?;
+        }
+        let request = |function, value| Request { function, key: Value::Null, value, is_final: false };
+        let outside = self.through(address);
+        for value in values.clone() {
+            let mut adapter = outside.adapter(application, timeout);
+            adapter.warm_up().await;
+            self.value_of(adapter.perform(&request(Function::Add, value.into())).await)?;
+        }
+        let began = Instant::now();
+        while began.elapsed() < ARRIVAL_WITHIN {
+            let read = self.value_of(inside.perform(&request(Function::Read, Value::Null)).await)?;
+            if values.clone().all(|value| read.as_array().is_some_and(|all| all.contains(&value.into()))) {
+                return Ok(());
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+        Err(Refusal::lasting("its writes do not arrive in the pods with data"))
+    }
+}
+
+impl Shared {
+    /// The running container of the application.
+    pub(super) fn application_container(&self) -> Result<Option<Container>, CliError> {
+        let is_own = |one: &Container| self.application_pod.as_ref() == Some(&one.pod) && one.is_alive();
+        Ok(self.containers.all()?.into_iter().rfind(is_own))
+    }
+
+    /// The way through the present address. `None` while the load has no entrance.
+    pub(super) fn application_probe(&self, probe: &Probe) -> Option<Probe> {
+        let entrance = &probe.model.entrance;
+        Some(probe.through(&entrance[self.address_changes.load(Ordering::Relaxed).checked_rem(entrance.len())?]))
+    }
+
+    /// Like a driver, it stays with an address until a write fails.
+    pub(super) async fn work_as_application(
+        self: Arc<Self>,
+        mut must_stop: watch::Receiver<bool>,
+    ) -> Result<(), CliError> {
+        let pod = self.application_pod.as_deref().unwrap_or_default();
+        let mut caller = lock(&self.recorder).add_caller(APPLICATION.to_owned(), pod);
+        let mut turns = turns(self.load.every_ms.max(EVERY_MS_MIN));
+        while next_turn(&mut turns, &mut must_stop).await {
+            let shared = self.probe();
+            let Some((probe, container)) = self.application_probe(&shared).zip(self.application_container()?) else {
+                continue;
+            };
+            let mut adapter = probe.adapter(&container, self.timeout());
+            while self.is_present(&shared) && container.is_alive() {
+                self.check_limit()?;
+                let request = lock(&self.recorder).choose(&mut caller);
+                // The program of a recipe may cling to its connection, so it is started again.
+                if self.perform(&mut caller, &mut adapter, request).await.is_none()
+                    && (probe.settings.is_none() || shared.model.entrance.len() > 1)
+                {
+                    self.address_changes.fetch_add(1, Ordering::Relaxed);
+                    break;
+                }
+                if !next_turn(&mut turns, &mut must_stop).await {
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
+}

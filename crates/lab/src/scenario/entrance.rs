@@ -1,0 +1,68 @@
+//! The entrance of a load: the addresses at which an application reaches the database from a pod of its own.
+
+use std::fmt;
+
+use db_clients::Target;
+
+use super::file::Reader;
+use super::model_load::Way;
+use super::words::Words;
+
+const ADDRESSES_MAX: usize = 64;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Address {
+    /// For a ready-made client.
+    Url(Target),
+    /// For a recipe.
+    Host { name: String, port: u16 },
+}
+
+impl Address {
+    fn parse(text: &str, way: &Way) -> Result<Self, String> {
+        match way {
+            Way::Client(database) => {
+                let target: Target = text.parse()?;
+                if target.protocol() != database.target.protocol() || target.is_localhost() {
+                    return Err("expected the protocol of `client`, and the name of a Service or a pod".to_owned());
+                }
+                Ok(Self::Url(target))
+            }
+            Way::Recipe(_) => {
+                let is_name = |name: &str| {
+                    !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c))
+                };
+                let parts = text.rsplit_once(':').filter(|(name, _)| is_name(name));
+                let address =
+                    parts.and_then(|(name, port)| Some(Self::Host { name: name.to_owned(), port: port.parse().ok()? }));
+                address.ok_or_else(|| "expected HOST:PORT for a recipe".to_owned())
+            }
+            Way::Commands { .. } | Way::Program(_) => Err("it needs `client` or `recipe`".to_owned()),
+        }
+    }
+
+    /// Reads the field `entrance` of a load.
+    pub(super) fn read_all(given: &Words, way: &Way, reader: &Reader<'_>) -> Result<Vec<Self>, String> {
+        if !(1..=ADDRESSES_MAX).contains(&given.texts().len()) {
+            return Err(format!("expected 1 to {ADDRESSES_MAX} addresses"));
+        }
+        given.texts().iter().map(|text| Self::parse(&reader.fill(text), way)).collect()
+    }
+
+    /// `HOST:PORT`.
+    pub(crate) fn place(&self) -> String {
+        match self {
+            Self::Url(target) => format!("{}:{}", target.host(), target.port()),
+            Self::Host { .. } => self.to_string(),
+        }
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Url(target) => target.fmt(f),
+            Self::Host { name, port } => write!(f, "{name}:{port}"),
+        }
+    }
+}
