@@ -134,3 +134,21 @@ fn partitions_hold_for_host_ports_and_for_pods_in_the_network_of_their_node() {
         cluster.wait("its probes pass the partition", || cluster.is_replaced("on-0", &uid));
     });
 }
+
+#[test]
+#[ignore = "needs user namespaces and python3"]
+fn a_new_pod_reaches_its_predecessor_through_their_service_although_services_lag() {
+    needs::python();
+    let cluster = of_user(&["--servers=1", "--agents=2", "--profile=kubernetes"]);
+    select(&cluster, "web-0");
+    let command = serde_json::json!(["sh", "-c", r#""$0" -Sc "$1" ask front; exec "$0" -Sc "$1" serve"#, PYTHON, PEER]);
+    let pod = format!(
+        "      terminationGracePeriodSeconds: 1
+      containers:
+      - {{name: peer, image: python, command: {command}, readinessProbe: {{tcpSocket: {{port: 80}}, periodSeconds: 1}}}}
+"
+    );
+    cluster.apply(&cluster.file("web.yaml", &set("web", 2, &pod)));
+    cluster.wait_ready(&["web-0", "web-1"]);
+    assert_eq!(cluster.ok(&["logs", "web-1"]).trim(), "web-0");
+}
