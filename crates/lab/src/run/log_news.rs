@@ -43,8 +43,13 @@ fn gist(line: &str) -> u64 {
         let number = word.trim_end_matches(|char: char| !char.is_ascii_digit());
         number.len() <= COUNT_CHARS_MAX && number.parse::<f64>().is_ok()
     };
+    // Python and Log4j write a comma before the milliseconds of a time.
+    let words = line.split([' ', '\t', '=', '"']).flat_map(|word| {
+        let is_time = word.matches(':').count() == 2 && word.starts_with(|first: char| first.is_ascii_digit());
+        word.split(move |char| char == ',' && !is_time)
+    });
     // In `[3/30]`, the first number is a count, but in `[71]` it names a process.
-    let words = line.split([' ', '\t', '=', ',', '"']).flat_map(|word| {
+    let words = words.flat_map(|word| {
         let word = if word.contains('/') { word.trim_start_matches(['[', '(']) } else { word };
         word.split('/').map(|part| part.trim_start_matches(':'))
     });
@@ -77,6 +82,7 @@ mod tests {
         for (first, second, is_news) in [
             ("loading the index", "loading the data", true),
             ("replayed 10%", "replayed 11%", true),
+            ("2026-01-04 20:01:28,196 INFO: waiting", "2026-01-04 20:01:38,205 INFO: waiting", false),
             ("segment=3/90", "segment=4/90", true),
             ("replaying [3/30]", "replaying [4/30]", true),
             ("replaying (3/30)", "replaying (4/30)", true),
