@@ -14,6 +14,7 @@ use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use trace::facts::APPLICATION;
+use trace::spans::is_of_user;
 
 use super::client_pods::{self, ClientPods};
 use super::clients::{LOOK_EVERY, Shared, lock, next_turn, turns};
@@ -60,7 +61,7 @@ pub(in crate::run) async fn start_pod(
     loop {
         let pods = own.list(client).await?;
         let mut attempts = containers.all()?;
-        attempts.retain(|one| pods.contains_key(&one.pod));
+        attempts.retain(|one| pods.contains_key(&one.pod) && is_of_user(&one.name));
         // A command that the image lacks ends at once.
         let is_steady = |one: &Container| image.is_none() || one.since_ms + 1_000 <= duration::now_ms();
         match attempts.pop() {
@@ -112,7 +113,7 @@ impl Probe {
 impl Shared {
     /// The running container of the application.
     pub(super) fn application_container(&self) -> Result<Option<Container>, CliError> {
-        let is_own = |one: &Container| self.application_pod.as_ref() == Some(&one.pod) && one.is_alive();
+        let is_own = |one: &Container| self.is_application(one) && is_of_user(&one.name) && one.is_alive();
         Ok(self.containers.all()?.into_iter().rfind(is_own))
     }
 

@@ -426,7 +426,7 @@ impl Shared {
         pods.first().filter(|_| pods.len() == 1).map(|pod| (*pod).to_owned()).or(name)
     }
 
-    fn is_application(&self, container: &Container) -> bool {
+    pub(super) fn is_application(&self, container: &Container) -> bool {
         self.application_pod.as_ref() == Some(&container.pod)
     }
 
@@ -728,7 +728,7 @@ impl Shared {
 
     /// `None` if the password is the same, and while the servers are away or the Secret is missing.
     async fn with_present_password(&self, probe: &Probe) -> Option<Probe> {
-        let reading = probe.model.password()?.value(&self.client, &probe.model.pods.namespace);
+        let reading = probe.secret.as_ref()?.value(&self.client, &probe.model.pods.namespace);
         probe.with_password(&tokio::time::timeout(LIST_WITHIN, reading).await.ok()?.ok()?)
     }
 

@@ -14,6 +14,7 @@ use super::adapter::Adapter;
 use super::recorder::{Answer, Request, Response};
 use crate::run::containers::Container;
 use crate::scenario::Load;
+use crate::scenario::database::SecretKey;
 use crate::scenario::entrance::Address;
 use crate::scenario::model_load::{ModelLoad, Way};
 use crate::scenario::recipe::{Recipe, RecipeUse};
@@ -27,6 +28,8 @@ static NO_CHANGES: EnvChanges = EnvChanges::new();
 pub(crate) struct Probe {
     /// It has the commands of its recipe, if it names one.
     pub(super) model: ModelLoad,
+    /// Where its password is.
+    pub(super) secret: Option<SecretKey>,
     /// Only for a ready-made client.
     pub(super) settings: Option<Settings>,
     pub(super) recipe: Option<Recipe>,
@@ -67,8 +70,11 @@ impl Probe {
 
     pub(crate) fn new(load: &Load, password: Option<String>) -> Result<Self, CliError> {
         let model = load.model.clone().expect("invariant: only a load with a model has a database");
+        let secret = model.password().cloned();
         Ok(match &model.way {
-            Way::Client(database) => Self { settings: Some(database.settings(load, password)), recipe: None, model },
+            Way::Client(database) => {
+                Self { settings: Some(database.settings(load, password)), recipe: None, model, secret }
+            }
             Way::Recipe(named) => {
                 let recipe =
                     Recipe::open(&named.path).map_err(|error| CliError::refused(format!("recipe: {error}")))?;
@@ -77,9 +83,10 @@ impl Probe {
                     model: ModelLoad { way: way_of(&recipe), variables, ..model },
                     settings: None,
                     recipe: Some(recipe),
+                    secret,
                 }
             }
-            Way::Commands { .. } | Way::Program(_) => Self { model, settings: None, recipe: None },
+            Way::Commands { .. } | Way::Program(_) => Self { model, secret, settings: None, recipe: None },
         })
     }
 
