@@ -132,7 +132,7 @@ fn a_recipe_goes_through_the_service_with_the_same_commands() {
 fn a_liveness_probe_that_cannot_succeed_fails_the_check_without_an_event() {
     let place = Cluster::prepared(&[]);
     let probe =
-        "livenessProbe: {exec: {command: ['false']}, initialDelaySeconds: 15, periodSeconds: 1}\n        ports:";
+        "livenessProbe: {exec: {command: [sleep, '2']}, initialDelaySeconds: 15, periodSeconds: 1}\n        ports:";
     place.file("files.yaml", &FILES.replace("ports:", probe));
     place.file("recipe.yaml", RECIPE);
     let said = alone(&place, "check files.yaml --pull=false --nodes 1 --events crash-all --recipe recipe.yaml");
@@ -201,4 +201,44 @@ fn a_change_of_values_is_an_upgrade_that_reaches_the_pods_through_their_config_m
     let said = with_helm(&place, &format!("check cache --upgrade-from-set appendonly=true --events upgrade {FLAGS}"));
     assert!(said.stdout.contains("has changed settings of sts/cache and replaced no pod"), "{said:#?}");
     assert_eq!(rows(&result(&place, "cache-check-1")), ["upgrade wrong [lost-writes]"]);
+}
+
+/// A Deployment whose pod runs a line of the shell, and declares the port of Redis.
+fn proxy(line: &str) -> String {
+    format!(
+        "---\n{{apiVersion: apps/v1, kind: Deployment, metadata: {{name: proxy}}, spec: {{selector: {{matchLabels: {{app: proxy}}}},
+          template: {{metadata: {{labels: {{app: proxy}}}}, spec: {{terminationGracePeriodSeconds: 1,
+            containers: [{{name: main, image: debian, command: [sh, -c, '{line}'], ports: [{{containerPort: 6379}}]}}]}}}}}}}}\n"
+    )
+}
+
+/// The output of a check that must not pass.
+fn failure_of(manifests: String, flags: &str) -> String {
+    let place = place_with(&[("db.yaml", manifests + &service("db", "clusterIP: None, selector: {app: db}"))]);
+    let said = alone(&place, &format!("check db.yaml --events crash-primary --timeout 10s {FLAGS}{flags}"));
+    assert!(matches!(said.code, Some(1 | 3)), "{said:#?}");
+    said.stdout + &said.stderr
+}
+
+#[test]
+#[ignore = "needs redis-server and user namespaces"]
+fn a_pod_that_exits_at_each_start_fails_the_check() {
+    let said = failure_of(redis("db", 1, SERVER, "") + &proxy("sleep 0.3; exit 1"), " --nodes 1");
+    assert!(said.contains("keeps exiting") || said.contains("deployment/proxy (0 of 1 pods)"), "{said}");
+}
+
+#[test]
+#[ignore = "needs redis-server and user namespaces"]
+fn the_application_does_not_go_around_a_proxy_that_takes_no_write() {
+    let said = failure_of(redis("db", 1, SERVER, "") + &proxy("exec sleep 100000") + &front("proxy"), " --nodes 1");
+    assert!(said.contains("no write of the application through front:6379 succeeds"), "{said}");
+}
+
+#[test]
+#[ignore = "needs redis-server and user namespaces"]
+fn an_entrance_that_also_leads_to_replicas_has_not_settled() {
+    let line = format!(r#"[ $(hostname) = db-0 ] || set -- --replicaof db-0.db 6379; {SERVER} "$@""#);
+    let writes = service("db-master", "selector: {app: db}, ports: [{port: 6379}]");
+    let said = failure_of(redis("db", 3, &line, "") + &writes, "");
+    assert!(said.contains("the entrance db-master:6379 (some writes fail) has not settled"), "{said}");
 }

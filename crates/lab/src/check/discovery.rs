@@ -42,6 +42,9 @@ const RESTARTS_MAX: u64 = 4;
 /// How long a ready pod may take to accept a login, and to know its role.
 const HANDSHAKE_WITHIN: Duration = Duration::from_secs(60);
 
+/// The longest wait for a liveness probe.
+const LIVENESS_MS_MAX: u64 = 300_000;
+
 /// A conclusion about an installation.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Found {
@@ -184,7 +187,15 @@ impl Discovery<'_> {
             (None, None) => {}
         }
         if self.first.is_none() {
-            target.liveness_deadline_ms = Box::pin(liveness::deadline_ms(self.installed, &state, &target)).await;
+            let deadline_ms = Box::pin(liveness::deadline_ms(self.installed, &state, &target)).await;
+            let latest_ms = duration::now_ms() + LIVENESS_MS_MAX;
+            if deadline_ms > Some(latest_ms) {
+                let limit = duration::format_ms(LIVENESS_MS_MAX);
+                target
+                    .notes
+                    .push(format!("a liveness probe would need over {limit} to fail, so it is not known to work"));
+            }
+            target.liveness_deadline_ms = deadline_ms.map(|deadline_ms| deadline_ms.min(latest_ms));
         }
         target.note_other_data();
         self.show(&target.found[shown..]).await;

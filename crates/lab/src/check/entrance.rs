@@ -159,26 +159,35 @@ impl<'a> Trial<'a> {
         }
         let starting = self.discovery.installed.start_application(self.load, self.probe, POD_WITHIN_MS);
         let application = starting.await.map_err(|error| error.message)?;
+        // An application would use a broken one rather than go around it, so the release fails by it.
+        let mut broken = None;
         for candidate in candidates {
+            if broken.is_some() && candidate.kind >= Kind::Dead {
+                break;
+            }
+            let is_suspect = matches!(candidate.kind, Kind::Astray | Kind::Dead);
             match self.try_candidate(&application, &candidate, target).await {
                 Ok(()) if candidate.kind == Kind::Dead => return Ok((candidate, "it takes writes")),
-                Err(refusal) if candidate.kind != Kind::Dead && refusal.is_of_replica => {
+                Err(refusal) if !is_suspect && refusal.is_of_replica => {
                     if candidate.kind == Kind::Members && candidate.pods.len() > 1 {
                         note_spreading(&candidate, target);
                     }
                 }
-                Err(refusal) if candidate.kind != Kind::Dead => {
+                Err(refusal) if !is_suspect => {
                     let note = format!("{}:{} takes no write: {}", candidate.service, candidate.port, refusal.reason);
                     target.notes.extend(candidate.is_declared.then_some(note));
+                    if candidate.is_declared && !refusal.is_final && candidate.kind < Kind::Dead {
+                        broken.get_or_insert(candidate);
+                    }
                 }
-                // An application would use a dead one, so the release fails by it.
                 _ => {
                     let source = candidate.kind.words();
                     return Ok((candidate, source));
                 }
             }
         }
-        Err("no Service takes a write; --entrance names one".to_owned())
+        let broken = broken.map(|candidate| (candidate, "it is meant for applications, but takes no write"));
+        broken.ok_or_else(|| "no Service takes a write; --entrance names one".to_owned())
     }
 
     async fn try_candidate(

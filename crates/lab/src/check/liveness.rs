@@ -1,6 +1,8 @@
 //! Finds the liveness probes that may never succeed. Each event restarts their pods, and with them the count of failures, so only
 //! waiting shows that.
 
+use std::time::Duration;
+
 use domain::State;
 use domain::spec::{Container, Probe, ProbeAction};
 
@@ -23,10 +25,13 @@ pub(super) async fn deadline_ms(installed: &Installed<'_>, state: &State, target
                 continue;
             };
             let (pod, name) = (key.to_string(), container.name.as_str());
-            if let ProbeAction::Exec(words) = &probe.action
-                && matches!(installed.succeeds(&Words::List(words.clone()), &pod, name).await, Ok(true))
-            {
-                continue;
+            if let ProbeAction::Exec(words) = &probe.action {
+                let command = Words::List(words.clone());
+                let within = Duration::from_millis(probe.timeout_ms);
+                if matches!(tokio::time::timeout(within, installed.succeeds(&command, &pod, name)).await, Ok(Ok(true)))
+                {
+                    continue;
+                }
             }
             // Liveness probes wait for a startup probe.
             let started_ms = installed.started_ms(&pod, name).ok().filter(|_| container.startup.is_none());
@@ -40,7 +45,7 @@ pub(super) async fn deadline_ms(installed: &Installed<'_>, state: &State, target
 /// Whether a ready container has already done what the probe asks. `open_port` has taken a login.
 fn is_proven(probe: &Probe, container: &Container, open_port: Option<u32>) -> bool {
     let mut others = container.readiness.iter().chain(&container.startup);
-    others.any(|other| other.action == probe.action && other.http == probe.http)
+    others.any(|other| other.action == probe.action && other.http == probe.http && other.timeout_ms <= probe.timeout_ms)
         || open_port.is_some_and(|port| probe.action == ProbeAction::TcpSocket { port })
 }
 

@@ -12,6 +12,7 @@ use super::events::{Event, TriedEvent};
 use super::measures::{self, Measure};
 use super::pods::failed_hooks;
 use crate::report::{Outcome, PAGE_FILE};
+use crate::verdict::evidence::NO_FAULT;
 use crate::verdict::{Case, Conclusion, Judgement, Status};
 
 /// The text of a cell without a value.
@@ -106,7 +107,9 @@ impl Row {
         if !step_errors.is_empty() {
             details.extend(failed_hooks(&trace));
         }
-        details.extend(judgement.not_covered().map(|part| format!("not covered: {part}")));
+        let gaps =
+            judgement.not_covered().filter(|part| !matches!(event, Event::NoFault | Event::Scale) || part != NO_FAULT);
+        details.extend(gaps.map(|part| format!("not covered: {part}")));
         details.extend(outcome.notes_of_run().iter().cloned());
         let writes = judgement.findings().find_map(|one| one.history.as_ref()?.verdict.writes);
         let mut sentence = sentence(&outcome.title, judgement);

@@ -28,15 +28,14 @@ use crate::run::container_logs;
 use crate::run::installed::Installed;
 use crate::run::stage::{self, Stage};
 use crate::scenario::writing;
-use crate::verdict::Status;
+use crate::verdict::{FailureKind, Status};
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 const OUTPUT_LINES_MAX: usize = 10;
 const INTERRUPTED: &str = "the check was interrupted";
+const MUST_PASS_QUIETLY: &str = "the installation must pass without a fault first";
 /// As much as the main thread has.
 const STACK_BYTES: usize = 8 << 20;
-/// The longest wait for a liveness probe.
-const LIVENESS_MS_MAX: u64 = 300_000;
 
 /// What all jobs share.
 struct Common<'a> {
@@ -241,12 +240,16 @@ impl Installing<'_> {
         self.is_ready.set(true);
         common.schedule().end_installing();
         if quiet.status() != Status::PASSED {
-            common.schedule().give_up("the installation must pass without a fault first");
-            self.note_failure_without_fault(quiet, run).await;
+            self.note_failure_without_fault(quiet, run, target).await;
+            // The other clusters may still try the events.
+            if self.first.is_some() {
+                return Err(CliError::refused(MUST_PASS_QUIETLY));
+            }
+            common.schedule().give_up(MUST_PASS_QUIETLY);
             return Ok(());
         }
         if let Some(deadline_ms) = target.liveness_deadline_ms.filter(|deadline_ms| now_ms() < *deadline_ms) {
-            let wait_ms = deadline_ms.saturating_sub(now_ms()).min(LIVENESS_MS_MAX);
+            let wait_ms = deadline_ms.saturating_sub(now_ms());
             progress(format!(
                 "waiting {} to see whether the liveness probes succeed",
                 duration::format_ms(wait_ms.next_multiple_of(1_000))
@@ -256,7 +259,7 @@ impl Installing<'_> {
             let (quiet, run) = episode(stage, builder, Event::NoFault, Some(now_ms() + wait_ms)).await?;
             self.present = None;
             if quiet.status() != Status::PASSED {
-                self.note_failure_without_fault(quiet, run).await;
+                self.note_failure_without_fault(quiet, run, target).await;
                 return Ok(());
             }
         }
@@ -269,9 +272,16 @@ impl Installing<'_> {
     }
 
     /// Only the first installation that fails so gets a row.
-    async fn note_failure_without_fault(&mut self, mut row: Row, run: Run) {
+    async fn note_failure_without_fault(&mut self, mut row: Row, run: Run, target: &Target) {
         if row.status() == Status::UNDECIDED {
             row.case.details.push("--selector can leave out pods that are no part of the database".to_owned());
+        }
+        if let Some(entrance) = target.entrance.as_ref().filter(|_| row.case.kinds().contains(&FailureKind::NoRecovery))
+        {
+            row.case.details.push(format!(
+                "if applications do not write to {}, --entrance names another Service",
+                entrance.words()
+            ));
         }
         let line = format!("  {}: {}", row.title, row.summary());
         {

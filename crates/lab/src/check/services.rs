@@ -15,12 +15,16 @@ const SENTINEL_PORT: u16 = 26_379;
 const PROXY_PORTS: [u16; 4] = [6033, 6432, 6446, 9999];
 /// Parts of the names of ports that are for no database.
 const OTHER_PORTS: [&str; 5] = ["admin", "exporter", "http", "metrics", "stats"];
-/// The last words of the names of Services that may have no pod, because there is no replica.
-const FOR_READS: [&str; 7] = ["read", "readonly", "repl", "replica", "replicas", "ro", "slave"];
+/// The beginnings of the last words in the names of Services that may have no pod, because there is no replica.
+const FOR_READS: [&str; 8] = ["follower", "only", "read", "repl", "ro", "secondar", "slave", "standby"];
+/// The last words of the names of Services that must lead to the primary alone.
+const FOR_WRITES: [&str; 7] = ["leader", "master", "primary", "readwrite", "rw", "write", "writer"];
 
 /// The likeliest comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
+    /// Its name promises the primary, but it selects a replica.
+    Astray,
     Proxy,
     Sentinel,
     /// It selects the primary alone.
@@ -54,10 +58,11 @@ pub(super) struct Candidate {
 impl Kind {
     pub(super) const fn words(self) -> &'static str {
         match self {
+            Self::Astray => "its name promises the primary, but it selects a replica",
             Self::Proxy => "a proxy of the release",
             Self::Sentinel => "Sentinel, which is asked for the primary",
             Self::Primary => "it selects the primary",
-            Self::Members => "each of its pods takes writes",
+            Self::Members => "each of its endpoints takes writes",
             Self::Dead => "it has the port of the database, but leads to no pod with that port",
             Self::Headless => "a headless Service, whose pods are tried in turn",
             Self::OfOnePod => "the Service of one pod",
@@ -90,6 +95,14 @@ pub(super) fn candidates(objects: &Objects, target: &Target) -> Vec<Candidate> {
         (candidate.kind, !candidate.is_declared, Reverse(candidate.pods.len()), candidate.service.len())
     });
     all
+}
+
+fn last_word(service: &Value) -> &str {
+    name(service).rsplit('-').next().unwrap_or_default()
+}
+
+fn is_for_writes(service: &Value) -> bool {
+    FOR_WRITES.contains(&last_word(service))
 }
 
 fn number(value: &Value) -> Option<u16> {
@@ -135,7 +148,7 @@ impl Ranking<'_> {
             && (has_number(&[SENTINEL_PORT]) || port_name.ends_with("sentinel"));
         let leads_to_data = pods.iter().any(|pod| self.has_data(pod));
         let has_selector = !pairs(&service["spec"]["selector"]).is_empty();
-        let is_for_reads = name(service).rsplit('-').next().is_some_and(|word| FOR_READS.contains(&word));
+        let is_for_reads = !is_for_writes(service) && FOR_READS.iter().any(|word| last_word(service).starts_with(word));
         let lacks_port = leads_to_data && pods.iter().all(|pod| declared_port(pod, wanted).is_none());
         let is_direct = leads_to_data && inner == Some(self.port);
         let kind = if is_sentinel && !pods.is_empty() {
@@ -181,6 +194,7 @@ impl Ranking<'_> {
             1 if pods.len() == 1 => Kind::Primary,
             // The members of etcd and ZooKeeper pass writes on to their leader.
             count if count == pods.len() || self.protocol.recipe.is_some() => Kind::Members,
+            _ if is_for_writes(service) => Kind::Astray,
             0 => Kind::Replicas,
             _ => Kind::Spreading,
         }
@@ -240,6 +254,12 @@ mod tests {
             ),
             ("redis", &[headless, dead], "Dead typo:6379, Headless all:6379"),
             ("redis", &[primary, dead], "Primary rw:80"),
+            ("redis", &["db-secondary selector: {app: none}, ports: [{port: 6379}]"], ""),
+            (
+                "redis",
+                &["db-rw selector: {role: replica}, ports: [{port: 6379}]", primary],
+                "Astray db-rw:6379, Primary rw:80",
+            ),
             ("redis", &["db-ro selector: {app: none}, ports: [{port: 6379}]"], ""),
             ("redis", &["db selector: {app: db}, ports: [{port: 6379, targetPort: 6380}]"], "Dead db:6379"),
             ("redis", &["db selector: {app: db}, ports: [{port: 6379, targetPort: typo}]"], "Dead db:6379"),

@@ -87,6 +87,7 @@ fn causes(scenario: &Scenario, trace: &Trace, with_data: &BTreeSet<&str>, prepos
     let mut names: Vec<String> = all.iter().map(|fault| describe(fault, trace, with_data)).collect();
     names.extend(upgrades.then(|| "an upgrade".to_owned()));
     match names.len() {
+        0 if scenario.steps.iter().any(|step| step.has_verb("scale")) => format!(" {preposition} scaling"),
         0 => " without any fault".to_owned(),
         1..=FAULTS_NAMED_MAX => format!(" {preposition} {}", names.join(" and ")),
         count => format!(" {preposition} {count} faults"),

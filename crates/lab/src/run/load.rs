@@ -179,6 +179,11 @@ impl Clients {
         self.with_models.iter().filter_map(stalled).collect()
     }
 
+    /// The entrances that have taken a write since this time, but do not take all, in words.
+    pub(super) fn failing_entrances(&self, since_ms: u64) -> Vec<String> {
+        self.with_models.iter().filter_map(|load| load.failing_entrance(since_ms)).collect()
+    }
+
     /// Whether each application has had a write acknowledged that began at this time or later.
     pub(super) fn have_applications_written(&self, since_ms: u64) -> bool {
         self.with_models.iter().all(|load| load.stalled_application(since_ms).is_none())

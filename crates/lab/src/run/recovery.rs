@@ -11,7 +11,7 @@ use console::error::CliError;
 use console::{duration, print};
 use domain::object::{CRASHING, INITIALIZING};
 use tokio::time::Instant;
-use trace::recovery::{Absence, AbsentPod, Recovery};
+use trace::recovery::{Absence, AbsentPod, Recovery, Unsettled};
 use trace::spans::short;
 
 use super::container_logs::Collector;
@@ -77,6 +77,9 @@ impl Baseline {
 
     /// Drops the pods that need not be ready. In some programs only the leader is, so another pod may take the place of one.
     fn excuse(&self, absent: &mut Vec<AbsentPod>, pods: &BTreeMap<String, v1::Pod>) {
+        if self.settling.is_some() {
+            return;
+        }
         let now_ready = self.unready.iter().filter(|(name, _)| pods.get(*name).is_none_or(is_ready));
         let mut places: Vec<&String> = now_ready.map(|(_, owner)| owner).filter(|owner| !owner.is_empty()).collect();
         absent.retain(|one| {
@@ -273,6 +276,10 @@ impl Watcher<'_> {
                 settling.disturb(now_ms)
             }
             _ => {}
+        }
+        if memory.settling.is_some() && absent.is_empty() {
+            let failing = self.clients.failing_entrances(restarted_ms.max(memory.began_ms)).into_iter();
+            unsettled.extend(failing.map(|sentence| Unsettled { sentence, is_progress: false }));
         }
         let stalled_loads = self.clients.stalled_loads(restarted_ms.max(memory.began_ms));
         // A pod without a probe seems to be back while it is still starting.

@@ -50,6 +50,8 @@ const LAST_READS_PAUSE: Duration = Duration::from_secs(1);
 const QUICK_READS_PAUSE: Duration = Duration::from_millis(200);
 /// The least time from an operation that was not acknowledged to the next one. A server that is down refuses very quickly.
 const FAILURE_PAUSE: Duration = Duration::from_millis(10);
+/// A Service that also leads to a replica takes some writes, but not all for so long.
+const ENTRANCE_STEADY_MS: u64 = 4_000;
 /// A load with more clients at a time is refused.
 const CLIENTS_MAX: usize = 256;
 
@@ -294,6 +296,15 @@ impl ModelClients {
         let entrance = self.shared.probe().model.entrance.first()?.place();
         let is_stalled = self.is_frequent() && lock(&self.shared.recorder).entered_ms < Some(since_ms);
         is_stalled.then(|| format!("the {APPLICATION} through {entrance}"))
+    }
+
+    /// The entrance in words, if it has taken a write since this time, but has failed others shortly before its last one.
+    pub(in crate::run) fn failing_entrance(&self, since_ms: u64) -> Option<String> {
+        let entrance = self.shared.probe().model.entrance.first()?.place();
+        let recorder = lock(&self.shared.recorder);
+        let (entered_ms, refused_ms) =
+            recorder.entered_ms.filter(|at_ms| *at_ms >= since_ms).zip(recorder.refused_ms)?;
+        (entered_ms < refused_ms + ENTRANCE_STEADY_MS).then(|| format!("the entrance {entrance} (some writes fail)"))
     }
 
     /// When the data of a pod last changed, if writes succeed, and it has none from this time on.

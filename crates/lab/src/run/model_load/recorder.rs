@@ -153,6 +153,8 @@ pub(super) struct Recorder {
     pub(super) last_errors: BTreeMap<String, String>,
     /// When the latest acknowledged write of the application began. The fields above leave that client out.
     pub(super) entered_ms: Option<u64>,
+    /// When its latest other write began.
+    pub(super) refused_ms: Option<u64>,
     /// When each value of a set was chosen.
     chosen_ms: Vec<u64>,
     /// The highest value of the last read of a set in each pod, and since when it has been that.
@@ -181,6 +183,7 @@ impl Recorder {
             written_ms: None,
             last_errors: BTreeMap::new(),
             entered_ms: None,
+            refused_ms: None,
             chosen_ms: Vec::new(),
             highest: BTreeMap::new(),
         }
@@ -322,6 +325,8 @@ impl Recorder {
             self.note_answer(caller, &request, at_ms, &response);
         } else if !is_read && response.answer.reason().is_none() {
             self.entered_ms = Some(at_ms);
+        } else if !is_read {
+            self.refused_ms = Some(at_ms);
         }
         if is_read && self.model == Model::Set {
             self.note_read(caller, &response.answer);

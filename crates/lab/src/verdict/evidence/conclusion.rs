@@ -5,6 +5,8 @@ use console::print::some_names;
 
 use super::{Effect, Evidence, FaultEvidence, Writes};
 
+pub(crate) const NO_FAULT: &str = "no fault was injected";
+
 /// Fewer acknowledged operations rarely show an anomaly, even in a program that is full of them.
 const OPERATIONS_MIN: usize = 20;
 
@@ -58,7 +60,7 @@ impl Evidence {
         // A pod that is gone may have had data, too.
         let mut with_data = self.pods.iter().filter(|pod| pod.is_read.is_some() || pod.is_back.is_none());
         if self.faults.is_empty() {
-            gaps.push(Gap::new("no fault was injected", false));
+            gaps.push(Gap::new(NO_FAULT, false));
         } else if has_effect && with_data.all(|pod| !met.contains(&&pod.pod)) {
             let others = if met.is_empty() { String::new() } else { format!(", only {}", some_names(met)) };
             gaps.push(Gap::new(format!("no fault touched a pod with the data of the load{others}"), false));

@@ -11,6 +11,7 @@ use consistency::Kind;
 use serde::Serialize;
 use trace::facts::{LoadHistory, Trace};
 
+pub(crate) use self::conclusion::NO_FAULT;
 pub(crate) use self::faults::{Effect, FaultEvidence};
 pub(crate) use self::pods::PodEvidence;
 pub(super) use self::pods::removed_servers;
