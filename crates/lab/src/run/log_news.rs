@@ -55,11 +55,14 @@ fn gist(line: &str) -> u64 {
     });
     let mut hasher = DefaultHasher::new();
     let mut counts_tries = false;
-    for word in words.filter(|word| !word.is_empty()) {
+    let mut words = words.filter(|word| !word.is_empty()).peekable();
+    while let Some(word) = words.next() {
+        // MySQL writes the number of the connection before the level.
+        let is_of_connection = words.peek().is_some_and(|next| ["[Note]", "[Warning]", "[ERROR]"].contains(next));
         if !word.contains(char::is_numeric) {
             let name = word.trim_end_matches(':').to_lowercase();
             counts_tries = WORDS_OF_TRIES.iter().any(|end| name.ends_with(end));
-        } else if counts_tries || !(is_count(word) || is_file_name(word)) {
+        } else if counts_tries || is_of_connection || !(is_count(word) || is_file_name(word)) {
             continue;
         }
         word.hash(&mut hasher);
@@ -82,6 +85,7 @@ mod tests {
         for (first, second, is_news) in [
             ("loading the index", "loading the data", true),
             ("replayed 10%", "replayed 11%", true),
+            ("20:16:39 373 [Warning] Aborted connection 373", "20:16:40 374 [Warning] Aborted connection 374", false),
             ("2026-01-04 20:01:28,196 INFO: waiting", "2026-01-04 20:01:38,205 INFO: waiting", false),
             ("segment=3/90", "segment=4/90", true),
             ("replaying [3/30]", "replaying [4/30]", true),
