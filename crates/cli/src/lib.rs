@@ -20,6 +20,8 @@ pub mod globals;
 pub mod helmignore;
 pub mod kinds;
 mod kubeconfig;
+pub mod kubernetes_api;
+mod kubernetes_apply;
 pub mod kustomize;
 pub mod local;
 pub mod local_files;

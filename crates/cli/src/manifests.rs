@@ -81,6 +81,11 @@ impl Manifest {
         matches!(&self.body, Body::Untyped(one) if resources::Resource::of_kind(one.api_version(), one.kind()).is_none())
     }
 
+    /// Whether it configures webhooks.
+    pub fn is_of_webhooks(&self) -> bool {
+        self.kind().ends_with("WebhookConfiguration")
+    }
+
     /// The image of each container that will run, and whether the container has a command.
     pub(crate) fn images(&self) -> Vec<(&str, bool)> {
         match &self.body {

@@ -157,7 +157,7 @@ pub(crate) const SERVER_METADATA: [&str; 7] = [
 ];
 
 /// An object with its namespace, and without the fields that servers write: the output of `get` can be applied again.
-fn as_request(mut json: Value, resource: &ApiResource, namespace: Option<&str>) -> Value {
+pub(crate) fn as_request(mut json: Value, resource: &ApiResource, namespace: Option<&str>) -> Value {
     if let Value::Object(fields) = &mut json {
         fields.remove("status");
     }

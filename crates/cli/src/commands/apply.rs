@@ -18,7 +18,7 @@ use crate::manifests::{Body, Manifest, Sources, nothing_changed, with_location};
 use crate::merge::{is_changed, merge};
 use crate::served::{Entry, Served};
 use crate::stored_object::CONFLICTS_MAX;
-use crate::{conflicts, local_images, stuck_claims};
+use crate::{conflicts, kubernetes_apply, local_images, stuck_claims};
 
 #[derive(Debug, Args)]
 #[command(mut_arg("files", |files| files.required_unless_present("kustomize")))]
@@ -34,6 +34,9 @@ pub struct Apply {
     /// Accepted for compatibility with kubectl; all applies share one field manager.
     #[arg(long, value_name = "NAME")]
     field_manager: Option<String>,
+    /// Send the objects through the Kubernetes API of a local cluster, so that webhooks see them. Custom objects go last.
+    #[arg(long, conflicts_with_all = ["server_side", "dry_run", "wait"])]
+    kubernetes_api: bool,
     /// Check the manifests and change nothing; `client` and `server` both check on a server.
     #[arg(long, num_args = 0..=1, require_equals = true, default_value = "none", default_missing_value = "server",
         hide_default_value = true, value_enum)]
@@ -41,7 +44,7 @@ pub struct Apply {
     /// Wait until all StatefulSets and Deployments in the manifests are ready.
     #[arg(long)]
     wait: bool,
-    /// Time after which --wait gives up.
+    /// Time after which --wait gives up, or --kubernetes-api stops waiting for the Deployments of webhooks.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration::parse_ms)]
     timeout: u64,
 }
@@ -63,6 +66,13 @@ pub(crate) async fn run(
 ) -> Result<(), CliError> {
     let (client, manifests) = (&Client::new(address), args.sources.read(namespace)?);
     manifests.print_warnings();
+    if args.kubernetes_api {
+        if request_id.is_some() {
+            return Err(CliError::usage("--request-id cannot be used with --kubernetes-api"));
+        }
+        local_images::warn(address, &manifests.objects).await;
+        return Box::pin(kubernetes_apply::run(address, manifests.objects, args.timeout)).await;
+    }
     let served = Served::find(client, &manifests.objects).await?;
     let given = &served.entries;
     if request_id.is_some() && given.len() != 1 {

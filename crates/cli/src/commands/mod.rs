@@ -35,7 +35,7 @@ pub mod readiness;
 pub(crate) mod recover;
 pub mod rollout;
 pub(crate) mod run;
-pub(crate) mod scale;
+pub mod scale;
 pub mod server;
 pub mod set;
 pub(crate) mod status;

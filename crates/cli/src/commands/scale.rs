@@ -1,9 +1,9 @@
-//! `scale`: changes how many pods sets, deployments and replica sets have.
+//! `scale`: changes how many pods sets, deployments, replica sets and custom objects have.
 
 use api::v1;
 use api::v1::stateful_sets_client::StatefulSetsClient;
 use clap::Args;
-use client::dynamic::{ApiResource, Patch};
+use client::dynamic::{self, ApiResource, Patch};
 use client::{Client, Resource, change, request_id_or_new};
 use console::error::CliError;
 use console::print;
@@ -19,7 +19,7 @@ const SCALABLE: [&str; 4] = ["StatefulSet", "Deployment", "ReplicaSet", "Replica
 
 #[derive(Debug, Args)]
 pub struct Scale {
-    /// The sets: sts NAME… or sts/NAME…; or the same with deploy or rs.
+    /// The sets: sts NAME… or sts/NAME…; or the same with deploy, rs, or a custom kind that has the subresource scale.
     #[arg(required = true)]
     pub targets: Vec<String>,
     /// New number of pods of each set.
@@ -44,20 +44,28 @@ pub(crate) async fn run(
 ) -> Result<(), CliError> {
     let objects = targets::find_objects_to_change(client, &args.targets, &args.selection, namespace).await?;
     check_single_change(request_id, objects.len())?;
+    let mut pointers = Vec::new();
     for (kind, _) in &objects {
-        if !SCALABLE.contains(&kind.name()) {
-            return Err(CliError::refused(format!("expected a statefulset, not a {}", kind.word()))
-                .hint("deployments and replicasets can be scaled, too"));
+        let pointer = match kind {
+            Kind::Dynamic(resource) if resource.group().contains('.') => replicas_pointer(client, resource).await?,
+            _ => SCALABLE.contains(&kind.name()).then(|| "/spec/replicas".to_owned()),
+        };
+        pointers.push(pointer.ok_or_else(|| {
+            CliError::refused(format!("expected a statefulset, not a {}", kind.word()))
+                .hint("deployments, replicasets and custom kinds with the subresource scale can be scaled, too")
+        })?);
+        if args.replicas < 0 && matches!(kind, Kind::Dynamic(resource) if resource.group().contains('.')) {
+            return Err(CliError::usage("--replicas: expected 0 or more"));
         }
         if args.force_unready && *kind != Kind::Typed(Resource::StatefulSet) {
             return Err(CliError::usage(format!("--force-unready is for statefulsets, not for a {}", kind.word())));
         }
     }
-    for (kind, name) in &objects {
+    for ((kind, name), pointer) in objects.iter().zip(&pointers) {
         let stored = StoredObject { client, kind, namespace, name, request_id };
         let scaled = match kind {
             Kind::Typed(_) => scale_set(&stored, args).await,
-            Kind::Dynamic(resource) => scale_other(&stored, resource, args).await,
+            Kind::Dynamic(resource) => scale_other(&stored, resource, pointer, args).await,
         };
         match scaled {
             // It was deleted after it was listed.
@@ -69,6 +77,19 @@ pub(crate) async fn run(
         }
     }
     Ok(())
+}
+
+/// The JSON pointer to the wanted replicas in the objects of a custom kind, if that has the subresource `scale`.
+pub async fn replicas_pointer(client: &Client, resource: &ApiResource) -> Result<Option<String>, CliError> {
+    let definitions = ApiResource::find(client, "customresourcedefinitions").await?;
+    let name = format!("{}.{}", resource.plural(), resource.group());
+    let definition = dynamic::find(client, &definitions, "", &name).await?;
+    let pointer = |definition: &Value| {
+        let mut versions = definition["spec"]["versions"].as_array()?.iter();
+        let version = versions.find(|version| version["name"].as_str() == resource.api_version().rsplit('/').next())?;
+        Some(version["subresources"]["scale"]["specReplicasPath"].as_str()?.replace('.', "/"))
+    };
+    Ok(definition.and_then(|definition| pointer(definition.json())))
 }
 
 async fn scale_set(set: &StoredObject<'_>, args: &Scale) -> Result<(), CliError> {
@@ -85,21 +106,26 @@ async fn scale_set(set: &StoredObject<'_>, args: &Scale) -> Result<(), CliError>
     Ok(())
 }
 
-async fn scale_other(stored: &StoredObject<'_>, resource: &ApiResource, args: &Scale) -> Result<(), CliError> {
+async fn scale_other(
+    stored: &StoredObject<'_>,
+    resource: &ApiResource,
+    pointer: &str,
+    args: &Scale,
+) -> Result<(), CliError> {
     let Some(expected) = args.current_replicas else {
-        return stored
-            .patch(resource, &Patch::Merge(json!({"spec": {"replicas": args.replicas}})), None)
-            .await
-            .map(drop);
+        let fields = pointer.rsplit('/').filter(|field| !field.is_empty());
+        let patch = fields.fold(json!(args.replicas), |inner, field| json!({field: inner}));
+        return stored.patch(resource, &Patch::Merge(patch), None).await.map(drop);
     };
     // A repeated request finds its own number, so the server must compare.
     if stored.request_id.is_some() {
-        let operation = |name, value| json!({"op": name, "path": "/spec/replicas", "value": value});
+        let operation = |name, value| json!({"op": name, "path": pointer, "value": value});
         let patch = Patch::Json(json!([operation("test", expected), operation("replace", args.replicas)]));
         return stored.patch(resource, &patch, None).await.map(drop);
     }
     let change = |object: &mut Value| {
-        let replicas = &mut object["spec"]["replicas"];
+        let mut missing = Value::Null;
+        let replicas = object.pointer_mut(pointer).unwrap_or(&mut missing);
         if *replicas != expected {
             return Err(CliError::refused(format!("{} has {replicas} replicas, not {expected}", stored.output_name())));
         }

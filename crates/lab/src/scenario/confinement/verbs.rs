@@ -38,7 +38,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("events", "watch, since, for, by, between, type, not, all-namespaces, output"),
     (
         "apply, diff",
-        "filename, recursive, kustomize, server-side, force-conflicts, field-manager, dry-run, wait, timeout",
+        "filename, recursive, kustomize, server-side, force-conflicts, field-manager, kubernetes-api, dry-run, wait, timeout",
     ),
     (
         "create, create configmap, create secret generic, create secret tls, create namespace",
