@@ -5,6 +5,7 @@ mod agreement;
 mod application;
 mod built_in;
 mod check;
+mod check_operators;
 mod confinement;
 mod disks;
 mod events;

@@ -58,6 +58,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ("example", "example web", "Print the manifest of three web servers"),
     ("check", "check ./my-chart -f values.yaml", "Try a chart with your values"),
     ("check", "check ./my-chart --upgrade-from ./old-chart", "Also try its upgrade"),
+    ("check", "check ./operator cluster.yaml", "Install an operator first"),
     ("check", "check ./my-chart --thorough", "Also lose volumes and nodes"),
     ("check", "check manifests/ --accept crash-all:lost-writes", "Fail only for other failures"),
     ("experiment", "experiment run two-writers", "Run a built-in scenario on a temporary cluster"),

@@ -16,29 +16,22 @@ use trace::kept::SecretValue;
 
 use super::entrance::{self, Entrance};
 use super::logins::{self, Login};
+use super::operator::Operator;
 use super::pods::{self, DataPods};
-use super::release::Release;
 use super::scenario_builder::{self, OWN_SECRET, ScenarioBuilder};
+use super::stages::{READY_MS_DEFAULT, Stages, once_settled};
 use super::{Job, liveness, progress};
 use crate::report::output;
 use crate::report::secrets::{credentials_among, values_in_state};
 use crate::run::disks::DiskFaults;
 use crate::run::installed::{Installed, Probe};
-use crate::run::objects::{Objects, POD, items, name, namespace, workload_name};
-use crate::run::settling::{OPERATOR_CALM, Settling};
+use crate::run::objects::{Objects, POD, name, namespace, workload_name};
 use crate::scenario::planned::PlannedStep;
 use crate::scenario::words::Words;
 use crate::scenario::writing;
 use crate::scenario::{Load, Scenario};
-use crate::verdict::causes;
-use crate::verdict::notes::why_unready;
 
-const READY_MS_DEFAULT: u64 = 300_000;
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// The least time between two notes about the pods that are not ready.
-const REPORT_EVERY: Duration = Duration::from_secs(10);
-/// A container that has been restarted so often during the installation will not start.
-const RESTARTS_MAX: u64 = 4;
 /// How long a ready pod may take to accept a login, and to know its role.
 const HANDSHAKE_WITHIN: Duration = Duration::from_secs(60);
 
@@ -63,6 +56,7 @@ impl Found {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Target {
     pub(super) pods: DataPods,
+    pub(super) operator: Option<Operator>,
     pub(super) login: Login,
     /// `None` if the roles are unknown.
     pub(super) primaries: Option<Vec<String>>,
@@ -97,7 +91,7 @@ impl Target {
     }
 
     /// The target after an upgrade to `release`. `new` is that of an installation of it.
-    pub(super) fn after_upgrade(&self, new: &Self, release: &Release) -> Result<Self, CliError> {
+    pub(super) fn after_upgrade(&self, new: &Self, release: &Stages) -> Result<Self, CliError> {
         let protocol =
             |target: &Self| target.pods.protocol.as_ref().map(|(protocol, _)| protocol.name.replace("rediss", "redis"));
         if protocol(self) != protocol(new) {
@@ -137,7 +131,7 @@ impl Target {
 
 pub(super) struct Discovery<'a> {
     pub(super) job: &'a Job<'a>,
-    pub(super) release: &'a Release,
+    pub(super) release: &'a Stages,
     pub(super) installed: &'a Installed<'a>,
     /// The target of the first installation of the new release. `None` in that installation, which prints its conclusions.
     pub(super) first: Option<&'a Target>,
@@ -146,7 +140,7 @@ pub(super) struct Discovery<'a> {
 impl Discovery<'_> {
     pub(super) async fn run(&self) -> Result<Target, CliError> {
         let Job { args, protocols, namespace, .. } = self.job;
-        self.wait_until_ready().await?;
+        print::recording(self.installed.wait_until_settled(self.ready_ms()), 0, self.first.is_none()).await.0?;
         let state = self.state()?;
         let objects = Objects::of_state(&state);
         let mut target = Target {
@@ -156,6 +150,8 @@ impl Discovery<'_> {
             ..Target::default()
         };
         target.pods = pods::find(&objects, &args.database, protocols, *namespace, &mut target.found)?;
+        target.operator = Box::pin(Operator::find(self.installed, &objects, &target.pods)).await?;
+        target.found.extend(target.operator.as_ref().map(Operator::describe));
         if target.has_volumes {
             target.found.push(self.job.class.clone());
         }
@@ -224,45 +220,11 @@ impl Discovery<'_> {
         self.job.args.timeout_ms.unwrap_or(READY_MS_DEFAULT)
     }
 
-    async fn wait_until_ready(&self) -> Result<(), CliError> {
-        let mut deadline = Instant::now().checked_add(Duration::from_millis(self.ready_ms()));
-        let mut reported = Instant::now();
-        let mut settling = Settling::default();
-        loop {
-            let pulling_since = Instant::now();
-            print::recording(self.installed.wait_for_pulls(), 0, self.first.is_none()).await.0?;
-            deadline = deadline.and_then(|at| at.checked_add(pulling_since.elapsed()));
-            let state = self.state()?;
-            let objects = Objects::of_state(&state);
-            let awaited: Vec<String> =
-                settling.look(&objects, duration::now_ms()).into_iter().map(|one| one.sentence).collect();
-            if awaited.is_empty() {
-                return Ok(());
-            }
-            let refusal = |reason: String| CliError {
-                details: why_unready(&state).chain(causes::of_absent_pods(&state)).collect(),
-                ..CliError::refused(reason)
-            };
-            if let Some(pod) = objects.lasting_pods().find(|pod| restarts(pod) >= RESTARTS_MAX) {
-                return Err(refusal(format!("the installation fails: {} keeps exiting", name(pod))));
-            }
-            if deadline.is_some_and(|at| {
-                Instant::now() >= at + if objects.has_operator() { OPERATOR_CALM } else { Duration::ZERO }
-            }) {
-                let within = duration::format_ms(self.ready_ms());
-                let reason = format!("the installation is not ready after {within}: {}", some_names(&awaited));
-                return Err(refusal(reason).hint("--timeout gives it more time"));
-            }
-            if reported.elapsed() >= REPORT_EVERY && self.first.is_none() {
-                progress(format!("waiting for {}", some_names(&awaited))).await;
-                reported = Instant::now();
-            }
-            tokio::time::sleep(LOOK_EVERY).await;
-        }
-    }
-
     /// The steps with which a scenario does the same.
     fn waits(&self, objects: &Objects, pods: &DataPods) -> Vec<PlannedStep> {
+        if objects.has_operator() {
+            return vec![once_settled(PlannedStep::idle(), self.job.args.timeout_ms)];
+        }
         let timeout = writing::time(self.ready_ms());
         let rollout =
             |workload: &Value| (format!("rollout status {}", workload_name(workload)), namespace(workload).to_owned());
@@ -273,9 +235,7 @@ impl Discovery<'_> {
             }
         }
         let step = |(line, namespace): (String, String)| {
-            let step = scenario_builder::command_in(&namespace, &format!("{line} --timeout {timeout}"));
-            // The object may not exist yet.
-            if objects.has_operator() { step.retry_for(self.ready_ms()) } else { step }
+            scenario_builder::command_in(&namespace, &format!("{line} --timeout {timeout}"))
         };
         waits.into_iter().map(step).collect()
     }
@@ -396,10 +356,4 @@ fn describe(login: &Login, pod: &str, status: &Value) -> Vec<Found> {
         None => Found::new("password", "none", "the server needs none"),
     });
     found
-}
-
-fn restarts(pod: &Value) -> u64 {
-    let statuses =
-        ["initContainerStatuses", "containerStatuses"].into_iter().flat_map(|field| items(&pod["status"][field]));
-    statuses.filter(|one| one["ready"] != true).filter_map(|one| one["restartCount"].as_u64()).max().unwrap_or(0)
 }

@@ -7,7 +7,6 @@ use clap::ValueEnum;
 use serde::{Serialize, Serializer};
 
 use super::discovery::Target;
-use super::pods::SetMember;
 use crate::run::disks::DiskFaults;
 use crate::scenario::planned::PlannedStep;
 
@@ -35,6 +34,8 @@ pub(super) enum Event {
     Scale,
     PowerLossAll,
     LaggingFailover,
+    OperatorDown,
+    OperatorCrash,
     /// The row of `--search`.
     #[value(skip)]
     Search,
@@ -48,6 +49,8 @@ pub(super) struct TriedEvent {
     pub(super) steps: Vec<PlannedStep>,
     /// The picks that these use.
     pub(super) picks: BTreeSet<&'static str>,
+    /// The index of the step from which the times of the row count. Those before it only prepare the event.
+    pub(super) first_step: usize,
 }
 
 impl fmt::Display for Event {
@@ -79,6 +82,10 @@ impl Event {
         self > Self::Upgrade
     }
 
+    pub(super) const fn hits_operator(self) -> bool {
+        matches!(self, Self::OperatorDown | Self::OperatorCrash)
+    }
+
     /// Whether its title has the length of its fault.
     pub(super) const fn lasts(self) -> bool {
         matches!(self, Self::PausePrimary | Self::PartitionPrimary | Self::LoseNode | Self::StartCutOff)
@@ -86,7 +93,7 @@ impl Event {
 
     /// Whether it mostly takes longer than the others.
     pub(super) const fn is_slow(self) -> bool {
-        self.lasts() || matches!(self, Self::RollingRestart | Self::LaggingFailover)
+        self.lasts() || matches!(self, Self::RollingRestart | Self::LaggingFailover | Self::OperatorCrash)
     }
 
     pub(super) fn title(self, target: &Target) -> String {
@@ -116,6 +123,8 @@ impl Event {
             Self::Scale => "scaling out and in".to_owned(),
             Self::PowerLossAll => "power loss of all nodes".to_owned(),
             Self::LaggingFailover => "failover with a lagging replica".to_owned(),
+            Self::OperatorDown => "crash while the operator is down".to_owned(),
+            Self::OperatorCrash => "operator's crash in a failover".to_owned(),
             Self::Search => "search for faults".to_owned(),
         }
     }
@@ -124,36 +133,47 @@ impl Event {
     pub(super) fn obstacle(self, target: &Target) -> Option<&'static str> {
         use Event::{
             CrashAll, CrashReplica, DeleteAll, DeletePod, Drain, LaggingFailover, LoseNode, LosePrimaryVolume,
-            LoseReplicaVolume, PartitionPrimary, PowerLoss, PowerLossAll, RollingRestart, Scale, StartCutOff,
+            LoseReplicaVolume, OperatorCrash, OperatorDown, PartitionPrimary, PowerLoss, PowerLossAll, RollingRestart,
+            Scale, StartCutOff,
         };
         let pods = &target.pods;
         let is_alone = pods.names.len() == 1;
+        let operator = target.operator.as_ref();
         Some(match self {
+            OperatorDown | OperatorCrash if operator.is_none() => "no operator runs the pods",
             LosePrimaryVolume if is_alone => "no other pod has the data",
             CrashReplica | CrashAll | DeleteAll | PartitionPrimary | LoseReplicaVolume | StartCutOff | Scale
-            | PowerLossAll | LaggingFailover
+            | PowerLossAll | LaggingFailover | OperatorCrash
                 if is_alone =>
             {
                 "there is only one pod"
             }
-            CrashReplica | LoseReplicaVolume | LaggingFailover if target.primaries.is_none() => {
+            CrashReplica | LoseReplicaVolume | LaggingFailover | OperatorCrash if target.primaries.is_none() => {
                 "the roles of the pods are unknown"
             }
-            CrashReplica | LoseReplicaVolume | LaggingFailover if !target.has_replica() => "each pod is a primary",
+            CrashReplica | LoseReplicaVolume | LaggingFailover | OperatorCrash if !target.has_replica() => {
+                "each pod is a primary"
+            }
             LosePrimaryVolume if target.is_sharded && !target.has_replica() => "no other pod has the data",
             Scale | LaggingFailover if target.is_sharded => "the database has shards",
             DeletePod | DeleteAll | Drain | PowerLoss | LoseNode | PowerLossAll | LaggingFailover if pods.are_bare => {
                 "nothing would replace a pod without a controller"
             }
+            RollingRestart if operator.is_some() => return None,
+            Scale if operator.is_some_and(|one| one.object.as_ref().is_none_or(|object| object.replicas.is_none())) => {
+                "no custom object has the subresource scale"
+            }
             RollingRestart if pods.workloads.is_empty() => "the pods have no StatefulSet or Deployment",
             RollingRestart if pods.workloads.values().all(|is_rolling| !is_rolling) => {
                 "the update strategy is OnDelete"
             }
-            LosePrimaryVolume | LoseReplicaVolume | StartCutOff | Scale if pods.of_sets.len() < pods.names.len() => {
+            LosePrimaryVolume | LoseReplicaVolume | StartCutOff | Scale
+                if pods.of_sets.len() < pods.names.len() && operator.is_none() =>
+            {
                 "the pods have no StatefulSet"
             }
             LosePrimaryVolume | LoseReplicaVolume if self.claim_prefixes(target).is_none() => {
-                "the pods have no claim templates in common"
+                "the pods have no claims that are named after them"
             }
             PartitionPrimary | StartCutOff | LaggingFailover if !target.has_networks => {
                 "pods have no networks of their own here"
@@ -174,10 +194,8 @@ impl Event {
         } else {
             target.victims().iter().collect()
         };
-        let all: BTreeSet<Option<&[String]>> = pods
-            .into_iter()
-            .map(|pod| target.pods.of_sets.get(pod).map(|SetMember { claim_prefixes, .. }| claim_prefixes.as_slice()))
-            .collect();
+        let all: BTreeSet<Option<&[String]>> =
+            pods.into_iter().map(|pod| target.pods.claim_prefixes.get(pod).map(Vec::as_slice)).collect();
         all.first().copied().flatten().filter(|prefixes| all.len() == 1 && !prefixes.is_empty())
     }
 
@@ -188,7 +206,8 @@ impl Event {
             (Self::PartitionPrimary, false) => Some("the pod exchanges no packets with others"),
             (Self::RollingRestart, false) => Some("the restart has replaced no pod with data"),
             (Self::Upgrade, false) => Some("the upgrade has replaced no pod with data"),
-            (Self::Scale, false) => Some("no node takes a further pod; --nodes adds some"),
+            (Self::Scale, false) => Some("no further pod came and went; --nodes adds room for one"),
+            (Self::OperatorCrash, false) => Some("the operator took no part in the failover"),
             _ => None,
         }
     }
@@ -198,15 +217,17 @@ impl Event {
 mod tests {
     use super::*;
     use crate::accepted::parse_lines;
+    use crate::check::pods::SetMember;
 
     #[test]
     fn an_event_that_no_such_release_could_survive_is_not_tried() {
         let target = |count: usize, primaries: usize, is_sharded| {
             let names: Vec<String> = (0..count).map(|ordinal| format!("db-{ordinal}")).collect();
-            let member = SetMember { set: "sts/db".into(), replicas: 2, claim_prefixes: vec!["data-".into()] };
+            let member = SetMember { set: "sts/db".into(), replicas: 2 };
             let mut target = Target { is_sharded, has_networks: true, has_volumes: true, ..Target::default() };
             (target.primaries, target.disk_faults) = (Some(names[..primaries].to_vec()), DiskFaults::All);
             target.pods.of_sets = names.iter().map(|name| (name.clone(), member.clone())).collect();
+            target.pods.claim_prefixes = names.iter().map(|name| (name.clone(), vec!["data-".into()])).collect();
             target.pods.names = names;
             target
         };

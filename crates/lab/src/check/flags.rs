@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, ValueEnum};
+use clap::{Args, Parser, ValueEnum};
 use cli::privileged::PrivilegedFlag;
 use cli::profile::ProfileName;
 use cli::registry_flags::RegistryFlags;
@@ -19,16 +19,17 @@ const CLUSTER: &str = "Cluster options";
 
 #[derive(Debug, Args)]
 pub struct Check {
-    /// A chart, as `helm install` takes it; or a file or a directory with manifests.
-    #[arg(value_name = "CHART")]
-    pub(super) chart: String,
+    /// A chart, as `helm install` takes it; or a file or a directory with manifests. Several are installed in turn, such as an operator
+    /// and its database. The flags are for the last; quote an earlier one with its own, as in './operator -n system -f values.yaml'.
+    #[arg(value_name = "CHART", required = true)]
+    pub(super) charts: Vec<String>,
     /// Also try the upgrade from this chart, from this version of the same chart, or from these manifests.
     #[arg(long, value_name = "CHART")]
     pub(super) upgrade_from: Option<String>,
     /// Try only these events [default: those up to upgrade].
     #[arg(long, value_name = "EVENTS", value_enum, value_delimiter = ',')]
     pub(super) events: Vec<Event>,
-    /// Try all events: also lost volumes and nodes, scaling, and harder failovers.
+    /// Try all events: also lost volumes and nodes, scaling, harder failovers, and faults of an operator.
     #[arg(long, conflicts_with = "events")]
     pub(super) thorough: bool,
     /// Number of clusters that try events in parallel [default: two for each processor, at most 4, as far as the memory allows].
@@ -73,6 +74,19 @@ pub struct Check {
     pub(super) database: DatabaseFlags,
     #[command(flatten, next_help_heading = CLUSTER)]
     pub(super) cluster: ClusterFlags,
+}
+
+/// A stage before the last.
+#[derive(Debug, Parser)]
+#[command(no_binary_name = true, disable_help_flag = true, disable_version_flag = true)]
+pub(super) struct StageLine {
+    pub(super) chart: String,
+    #[arg(short, long)]
+    pub(super) namespace: Option<String>,
+    #[arg(long)]
+    pub(super) upgrade_from: Option<String>,
+    #[command(flatten)]
+    pub(super) helm: HelmFlags,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

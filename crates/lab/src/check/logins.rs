@@ -1,5 +1,5 @@
 //! Finds the possible logins of a database in the variables, the arguments and the mounted files of its container, and of the init
-//! containers of its pod.
+//! containers of its pod, and in the Secrets of its owner.
 
 mod requirepass;
 
@@ -99,7 +99,7 @@ struct Environment<'a> {
     files: BTreeMap<PathBuf, Setting>,
 }
 
-/// The logins in the order in which they are tried: those of the rules, `requirepass`, other passwords, and no password.
+/// The logins in the order in which they are tried: those of the rules, those of the owner, `requirepass`, other passwords, and no password.
 pub(super) fn candidates(
     objects: &Objects,
     pod: &Value,
@@ -151,6 +151,11 @@ pub(super) fn candidates(
         return Ok(unique(with(given_password.as_ref()).into_iter().flat_map(Login::with_and_without_line_ends)));
     }
     let by_rules = accounts.iter().filter(|login| login.password.is_some()).cloned();
+    let of_owner = owned_logins(objects, pod).filter(|_| !rules.is_empty()).map(|login| Login {
+        user: given(&flags.user, "--user").or(login.user).or_else(|| accounts[0].user.clone()),
+        database: given(&flags.database_name, "--database").or(login.database).or_else(|| accounts[0].database.clone()),
+        password: login.password,
+    });
     let mut others = Vec::new();
     if !rules.is_empty() {
         others.extend(environments.iter().flat_map(Environment::required_passwords));
@@ -158,10 +163,31 @@ pub(super) fn candidates(
     }
     let others = others.iter().flat_map(|password| with(Some(password)));
     let without_password = unique(with(None).into_iter());
-    let mut all = unique(by_rules.chain(others).flat_map(Login::with_and_without_line_ends));
+    let mut all = unique(by_rules.chain(of_owner).chain(others).flat_map(Login::with_and_without_line_ends));
     all.truncate(LOGINS_MAX.saturating_sub(without_password.len()));
     all.extend(without_password);
     Ok(all)
+}
+
+/// Those in the Secrets that belong to the same custom object as the pod.
+fn owned_logins<'a>(objects: &'a Objects, pod: &'a Value) -> impl Iterator<Item = Login> {
+    let owner = objects.top_owner(pod).map(|owner| &owner["metadata"]["uid"]);
+    let is_owned = move |secret: &&Value| {
+        owner.is_some()
+            && namespace(secret) == namespace(pod)
+            && objects.top_owner(secret).map(|own| &own["metadata"]["uid"]) == owner
+    };
+    objects.all(SECRET).filter(is_owned).flat_map(|secret| {
+        let data = objects.data(SECRET, namespace(secret), name(secret));
+        let setting = |key: &str| Some(Setting::of_secret(name(secret), key, data.get(key)?.clone()));
+        let login = |key: &String| Login {
+            user: setting("username").or_else(|| setting("user")),
+            password: setting(key),
+            // CloudNativePG has a star there for its superuser.
+            database: setting("dbname").or_else(|| setting("database")).filter(|database| database.value != "*"),
+        };
+        data.keys().filter(|key| key.to_lowercase().ends_with("password")).map(login).collect::<Vec<_>>()
+    })
 }
 
 fn unique(logins: impl Iterator<Item = Login>) -> Vec<Login> {
@@ -422,6 +448,22 @@ mod tests {
         assert_eq!(all, [":four:", ":three\n:", ":three:", "::"]);
         let init = "env: [{name: MYSQL_USER, value: app}, {name: MYSQL_PASSWORD, value: four}]";
         assert_eq!(logins_with_init("image: db", init, &of("mysql")).unwrap()[0], "app:four:holdfast");
+    }
+
+    #[test]
+    fn a_secret_of_the_owner_has_a_whole_login() {
+        let objects = Objects::of_yaml(
+            "
+- {apiVersion: a.b/v1, kind: Store, metadata: {uid: s}}
+- {kind: Secret, metadata: {name: other}, data: {password: dHdv}}
+- {kind: Secret, metadata: {name: app, ownerReferences: [{uid: s}]}, data: {username: YXBw, password: b25l, dbname: c2hvcA==}}
+- {kind: Pod, metadata: {ownerReferences: [{uid: s}]}, spec: {containers: [{name: db}]}}",
+        );
+        let flags = of("postgresql");
+        let rules = &protocols::candidates(&flags).unwrap()[0].logins;
+        let all = candidates(&objects, objects.all(POD).next().unwrap(), "db", rules, &flags).unwrap();
+        let passwords: Vec<_> = all.iter().map(Login::values).filter(|[_, password, _]| password.is_some()).collect();
+        assert_eq!(passwords, [[Some("app"), Some("one"), Some("shop")]]);
     }
 
     #[test]

@@ -81,7 +81,8 @@ pub(super) fn until_ready(trace: &Trace, pods: &DataPods, since_ms: u64) -> Opti
         // An upgrade may leave fewer pods, but a missing one has a workload that waits for it.
         let is_complete =
             pods.workloads.keys().all(|workload| has_all_pods(state, &renderer, &pods.namespace, workload));
-        is_complete && !own.is_empty() && own.iter().all(|(_, pod)| pod.is_ready() && pod.deletion.is_none())
+        let least = if pods.workloads.is_empty() { pods.names.len() } else { 1 };
+        is_complete && own.len() >= least && own.iter().all(|(_, pod)| pod.is_ready() && pod.deletion.is_none())
     };
     let states = trace.states();
     let ready_from = states.iter().rposition(|(_, state)| !is_ready(state)).map_or(0, |index| index + 1);

@@ -1,7 +1,7 @@
 //! `check` tries a fixed list of events on a chart, and sums them up in a table. docs/reference/check.md has the rules.
 //!
-//! It has no runner and no verdict of its own. `release.rs` knows how to install the chart. `discovery.rs` then finds the `pods.rs` with
-//! data, their `protocols.rs`, their `logins.rs`, and the `entrance.rs` among their `services.rs`. `schedule.rs` hands the `events.rs` to
+//! It has no runner and no verdict of its own. Each of the `stages.rs` is a `release.rs`. `discovery.rs` then finds the `pods.rs` with
+//! data, their `operator.rs`, their `protocols.rs`, their `logins.rs`, and the `entrance.rs` among their `services.rs`. `schedule.rs` hands the `events.rs` to
 //! several clusters, in which `runner.rs` plays the `script/` of each as an episode of a stage, and `scenario_builder.rs` writes its
 //! scenario. Each gives a `row.rs` with its `measures.rs`, and `table/` prints them.
 
@@ -13,6 +13,7 @@ mod flags;
 mod liveness;
 mod logins;
 mod measures;
+mod operator;
 mod pods;
 mod protocols;
 mod release;
@@ -22,6 +23,7 @@ mod scenario_builder;
 mod schedule;
 mod script;
 mod services;
+mod stages;
 mod table;
 
 use std::collections::BTreeSet;
@@ -41,9 +43,9 @@ use self::discovery::{Found, Target};
 use self::events::Event;
 pub(crate) use self::flags::Check;
 use self::protocols::Protocol;
-use self::release::Release;
 use self::row::Row;
 use self::scenario_builder::ScenarioBuilder;
+use self::stages::Stages;
 use self::table::Table;
 use crate::report::output::{self, Document};
 use crate::report::{Out, PAGE_FILE, RESULT_FILE, junit};
@@ -55,6 +57,8 @@ use crate::verdict::Case;
 
 const STANDARD_CLASS: &str = StorageClass::Standard.name();
 const POD_READY_MS_DEFAULT: u64 = 60_000;
+/// Some operators wait for two minutes before they choose a primary, and look only twice a minute.
+const OPERATOR_PATIENCE_MS: u64 = 180_000;
 const MARKDOWN_FILE: &str = "table.md";
 /// The scenario that a search takes, unless `--save` names another place.
 const SCENARIO_FILE: &str = "all-events.yaml";
@@ -62,9 +66,9 @@ const SCENARIO_FILE: &str = "all-events.yaml";
 /// A check whose flags are valid.
 struct Job<'a> {
     args: &'a Check,
-    release: Release,
-    /// The release of `--upgrade-from`.
-    former: Option<Release>,
+    release: Stages,
+    /// The stages before the upgrade.
+    former: Option<Stages>,
     /// The namespace of `-n`.
     namespace: Option<&'a str>,
     /// The protocols among which the ports decide.
@@ -113,8 +117,7 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
 
 impl<'a> Job<'a> {
     fn new(args: &'a Check, namespace: Option<&'a str>) -> Result<Self, CliError> {
-        let release = Release::new(&args.chart, &args.helm, namespace)?;
-        let former = release.before_upgrade(args.upgrade_from.as_deref())?;
+        let (release, former) = Stages::of(args, namespace)?;
         if let Some(labels) = &args.database.selector {
             api::selector::Selector::parse(labels).map_err(|error| CliError::usage(format!("--selector: {error}")))?;
         }
@@ -159,6 +162,16 @@ impl<'a> Job<'a> {
     /// How long a pod may take to become ready after an event.
     fn pod_ready_ms(&self) -> u64 {
         self.args.timeout_ms.unwrap_or(POD_READY_MS_DEFAULT)
+    }
+
+    /// How long a recovery may show no progress.
+    fn patience_ms(&self, target: &Target) -> u64 {
+        self.args.timeout_ms.or(target.operator.as_ref().map(|_| OPERATOR_PATIENCE_MS)).unwrap_or(POD_READY_MS_DEFAULT)
+    }
+
+    /// How long a saved scenario waits for a recovery between two steps.
+    fn recovery_ms(&self, target: &Target) -> u64 {
+        3 * self.patience_ms(target) + target.pods.grace_ms
     }
 
     /// Writes the files of a check that has no table.

@@ -20,6 +20,8 @@ use crate::scenario::pods::{GRACE_S_DEFAULT, OF_SETS};
 
 /// A Job that fails makes one pod after another.
 const HOOKS_NAMED_MAX: usize = 3;
+/// Parts of the keys of labels that a pod may lose in a failover, or its successor in an upgrade.
+const CHANGING_LABELS: [&str; 4] = ["hash", "revision", "role", "version"];
 const NAMING: &str = "--selector LABELS and -n NAMESPACE name the pods of one database";
 
 #[derive(Clone, Debug, Default)]
@@ -45,6 +47,8 @@ pub(super) struct DataPods {
     pub(super) other_servers: BTreeSet<String>,
     /// Those of them that belong to a StatefulSet, by their names.
     pub(super) of_sets: BTreeMap<String, SetMember>,
+    /// With the name of a pod, these give the names of its own claims.
+    pub(super) claim_prefixes: BTreeMap<String, Vec<String>>,
     /// With its port.
     pub(super) protocol: Option<(Protocol, u16)>,
 }
@@ -54,32 +58,29 @@ pub(super) struct SetMember {
     /// `sts/NAME`.
     pub(super) set: String,
     pub(super) replicas: u64,
-    /// With the name of the pod, they give the names of the claims that its set makes.
-    pub(super) claim_prefixes: Vec<String>,
 }
 
 impl SetMember {
     fn of(set: &Value) -> Self {
-        let templates = items(&set["spec"]["volumeClaimTemplates"]).iter();
-        Self {
-            set: workload_name(set),
-            replicas: set["spec"]["replicas"].as_u64().unwrap_or(1),
-            claim_prefixes: templates.map(|template| format!("{}-", name(template))).collect(),
-        }
+        Self { set: workload_name(set), replicas: set["spec"]["replicas"].as_u64().unwrap_or(1) }
     }
 }
 
 impl DataPods {
-    /// The pods as the fields `in` and `hits` of a scenario name them.
     pub(super) fn as_words(&self) -> String {
-        let words = format!("pods -l {}", local_cluster::shell_word(self.labels.as_ref()));
-        if self.namespace == "default" { words } else { format!("{words} -n {}", self.namespace) }
+        in_words(&self.labels, &self.namespace)
     }
 
     /// The name that the container has in all pods. If there is none, it is the first of each pod.
     pub(super) fn container(&self) -> Option<&str> {
         self.containers.first().filter(|first| self.containers.iter().all(|one| one == *first)).map(String::as_str)
     }
+}
+
+/// Pods as the fields `in` and `hits` of a scenario name them.
+pub(super) fn in_words(labels: &str, in_namespace: &str) -> String {
+    let words = format!("pods -l {}", local_cluster::shell_word(labels.as_ref()));
+    if in_namespace == "default" { words } else { format!("{words} -n {in_namespace}") }
 }
 
 /// A port of a container.
@@ -146,6 +147,7 @@ pub(super) fn find(
                 Some((name(pod).to_owned(), SetMember::of(objects.workload_of(pod).filter(|one| one["kind"] == SET)?)))
             })
             .collect(),
+        claim_prefixes: pods.iter().map(|pod| (name(pod).to_owned(), claim_prefixes(objects, pod))).collect(),
         has_service: pods.iter().any(|pod| services_of(objects, pod).next().is_some()),
         names,
     };
@@ -179,7 +181,9 @@ impl<'a> Finder<'a> {
         } else {
             let is_stateful = narrow(&mut pods, is_stateful);
             let has_port = narrow(&mut pods, |pod| self.declared_server_in(pod).is_some());
+            let is_owned = (is_stateful || has_port) && narrow(&mut pods, |pod| self.objects.top_owner(pod).is_some());
             source = match (is_stateful, has_port) {
+                _ if is_owned => "a custom object owns them",
                 (true, true) => "a StatefulSet or a claim, and the port of a database",
                 (true, false) => "a StatefulSet or a claim",
                 (false, true) => "the port of a database; no pod has a claim",
@@ -247,20 +251,27 @@ impl<'a> Finder<'a> {
         })
     }
 
-    /// The labels that all their workloads select, or for other pods all common labels but those of roles.
+    /// The labels that all their workloads select. For other pods, the common labels that name their owner, or else all that last.
     fn labels_of(&self, pods: &[&Value]) -> Result<String, CliError> {
         let stable = |pod: &&'_ Value| -> BTreeSet<String> {
             let labels = match self.objects.workload_of(pod) {
                 Some(workload) => pairs(&workload["spec"]["selector"]["matchLabels"]),
                 None => pairs(&pod["metadata"]["labels"])
                     .into_iter()
-                    .filter(|(key, _)| !key.to_lowercase().contains("role"))
+                    .filter(|(key, _)| CHANGING_LABELS.iter().all(|word| !key.to_lowercase().contains(word)))
                     .collect(),
             };
             labels.into_iter().map(|(key, value)| format!("{key}={value}")).collect()
         };
         let common = pods.iter().map(stable).reduce(|one, other| &one & &other).unwrap_or_default();
-        let by_labels = Vec::from_iter(common).join(",");
+        let owner = self.objects.top_owner(pods[0]).filter(|_| self.objects.workload_of(pods[0]).is_none()).map(name);
+        let of_owner = common.iter().filter(|label| label.split_once('=').map(|(_, value)| value) == owner).cloned();
+        // An operator gives the pods of its Jobs the same labels.
+        let selector = |mut labels: Vec<String>| {
+            labels.extend((owner.is_some() && !labels.is_empty()).then(|| "!job-name".to_owned()));
+            labels.join(",")
+        };
+        let by_labels = [selector(of_owner.collect()), selector(Vec::from_iter(common))];
         let by_names = format!("{OF_SETS} in ({})", pods.iter().map(|pod| name(pod)).collect::<Vec<_>>().join(","));
         let are_of_sets = pods.iter().all(|pod| self.objects.workload_of(pod).is_some_and(|one| one["kind"] == SET));
         let is_exact = |labels: &String| {
@@ -271,7 +282,7 @@ impl<'a> Finder<'a> {
                 .filter(|pod| namespace(pod) == namespace(pods[0]) && selects(&selector, pod));
             !labels.is_empty() && selected.count() == pods.len()
         };
-        let exact = [by_labels].into_iter().chain(are_of_sets.then_some(by_names)).find(is_exact);
+        let exact = by_labels.into_iter().chain(are_of_sets.then_some(by_names)).find(is_exact);
         exact.ok_or_else(|| self.refusal("no labels select the pods with data alone", pods))
     }
 
@@ -320,9 +331,10 @@ impl<'a> Finder<'a> {
 /// Refuses workloads that each have a primary, such as a cache and a queue. A load over both would see a split brain.
 pub(super) fn check_is_one_database(objects: &Objects, pods: &DataPods, primaries: &[String]) -> Result<(), CliError> {
     let primaries: Vec<&Value> = primaries.iter().filter_map(|name| objects.find(POD, &pods.namespace, name)).collect();
-    let workloads: BTreeSet<String> =
-        primaries.iter().filter_map(|pod| objects.workload_of(pod)).map(workload_name).collect();
-    if workloads.len() > 1 {
+    let controller = |pod: &&Value| {
+        objects.workload_of(pod).or_else(|| objects.top_owner(pod)).map(|one| one["metadata"]["name"].to_string())
+    };
+    if primaries.iter().filter_map(controller).collect::<BTreeSet<_>>().len() > 1 {
         let finder = Finder { objects, flags: &DatabaseFlags::default(), protocols: &[] };
         return Err(finder.refusal("these primaries seem to belong to separate databases", &primaries));
     }
@@ -353,6 +365,17 @@ pub(super) fn failed_hooks(trace: &Trace) -> Vec<String> {
     }
     sentences.truncate(HOOKS_NAMED_MAX);
     sentences
+}
+
+/// Those of the claims that its set or its operator would make again.
+fn claim_prefixes(objects: &Objects, pod: &Value) -> Vec<String> {
+    if let Some(workload) = objects.workload_of(pod) {
+        let templates = items(&workload["spec"]["volumeClaimTemplates"]).iter();
+        return templates.map(|template| format!("{}-", name(template))).collect();
+    }
+    let volumes = items(&pod["spec"]["volumes"]).iter().filter(|_| objects.top_owner(pod).is_some());
+    let claims = volumes.filter_map(|volume| volume["persistentVolumeClaim"]["claimName"].as_str());
+    claims.map(|claim| claim.strip_suffix(name(pod)).map(str::to_owned)).collect::<Option<_>>().unwrap_or_default()
 }
 
 fn services_of<'a>(objects: &'a Objects, pod: &'a Value) -> impl Iterator<Item = &'a Value> {
@@ -456,6 +479,27 @@ mod tests {
             let found = summary(&objects, &DatabaseFlags::default());
             assert!(found.contains(expected), "{expected}: {found}");
         }
+    }
+
+    #[test]
+    fn the_bare_pods_of_an_operator_are_selected_by_the_labels_that_name_their_owner() {
+        let pod = |name: &str, labels: &str, volumes: &str| {
+            format!(
+                "- {{kind: Pod, metadata: {{namespace: a, name: {name}, labels: {{{labels}}}, ownerReferences: [{{uid: s}}]}},
+                     spec: {{containers: [{{name: main, ports: [{{containerPort: 5432}}]}}], volumes: [{volumes}]}}}}\n"
+            )
+        };
+        let mut objects = vec![
+            "- {apiVersion: a.b/v1, kind: Store, metadata: {namespace: a, name: shop, uid: s}}\n".to_owned(),
+            pod(
+                "shop-1",
+                "of: shop, part: db, role: primary, version: v15",
+                "{persistentVolumeClaim: {claimName: shop-1}}",
+            ),
+        ];
+        assert!(summary(&objects, &DatabaseFlags::default()).starts_with("of=shop,!job-name main"));
+        objects.push(pod("pooler", "of: shop", ""));
+        assert!(summary(&objects, &DatabaseFlags::default()).starts_with("of=shop,part=db,!job-name main"));
     }
 
     #[test]

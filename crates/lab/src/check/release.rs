@@ -1,11 +1,13 @@
-//! The chart or the manifests of a check, and the steps that install and upgrade them.
+//! The chart or the manifests of one stage of a check, and the steps that install and upgrade them.
 
 use std::path::{Component, Path, PathBuf};
 
 use cli::commands::up::helm::advice_to_ignore;
+use cli::manifests::{Manifest, Sources};
 use console::error::CliError;
 
 use super::flags::HelmFlags;
+use super::stages::READY_MS_DEFAULT;
 use crate::run::needs::is_installed;
 use crate::scenario::planned::{Action, PlannedStep};
 use crate::scenario::{without_dots, writing};
@@ -21,6 +23,8 @@ pub(super) struct Release {
     form: Form,
     helm: HelmFlags,
     namespace: Option<String>,
+    /// Whether webhooks must see its manifests.
+    uses_kubernetes_api: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +77,36 @@ impl Release {
                 )));
             }
         }
-        Ok(Self { reference: reference.to_owned(), form, helm: helm.clone(), namespace: namespace.map(str::to_owned) })
+        Ok(Self {
+            reference: reference.to_owned(),
+            form,
+            helm: helm.clone(),
+            namespace: namespace.map(str::to_owned),
+            uses_kubernetes_api: false,
+        })
+    }
+
+    /// Names the release of a chart, unless `--release` has.
+    pub(super) fn named_by_default(mut self, name: &str) -> Self {
+        if self.form.is_chart() {
+            self.helm.release.get_or_insert_with(|| name.to_owned());
+        }
+        self
+    }
+
+    pub(super) fn through_kubernetes_api(self, uses_kubernetes_api: bool) -> Self {
+        Self { uses_kubernetes_api, ..self }
+    }
+
+    /// Whether it has manifests of custom kinds or of webhooks. Its installation reports those that cannot be read.
+    pub(super) fn extends_api(&self) -> bool {
+        let sources = match self.form {
+            Form::LocalChart | Form::PublishedChart => return false,
+            Form::Manifests => Sources { files: vec![self.reference.clone().into()], ..Sources::default() },
+            Form::Kustomization => Sources { kustomize: Some(self.reference.clone().into()), ..Sources::default() },
+        };
+        let extends = |given: &Manifest| given.is_of_webhooks() || given.kind() == "CustomResourceDefinition";
+        sources.read(None).is_ok_and(|manifests| manifests.objects.iter().any(extends))
     }
 
     /// Whether the release before the upgrade has values of its own.
@@ -127,7 +160,7 @@ impl Release {
             reference: reference.to_owned(),
             form: Form::PublishedChart,
             helm: HelmFlags { chart_version, repo, ..self.helm.clone() },
-            namespace: self.namespace.clone(),
+            ..self.clone()
         };
         let repo = own_repo.clone().or_else(|| self.helm.repo.clone());
         if is_version && self.form.is_chart() && !Path::new(given).exists() {
@@ -196,7 +229,8 @@ impl Release {
 
     /// The entry of `apply` in a scenario in `dir`, unless a step installs it. That field takes no namespace.
     pub(super) fn applied(&self, dir: &Path) -> Option<String> {
-        (self.form == Form::Manifests && self.namespace.is_none()).then(|| seen_from(dir, &self.reference))
+        (self.form == Form::Manifests && self.namespace.is_none() && !self.uses_kubernetes_api)
+            .then(|| seen_from(dir, &self.reference))
     }
 
     pub(super) fn installation(&self, dir: &Path, timeout_ms: Option<u64>) -> Option<PlannedStep> {
@@ -208,10 +242,13 @@ impl Release {
     }
 
     fn step(&self, verb: &str, dir: &Path, timeout_ms: Option<u64>) -> PlannedStep {
+        let timeout = writing::time(timeout_ms.unwrap_or(READY_MS_DEFAULT));
         // Unlike Helm, the steps of Holdfast run in the present directory.
         let apply = |flag: &str| {
             let namespace = self.namespace.iter().flat_map(|name| ["-n", name]);
-            ["apply", flag, &self.reference].into_iter().chain(namespace).map(str::to_owned).collect()
+            let way =
+                self.uses_kubernetes_api.then_some(["--kubernetes-api", "--timeout", &timeout]).into_iter().flatten();
+            ["apply", flag, &self.reference].into_iter().chain(namespace).chain(way).map(str::to_owned).collect()
         };
         PlannedStep::new(Action::Other(match self.form {
             Form::LocalChart | Form::PublishedChart => self.helm_words(verb, dir, timeout_ms),
@@ -313,6 +350,7 @@ mod tests {
                 form: Form::PublishedChart,
                 helm: HelmFlags::default(),
                 namespace: None,
+                uses_kubernetes_api: false,
             };
             assert_eq!(release.name(), expected);
         }
@@ -343,7 +381,7 @@ mod tests {
         std::fs::write(chart.path().join(CHART_FILE), "").unwrap();
         let local = chart.path().to_str().unwrap();
         let Line { check } = clap::Parser::parse_from(format!("check {line}").replace("LOCAL", local).split(' '));
-        let new = Release::find(&check.chart, &check.helm, None)?;
+        let new = Release::find(&check.charts[0], &check.helm, None)?;
         let old = new.before_upgrade(check.upgrade_from.as_deref())?.unwrap();
         let words = |release: &Release, verb| release.helm_words(verb, Path::new("."), check.timeout_ms)[3..].join(" ");
         Ok(format!("{} -> {}", words(&old, "install"), words(&new, "upgrade")).replace(local, "LOCAL"))

@@ -112,6 +112,7 @@ impl Row {
         details.extend(gaps.map(|part| format!("not covered: {part}")));
         details.extend(outcome.notes_of_run().iter().cloned());
         let writes = judgement.findings().find_map(|one| one.history.as_ref()?.verdict.writes);
+        let first_ms = trace.facts.steps.get(tried.first_step).map_or(trace.facts.began_ms, |step| step.at_ms);
         let mut sentence = sentence(&outcome.title, judgement);
         sentence.extend(outage.map(|outage| format!("; the application's outage was {outage}")));
         Ok(Self {
@@ -122,7 +123,7 @@ impl Row {
             lost_writes: writes.map(|counts| counts.lost),
             acknowledged_writes: writes.map(|counts| counts.acknowledged),
             longest_without_write: measures::longest_without_write(&trace),
-            until_ready: measures::until_ready(&trace, &target.pods, measures::event_ms(&trace.facts)),
+            until_ready: measures::until_ready(&trace, &target.pods, first_ms),
             tried: Some(tried),
             ..row
         })

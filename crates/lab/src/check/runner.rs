@@ -22,10 +22,11 @@ use super::row::Row;
 use super::scenario_builder::{self, REST_MS, SEED, ScenarioBuilder, WRITING_MS};
 use super::schedule::{self, Installation, Schedule};
 use super::table::Table;
-use super::{Job, progress, script};
+use super::{Job, operator, progress, script};
 use crate::report::{self, Outcome, PAGE_FILE};
 use crate::run::container_logs;
 use crate::run::installed::Installed;
+use crate::run::objects::Objects;
 use crate::run::stage::{self, Stage};
 use crate::scenario::writing;
 use crate::verdict::{FailureKind, Status};
@@ -90,6 +91,7 @@ pub(super) fn run_events(job: &Job<'_>, table: &mut Table) -> Result<Target, Cli
     schedule.close(if table.is_interrupted { INTERRUPTED } else { &error.message });
     table.describe(&target, job.args.events.is_empty() && !job.args.thorough);
     table.rows = schedule.rows;
+    table.rows.retain(|row| !row.event.hits_operator() || target.operator.is_some() || !job.args.events.is_empty());
     Ok(Target::clone(&target))
 }
 
@@ -172,7 +174,7 @@ impl Installing<'_> {
             (None, Some(_)) => " in another cluster",
             (None, None) => "",
         };
-        print::note(format!("installing {}{purpose}", release.reference));
+        print::note(format!("installing {}{purpose}", release.references()));
         let discovered = RefCell::new(None);
         let complete = async |installed: &Installed<'_>| {
             let target = Box::pin(Discovery { job, release, installed, first: first.as_deref() }.run()).await?;
@@ -349,12 +351,24 @@ fn explain(job: &Job<'_>, run: &Run, mut error: CliError) -> Result<CliError, Cl
     let name = format!("installation-{}", FAILED.fetch_add(1, Ordering::Relaxed) + 1);
     let outcome = block_in_place(|| keep(job, &name, run))?;
     let lines: Vec<&str> = outcome.output_of_failed_step().lines().collect();
-    if !lines.is_empty() {
+    let trace = run.trace();
+    let objects = Objects::of_state(&trace.state_at(trace.facts.ended_ms));
+    // Helm prints its error, and the verbs of Holdfast return theirs.
+    let is_of_helm = !lines.is_empty() && outcome.step_errors().any(|error| error.contains("ended with exit code"));
+    if is_of_helm {
         error.message = "the installation has failed".to_owned();
         error.details = lines[lines.len().saturating_sub(OUTPUT_LINES_MAX)..].iter().map(ToString::to_string).collect();
-        error.details.extend(failed_hooks(&run.trace()));
-    } else if error.is_refusal() {
-        container_logs::print_ends(&run.facts.container_logs);
+        error.details.extend(failed_hooks(&trace));
+    }
+    // The scenario of the installation is not saved, so the place of a step says nothing.
+    if let Some((_, reason)) = error.message.split_once(", failed at +").and_then(|(_, rest)| rest.split_once(": ")) {
+        error.message = reason.to_owned();
+    }
+    error.details.extend(operator::statuses(&objects));
+    match operator::telling_logs(&objects, &trace).as_slice() {
+        [] if is_of_helm || !error.is_refusal() => {}
+        [] => container_logs::print_ends(&run.facts.container_logs),
+        logs => container_logs::print_ends(logs),
     }
     print::command(format!("report: {}", job.dir.join(name).join(PAGE_FILE).display()));
     Ok(error)

@@ -13,7 +13,8 @@ use super::Job;
 use super::discovery::Target;
 use super::events::{Event, TriedEvent};
 use super::flags::NamedEntrance;
-use super::release::{Release, seen_from};
+use super::release::seen_from;
+use super::stages::Stages;
 use crate::run::disks::CLASS_FIELD;
 use crate::save::ABOUT_CHECK;
 use crate::scenario::database::SecretKey;
@@ -66,7 +67,7 @@ pub(super) fn upgrade_step(job: &Job<'_>) -> PlannedStep {
 }
 
 /// The scenario that only installs a release.
-pub(super) fn of_installation(job: &Job<'_>, release: &Release) -> Source {
+pub(super) fn of_installation(job: &Job<'_>, release: &Stages) -> Source {
     let path = job.dir.join("installation.yaml");
     source(&path, &installation(job, release, dir_of(&path), &[]))
 }
@@ -76,7 +77,7 @@ fn source(path: &Path, fields: &Fields) -> Source {
 }
 
 /// `later` are the steps of `setup` after the installation.
-fn installation(job: &Job<'_>, release: &Release, dir: &Path, later: &[PlannedStep]) -> Fields {
+fn installation(job: &Job<'_>, release: &Stages, dir: &Path, later: &[PlannedStep]) -> Fields {
     let flags = &job.args.cluster;
     let registries = flags.registries.options();
     let mut cluster = json!({"servers": 1, "nodes": flags.nodes, "pull": flags.pull, "profile": job.profile.name()});
@@ -99,7 +100,7 @@ fn installation(job: &Job<'_>, release: &Release, dir: &Path, later: &[PlannedSt
         cluster["allow-privileged"] = true.into();
     }
     let mut fields = Yaml::from(json!({"cluster": cluster, "steps": []})).into_fields();
-    let setup = [&Vec::from_iter(release.installation(dir, job.args.timeout_ms)), later].concat();
+    let setup = [&release.installation(dir, job.args.timeout_ms), later].concat();
     fields.extend((!setup.is_empty()).then(|| ("setup".to_owned(), writing::steps(&setup))));
     fields.extend(release.applied(dir).map(|path| ("apply".to_owned(), json!([path]).into())));
     fields.extend(job.args.timeout_ms.map(|ms| ("ready".to_owned(), writing::time(ms).into())));
@@ -108,7 +109,7 @@ fn installation(job: &Job<'_>, release: &Release, dir: &Path, later: &[PlannedSt
 
 pub(super) struct ScenarioBuilder<'a> {
     pub(super) job: &'a Job<'a>,
-    pub(super) release: &'a Release,
+    pub(super) release: &'a Stages,
     pub(super) target: &'a Target,
     /// The target after the upgrade, for the release before it.
     pub(super) next: Option<&'a Target>,
@@ -142,7 +143,7 @@ impl ScenarioBuilder<'_> {
             } else {
                 own[0].after = Some(Time::of_ms(REST_MS));
                 own[0].when = Some(RECOVERS.to_owned().into());
-                own[0].within = Some(Time::of_ms(3 * self.job.pod_ready_ms() + self.target.pods.grace_ms));
+                own[0].within = Some(Time::of_ms(self.job.recovery_ms(self.target)));
             }
             steps.extend(own);
         }
@@ -199,6 +200,9 @@ impl ScenarioBuilder<'_> {
         later.extend(self.next.and_then(next_password_step));
         let mut fields = installation(self.job, self.release, dir, &later);
         let mut others = json!({"about": about, "seed": SEED, "recovery": SETTLED, "rest": writing::time(REST_MS)});
+        if self.target.operator.is_some() {
+            others["ready"] = writing::time(self.job.patience_ms(self.target)).into();
+        }
         for name in picks {
             others["pick"][name] = self.pick(name);
         }

@@ -1,8 +1,11 @@
-//! The lanes of the time line: faults, leaders, nodes, the processes of pods as they truly ran, picked pods, and what operators did.
+//! The lanes of the time line: faults, leaders, nodes, the processes of pods as they truly ran, picked pods, the endpoints of Services,
+//! and what operators did.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use domain::Event;
+use domain::id::Name;
+use domain::names::Names;
+use domain::{Event, State};
 use faults::{Endpoint, FaultKind};
 use serde::Serialize;
 use trace::facts::{Facts, Process, Role, Trace};
@@ -107,6 +110,16 @@ pub(super) fn of(trace: &Trace, activity: &Activity, first_ms: i64) -> Vec<Lane>
     for role in roles {
         let name = format!("{}: {}", role.pick, short(&role.pod));
         add("Picked pods", name, bar(Kind::Picked, role.pick.clone(), role.since_ms..end_of_role(role, facts)));
+    }
+    for (service, phases) in service_phases(trace) {
+        for (index, (since_ms, pods)) in phases.iter().enumerate() {
+            let (kind, text) =
+                if pods.is_empty() { (Kind::NotReady, "no pod".to_owned()) } else { (Kind::Status, pods.join(", ")) };
+            let phase = bar(kind, text, *since_ms..phases.get(index + 1).map_or(end_ms, |next| next.0));
+            if phase.until_ms >= first_ms {
+                add("Endpoints of Services", service.clone(), phase);
+            }
+        }
     }
     bars_of_operators(activity, first_ms, bar).into_iter().for_each(|(group, name, bar)| add(group, name, bar));
     lanes
@@ -214,6 +227,27 @@ fn process_phases(process: &Process, facts: &Facts) -> Vec<(Kind, &'static str, 
         phases.push((Kind::Running, "runs", rest));
     }
     phases
+}
+
+/// For each Service with an address that has led to a pod with a role, the pods that got its new connections from each time on.
+fn service_phases(trace: &Trace) -> BTreeMap<String, Vec<(u64, Vec<String>)>> {
+    let with_roles: BTreeSet<&str> = trace.facts.roles.iter().map(Role::short_pod).collect();
+    let mut services = BTreeMap::<String, Vec<(u64, Vec<String>)>>::new();
+    let (mut names, mut before) = (Names::default(), State::default());
+    for (at_ms, state) in if with_roles.is_empty() { Vec::new() } else { trace.states() } {
+        names.follow(&before, &state);
+        for (key, _) in names.services().filter(|(_, service)| service.address != 0) {
+            let pod = |(name, _): (&Name, _)| short(&format!("{}/{name}", key.namespace)).to_owned();
+            let pods: Vec<String> = names.named(key).map(pod).collect();
+            let phases = services.entry(short(&key.to_string()).to_owned()).or_default();
+            if phases.last().is_none_or(|(_, last)| *last != pods) {
+                phases.push((at_ms, pods));
+            }
+        }
+        before = state;
+    }
+    services.retain(|_, phases| phases.iter().flat_map(|(_, pods)| pods).any(|pod| with_roles.contains(pod.as_str())));
+    services
 }
 
 const REACHABLE: &str = "reachable";

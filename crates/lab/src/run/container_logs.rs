@@ -26,6 +26,7 @@ const BATCHES_MAX: usize = 64;
 /// Of a run that could not begin, so many lines of so many logs are shown.
 const LINES_SHOWN: usize = 10;
 const LOGS_SHOWN: usize = 6;
+const LINE_CHARS_SHOWN: usize = 1_000;
 const PAUSE: Duration = Duration::from_millis(250);
 /// The pause while steps may wait for events.
 const EAGER_PAUSE: Duration = Duration::from_millis(25);
@@ -143,7 +144,9 @@ pub(crate) fn print_ends(logs: &[ContainerLog]) {
         } else {
             print::note(format!("the log of container {} of pod {} ends with:", log.container, log.pod));
         }
-        lines[lines.len().saturating_sub(LINES_SHOWN)..].iter().for_each(|line| print::note(format!("  {line}")));
+        lines[lines.len().saturating_sub(LINES_SHOWN)..]
+            .iter()
+            .for_each(|line| print::note(format!("  {}", consistency::shorten(line, LINE_CHARS_SHOWN))));
     }
 }
 

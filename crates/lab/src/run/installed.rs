@@ -5,14 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use cli::commands::pulls::until_all_pulled;
+use cli::commands::scale::replicas_pointer;
+use client::dynamic::ApiResource;
 use console::error::CliError;
 use domain::State;
+use fault_hooks::ApiRequest;
 use serde_json::Value;
 use tokio::task::block_in_place;
+use trace::facts::requests_of;
 use trace::logs::newest_state;
 
 use super::containers::Container;
+use super::installation;
 use super::model_load::application;
 pub(crate) use super::model_load::application::TRIAL_VALUES;
 pub(crate) use super::model_load::probe::{Probe, Refusal};
@@ -75,9 +79,22 @@ impl Installed<'_> {
         Ok(block_in_place(|| newest_state(&self.steps.dir))?)
     }
 
-    /// Fails if a pod cannot get its image.
-    pub(crate) async fn wait_for_pulls(&self) -> Result<(), CliError> {
-        until_all_pulled(&self.steps.client).await
+    pub(crate) async fn wait_until_settled(&self, within_ms: u64) -> Result<(), CliError> {
+        Box::pin(installation::wait_until_settled(self.steps, within_ms)).await
+    }
+
+    /// The recorded requests of all accounts.
+    pub(crate) fn requests(&self) -> Result<Vec<ApiRequest>, CliError> {
+        Ok(block_in_place(|| requests_of(&self.steps.dir))?)
+    }
+
+    /// The kind of a custom object as `KIND.GROUP`, and the JSON pointer to its replicas if it can be scaled.
+    pub(crate) async fn custom_kind(&self, object: &Value) -> Result<(String, Option<String>), CliError> {
+        let client = &self.steps.client;
+        let is_its_own = |one: &ApiResource| object["apiVersion"] == one.api_version() && object["kind"] == one.kind();
+        let resource =
+            ApiResource::all(client).await?.into_iter().find(is_its_own).context("its kind is not served")?;
+        Ok((resource.qualified_name(), replicas_pointer(client, &resource).await?))
     }
 
     /// Executes the step that follows those of `setup`.

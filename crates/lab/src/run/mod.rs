@@ -12,6 +12,7 @@ pub mod enter;
 mod events;
 mod explanation;
 pub(crate) mod inputs;
+mod installation;
 pub(crate) mod installed;
 mod kept_volumes;
 mod kustomization;

@@ -16,9 +16,10 @@ pub(crate) const DEPLOYMENT: &str = "Deployment";
 pub(crate) const SERVICE: &str = "Service";
 pub(crate) const SECRET: &str = "Secret";
 pub(crate) const CONFIG_MAP: &str = "ConfigMap";
-pub(super) const JOB: &str = "Job";
+pub(crate) const JOB: &str = "Job";
+pub(super) const LEASE: &str = "Lease";
 /// Besides the custom ones.
-const KINDS: [&str; 7] = [POD, SET, DEPLOYMENT, JOB, SERVICE, SECRET, CONFIG_MAP];
+const KINDS: [&str; 8] = [POD, SET, DEPLOYMENT, JOB, LEASE, SERVICE, SECRET, CONFIG_MAP];
 /// Owners may form a circle.
 const OWNERS_MAX: usize = 8;
 
@@ -73,13 +74,17 @@ impl Objects {
         }
     }
 
+    pub(crate) fn custom(&self) -> impl Iterator<Item = &Value> {
+        self.0.iter().filter(|object| is_custom(object))
+    }
+
     /// Whether there is a custom object.
     pub(crate) fn has_operator(&self) -> bool {
-        self.0.iter().any(is_custom)
+        self.custom().next().is_some()
     }
 
     /// The last custom object among the owners of a pod and of its workload.
-    pub(super) fn top_owner<'a>(&'a self, pod: &'a Value) -> Option<&'a Value> {
+    pub(crate) fn top_owner<'a>(&'a self, pod: &'a Value) -> Option<&'a Value> {
         let owner = |object: &&Value| {
             let mut owners = items(&object["metadata"]["ownerReferences"]).iter();
             owners.find_map(|owner| self.with_uid(text(&owner["uid"])))
@@ -100,7 +105,7 @@ impl Objects {
 }
 
 fn is_custom(object: &Value) -> bool {
-    text(&object["apiVersion"]).contains('.')
+    text(&object["apiVersion"]).contains('.') && object["apiVersion"] != "coordination.k8s.io/v1"
 }
 
 /// The value of a condition, if the object has it.
@@ -134,6 +139,11 @@ pub(crate) fn name(object: &Value) -> &str {
 
 pub(crate) fn namespace(object: &Value) -> &str {
     text(&object["metadata"]["namespace"])
+}
+
+/// Whether a pod of a set has another revision than its set wants.
+pub(crate) fn has_old_revision(pod: &Value, set: &Value) -> bool {
+    set["kind"] == SET && pod["metadata"]["labels"]["controller-revision-hash"] != set["status"]["updateRevision"]
 }
 
 /// A workload as command lines name it.

@@ -105,7 +105,7 @@ impl Preparation<'_> {
         check_drivers(&state, &sets).map_err(|error| self.experiment.in_file(error))?;
         // A pod may need a custom object to become ready, so they are tried at once.
         let early = self.apply_all(custom).await;
-        if !built_in.iter().any(|given| given.kind().ends_with("WebhookConfiguration")) {
+        if !built_in.iter().any(Manifest::is_of_webhooks) {
             early?;
             return self.wait_until_ready(&sets, built_in).await;
         }

@@ -6,17 +6,24 @@ use std::time::Duration;
 use serde_json::Value;
 use trace::recovery::Unsettled;
 
-use super::objects::{JOB, Objects, POD, condition, is_ready, items, name, text, workload_name};
+use super::objects::{
+    JOB, LEASE, Objects, POD, condition, has_old_revision, is_ready, items, name, text, workload_name,
+};
 
 /// An operator makes its pods one after another, so all must have been well for so long.
 pub(crate) const OPERATOR_CALM: Duration = Duration::from_secs(20);
+/// The annotation that asks for a restart.
+pub(crate) const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Settling {
     /// The custom objects before the faults, by their uids.
     owners: BTreeMap<String, Owner>,
-    /// The uids of the pods, workloads and Jobs at the last look.
+    /// The pods, workloads, Jobs, wishes in custom objects and holders of leases at the last look.
     members: BTreeSet<String>,
+    /// The uids of the outdated pods of operators before the faults. `None` in an installation.
+    outdated: Option<BTreeSet<String>>,
+    leases: BTreeMap<String, Lease>,
     disturbed_ms: Option<u64>,
 }
 
@@ -24,16 +31,27 @@ pub(crate) struct Settling {
 #[derive(Clone, Debug)]
 struct Owner {
     name: String,
-    generation: Value,
+    spec: Value,
     is_ready: Option<bool>,
     /// How many of its pods are meant to run for good.
     pods: usize,
 }
 
+#[derive(Clone, Debug)]
+struct Lease {
+    renewal: Value,
+    /// How often it has differed from the last look. The first renewal may be older than the faults.
+    renewals: u32,
+    first_seen_ms: u64,
+}
+
 impl Settling {
     /// Begins with objects that are settled.
     pub(super) fn after(objects: &Objects) -> Self {
-        Self { owners: owners(objects), members: members(objects), disturbed_ms: None }
+        let outdated = Some(outdated_pods(objects).map(uid).collect());
+        let mut settling = Self { owners: owners(objects), members: members(objects), outdated, ..Self::default() };
+        settling.unrenewed_leases(objects, 0);
+        settling
     }
 
     /// Notes that the caller has seen trouble.
@@ -46,6 +64,12 @@ impl Settling {
         let reason = |is_progress| move |sentence| Unsettled { sentence, is_progress };
         let missing = missing_pods(objects).chain(self.unready_owners(objects)).map(reason(false));
         let mut all: Vec<Unsettled> = missing.chain(work(objects).map(reason(true))).collect();
+        let is_due = |pod: &&Value| self.outdated.as_ref().is_some_and(|before| !before.contains(&uid(pod)));
+        all.extend(
+            outdated_pods(objects)
+                .filter(is_due)
+                .map(|pod| reason(true)(format!("pod/{} (not updated yet)", name(pod)))),
+        );
         let former = std::mem::replace(&mut self.members, members(objects));
         if !all.is_empty() || former != self.members {
             self.disturb(now_ms);
@@ -58,7 +82,29 @@ impl Settling {
         {
             all.push(reason(true)("the operator".to_owned()));
         }
+        if objects.has_operator() {
+            all.extend(self.unrenewed_leases(objects, now_ms).into_iter().map(reason(true)));
+        }
         all
+    }
+
+    /// Those that were in use, and have not been renewed since the first look. An operator that has crashed does nothing until its own
+    /// lease has run out.
+    fn unrenewed_leases(&mut self, objects: &Objects, now_ms: u64) -> Vec<String> {
+        let mut unrenewed = Vec::new();
+        for object in objects.all(LEASE).filter(|lease| !text(&lease["spec"]["holderIdentity"]).is_empty()) {
+            let renewal = &object["spec"]["renewTime"];
+            let new = || Lease { renewal: renewal.clone(), renewals: 0, first_seen_ms: 0 };
+            let lease = self.leases.entry(uid(object)).or_insert_with(new);
+            if std::mem::replace(&mut lease.renewal, renewal.clone()) != *renewal {
+                (lease.renewals, lease.first_seen_ms) = (lease.renewals.saturating_add(1), now_ms);
+            }
+            let length_ms = object["spec"]["leaseDurationSeconds"].as_u64().unwrap_or(0).saturating_mul(1_000);
+            if lease.renewals == 1 && now_ms.saturating_sub(lease.first_seen_ms) < length_ms.saturating_mul(2) {
+                unrenewed.push(format!("lease/{} (not renewed)", name(object)));
+            }
+        }
+        unrenewed
     }
 
     /// Those that say that they are not ready, or have fewer pods than they had with the same spec.
@@ -67,7 +113,7 @@ impl Settling {
         let unready = now.values().filter(|owner| owner.is_ready == Some(false));
         let shrunk = self.owners.iter().filter_map(|(uid, before)| {
             let pods = now.get(uid).map_or(0, |owner| owner.pods);
-            let has_same_spec = objects.with_uid(uid)?["metadata"]["generation"] == before.generation;
+            let has_same_spec = objects.with_uid(uid)?["spec"] == before.spec;
             (has_same_spec && pods < before.pods).then(|| format!("{} ({pods} of {} pods)", before.name, before.pods))
         });
         unready.map(|owner| format!("{} (not Ready)", owner.name)).chain(shrunk).collect()
@@ -79,7 +125,20 @@ fn uid(object: &Value) -> String {
 }
 
 fn members(objects: &Objects) -> BTreeSet<String> {
-    objects.lasting_pods().chain(objects.workloads()).chain(own_jobs(objects)).map(uid).collect()
+    let wish = |object: &Value| {
+        let metadata = &object["metadata"];
+        format!("{} {} {}", uid(object), metadata["generation"], metadata["annotations"][RESTARTED_AT])
+    };
+    let holders = objects.all(LEASE).map(|lease| format!("{} {}", uid(lease), lease["spec"]["holderIdentity"]));
+    let own = objects.lasting_pods().chain(objects.workloads()).chain(own_jobs(objects)).map(uid);
+    own.chain(objects.custom().map(wish)).chain(holders).collect()
+}
+
+/// The pods that an operator has yet to replace, after it has changed their set.
+fn outdated_pods(objects: &Objects) -> impl Iterator<Item = &Value> {
+    objects.lasting_pods().filter(|pod| {
+        objects.top_owner(pod).is_some() && objects.workload_of(pod).is_some_and(|set| has_old_revision(pod, set))
+    })
 }
 
 fn owners(objects: &Objects) -> BTreeMap<String, Owner> {
@@ -87,7 +146,7 @@ fn owners(objects: &Objects) -> BTreeMap<String, Owner> {
     for owner in objects.lasting_pods().filter_map(|pod| objects.top_owner(pod)) {
         let new = || Owner {
             name: format!("{}/{}", text(&owner["kind"]).to_lowercase(), name(owner)),
-            generation: owner["metadata"]["generation"].clone(),
+            spec: owner["spec"].clone(),
             is_ready: condition(owner, "Ready"),
             pods: 0,
         };
@@ -132,6 +191,7 @@ mod tests {
     fn store(generation: u64, ready: &str) -> String {
         format!(
             "- {{apiVersion: example.com/v1, kind: Store, metadata: {{name: db, uid: s, generation: {generation}}},
+                 spec: {{version: {generation}}},
                  status: {{conditions: [{{type: Ready, status: '{ready}'}}]}}}}\n"
         )
     }
@@ -158,6 +218,7 @@ mod tests {
             (vec![store(1, "True"), pod("a")], "store/db (1 of 2 pods)"),
             (vec![store(1, "True")], "store/db (0 of 2 pods)"),
             (vec![store(2, "True"), pod("a")], "the operator"),
+            (vec![store(2, "True"), pod("a"), pod("b")], "the operator"),
             (with("{kind: StatefulSet, metadata: {name: x}, spec: {replicas: 2}}"), "sts/x (0 of 2 pods)"),
             (with("{kind: Job, metadata: {name: x}}"), "job/x (unfinished)"),
             (with("{kind: Job, metadata: {name: x, ownerReferences: [{kind: CronJob}]}}"), ""),
@@ -166,6 +227,26 @@ mod tests {
         ] {
             let mut settling = Settling::after(&Objects::of_yaml(&before.concat()));
             assert_eq!(sentences(&mut settling, &objects, 0), expected, "{objects:?}");
+        }
+    }
+
+    #[test]
+    fn an_operator_that_has_crashed_gets_its_time_after_it_has_taken_the_lease_again() {
+        let objects = |holder: &str, renewal: u64| {
+            let lease = format!(
+                "- {{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {{name: l, uid: l}},
+                     spec: {{holderIdentity: {holder}, renewTime: {renewal}, leaseDurationSeconds: 60}}}}\n"
+            );
+            [store(1, "True"), lease]
+        };
+        let mut settling = Settling::after(&Objects::of_yaml(&objects("a", 0).concat()));
+        for (holder, renewal, second, expected) in [
+            ("a", 5, 10, "lease/l (not renewed)"),
+            ("a", 5, 60, "lease/l (not renewed)"),
+            ("b", 70, 70, "the operator"),
+            ("b", 90, 90, ""),
+        ] {
+            assert_eq!(sentences(&mut settling, &objects(holder, renewal), second * 1_000), expected, "{second}");
         }
     }
 

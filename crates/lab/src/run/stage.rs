@@ -9,8 +9,9 @@ use client::{Resource, objects};
 use consistency::Conclusion;
 use console::error::CliError;
 use console::{duration, print};
+use fault_hooks::ApiRequest;
 use tokio::task::{JoinSet, block_in_place};
-use trace::facts::ContainerLog;
+use trace::facts::{ContainerLog, requests_of};
 use trace::kept;
 use trace::logs::newest_state;
 use trace::source::Source;
@@ -282,6 +283,11 @@ impl Stage<'_> {
 
     pub(crate) fn objects(&self) -> Result<Objects, CliError> {
         Ok(self.prepared.steps.containers.objects()?)
+    }
+
+    /// The recorded requests of all accounts.
+    pub(crate) fn requests(&self) -> Result<Vec<ApiRequest>, CliError> {
+        Ok(block_in_place(|| requests_of(&self.experiment.dir))?)
     }
 
     /// Whether each application has had a write acknowledged that began at this time or later.

@@ -18,6 +18,7 @@ use trace::source::Source;
 
 use super::containers::Containers;
 use super::explanation::Explained;
+use super::installation;
 use super::observations::Observations;
 use super::operator::Waiter;
 use super::recovery::Watcher;
@@ -259,6 +260,10 @@ impl Steps {
                 let pod = waited.map_err(|_| CliError::refused(format!("timed out: {}", when.text)))??;
                 self.event_pod = pod.rsplit('/').next().map(str::to_owned);
                 Ok(())
+            }
+            Trigger::Settled => {
+                let within = until.saturating_duration_since(Instant::now()).as_secs_f64().ceil() as u64;
+                Box::pin(installation::wait_until_settled(self, within.saturating_mul(1_000))).await
             }
             Trigger::Recovery => {
                 let mut watcher = watcher.expect("invariant: a run with such a step has a baseline");

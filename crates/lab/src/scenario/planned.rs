@@ -80,7 +80,11 @@ impl PlannedStep {
 
     /// A command whose words have no spaces.
     pub(crate) fn command(line: &str) -> Self {
-        Self::new(Action::Other(line.split(' ').map(str::to_owned).collect()))
+        Self::of_words(line.split(' '))
+    }
+
+    pub(crate) fn of_words<'a>(words: impl IntoIterator<Item = &'a str>) -> Self {
+        Self::new(Action::Other(words.into_iter().map(str::to_owned).collect()))
     }
 
     /// A step that only marks a moment.

@@ -260,7 +260,11 @@ impl FileStep {
         if place.field == SETUP && self.pick.is_some() {
             return Err("`pick` belongs into `steps`".to_owned());
         }
-        if place.field == SETUP && when.iter().any(|when| when.condition().is_none()) {
+        let is_settling = |when: &When| matches!(when.trigger, Trigger::Settled);
+        if place.field != SETUP && when.iter().any(is_settling) {
+            return Err("when: `settles` belongs into `setup`; a step waits with `recovers`".to_owned());
+        }
+        if place.field == SETUP && when.iter().any(|when| when.condition().is_none() && !is_settling(when)) {
             return Err("when: events and `recovers` belong into `steps`".to_owned());
         }
         Ok(Step {

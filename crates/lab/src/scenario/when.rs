@@ -7,6 +7,7 @@ use regex_lite::Regex;
 use super::condition::Asked;
 use super::file::Reader;
 
+pub(crate) const SETTLES: &str = "settles";
 /// The parameter with the name of the pod of a step's event.
 pub(crate) const EVENT_POD: &str = "event-pod";
 pub(super) const EVENT_POD_IN_BRACES: &str = "{event-pod}";
@@ -23,6 +24,8 @@ pub(crate) enum Trigger {
     Event(Event),
     /// The faults with `--for` have ended, the pods are back, and writes succeed.
     Recovery,
+    /// All that `setup` has installed so far is settled.
+    Settled,
 }
 
 /// An event counts from the beginning of the previous step.
@@ -62,6 +65,7 @@ impl When {
             ["starts", pods @ ..] => Trigger::Event(Event::Starts(EventPods::read(pods)?)),
             ["moves", role] => Trigger::Event(Event::Moves((*role).to_owned())),
             ["moves", ..] => return Err("expected `moves ROLE`".to_owned()),
+            [SETTLES] => Trigger::Settled,
             ["recovers"] => Trigger::Recovery,
             ["recovers", ..] => return Err("`recovers` takes no arguments".to_owned()),
             _ => Trigger::Condition(Box::new(reader.condition(line)?)),

@@ -166,7 +166,7 @@ pub(super) fn evaluate(scenario: &Scenario, trace: &Trace, checked: &Checked) ->
         };
         let mut finding = Finding {
             lacks_period: false,
-            is_about_hit: matches!(one.claim, Claim::Observed(Requirement::PodsHit(..))),
+            is_about_hit: matches!(one.claim, Claim::Observed(Requirement::PodsHit(..) | Requirement::RequestHit(_))),
             failures: failures(&one.claim, history.as_ref()),
             place: one.place.clone(),
             text: one.text.clone(),

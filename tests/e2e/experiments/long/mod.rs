@@ -2,6 +2,7 @@
 
 mod application;
 mod check;
+mod check_operators;
 mod databases;
 mod findings;
 mod operator_search;

@@ -9,7 +9,7 @@ use faults::{Injection, Selector, Share, SomePods, Targets};
 use super::{Script, for_replay, picked_pod};
 use crate::check::events::Event;
 use crate::check::scenario_builder::{NODE, REPLICA, main_pick};
-use crate::scenario::planned::{Action, PlannedStep, REMOVAL_MS, optional};
+use crate::scenario::planned::{PlannedStep, REMOVAL_MS, optional};
 use crate::scenario::writing;
 
 impl Script<'_, '_> {
@@ -25,8 +25,7 @@ impl Script<'_, '_> {
             }
             Event::DeletePod => (&[main], vec![self.command(&format!("delete pod {{{main}}}"))]),
             Event::DeleteAll => {
-                let words = ["delete", "pods", "-l", &pods.labels, "-n", &pods.namespace];
-                (&[], vec![PlannedStep::new(Action::Other(words.map(str::to_owned).to_vec()))])
+                (&[], vec![PlannedStep::of_words(["delete", "pods", "-l", &pods.labels, "-n", &pods.namespace])])
             }
             Event::RollingRestart => {
                 let restarts = rolling().map(|name| self.command(&format!("rollout restart {name}")));
@@ -52,7 +51,7 @@ impl Script<'_, '_> {
         Ok(())
     }
 
-    fn crash(&self, target: Targets) -> PlannedStep {
+    pub(super) fn crash(&self, target: Targets) -> PlannedStep {
         self.fault(Injection::Crash {
             target,
             after: None,

@@ -1,7 +1,9 @@
 //! Plays the steps of an event on a stage. Many wait for the program, so they are written down afterwards, with the times that
-//! they took. `basic.rs` has the events of a plain check, `thorough.rs` the others, and `upgrade.rs` the upgrade.
+//! they took. `basic.rs` has the events of a plain check, `thorough.rs` the others, `upgrade.rs` the upgrade, and `operator.rs`
+//! the parts with an operator.
 
 mod basic;
+mod operator;
 mod thorough;
 mod upgrade;
 
@@ -44,12 +46,15 @@ pub(super) async fn play(
     event: Event,
     quiet_until_ms: Option<u64>,
 ) -> Result<(TriedEvent, Vec<String>), CliError> {
-    let tried = TriedEvent { event, steps: Vec::new(), picks: BTreeSet::new() };
+    let tried = TriedEvent { event, steps: Vec::new(), picks: BTreeSet::new(), first_step: 0 };
     let mut script =
         Script { stage, job: builder.job, target: builder.target, next: builder.next, tried, notes: Vec::new() };
-    match event {
-        Event::NoFault | Event::Search => Box::pin(script.wait(quiet_until_ms)).await?,
-        Event::Upgrade => Box::pin(script.upgrade()).await?,
+    match (event, &builder.target.operator) {
+        (Event::NoFault | Event::Search, _) => Box::pin(script.wait(quiet_until_ms)).await?,
+        (Event::Upgrade, _) => Box::pin(script.upgrade()).await?,
+        (Event::RollingRestart, Some(operator)) => Box::pin(script.restart_through(operator)).await?,
+        (Event::OperatorDown, Some(operator)) => Box::pin(script.crash_without(operator)).await?,
+        (Event::OperatorCrash, Some(operator)) => Box::pin(script.crash_in_failover(operator)).await?,
         _ if event.is_thorough() => Box::pin(script.play_thorough()).await?,
         _ => Box::pin(script.play_basic()).await?,
     }
@@ -84,6 +89,10 @@ impl Script<'_, '_> {
 
     fn last_step(&mut self) -> &mut PlannedStep {
         self.tried.steps.last_mut().expect("invariant: a step was executed")
+    }
+
+    fn begins_with_next_step(&mut self) {
+        self.tried.first_step = self.tried.steps.len();
     }
 
     /// Lets a saved scenario wait so long before the last step.

@@ -9,7 +9,8 @@ use faults::{Injection, Targets};
 
 use super::{Script, for_replay, picked_pod};
 use crate::check::events::Event;
-use crate::check::scenario_builder::{NODE, REPLICA, main_pick};
+use crate::check::operator::CustomObject;
+use crate::check::scenario_builder::{NODE, REPLICA, command_in, main_pick};
 use crate::run::objects::{POD, condition, is_ready, name, namespace};
 use crate::scenario::expectation::RECOVERS;
 use crate::scenario::planned::{PlannedStep, REMOVAL_MS, Time};
@@ -78,12 +79,12 @@ impl Script<'_, '_> {
     }
 
     /// `verb` is `cordon` or `uncordon`. While all nodes are cordoned, a deleted pod stays away.
-    fn for_all_nodes(&self, verb: &str) -> PlannedStep {
+    pub(super) fn for_all_nodes(&self, verb: &str) -> PlannedStep {
         PlannedStep::command(&format!("{verb} {}", self.job.nodes().join(" ")))
     }
 
     /// Deletes the main pick, and keeps its successor from starting. `grace` is empty, or a flag with a space before it.
-    async fn remove_main(&mut self, grace: &str) -> Result<(), CliError> {
+    pub(super) async fn remove_main(&mut self, grace: &str) -> Result<(), CliError> {
         let timeout = writing::time(self.target.pods.grace_ms + REMOVAL_MS * 2);
         let line = format!("delete pod {{{}}}{grace} --wait --timeout {timeout}", main_pick(self.target));
         self.require(self.hitting(self.command(&line))).await
@@ -112,13 +113,19 @@ impl Script<'_, '_> {
         Ok(())
     }
 
-    /// Adds a pod to the set of the replicas, and removes it when all have settled.
+    /// Adds a pod to the custom object or to the set of the replicas, and removes it when all have settled.
     async fn scale(&mut self) -> Result<(), CliError> {
         let pods = &self.target.pods;
-        let member = &pods.of_sets[self.target.replicas().next().unwrap_or(&pods.names[0])];
-        let scaling = |replicas: u64| format!("scale {} --replicas={replicas}", member.set);
-        self.require(self.command(&scaling(member.replicas + 1))).await?;
-        let back = self.hitting(self.command(&scaling(member.replicas)));
+        let (namespace, object, replicas) = match self.target.operator.as_ref().and_then(|one| one.object.as_ref()) {
+            Some(CustomObject { namespace, name, replicas: Some(replicas) }) => (namespace, name, *replicas),
+            _ => {
+                let member = &pods.of_sets[self.target.replicas().next().unwrap_or(&pods.names[0])];
+                (&pods.namespace, &member.set, member.replicas)
+            }
+        };
+        let scaling = |replicas: u64| command_in(namespace, &format!("scale {object} --replicas={replicas}"));
+        self.require(scaling(replicas + 1)).await?;
+        let back = self.hitting(scaling(replicas));
         if self.lacks_node().await? {
             self.require(back).await?;
             self.was_after(PLACEMENT_MS);
@@ -126,15 +133,14 @@ impl Script<'_, '_> {
             self.require(back).await?;
             self.was_after_recovery();
         } else {
-            self.notes
-                .push("the set was not scaled in again, because it had not settled with a further pod".to_owned());
+            self.notes.push("it was not scaled in again, because it had not settled with a further pod".to_owned());
         }
         Ok(())
     }
 
     /// Lets a saved scenario wait for the recovery before the last step.
     pub(super) fn was_after_recovery(&mut self) {
-        let within = Time::of_ms(3 * self.job.pod_ready_ms() + self.target.pods.grace_ms);
+        let within = Time::of_ms(self.job.recovery_ms(self.target));
         let step = self.last_step();
         (step.when, step.within) = (Some(RECOVERS.to_owned().into()), Some(within));
     }

@@ -9,9 +9,10 @@ use serde_json::Value;
 
 use super::Script;
 use crate::check::discovery::Target;
-use crate::check::pods::selects;
+use crate::check::operator::Operator;
+use crate::check::pods::{self, selects};
 use crate::check::scenario_builder::{LOAD, command_in, upgrade_step};
-use crate::run::objects::{CONFIG_MAP, Objects, SECRET, SET, name, namespace, text, workload_name};
+use crate::run::objects::{CONFIG_MAP, Objects, SECRET, SET, has_old_revision, name, namespace, text, workload_name};
 use crate::scenario::planned::optional;
 use crate::scenario::writing;
 
@@ -34,6 +35,19 @@ impl Script<'_, '_> {
         if !self.execute(step).await? {
             return Ok(());
         }
+        // It replaces the pods in its own time, and the recovery waits for that.
+        if let Some(Operator { workload, .. }) = &next.operator {
+            let template = |objects: &Objects| {
+                let is_its_own =
+                    |one: &&Value| namespace(one) == workload.namespace && workload_name(one) == workload.name;
+                objects.workloads().find(is_its_own).map(|one| one["spec"]["template"].clone())
+            };
+            let (old, new) = (template(&before), template(&self.stage.objects()?));
+            if old.is_some() && old != new {
+                self.last_step().require_hit(pods::in_words(&workload.labels, &workload.namespace));
+            }
+            return Ok(());
+        }
         for (workload, _) in new.workloads.iter().filter(|(_, is_rolling)| **is_rolling) {
             if !self.execute(self.rollout_status(next, workload)).await? {
                 return Ok(());
@@ -50,10 +64,8 @@ impl Script<'_, '_> {
         for pod in after.lasting_pods().filter(|pod| namespace(pod) == pods.namespace && selects(&selector, pod)) {
             let Some(workload) = after.workload_of(pod) else { continue };
             let is_on_delete = workload["kind"] == SET && workload["spec"]["updateStrategy"]["type"] == "OnDelete";
-            let has_old_template =
-                pod["metadata"]["labels"]["controller-revision-hash"] != workload["status"]["updateRevision"];
             let has_old_settings = has_old_settings(pod, before, &after);
-            if is_on_delete && (has_old_template || has_old_settings) {
+            if is_on_delete && (has_old_revision(pod, workload) || has_old_settings) {
                 deleted.push(name(pod).to_owned());
             } else if has_old_settings {
                 restarted.insert(workload_name(workload));

@@ -183,7 +183,7 @@ impl<'a> Review<'a> {
         } = step;
         for when in when {
             match when.trigger {
-                Trigger::Condition(_) | Trigger::Event(_) | Trigger::Recovery => {}
+                Trigger::Condition(_) | Trigger::Event(_) | Trigger::Recovery | Trigger::Settled => {}
             }
         }
         self.command(&place.to_string(), words);

@@ -206,11 +206,12 @@ pub(crate) fn of(scenario: &Scenario, trace: &Trace) -> Vec<FaultEvidence> {
         .collect()
 }
 
-/// The indexes of the steps that may have caused a deletion. A rollout goes on after its step, but a deletion during a later
+/// The indexes of the steps that may have caused a deletion. A rollout or a scaling goes on after its step, but a deletion during a later
 /// step belongs to that step alone.
 fn authors_of_deletion<'a>(steps: impl Iterator<Item = (&'a Step, &'a StepDone)>, at_ms: u64) -> Vec<usize> {
     let begun = steps.filter(|(step, done)| step.command.injection().is_none() && done.at_ms <= at_ms + APART_MS_MAX);
-    let (rollouts, mut others): (Vec<_>, Vec<_>) = begun.partition(|(step, _)| step.has_verb(ROLLOUT));
+    let (rollouts, mut others): (Vec<_>, Vec<_>) =
+        begun.partition(|(step, _)| step.has_verb(ROLLOUT) || step.has_verb("scale"));
     others.retain(|(_, done)| at_ms <= done.at_ms + done.took_ms + APART_MS_MAX);
     let is_superseded =
         |rollout: &StepDone| others.iter().any(|(_, done)| rollout.at_ms < done.at_ms && done.at_ms <= at_ms);

@@ -1,0 +1,208 @@
+//! Finds the operator that runs the pods with data, from its recorded requests, and explains an installation that it has not finished.
+
+use std::collections::BTreeSet;
+
+use console::error::CliError;
+use fault_hooks::ApiRequest;
+use serde_json::Value;
+use trace::facts::{ContainerLog, Trace};
+
+use super::discovery::Found;
+use super::pods::DataPods;
+use crate::run::installed::Installed;
+use crate::run::objects::{JOB, Objects, POD, condition, items, name, namespace, pairs, text, workload_name};
+
+/// An error has the status of so many custom objects.
+const STATUSES_MAX: usize = 5;
+const STATUS_CHARS_MAX: usize = 1_000;
+const WORKLOADS: [&str; 2] = ["statefulsets.apps", "deployments.apps"];
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Operator {
+    /// `NAMESPACE/NAME`.
+    pub(super) account: String,
+    pub(super) workload: Workload,
+    /// The topmost custom object that owns the pods with data.
+    pub(super) object: Option<CustomObject>,
+    /// A write that belongs to a failover, as `fault crash --after` takes it.
+    pub(super) failover_write: String,
+}
+
+/// The Deployment or the set of the operator itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Workload {
+    pub(super) namespace: String,
+    /// `KIND/NAME`.
+    pub(super) name: String,
+    pub(super) labels: String,
+    pub(super) replicas: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct CustomObject {
+    pub(super) namespace: String,
+    /// `KIND.GROUP/NAME`.
+    pub(super) name: String,
+    /// Only if it has the subresource `scale`.
+    pub(super) replicas: Option<u64>,
+}
+
+impl Operator {
+    pub(super) async fn find(
+        installed: &Installed<'_>,
+        objects: &Objects,
+        pods: &DataPods,
+    ) -> Result<Option<Self>, CliError> {
+        let Some(mut operator) = Self::among(objects, pods, &installed.requests()?) else { return Ok(None) };
+        if let Some(owner) = objects.find(POD, &pods.namespace, &pods.names[0]).and_then(|pod| objects.top_owner(pod)) {
+            let (kind, replicas_pointer) = Box::pin(installed.custom_kind(owner)).await?;
+            let replicas = replicas_pointer.and_then(|pointer| owner.pointer(&pointer)?.as_u64());
+            let namespace = Some(namespace(owner)).filter(|own| !own.is_empty()).unwrap_or("default").to_owned();
+            operator.object = Some(CustomObject { namespace, name: format!("{kind}/{}", name(owner)), replicas });
+        }
+        Ok(Some(operator))
+    }
+
+    /// The lasting pod that has created the pods with data, or has written their workload. It has no data itself.
+    fn among(objects: &Objects, pods: &DataPods, requests: &[ApiRequest]) -> Option<Self> {
+        let changes = || requests.iter().filter(|one| one.is_change && one.namespace == pods.namespace);
+        let is_of_data = |one: &ApiRequest| one.resource == "pods" && pods.names.contains(&one.name);
+        let makes_data = |one: &&ApiRequest| {
+            let is_named = |workload: &String| workload.split_once('/').is_some_and(|(_, name)| name == one.name);
+            is_of_data(one) && one.verb == "create"
+                || WORKLOADS.contains(&one.resource.as_str()) && pods.workloads.keys().any(is_named)
+        };
+        let (request, workload) = changes().filter(makes_data).find_map(|one| {
+            let has_account = |pod: &&Value| {
+                let account = pod["spec"]["serviceAccountName"].as_str().unwrap_or("default");
+                one.account.split_once('/') == Some((namespace(pod), account))
+                    && one.pod.as_ref().is_none_or(|caller| *caller == format!("{}/{}", namespace(pod), name(pod)))
+            };
+            let has_data =
+                |pod: &&Value| namespace(pod) == pods.namespace && pods.names.iter().any(|own| own == name(pod));
+            let pod = objects.lasting_pods().filter(|pod| !has_data(pod)).find(has_account)?;
+            Some((one, objects.workload_of(pod)?))
+        })?;
+        let updates = || {
+            changes().filter(|one| one.account == request.account && ["patch", "update"].contains(&one.verb.as_str()))
+        };
+        // Roles are labels of pods, or else they are in the selector or the endpoints of a Service, or else in a status.
+        let write = updates()
+            .find(|one| is_of_data(one) && one.subresource.is_empty())
+            .or_else(|| updates().find(|one| ["services", "endpoints"].contains(&one.resource.as_str())))
+            .or_else(|| updates().find(|one| one.subresource == "status"));
+        let labels = pairs(&workload["spec"]["selector"]["matchLabels"]);
+        Some(Self {
+            account: request.account.clone(),
+            workload: Workload {
+                namespace: namespace(workload).to_owned(),
+                name: workload_name(workload),
+                labels: Vec::from_iter(labels.into_iter().map(|(key, value)| format!("{key}={value}"))).join(","),
+                replicas: workload["spec"]["replicas"].as_u64().unwrap_or(1),
+            },
+            object: None,
+            failover_write: match write {
+                Some(one) if one.subresource.is_empty() => format!("{} {}", one.verb, one.resource),
+                Some(one) => format!("{} {}", one.verb, one.object()),
+                None => "patch pods".to_owned(),
+            },
+        })
+    }
+
+    pub(super) fn describe(&self) -> Found {
+        let object = self.object.as_ref().map(|object| format!(" for {}", object.name)).unwrap_or_default();
+        Found::new("operator", &self.workload.name, format!("it has created these pods{object}"))
+    }
+}
+
+/// A line for each custom object of an installation that has failed.
+pub(super) fn statuses(objects: &Objects) -> Vec<String> {
+    let line = |object: &Value| {
+        let status = &object["status"];
+        let is_simple = |(_, value): &(&String, &Value)| !value.is_object() && !value.is_array();
+        let fields = status.as_object().into_iter().flatten().filter(is_simple);
+        let (mut phase, others): (Vec<_>, Vec<_>) = fields.partition(|(field, _)| field.starts_with("phase"));
+        phase.extend(others);
+        let conditions = items(&status["conditions"]).iter().map(|one| {
+            let words = format!("{}={} {}", text(&one["type"]), text(&one["status"]), text(&one["message"]));
+            words.trim_end().to_owned()
+        });
+        let parts: Vec<String> =
+            conditions.chain(phase.into_iter().map(|(field, value)| format!("{field}: {value}"))).collect();
+        let words =
+            if parts.is_empty() { "has no status".to_owned() } else { format!("has the status {}", parts.join("; ")) };
+        consistency::shorten(
+            &format!("{}/{} {words}", text(&object["kind"]).to_lowercase(), name(object)),
+            STATUS_CHARS_MAX,
+        )
+    };
+    objects.custom().take(STATUSES_MAX).map(line).collect()
+}
+
+/// The logs of the Jobs that have failed, or else those of the operators.
+pub(super) fn telling_logs(objects: &Objects, trace: &Trace) -> Vec<ContainerLog> {
+    let has_failed =
+        |job: &&Value| condition(job, "Failed") == Some(true) || job["status"]["failed"].as_u64() > Some(0);
+    let jobs: Vec<String> =
+        objects.all(JOB).filter(has_failed).map(|job| format!("{}/{}-", namespace(job), name(job))).collect();
+    let groups: BTreeSet<&str> =
+        objects.custom().filter_map(|one| text(&one["apiVersion"]).split('/').next()).collect();
+    let is_custom = |one: &&ApiRequest| one.resource.split_once('.').is_some_and(|(_, group)| groups.contains(group));
+    let callers: BTreeSet<&String> =
+        trace.facts.requests.iter().filter(is_custom).filter_map(|one| one.pod.as_ref()).collect();
+    // The pods of a database may watch their own object.
+    let unowned = objects.lasting_pods().filter(|pod| objects.top_owner(pod).is_none());
+    let operators: Vec<String> =
+        unowned.map(|pod| format!("{}/{}", namespace(pod), name(pod))).filter(|pod| callers.contains(pod)).collect();
+    let is_telling = |log: &&ContainerLog| match jobs.as_slice() {
+        [] => operators.contains(&log.pod),
+        jobs => jobs.iter().any(|prefix| log.pod.starts_with(prefix)),
+    };
+    trace.facts.container_logs.iter().filter(is_telling).cloned().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::operator::tests::requests;
+
+    const OBJECTS: &str = "
+- {kind: Deployment, metadata: {namespace: default, name: manager}, spec: {selector: {matchLabels: {app: manager}}}}
+- kind: Pod
+  metadata: {namespace: default, name: operator, ownerReferences: [{kind: ReplicaSet, name: manager-1}]}
+- {kind: Pod, metadata: {namespace: default, name: db-0}}";
+
+    #[test]
+    fn the_operator_is_the_pod_that_has_made_the_pods_with_data() {
+        for (caller, text, expected) in [
+            ("operator", "1 create pods/db-0, 2 update services/db, 3 update pods/db-0", Some("update pods")),
+            ("operator", "1 patch statefulsets.apps/db, 2 update services/db", Some("update services")),
+            ("operator", "1 create pods/other, 2 patch pods/db-0", None),
+            ("db-0", "1 patch statefulsets.apps/db", None),
+            ("hook", "1 create pods/db-0", None),
+        ] {
+            let mut requests = requests(text);
+            for one in &mut requests {
+                (one.account, one.namespace) = ("default/default".into(), "default".into());
+                one.pod = Some(format!("default/{caller}"));
+            }
+            let (names, workloads) = (vec!["db-0".to_owned()], [("sts/db".to_owned(), false)].into());
+            let pods = DataPods { namespace: "default".into(), names, workloads, ..DataPods::default() };
+            let found = Operator::among(&Objects::of_yaml(OBJECTS), &pods, &requests);
+            assert_eq!(found.as_ref().map(|one| one.failover_write.as_str()), expected, "{caller}: {text}");
+            assert!(found.is_none_or(|one| one.workload.name == "deployment/manager"));
+        }
+    }
+
+    #[test]
+    fn a_status_begins_with_its_conditions_and_its_phase() {
+        let objects = Objects::of_yaml(
+            "[{apiVersion: a.b/v1, kind: Store, metadata: {name: a}, status: {count: 1, phase: Stuck, deep: {a: 1},
+               conditions: [{type: Ready, status: 'False', message: no room}]}}, {apiVersion: a.b/v1, kind: Store, metadata: {name: b}}]",
+        );
+        assert_eq!(
+            statuses(&objects),
+            [r#"store/a has the status Ready=False no room; phase: "Stuck"; count: 1"#, "store/b has no status"]
+        );
+    }
+}
