@@ -47,7 +47,13 @@ impl Renderer {
 
     /// The resource in which the objects of a kind are written.
     pub fn resource_of(&self, state: &State, kind: ObjectKind) -> Option<Arc<Resource>> {
-        self.all(state).into_iter().find(|resource| resource.kind == Some(kind))
+        let is_of_kind = |resource: &Arc<Resource>| resource.kind == Some(kind);
+        // The definitions of an operator may have a megabyte, so they are parsed only if they are needed.
+        Resource::all()
+            .iter()
+            .find(|one| is_of_kind(one))
+            .cloned()
+            .or_else(|| self.all(state).into_iter().find(is_of_kind))
     }
 
     pub fn all(&self, state: &State) -> Vec<Arc<Resource>> {

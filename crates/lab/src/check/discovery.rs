@@ -142,7 +142,7 @@ impl Discovery<'_> {
         let Job { args, protocols, namespace, .. } = self.job;
         print::recording(self.installed.wait_until_settled(self.ready_ms()), 0, self.first.is_none()).await.0?;
         let state = self.state()?;
-        let objects = Objects::of_state(&state);
+        let objects = self.installed.objects_of(&state);
         let mut target = Target {
             has_volumes: !state.volumes.is_empty(),
             has_networks: self.installed.has_networks(),

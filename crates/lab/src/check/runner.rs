@@ -14,6 +14,7 @@ use console::print;
 use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 use trace::kept::Run;
+use trace::objects::Renderer;
 
 use super::discovery::{Discovery, Target};
 use super::events::Event;
@@ -352,7 +353,7 @@ fn explain(job: &Job<'_>, run: &Run, mut error: CliError) -> Result<CliError, Cl
     let outcome = block_in_place(|| keep(job, &name, run))?;
     let lines: Vec<&str> = outcome.output_of_failed_step().lines().collect();
     let trace = run.trace();
-    let objects = Objects::of_state(&trace.state_at(trace.facts.ended_ms));
+    let objects = Objects::of_state(&trace.state_at(trace.facts.ended_ms), &Renderer::default());
     // Helm prints its error, and the verbs of Holdfast return theirs.
     let is_of_helm = !lines.is_empty() && outcome.step_errors().any(|error| error.contains("ended with exit code"));
     if is_of_helm {

@@ -16,6 +16,7 @@ use fault_hooks::{FACTS, Observation};
 use local_cluster::{ClusterFile, Layout};
 use tokio::task::block_in_place;
 use trace::logs::newest_state;
+use trace::objects::Renderer;
 use trace::spans::is_of_user;
 
 use super::enter;
@@ -39,6 +40,7 @@ pub(super) struct Containers {
     boot_id: String,
     way_in: Arc<WayIn>,
     known: Mutex<Known>,
+    pub(super) renderer: Renderer,
 }
 
 #[derive(Debug, Default)]
@@ -101,6 +103,7 @@ impl Containers {
             boot_id,
             way_in: Arc::new(way_in),
             known: Mutex::default(),
+            renderer: Renderer::default(),
         })
     }
 
@@ -144,7 +147,7 @@ impl Containers {
 
     /// The objects of their cluster, from the logs of its servers.
     pub(super) fn objects(&self) -> anyhow::Result<Objects> {
-        Ok(Objects::of_state(&*block_in_place(|| newest_state(&self.dir))?))
+        Ok(Objects::of_state(&*block_in_place(|| newest_state(&self.dir))?, &self.renderer))
     }
 }
 

@@ -36,7 +36,7 @@ pub(super) async fn wait_until_settled(steps: &Steps, within_ms: u64) -> Result<
         deadline = deadline.and_then(|at| at.checked_add(pulling_since.elapsed()));
         let state = block_in_place(|| newest_state(&steps.dir))?;
         output::learn(credentials_among(values_in_state(&state)));
-        let objects = Objects::of_state(&state);
+        let objects = Objects::of_state(&state, &steps.containers.renderer);
         let awaited: Vec<String> =
             settling.look(&objects, duration::now_ms()).into_iter().map(|one| one.sentence).collect();
         if awaited.is_empty() {

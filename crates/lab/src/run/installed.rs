@@ -20,6 +20,7 @@ use super::installation;
 use super::model_load::application;
 pub(crate) use super::model_load::application::TRIAL_VALUES;
 pub(crate) use super::model_load::probe::{Probe, Refusal};
+use super::objects::Objects;
 use super::picking::COMMAND_WITHIN;
 use super::steps::Steps;
 use crate::scenario::entrance::Address;
@@ -77,6 +78,10 @@ impl Installed<'_> {
 
     pub(crate) fn state(&self) -> Result<Arc<State>, CliError> {
         Ok(block_in_place(|| newest_state(&self.steps.dir))?)
+    }
+
+    pub(crate) fn objects_of(&self, state: &State) -> Objects {
+        Objects::of_state(state, &self.steps.containers.renderer)
     }
 
     pub(crate) async fn wait_until_settled(&self, within_ms: u64) -> Result<(), CliError> {

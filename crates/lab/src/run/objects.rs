@@ -28,8 +28,7 @@ pub(crate) struct Objects(Vec<Value>);
 
 impl Objects {
     /// Leaves out the pods that are made for loads.
-    pub(crate) fn of_state(state: &State) -> Self {
-        let renderer = Renderer::default();
+    pub(crate) fn of_state(state: &State, renderer: &Renderer) -> Self {
         let kinds = state
             .kinds()
             .filter(|kind| KINDS.contains(&kind.as_str()) || matches!(kind, ObjectKind::Stored(StoredKind::Custom(_))));
