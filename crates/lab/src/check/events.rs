@@ -167,7 +167,8 @@ impl Event {
             RollingRestart if pods.workloads.values().all(|is_rolling| !is_rolling) => {
                 "the update strategy is OnDelete"
             }
-            LosePrimaryVolume | LoseReplicaVolume | StartCutOff | Scale
+            StartCutOff if pods.of_sets.len() < pods.names.len() => "the pods have no StatefulSet",
+            LosePrimaryVolume | LoseReplicaVolume | Scale
                 if pods.of_sets.len() < pods.names.len() && operator.is_none() =>
             {
                 "the pods have no StatefulSet"

@@ -141,8 +141,9 @@ impl Script<'_, '_> {
             tokio::time::sleep(LOOK_AT_OBJECTS_EVERY).await;
         }
         let away_ms = for_replay(began_ms, limit_ms);
-        self.require(self.for_all_nodes("uncordon")).await?;
+        // A write about the returning pod is no part of the failover.
+        self.require(PlannedStep::command("fault clear")).await?;
         self.was_after(away_ms);
-        Ok(())
+        self.require(self.for_all_nodes("uncordon")).await
     }
 }

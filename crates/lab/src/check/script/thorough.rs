@@ -11,7 +11,7 @@ use super::{Script, for_replay, picked_pod};
 use crate::check::events::Event;
 use crate::check::operator::CustomObject;
 use crate::check::scenario_builder::{NODE, REPLICA, command_in, main_pick};
-use crate::run::objects::{POD, condition, is_ready, name, namespace};
+use crate::run::objects::{Objects, POD, is_ready, text};
 use crate::scenario::expectation::RECOVERS;
 use crate::scenario::planned::{PlannedStep, REMOVAL_MS, Time};
 use crate::scenario::writing;
@@ -30,6 +30,8 @@ const RUNNING_MS: u64 = 5_000;
 const LAG_MS: u64 = 4_000;
 /// A pod that has no node after this time gets none.
 const PLACEMENT_MS: u64 = 5_000;
+/// Some operators look only twice a minute.
+const OPERATOR_BEGINS_MS: u64 = 30_000;
 
 impl Script<'_, '_> {
     pub(super) async fn play_thorough(&mut self) -> Result<(), CliError> {
@@ -124,9 +126,10 @@ impl Script<'_, '_> {
             }
         };
         let scaling = |replicas: u64| command_in(namespace, &format!("scale {object} --replicas={replicas}"));
+        let before = self.stage.objects()?;
         self.require(scaling(replicas + 1)).await?;
         let back = self.hitting(scaling(replicas));
-        if self.lacks_node().await? {
+        if self.lacks_node(&before).await? {
             self.require(back).await?;
             self.was_after(PLACEMENT_MS);
         } else if self.stage.wait_for_recovery().await? {
@@ -145,21 +148,19 @@ impl Script<'_, '_> {
         (step.when, step.within) = (Some(RECOVERS.to_owned().into()), Some(within));
     }
 
-    /// Whether a new pod finds no node, as with an anti-affinity.
-    async fn lacks_node(&self) -> Result<bool, CliError> {
-        let pods = &self.target.pods;
-        let began_ms = now_ms();
-        while now_ms() < began_ms + PLACEMENT_MS {
+    /// Whether a pod that is not among the objects `before` finds no node, as with an anti-affinity. It may be that of a Job.
+    async fn lacks_node(&self, before: &Objects) -> Result<bool, CliError> {
+        let until_ms = now_ms() + PLACEMENT_MS + self.target.operator.as_ref().map_or(0, |_| OPERATOR_BEGINS_MS);
+        loop {
             tokio::time::sleep(LOOK_EVERY).await;
             let objects = self.stage.objects()?;
-            let mut all = objects.lasting_pods().filter(|pod| namespace(pod) == pods.namespace);
-            if all.all(|pod| {
-                pods.names.iter().any(|old| old == name(pod)) || condition(pod, "PodScheduled") != Some(false)
-            }) {
-                return Ok(false);
+            let new = objects.all(POD).filter(|pod| before.with_uid(text(&pod["metadata"]["uid"])).is_none());
+            let have_nodes: Vec<bool> = new.map(|pod| !text(&pod["spec"]["nodeName"]).is_empty()).collect();
+            let lacks_node = have_nodes.contains(&false);
+            if now_ms() >= until_ms || !lacks_node && !have_nodes.is_empty() {
+                return Ok(lacks_node);
             }
         }
-        Ok(true)
     }
 
     /// A failover must not choose the replica that has fallen behind.
