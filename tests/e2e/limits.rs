@@ -95,8 +95,11 @@ fn limits_are_kept_and_nothing_is_left_of_control_groups() {
     let directory = cluster.data_dir();
     let is_over = || {
         let left = procs::of_directory(Path::new(&directory));
-        for pid in left.iter().copied().filter_map(Pid::from_raw) {
-            let _ = rustix::process::kill_process(pid, Signal::KILL);
+        // Otherwise one of them may react to the end of another.
+        for signal in [Signal::STOP, Signal::KILL] {
+            for pid in left.iter().copied().filter_map(Pid::from_raw) {
+                let _ = rustix::process::kill_process(pid, signal);
+            }
         }
         left.is_empty()
     };
