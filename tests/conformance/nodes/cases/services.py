@@ -10,6 +10,8 @@ from manifests import LISTENS, PORT, container, pod, probe
 SERVER = "serve; stay"
 # A call may fail by chance even if the Service follows at once.
 MANY_FAILURES = 15
+# Of 39 pairs of calls. A failed call or an update of the rules breaks a turn, and a random choice has about 20.
+TURNS = 34
 
 
 def start_client(t: Run, address: str, pause: float = 0.3) -> None:
@@ -134,7 +136,7 @@ def choice_of_the_pod(t: Run) -> None:
     t.exec(f"for name in a b; do until call {address} | grep -x $name; do sleep 0.2; done; done")
     replies = t.exec(f"for _ in $(seq 40); do call {address}; done").split()
     t.see("pods that reply", sorted(set(replies)))
-    t.see("they take turns", all(a != b for a, b in itertools.pairwise(replies)))
+    t.see("they take turns", sum(a != b for a, b in itertools.pairwise(replies)) >= TURNS)
 
 
 @slow
