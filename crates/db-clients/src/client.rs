@@ -31,7 +31,7 @@ impl<'a> Client<'a> {
             // Another name may lead to several servers. The status is that of the one which operations reach.
             Request::Status if self.settings.target.is_localhost() => Role::Any,
             // An administrator could create the table on a replica of MySQL, and no other server would get it.
-            Request::Prepare => Role::Primary,
+            Request::Prepare | Request::Durability => Role::Primary,
             Request::Status | Request::Operation(_) => self.settings.target.role,
         };
         let (address, mut connection) = self.take_connection(role).await.map_err(Error::before_commit)?;
@@ -48,6 +48,9 @@ impl<'a> Client<'a> {
         let result = match request {
             Request::Ping => unreachable!("invariant: it is answered above"),
             Request::Prepare => connection.prepare().await.map(|()| Success::default()),
+            Request::Durability => {
+                connection.durability().await.map(|values| json!(values).into()).map_err(Error::before_commit)
+            }
             Request::Status => {
                 let status = connection.status().await.map_err(Error::before_commit);
                 status.map(|Status { version, primary, is_sharded, .. }| {

@@ -1,5 +1,6 @@
 //! A connection of any protocol.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use tokio::net::TcpStream;
@@ -55,6 +56,15 @@ impl Connection {
             Self::Postgresql(session) => session.status().await,
             Self::Mysql(session) => session.status().await,
             Self::Resp(session) => session.status().await,
+        }
+    }
+
+    /// The settings that decide which acknowledged writes a fault may cost, and the directory of the data.
+    pub(crate) async fn durability(&mut self) -> Result<BTreeMap<String, String>> {
+        match self {
+            Self::Postgresql(session) => session.durability().await,
+            Self::Mysql(session) => session.durability().await,
+            Self::Resp(session) => session.durability().await,
         }
     }
 

@@ -16,6 +16,8 @@ pub(crate) enum Request {
     Ping,
     Prepare,
     Status,
+    /// The primary's settings of durability and replication.
+    Durability,
     Operation(Operation),
 }
 
@@ -52,6 +54,7 @@ impl Request {
             ("ping", _) => return Ok(Self::Ping),
             ("prepare", _) => return Ok(Self::Prepare),
             ("status", _) => return Ok(Self::Status),
+            ("durability", _) => return Ok(Self::Durability),
             ("add", Data::Set) => Operation::Add { value: field(value)? },
             ("read", Data::Set) => Operation::ReadSet,
             ("read", Data::Register) => Operation::Read { key: field(key)? },

@@ -6,6 +6,7 @@ mod link;
 mod replies;
 pub(crate) mod sentinel;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use redis::Value as Reply;
@@ -80,6 +81,16 @@ impl Session {
         let status = replies::status(self.info().await?)?;
         self.is_ready = status.is_ready;
         Ok(status)
+    }
+
+    /// Servers before Redis 7 take only one name in a command.
+    pub(crate) async fn durability(&mut self) -> Result<BTreeMap<String, String>> {
+        let mut values = BTreeMap::new();
+        for name in ["appendonly", "appendfsync", "save", "min-replicas-to-write", "dir"] {
+            let reply = self.link.call(command(&["CONFIG", "GET", name])).await?;
+            values.extend(replies::setting(&reply).map(|value| (name.to_owned(), value)));
+        }
+        Ok(values)
     }
 
     async fn info(&mut self) -> Result<Vec<Reply>> {

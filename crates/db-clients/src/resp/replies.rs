@@ -102,6 +102,12 @@ pub(super) fn status(sections: Vec<Reply>) -> Result<Status> {
     Ok(Status { version, primary: field("role") == Some("master"), is_ready, read_only: false, is_sharded })
 }
 
+/// The value in a reply to `CONFIG GET`, unless the server lacks the setting.
+pub(super) fn setting(reply: &Reply) -> Option<String> {
+    let Reply::Array(pair) = reply else { return None };
+    text(pair.get(1)?).ok()
+}
+
 fn list(values: &[Reply]) -> Result<Value> {
     values.iter().map(scalar).collect()
 }

@@ -5,6 +5,8 @@ mod postgresql;
 mod postgresql_tls;
 mod statements;
 
+use std::collections::BTreeMap;
+
 use serde_json::Value;
 
 pub(crate) use self::mysql::Mysql;
@@ -35,6 +37,8 @@ pub(crate) trait Driver {
     async fn finish_table(&mut self, table: &str) -> Result<()>;
 
     async fn status(&mut self) -> Result<Status>;
+
+    async fn durability(&mut self) -> Result<BTreeMap<String, String>>;
 
     fn is_closed(&self) -> bool;
 }
@@ -82,6 +86,10 @@ impl<D: Driver> Session<D> {
 
     pub(crate) async fn status(&mut self) -> Result<Status> {
         self.driver.status().await
+    }
+
+    pub(crate) async fn durability(&mut self) -> Result<BTreeMap<String, String>> {
+        self.driver.durability().await
     }
 
     pub(crate) async fn prepare(&mut self) -> Result<()> {
@@ -175,6 +183,11 @@ fn outcome(operation: &Operation, outputs: &[Output]) -> Result<Value> {
 }
 
 impl Output {
+    /// The rows of a name and a value.
+    fn into_pairs(self) -> BTreeMap<String, String> {
+        self.rows.into_iter().filter_map(|row| <[String; 2]>::try_from(row).ok()).map(Into::into).collect()
+    }
+
     /// The rows of a `SELECT`. A mere acknowledgement, as a proxy may send it, says nothing about the data.
     fn selected(&self) -> Result<&[Vec<String>]> {
         if !self.has_columns {

@@ -63,7 +63,7 @@ impl Mysql {
     /// Reads `VARIABLES` or `STATUS`. Unlike `SELECT`, this skips unknown names, and works in a minority of Galera.
     async fn show(&mut self, kind: &str, names: &[&str]) -> Result<BTreeMap<String, String>> {
         let output = self.query(&format!("SHOW {kind} WHERE Variable_name IN ('{}')", names.join("', '"))).await?;
-        Ok(output.rows.into_iter().filter_map(|row| <[String; 2]>::try_from(row).ok()).map(Into::into).collect())
+        Ok(output.into_pairs())
     }
 }
 
@@ -127,6 +127,10 @@ impl Driver for Mysql {
             read_only: is_on("transaction_read_only") || is_on("tx_read_only"),
             is_sharded: false,
         })
+    }
+
+    async fn durability(&mut self) -> Result<BTreeMap<String, String>> {
+        self.show("VARIABLES", &["innodb_flush_log_at_trx_commit", "sync_binlog", "log_bin", "datadir"]).await
     }
 
     /// The library does not watch an idle connection. One without a database is not used again, because a replica may get that later.

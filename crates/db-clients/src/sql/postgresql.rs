@@ -1,5 +1,6 @@
 //! The protocol of PostgreSQL, and the meaning of its errors.
 
+use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::future::poll_fn;
 
@@ -107,6 +108,12 @@ impl Driver for Postgresql {
             read_only: read_only == "on",
             is_sharded: false,
         })
+    }
+
+    /// Unlike `SHOW`, the view leaves out the settings that the user may not read.
+    async fn durability(&mut self) -> Result<BTreeMap<String, String>> {
+        let names = "'synchronous_commit', 'synchronous_standby_names', 'fsync', 'data_directory'";
+        Ok(self.query(&format!("SELECT name, setting FROM pg_settings WHERE name IN ({names})")).await?.into_pairs())
     }
 
     fn is_closed(&self) -> bool {

@@ -57,6 +57,9 @@ pub(super) fn logs_in(server: &Server, product: &str, refusal: &str) {
     let status = Program::start(&settings).ok(json!({"f": "status"}));
     assert!(status["version"].as_str().unwrap().starts_with(product), "{status}");
     assert_eq!(status["primary"], true);
+    let durability = Program::start(&settings).ok(json!({"f": "durability"}));
+    let names = ["appendfsync", "synchronous_commit", "sync_binlog"];
+    assert!(names.iter().any(|name| durability[name].is_string()), "{durability}");
 
     let add = json!({"f": "add", "value": 1});
     Program::start(&Settings { password: Some(format!("{PASSWORD}x")), ..settings.clone() })
