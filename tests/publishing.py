@@ -153,6 +153,9 @@ class Publishing(unittest.TestCase):
         self.shell(ACTION, 3, INPUT_CHART="idle.yaml", INPUT_ARGUMENTS=arguments)
         assert "| deletion of the only pod |" in self.shell("cat summary")
         assert "exit-code=3\n" in self.shell("cat output")
+        again = f"INPUT_PROGRAM=$(cat path)/holdfast INPUT_COMPARE=holdfast-runs/idle-check-1 {ACTION}"
+        self.shell(again, 3, INPUT_CHART="idle.yaml", INPUT_ARGUMENTS=arguments)
+        assert "* no value differs" in self.shell("cat summary")
         self.shell(f"INPUT_PROGRAM=$(cat path)/holdfast {ACTION}", 2, INPUT_CHART="idle.yaml", INPUT_ARGUMENTS="--bad")
         assert "code 2 and wrote no table" in self.shell("cat summary")
 

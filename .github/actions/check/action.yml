@@ -7,6 +7,9 @@ inputs:
   arguments:
     description: More arguments of `holdfast check`, one on each line, such as `--values=ci.yaml`. No shell reads them.
     default: ""
+  compare:
+    description: The directory of an earlier check, such as that of the base branch. The table then shows what is mended, broken or slower.
+    default: ""
   program:
     description: The path of an installed `holdfast`. By default, the release with the action's version is downloaded.
     default: ""
@@ -26,4 +29,5 @@ runs:
       env:
         INPUT_CHART: ${{ inputs.chart }}
         INPUT_ARGUMENTS: ${{ inputs.arguments }}
+        INPUT_COMPARE: ${{ inputs.compare }}
         INPUT_PROGRAM: ${{ inputs.program }}

@@ -94,8 +94,8 @@ pub enum Experiment {
     /// Look for faults under which a scenario fails, and shrink them.
     ///
     /// The scenario needs no steps. It runs once without faults. Then faults and everyday operations hit the pods of
-    /// its load, in many short episodes on one cluster. A failure is confirmed in a new cluster. The exit code is 1 for
-    /// a confirmed failure, 0 if nothing was found, and 3 if the search is inconclusive.
+    /// its load, in many short episodes on one cluster. A failure is replayed in new clusters, to learn its rate. The
+    /// exit code is 1 for a finding, 0 if nothing was found, and 3 if the search is inconclusive.
     ///
     /// With --account, it looks for bugs in an operator. The steps then create and change its objects. Each run has one
     /// fault, such as a failed request, a crash after a write or a stale view, and must reach the same final state as

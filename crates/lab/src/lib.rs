@@ -19,6 +19,7 @@ pub mod experiment;
 mod golden;
 #[cfg(test)]
 mod layers;
+mod rate;
 mod report;
 pub mod run;
 mod save;

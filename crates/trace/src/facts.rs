@@ -18,6 +18,7 @@ use sim::recording::Recording;
 use crate::Error;
 use crate::logs::open_layout;
 use crate::recovery::Recovery;
+use crate::server::Server;
 
 /// A period. All its times are true times in milliseconds: since 1970, or since the beginning of a simulation.
 #[derive(Clone, Debug, Default)]
@@ -155,6 +156,9 @@ pub struct LoadHistory {
     /// The versions that servers have told its ready-made clients.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub versions: BTreeSet<String>,
+    /// `None` if its clients had pods of their own and could not ask, and in the runs of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server: Option<Server>,
     /// They have a file of their own.
     #[serde(skip)]
     pub entries: Arc<[consistency::Entry]>,

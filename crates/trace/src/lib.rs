@@ -9,6 +9,7 @@ pub mod objects;
 pub mod recovery;
 mod rivals;
 pub mod runs;
+pub mod server;
 pub mod source;
 pub mod spans;
 pub mod summary;

@@ -127,6 +127,9 @@ fn a_chart_that_loses_writes_fails_only_its_rows_and_can_be_accepted() {
     let sentence = table["rows"][0]["sentence"].as_str().unwrap();
     assert!(sentence.starts_with("Redis ") && sentence.contains("from before a crash of its primary; "), "{sentence}");
 
+    let cause = table["rows"][0]["causes"][0].as_str().unwrap();
+    assert!(cause.starts_with("appendonly is no (see the key redis.conf of the ConfigMap settings)"), "{table}");
+
     let run = "holdfast-runs/cache-check-1/crash-primary";
     assert!(!read(&place, &format!("{run}/report.html")).contains("appendonly no"));
     let said = alone(&place, &format!("experiment share {run} --show-config -o run.tar.gz"));

@@ -10,6 +10,7 @@ mod confinement;
 mod disks;
 mod events;
 mod faults;
+mod findings;
 mod histories;
 mod kept;
 mod long;

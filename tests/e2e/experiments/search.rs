@@ -35,18 +35,19 @@ fn kept_runs(place: &Cluster) -> Vec<String> {
 }
 
 /// A store that is empty after each start.
-const FORGETFUL: &str = "
+pub(super) const FORGETFUL: &str = "
 cluster: {servers: 1, nodes: 1}
 apply: [files.yaml]
 load: [{name: writes, in: pods -l app=files, recipe: recipe.yaml, password: {secret: login, key: word}, every: 200ms, settle: 2s}]
 rest: 1s
 ";
+pub(super) const LOGIN: &str =
+    "{apiVersion: v1, kind: Secret, metadata: {name: login}, stringData: {word: open sesame}}";
 
 #[test]
 fn a_search_writes_junit_and_goes_on_after_an_accepted_failure() {
     let place = place_with(FORGETFUL);
-    let secret = "{apiVersion: v1, kind: Secret, metadata: {name: login}, stringData: {word: open sesame}}";
-    place.file("files.yaml", &format!("{}---\n{secret}", super::check::FILES.replace("touch values", ": > values")));
+    place.file("files.yaml", &format!("{}---\n{LOGIN}", super::check::FILES.replace("touch values", ": > values")));
     place.file("recipe.yaml", super::check::RECIPE);
     let search =
         "experiment search mine.yaml --kinds crash --faults 1 --for 1s --shrink-for 0s --repeats 0 --junit a.xml";
@@ -216,7 +217,7 @@ fn a_search_finds_data_that_goes_with_its_pod() {
     let said = alone(&place, "experiment search mine.yaml --repeats 0");
     assert!(said.code == Some(1) && said.stdout.contains("crash store-0. Passed"), "{said:#?}");
     assert!(said.stdout.contains("(confirming") && !said.stdout.contains("(repeating"), "{said:#?}");
-    assert!(read(&place, "mine-found.yaml").contains("steps:\n- {at: 2s, do: delete pod store-0}\nseed"));
+    assert!(read(&place, "mine-found.yaml").contains("steps:\n- {at: 2s, do: delete pod store-0}\nrepeat: {failed: "));
 }
 
 #[test]
@@ -250,7 +251,7 @@ fn an_interrupted_shrinking_keeps_its_best_result_and_nothing_else() {
     assert_eq!(kept_runs(&place), ["mine-found-1"]);
     assert_eq!(saved.metadata().unwrap().mode() & 0o777, 0o600);
     assert_eq!(result(&place, "mine-found-1")["steps"][0]["command"], "fault crash pod/web-0");
-    assert!(!read(&place, "holdfast-runs/mine-found-1/report.html").contains(" of 5 runs"), "it has run to its end");
+    assert!(!read(&place, "mine-found.yaml").contains(" of 6"), "it has run to its end");
 }
 
 #[test]

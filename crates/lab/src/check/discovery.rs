@@ -20,6 +20,7 @@ use super::operator::Operator;
 use super::pods::{self, DataPods};
 use super::scenario_builder::{self, OWN_SECRET, ScenarioBuilder};
 use super::stages::{READY_MS_DEFAULT, Stages, once_settled};
+use super::values::Values;
 use super::{Job, liveness, progress};
 use crate::report::output;
 use crate::report::secrets::{credentials_among, values_in_state};
@@ -72,6 +73,8 @@ pub(super) struct Target {
     /// The time by which a liveness probe that is not known to work would have ended its container.
     pub(super) liveness_deadline_ms: Option<u64>,
     pub(super) found: Vec<Found>,
+    /// Only in the first installation.
+    pub(super) values: Values,
     /// The limits of the table.
     pub(super) notes: Vec<String>,
 }
@@ -183,6 +186,7 @@ impl Discovery<'_> {
             (None, None) => {}
         }
         if self.first.is_none() {
+            target.values = Values::of(&objects, self.release.manifests())?;
             let deadline_ms = Box::pin(liveness::deadline_ms(self.installed, &state, &target)).await;
             let latest_ms = duration::now_ms() + LIVENESS_MS_MAX;
             if deadline_ms > Some(latest_ms) {

@@ -86,6 +86,15 @@ impl Event {
         matches!(self, Self::OperatorDown | Self::OperatorCrash)
     }
 
+    /// How often it is tried while it passes quickly. What a crash or a power loss costs depends on the program's last flush.
+    pub(super) const fn quick_runs(self) -> u32 {
+        match self {
+            Self::PowerLoss | Self::PowerLossAll => 3,
+            Self::CrashPrimary | Self::CrashAll => 2,
+            _ => 1,
+        }
+    }
+
     /// Whether its title has the length of its fault.
     pub(super) const fn lasts(self) -> bool {
         matches!(self, Self::PausePrimary | Self::PartitionPrimary | Self::LoseNode | Self::StartCutOff)

@@ -32,6 +32,15 @@ pub struct Check {
     /// Try all events: also lost volumes and nodes, scaling, harder failovers, and faults of an operator.
     #[arg(long, conflicts_with = "events")]
     pub(super) thorough: bool,
+    /// Try each event this many times [default: once; a quick crash twice, and a quick power loss three times].
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    pub(super) times: Option<u32>,
+    /// Compare the values and the rows with those of an earlier check, which has its results in this directory.
+    #[arg(long, value_name = "DIR")]
+    pub(super) compare: Option<PathBuf>,
+    /// Try only the events that failed or were undecided in that check, as often as their rates demand.
+    #[arg(long, requires = "compare", conflicts_with_all = ["events", "thorough"])]
+    pub(super) only_failed: bool,
     /// Number of clusters that try events in parallel [default: two for each processor, at most 4, as far as the memory allows].
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=32))]
     pub(super) jobs: Option<u8>,

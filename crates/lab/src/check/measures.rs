@@ -5,7 +5,7 @@ use consistency::{Function, Kind};
 use domain::id::Key;
 use domain::{ObjectKind, State};
 use faults::FaultKind;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use trace::facts::{Facts, Trace};
 use trace::objects::Renderer;
 
@@ -16,7 +16,7 @@ use crate::verdict::evidence::faults::touched_pods;
 /// The clients are stopped right after a write has succeeded. If the last one is so much older, writes have not resumed.
 const STALLED_MS_MIN: u64 = 3_000;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Measure {
     pub(super) ms: u64,

@@ -3,9 +3,11 @@
 //! It has no runner and no verdict of its own. Each of the `stages.rs` is a `release.rs`. `discovery.rs` then finds the `pods.rs` with
 //! data, their `operator.rs`, their `protocols.rs`, their `logins.rs`, and the `entrance.rs` among their `services.rs`. `schedule.rs` hands the `events.rs` to
 //! several clusters, in which `runner.rs` plays the `script/` of each as an episode of a stage, and `scenario_builder.rs` writes its
-//! scenario. Each gives a `row.rs` with its `measures.rs`, and `table/` prints them.
+//! scenario. Each gives a `row.rs` with its `measures.rs`, and `table/` prints them. `comparison.rs` sets them and the
+//! `values.rs` beside those of an earlier check.
 
 mod application;
+mod comparison;
 mod discovery;
 mod entrance;
 mod events;
@@ -25,6 +27,7 @@ mod script;
 mod services;
 mod stages;
 mod table;
+mod values;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -38,7 +41,9 @@ use console::print;
 use domain::profile::Profile;
 use faults::ProcessName;
 use trace::kept::{self, RUNS_DIR};
+use trace::source::Source;
 
+use self::comparison::Earlier;
 use self::discovery::{Found, Target};
 use self::events::Event;
 pub(crate) use self::flags::Check;
@@ -74,6 +79,8 @@ struct Job<'a> {
     /// The protocols among which the ports decide.
     protocols: Vec<Protocol>,
     accepted: BTreeSet<String>,
+    /// The check of `--compare`.
+    earlier: Option<Earlier>,
     allows_privileged: bool,
     profile: Profile,
     /// The storage class of the claims that name none.
@@ -104,6 +111,9 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
             table.rows.push(Row::new(Event::Search, &target, |name| cases.to_case(name)));
         }
         table.finish(&job.accepted);
+        if let Some(earlier) = &job.earlier {
+            table.comparison = Some(earlier.compare(&table.rows, &target.values, job.profile.name())?);
+        }
         job.publish(&table)?;
         let saved = saved?;
         if args.save.is_some() {
@@ -124,6 +134,17 @@ impl<'a> Job<'a> {
         if args.events.contains(&Event::Upgrade) && former.is_none() {
             return Err(CliError::usage("--events upgrade needs --upgrade-from"));
         }
+        let earlier = args.compare.as_deref().map(Earlier::read).transpose()?;
+        if let Some(earlier) = earlier.as_ref().filter(|_| args.only_failed) {
+            if Event::value_variants().iter().all(|event| earlier.runs_to_prove(*event) == 0) {
+                return Err(CliError::usage(
+                    "--only-failed: no event of the earlier check has failed or was undecided",
+                ));
+            }
+            if earlier.runs_to_prove(Event::Upgrade) > 0 && former.is_none() {
+                return Err(CliError::usage("--only-failed: the upgrade has failed, and needs --upgrade-from"));
+            }
+        }
         args.save.as_deref().map_or(Ok(()), save::check_private_place)?;
         let out = args.out.out.as_deref();
         for release in former.iter().chain([&release]) {
@@ -138,20 +159,29 @@ impl<'a> Job<'a> {
             dir: kept::create_dir(out, &format!("{}-check", release.name()))
                 .context("creating a directory for the results; --out names another")?,
             args,
+            earlier,
             release,
             former,
             namespace,
         })
     }
 
-    /// The events that get a row.
-    fn events(&self) -> Vec<Event> {
+    /// The event of each run. All first runs come before the second ones.
+    fn runs(&self) -> Vec<Event> {
         let is_wanted = |event: &Event| match self.args.events.as_slice() {
             _ if *event == Event::Upgrade && self.former.is_none() => false,
             [] => self.args.thorough || !event.is_thorough(),
             named => named.contains(event),
         };
-        Event::value_variants().iter().copied().filter(is_wanted).collect()
+        let times = |event: &Event| match self.earlier.as_ref().filter(|_| self.args.only_failed) {
+            Some(earlier) if earlier.runs_to_prove(*event) > 0 => {
+                self.args.times.unwrap_or_else(|| earlier.runs_to_prove(*event))
+            }
+            None if is_wanted(event) => self.args.times.unwrap_or(1),
+            Some(_) | None => 0,
+        };
+        let all = Event::value_variants().iter().flat_map(|event| (0..times(event)).map(|round| (round, *event)));
+        all.collect::<BTreeSet<_>>().into_iter().map(|(_, event)| event).collect()
     }
 
     /// The nodes for the pods of the release.
@@ -213,8 +243,15 @@ impl<'a> Job<'a> {
         self.write_named(table.to_suite(), &markdown)
     }
 
-    /// Writes one scenario with all events that were tried, and returns its path.
+    /// Writes the values, the rates of failed rows, and one scenario with all events that were tried. Returns the path of that.
     fn save(&self, target: &Target, table: &Table) -> Result<PathBuf, CliError> {
+        target.values.save(&self.dir)?;
+        for (rate, source) in
+            table.rows.iter().filter(|row| row.runs > 1).filter_map(|row| row.rate().zip(row.source.clone()))
+        {
+            let repeat = writing::to_text(&[], &[("repeat".to_owned(), rate.to_repeat().into())].into());
+            writing::save_privately(&Source { text: source.text + &repeat, ..source })?;
+        }
         let path = self.args.save.clone().unwrap_or_else(|| self.dir.join(SCENARIO_FILE));
         let tried = table.rows.iter().filter(|row| row.event != Event::Upgrade).filter_map(|row| row.tried.clone());
         let builder = ScenarioBuilder { job: self, release: &self.release, target, next: None };

@@ -98,15 +98,19 @@ impl Release {
         Self { uses_kubernetes_api, ..self }
     }
 
-    /// Whether it has manifests of custom kinds or of webhooks. Its installation reports those that cannot be read.
+    /// Whether it has manifests of custom kinds or of webhooks.
     pub(super) fn extends_api(&self) -> bool {
+        self.manifests().iter().any(|given| given.is_of_webhooks() || given.kind() == "CustomResourceDefinition")
+    }
+
+    /// A chart has none. Its installation reports the manifests that cannot be read.
+    pub(super) fn manifests(&self) -> Vec<Manifest> {
         let sources = match self.form {
-            Form::LocalChart | Form::PublishedChart => return false,
+            Form::LocalChart | Form::PublishedChart => return Vec::new(),
             Form::Manifests => Sources { files: vec![self.reference.clone().into()], ..Sources::default() },
             Form::Kustomization => Sources { kustomize: Some(self.reference.clone().into()), ..Sources::default() },
         };
-        let extends = |given: &Manifest| given.is_of_webhooks() || given.kind() == "CustomResourceDefinition";
-        sources.read(None).is_ok_and(|manifests| manifests.objects.iter().any(extends))
+        sources.read(None).map(|manifests| manifests.objects).unwrap_or_default()
     }
 
     /// Whether the release before the upgrade has values of its own.

@@ -1,19 +1,21 @@
-//! One row of the table: the case of an episode, and its measures.
+//! One row of the table: the case of an episode, and its measures. Of several episodes with the same event, the worst one counts.
 
 use console::error::CliError;
 use console::print::some_names;
 use serde::ser::SerializeStruct as _;
 use serde::{Serialize, Serializer};
 use trace::kept::Run;
+use trace::source::Source;
 
 use super::application::{self, Hold};
 use super::discovery::Target;
 use super::events::{Event, TriedEvent};
 use super::measures::{self, Measure};
 use super::pods::failed_hooks;
+use crate::rate::Rate;
 use crate::report::{Outcome, PAGE_FILE};
 use crate::verdict::evidence::NO_FAULT;
-use crate::verdict::{Case, Conclusion, Judgement, Status};
+use crate::verdict::{Case, Cases, Conclusion, Judgement, Status};
 
 /// The text of a cell without a value.
 const EMPTY: &str = "-";
@@ -40,11 +42,22 @@ pub(super) struct Row {
     application_lost_writes: Option<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
     hold: Option<Hold>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    causes: Vec<String>,
+    /// The runs of its event that were decided. The other fields are those of the worst run.
+    pub(super) runs: u32,
+    failed_runs: u32,
+    /// Whether the user has asked for several runs.
+    #[serde(skip)]
+    pub(super) shows_runs: bool,
     /// Their paths from the directory of the table.
     pub(super) report: Option<String>,
     pub(super) scenario: Option<String>,
     #[serde(skip)]
     pub(super) tried: Option<TriedEvent>,
+    /// The scenario of its run.
+    #[serde(skip)]
+    pub(super) source: Option<Source>,
 }
 
 fn serialize_case<S: Serializer>(case: &Case, serializer: S) -> Result<S::Ok, S::Error> {
@@ -59,10 +72,15 @@ fn serialize_case<S: Serializer>(case: &Case, serializer: S) -> Result<S::Ok, S:
 impl Row {
     /// A row without measures. `case` gets the name of the event.
     pub(super) fn new(event: Event, target: &Target, case: impl FnOnce(&str) -> Case) -> Self {
+        let case = case(&event.to_string());
         Self {
             event,
             title: event.title(target),
-            case: case(&event.to_string()),
+            causes: Vec::new(),
+            runs: matches!(case.status(), Status::PASSED | Status::WRONG).into(),
+            failed_runs: (case.status() == Status::WRONG).into(),
+            shows_runs: false,
+            case,
             lost_writes: None,
             acknowledged_writes: None,
             longest_without_write: None,
@@ -73,6 +91,7 @@ impl Row {
             report: None,
             scenario: None,
             tried: None,
+            source: None,
         }
     }
 
@@ -124,13 +143,39 @@ impl Row {
             acknowledged_writes: writes.map(|counts| counts.acknowledged),
             longest_without_write: measures::longest_without_write(&trace),
             until_ready: measures::until_ready(&trace, &target.pods, first_ms),
+            causes: judgement.causes.clone(),
             tried: Some(tried),
+            source: Some(run.source.clone()),
             ..row
         })
     }
 
     pub(super) const fn status(&self) -> Status {
         self.case.status()
+    }
+
+    /// Adds another run of the same event. Returns whether that is the worst one. `cases` know the accepted failures.
+    pub(super) fn merge(&mut self, other: Self, cases: &Cases) -> bool {
+        let gravity = |row: &Self| match cases.apply_accepted(row.case.clone()).status() {
+            Status::NotTried => (0, 0),
+            Status::PASSED => (1, row.application_outage.map_or(0, |outage| outage.ms)),
+            Status::Accepted => (2, 0),
+            Status::WRONG => (4, 0),
+            Status::Concluded(_) => (3, 0),
+        };
+        let counts = (self.runs + other.runs, self.failed_runs + other.failed_runs);
+        let is_worse = gravity(&other) > gravity(self);
+        let milder = if is_worse { std::mem::replace(self, other) } else { other };
+        (self.runs, self.failed_runs) = counts;
+        let further: Vec<_> = milder.case.kinds().difference(self.case.kinds()).map(|kind| kind.words()).collect();
+        let note = (!further.is_empty()).then(|| format!("another run has failed otherwise: {}", some_names(further)));
+        self.case.details.extend(note.filter(|note| !self.case.details.contains(note)));
+        is_worse
+    }
+
+    /// `None` if no run has failed.
+    pub(super) fn rate(&self) -> Option<Rate> {
+        Rate::new(self.failed_runs, self.runs)
     }
 
     /// The cells of the measures.
@@ -147,13 +192,16 @@ impl Row {
     /// The conclusion in a few words.
     pub(super) fn result(&self) -> String {
         let failures = some_names(self.case.kinds().iter().map(|kind| kind.words()));
+        let runs = self.runs;
+        let passed = if self.shows_runs && runs > 1 { format!("passed {runs} of {runs}") } else { "passed".to_owned() };
+        let rate = self.rate().filter(|_| runs > 1).map(|rate| format!(" (failed {rate})")).unwrap_or_default();
         match self.status() {
             Status::PASSED if self.tried.is_none() => format!("passed: {}", self.case.message),
             Status::PASSED if self.lost_writes.is_none() => "recovers; no data was checked".to_owned(),
-            Status::PASSED if self.case.details.is_empty() => "passed".to_owned(),
-            Status::PASSED => "passed, with a note".to_owned(),
-            Status::WRONG => format!("FAILED: {failures}"),
-            Status::Accepted => format!("accepted: {failures}"),
+            Status::PASSED if self.case.details.is_empty() => passed,
+            Status::PASSED => format!("{passed}, with a note"),
+            Status::WRONG => format!("FAILED: {failures}{rate}"),
+            Status::Accepted => format!("accepted: {failures}{rate}"),
             Status::NotTried => format!("not tried: {}", self.case.message),
             Status::Concluded(_) => "undecided".to_owned(),
         }
@@ -174,8 +222,12 @@ impl Row {
     }
 
     /// The sentences below the table.
-    pub(super) fn details(&self) -> Vec<&str> {
-        self.finding().into_iter().chain(self.case.details.iter().map(String::as_str)).collect()
+    pub(super) fn details(&self) -> Vec<String> {
+        self.finding().map(str::to_owned).into_iter().chain(self.causes_and_notes()).collect()
+    }
+
+    pub(super) fn causes_and_notes(&self) -> impl Iterator<Item = String> {
+        self.causes.iter().map(|cause| format!("cause: {cause}")).chain(self.case.details.iter().cloned())
     }
 
     fn finding(&self) -> Option<&str> {

@@ -2,6 +2,7 @@
 //! passed, it installs the release again.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -30,9 +31,11 @@ use crate::run::installed::Installed;
 use crate::run::objects::Objects;
 use crate::run::stage::{self, Stage};
 use crate::scenario::writing;
-use crate::verdict::{FailureKind, Status};
+use crate::verdict::{Cases, FailureKind, Status};
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// A run that takes no longer is cheap to repeat.
+const QUICK_MS: u64 = 30_000;
 const OUTPUT_LINES_MAX: usize = 10;
 const INTERRUPTED: &str = "the check was interrupted";
 const MUST_PASS_QUIETLY: &str = "the installation must pass without a fault first";
@@ -43,6 +46,8 @@ const STACK_BYTES: usize = 8 << 20;
 struct Common<'a> {
     job: &'a Job<'a>,
     schedule: Mutex<Schedule>,
+    /// It is held while a run is written, because a worse run of another cluster may replace it.
+    keeping: Mutex<()>,
     is_interrupted: AtomicBool,
     jobs: usize,
     /// The available memory before the first installation.
@@ -55,19 +60,23 @@ struct Installing<'a> {
     installation: Installation,
     /// The target of the first installation. `None` in that one.
     first: Option<Arc<Target>>,
-    /// Whether it has passed without a fault.
+    /// Whether it has passed without a fault. For an upgrade: whether it has added its run.
     is_ready: &'a Cell<bool>,
     /// The event that is being run.
     present: Option<Event>,
-    /// They are kept when the logs are complete.
-    runs: Vec<(Event, Run)>,
+    /// With their numbers. They are kept when the logs are complete.
+    runs: BTreeMap<Event, (usize, Run)>,
 }
 
 /// Fills the table. An error means that the first installation has failed, so there is no table.
 pub(super) fn run_events(job: &Job<'_>, table: &mut Table) -> Result<Target, CliError> {
+    let mut schedule = Schedule::new(job.runs());
+    schedule.stops_at_failure = job.args.only_failed && job.args.times.is_none();
+    schedule.cases = Cases::new(job.accepted.clone());
     let common = Common {
         job,
-        schedule: Mutex::new(Schedule::new(job.events())),
+        schedule: Mutex::new(schedule),
+        keeping: Mutex::default(),
         is_interrupted: AtomicBool::new(false),
         jobs: schedule::wanted_jobs(job.args.jobs),
         available_kib: schedule::available_kib(),
@@ -90,9 +99,10 @@ pub(super) fn run_events(job: &Job<'_>, table: &mut Table) -> Result<Target, Cli
         return Err(error);
     };
     schedule.close(if table.is_interrupted { INTERRUPTED } else { &error.message });
-    table.describe(&target, job.args.events.is_empty() && !job.args.thorough);
+    table.describe(&target, job.args.events.is_empty() && !job.args.thorough && !job.args.only_failed);
     table.rows = schedule.rows;
     table.rows.retain(|row| !row.event.hits_operator() || target.operator.is_some() || !job.args.events.is_empty());
+    table.rows.iter_mut().for_each(|row| row.shows_runs = job.args.times.is_some() || job.args.only_failed);
     Ok(Target::clone(&target))
 }
 
@@ -129,8 +139,14 @@ impl Common<'_> {
                     }
                 }
             };
-            let installing =
-                Installing { common: self, installation, first, is_ready: &is_ready, present: None, runs: Vec::new() };
+            let installing = Installing {
+                common: self,
+                installation,
+                first,
+                is_ready: &is_ready,
+                present: None,
+                runs: BTreeMap::new(),
+            };
             let outcome = Box::pin(installing.run(stop)).await;
             let mut schedule = self.schedule();
             if installation == Installation::New && !is_ready.get() {
@@ -142,12 +158,24 @@ impl Common<'_> {
                 print::error(&error);
             }
             match installation {
-                Installation::Former if schedule.rows.iter().any(|row| row.event == Event::Upgrade) => {}
+                Installation::Former if is_ready.get() => {}
                 Installation::Former => schedule.add_undecided(Event::Upgrade, &error.message),
                 // Another one would fail, too.
                 Installation::New => return schedule.error = Some(error),
             }
         }
+    }
+
+    fn keep_if_shown(&self, event: Event, number: usize, run: &Run) -> Result<(), CliError> {
+        let _keeping = self.keeping.lock().unwrap_or_else(PoisonError::into_inner);
+        if !self.schedule().shows(event, number) {
+            return Ok(());
+        }
+        let dir = self.job.dir.join(event.to_string());
+        if dir.exists() {
+            std::fs::remove_dir_all(&dir).with_context(|| format!("removing {}", dir.display()))?;
+        }
+        keep(self.job, &event.to_string(), run).map(drop)
     }
 
     /// How many jobs the machine allows beside the first installation.
@@ -211,9 +239,9 @@ impl Installing<'_> {
         let closed = Box::pin(stage::open(&source, options, stop, complete, try_events)).await;
         closed.left_behind.iter().for_each(|cluster| cluster.warn());
 
-        for (event, mut run) in std::mem::take(&mut self.runs) {
+        for (event, (number, mut run)) in std::mem::take(&mut self.runs) {
             run.facts.container_logs.clone_from(&closed.container_logs);
-            block_in_place(|| keep(job, &event.to_string(), &run))?;
+            block_in_place(|| common.keep_if_shown(event, number, &run))?;
         }
         let Err(mut error) = closed.outcome else { return Ok(()) };
         if common.is_interrupted() {
@@ -234,10 +262,12 @@ impl Installing<'_> {
         let (quiet, run) = episode(stage, builder, Event::NoFault, None).await?;
         if self.installation == Installation::Former {
             if quiet.status() == Status::PASSED {
-                return self.try_event(stage, builder, Event::Upgrade).await.map(drop);
+                self.try_event(stage, builder, Event::Upgrade).await?;
+            } else {
+                let reason = format!("the previous release does not pass without a fault: {}", quiet.case.message);
+                common.schedule().add_undecided(Event::Upgrade, &reason);
             }
-            let reason = format!("the previous release does not pass without a fault: {}", quiet.case.message);
-            common.schedule().add_undecided(Event::Upgrade, &reason);
+            self.is_ready.set(true);
             return Ok(());
         }
         self.is_ready.set(true);
@@ -268,8 +298,16 @@ impl Installing<'_> {
         }
         loop {
             let Some(event) = common.schedule().next_event() else { return Ok(()) };
-            if !self.try_event(stage, builder, event).await? {
-                return Ok(());
+            loop {
+                let began_ms = now_ms();
+                if !self.try_event(stage, builder, event).await? {
+                    return Ok(());
+                }
+                let is_quick = now_ms().saturating_sub(began_ms) <= QUICK_MS;
+                let may_repeat = common.job.args.times.is_none() && target.pods.protocol.is_some();
+                if !(is_quick && may_repeat && common.schedule().has_room_for_quick_run(event)) {
+                    break;
+                }
             }
         }
     }
@@ -288,13 +326,12 @@ impl Installing<'_> {
         }
         let line = format!("  {}: {}", row.title, row.summary());
         {
-            let rows = &mut self.common.schedule().rows;
-            if rows.iter().any(|known| known.event == Event::NoFault) {
+            let mut schedule = self.common.schedule();
+            if schedule.rows.iter().any(|known| known.event == Event::NoFault) {
                 return;
             }
-            rows.push(row);
+            self.runs.insert(Event::NoFault, (schedule.add(row), run));
         }
-        self.runs.push((Event::NoFault, run));
         progress(line).await;
     }
 
@@ -312,8 +349,11 @@ impl Installing<'_> {
         self.present = None;
         progress(format!("  {}: {}", row.title, row.summary())).await;
         let is_fit = matches!(row.status(), Status::PASSED | Status::NotTried);
-        self.common.schedule().rows.push(row);
-        self.runs.push((event, run));
+        let mut schedule = self.common.schedule();
+        let number = schedule.add(row);
+        if schedule.shows(event, number) {
+            self.runs.insert(event, (number, run));
+        }
         Ok(is_fit)
     }
 }

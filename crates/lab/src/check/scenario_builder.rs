@@ -19,7 +19,7 @@ use crate::run::disks::CLASS_FIELD;
 use crate::save::ABOUT_CHECK;
 use crate::scenario::database::SecretKey;
 use crate::scenario::expectation::{ANSWERED, KUBERNETES_ACCEPTS, LOGIN_KEPT, RECOVERS, SETTLED, STAYS_UP, UPDATED};
-use crate::scenario::planned::{Action, PlannedStep, Time, optional};
+use crate::scenario::planned::{PlannedStep, Time, optional};
 use crate::scenario::yaml::{Fields, Yaml};
 use crate::scenario::{recipe, writing};
 
@@ -51,8 +51,7 @@ pub(super) fn command_in(namespace: &str, line: &str) -> PlannedStep {
 pub(super) fn password_step(target: &Target, secret: &str) -> Option<PlannedStep> {
     let password = target.login.password.as_ref().filter(|password| password.secret.is_none())?;
     let literal = format!("--from-literal={OWN_KEY}={}", password.value);
-    let words = ["create", "secret", "generic", secret, &literal, "-n", &target.pods.namespace];
-    Some(PlannedStep::new(Action::Other(words.map(str::to_owned).to_vec())))
+    Some(PlannedStep::of_words(["create", "secret", "generic", secret, &literal, "-n", &target.pods.namespace]))
 }
 
 /// The step that makes the Secret which the clients need after the upgrade, if they need one.

@@ -1,6 +1,6 @@
 //! Hands the events of a check to its clusters, and collects their rows.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use console::error::CliError;
@@ -8,7 +8,7 @@ use console::error::CliError;
 use super::discovery::Target;
 use super::events::Event;
 use super::row::Row;
-use crate::verdict::Case;
+use crate::verdict::{Case, Cases, Status};
 
 const JOBS_MAX_DEFAULT: usize = 4;
 /// A cluster mostly waits.
@@ -25,7 +25,15 @@ pub(super) enum Installation {
 
 #[derive(Debug, Default)]
 pub(super) struct Schedule {
+    /// An event stands here once for each of its runs.
     pending: VecDeque<Event>,
+    /// Whether the further runs of an event are dropped when one has failed.
+    pub(super) stops_at_failure: bool,
+    /// They know the accepted failures.
+    pub(super) cases: Cases,
+    /// How many runs have ended, and the number of the one that each row shows.
+    added: usize,
+    shown: BTreeMap<Event, usize>,
     /// How many jobs are installing the release.
     installing: usize,
     /// How many jobs may work. It is 0 until the first installation is known.
@@ -65,7 +73,7 @@ impl Schedule {
     pub(super) fn open(&mut self, target: Arc<Target>, jobs: usize) {
         for event in std::mem::take(&mut self.pending) {
             match event.obstacle(&target) {
-                Some(reason) => self.rows.push(Row::new(event, &target, |name| Case::not_tried(name, reason))),
+                Some(reason) => drop(self.add(Row::new(event, &target, |name| Case::not_tried(name, reason)))),
                 None => self.pending.push_back(event),
             }
         }
@@ -111,9 +119,40 @@ impl Schedule {
         self.pending.remove(self.pending.iter().position(|event| *event != Event::Upgrade)?)
     }
 
+    /// Adds a run to the row of its event, and returns its number.
+    pub(super) fn add(&mut self, row: Row) -> usize {
+        let event = row.event;
+        if self.stops_at_failure && self.cases.apply_accepted(row.case.clone()).status() == Status::WRONG {
+            self.pending.retain(|other| *other != event);
+        }
+        self.added += 1;
+        let is_shown = match self.rows.iter_mut().find(|known| known.event == event) {
+            Some(known) => known.merge(row, &self.cases),
+            None => {
+                self.rows.push(row);
+                true
+            }
+        };
+        if is_shown {
+            self.shown.insert(event, self.added);
+        }
+        self.added
+    }
+
+    /// Whether the row of an event shows the run with this number.
+    pub(super) fn shows(&self, event: Event, number: usize) -> bool {
+        self.shown.get(&event) == Some(&number)
+    }
+
+    /// Whether an event has only passed, and has had fewer runs than a quick one gets.
+    pub(super) fn has_room_for_quick_run(&self, event: Event) -> bool {
+        let is_open = |row: &Row| row.event == event && row.status() == Status::PASSED && row.runs < event.quick_runs();
+        self.rows.iter().any(is_open) && !self.pending.contains(&event)
+    }
+
     pub(super) fn add_undecided(&mut self, event: Event, reason: &str) {
         let target = self.target.clone().unwrap_or_default();
-        self.rows.push(Row::new(event, &target, |name| Case::undecided(name, reason)));
+        self.add(Row::new(event, &target, |name| Case::undecided(name, reason)));
     }
 
     /// Gives up the events that wait for an installation of the release.
@@ -136,6 +175,7 @@ impl Schedule {
 mod tests {
     use super::Installation::{Former, New};
     use super::*;
+    use crate::verdict::tests::{MET, REFUTED, WITHOUT_PERIOD, judged};
 
     fn opened(events: &[Event], jobs: usize) -> Schedule {
         let mut schedule = Schedule::new(events.to_vec());
@@ -161,6 +201,26 @@ mod tests {
         schedule.give_up("no");
         assert_eq!([0, 0].map(|job| schedule.next_installation(job)), [Some(Former), None]);
         assert_eq!(schedule.rows.len(), 1);
+    }
+
+    #[test]
+    fn a_row_shows_its_worst_run_and_counts_the_decided_ones() {
+        for (runs, is_accepted, shown, result) in [
+            (&[MET, REFUTED, MET, REFUTED, MET][..], false, 2, "FAILED: unexpected (failed 2 of 5)"),
+            (&[MET, WITHOUT_PERIOD, MET], false, 2, "undecided"),
+            (&[WITHOUT_PERIOD, REFUTED, MET], false, 2, "FAILED: unexpected (failed 1 of 2)"),
+            (&[REFUTED, WITHOUT_PERIOD], true, 2, "undecided"),
+        ] {
+            let mut schedule = opened(&[], 1);
+            schedule.cases = Cases::new(is_accepted.then(|| "drain:unexpected".to_owned()).into_iter().collect());
+            for expectation in runs {
+                let judgement = judged("do: get pods", &[expectation], |_| {});
+                let case = |name: &str| Case::from_run(name, &judgement, &Event::Drain.scopes());
+                schedule.add(Row::new(Event::Drain, &Target::default(), case));
+            }
+            assert!(schedule.shows(Event::Drain, shown), "{runs:?}");
+            assert_eq!(schedule.rows.iter().map(Row::result).collect::<Vec<_>>(), [result]);
+        }
     }
 
     #[test]

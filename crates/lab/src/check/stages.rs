@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use clap::Parser as _;
+use cli::manifests::Manifest;
 use console::error::CliError;
 
 use super::flags::{Check, StageLine};
@@ -62,6 +63,10 @@ impl Stages {
 
     pub(super) fn references(&self) -> String {
         self.all.iter().map(|release| release.reference.as_str()).collect::<Vec<_>>().join(", then ")
+    }
+
+    pub(super) fn manifests(&self) -> impl Iterator<Item = Manifest> {
+        self.all.iter().flat_map(Release::manifests)
     }
 
     /// Whether the database's chart gets the same values before and after the upgrade.

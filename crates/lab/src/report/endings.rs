@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use domain::id::Key;
-use domain::object::{ContainerStatus, PodStatus};
+use domain::object::PodStatus;
 use domain::{Batch, Event, ObjectKind};
 use serde::Serialize;
 use trace::facts::{Process, Trace};
@@ -11,7 +11,7 @@ use trace::spans::{caller_in_words, is_of_user, object_name, short};
 
 use super::relative;
 use super::secrets::Secrets;
-use crate::verdict::kills::{APART_MS_MAX, has_killed};
+use crate::verdict::kills::{APART_MS_MAX, has_killed, status_after};
 use crate::verdict::step_writes::requested_object;
 
 #[derive(Debug, Serialize)]
@@ -89,14 +89,7 @@ fn deletion_of(pod: &Key, batch: &Batch, index: usize) -> String {
 
 /// The exit of a process as its agent has reported it. The message of the pod names a probe that has failed.
 fn exit(process: &Process, reports: &[&PodStatus], with_message: bool) -> Option<String> {
-    let attempt = process.attempt?;
-    let follows = |status: &&ContainerStatus| {
-        status.name.as_str() == process.container
-            && status.last_exit.is_some()
-            && status.restart_count == attempt + u32::from(status.is_running)
-    };
-    let (pod, status) =
-        reports.iter().find_map(|pod| Some((pod, pod.init_containers.iter().chain(&pod.containers).find(follows)?)))?;
+    let (pod, status) = reports.iter().find_map(|pod| Some((pod, status_after(process, pod)?)))?;
     let mut text = format!("exit code {}", status.last_exit?);
     if status.was_out_of_memory {
         text += ", out of memory";

@@ -82,6 +82,7 @@ mod tests {
                 began_ms: 0,
                 pods: ["default/db-0".to_owned()].into(),
                 versions: [].into(),
+                server: None,
                 entries: entries.concat().into(),
             };
             assert_eq!(periods(&Facts { histories: vec![history], ..Facts::default() }), expected);

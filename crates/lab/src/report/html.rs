@@ -174,7 +174,7 @@ fn verdict(outcome: &Outcome) -> String {
     };
     let (count, missed) =
         (outcome.judgement.expectations.len(), outcome.judgement.expectations.iter().filter(|one| !one.is_met).count());
-    let mut notes = Vec::new();
+    let mut notes: Vec<String> = outcome.judgement.causes.iter().map(|cause| format!("cause: {cause}")).collect();
     if outcome.judgement.conclusion() == Conclusion::Wrong {
         notes.extend(outcome.judgement.failure.iter().map(|failure| format!("the run was aborted: {failure}")));
         notes.extend((count > 1 && missed > 0).then(|| format!("{missed} of {count} expectations are not met")));

@@ -274,6 +274,7 @@ impl Outcome {
             let clients = finding.history.iter().filter_map(|judged| judged.verdict.clients.first());
             finding.evidence().iter().chain(clients).for_each(|detail| print::sentence(&format!("    {detail}")));
         }
+        judgement.causes.iter().for_each(|cause| print::sentence(&format!("cause: {cause}")));
         judgement.notes.iter().for_each(|note| print::note(format!("note: {note}")));
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use console::duration;
+use tokio::sync::Notify;
 
 /// Beyond this number, the oldest observation is dropped.
 const OBSERVATIONS_MAX: usize = 50_000;
@@ -34,7 +35,10 @@ impl Seen {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Observations(Mutex<Record>);
+pub(super) struct Observations {
+    record: Mutex<Record>,
+    writes: Notify,
+}
 
 #[derive(Debug, Default)]
 struct Record {
@@ -53,11 +57,20 @@ struct Holders {
 
 impl Observations {
     fn lock(&self) -> MutexGuard<'_, Record> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.record.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn add(&self, pod: &str, what: Seen, happened_ms: u64) {
         self.lock().add(pod, what, happened_ms);
+    }
+
+    /// Notes that a write was acknowledged.
+    pub(super) fn add_write(&self) {
+        self.writes.notify_waiters();
+    }
+
+    pub(super) async fn next_write(&self) {
+        self.writes.notified().await;
     }
 
     /// Notes the pod that has a role according to one witness, such as the clients in a pod.

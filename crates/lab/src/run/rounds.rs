@@ -135,6 +135,8 @@ async fn run_rounds(
     // From here on a signal does not end this process by itself: the faults must be ended first.
     let mut interrupt: Interrupt<'_> = std::pin::pin!(terminal::wait_for_signal());
     let mut failed = Vec::new();
+    // With --times, the user measures the rate.
+    let stops_at_failure = scenario.rate.is_some() && options.times.is_none();
     for round in 0..times {
         if times > 1 {
             print::note(format!("run {} of {times}", round + 1));
@@ -169,13 +171,20 @@ async fn run_rounds(
         suites.push(ended.suite);
         write_unfinished(options.results, source, suites)?;
         match ended.error.map(for_user) {
-            Some(error) if times > 1 && !ended.is_aborted => {
+            Some(error) if times > 1 && !ended.is_aborted && !stops_at_failure => {
                 print::error(&error);
                 failed.push((round + 1).to_string());
             }
             Some(error) => return Err(error),
             None => {}
         }
+    }
+    if let Some(rate) = scenario.rate.filter(|_| failed.is_empty()) {
+        let runs = if times == 1 { "one run".to_owned() } else { format!("{times} runs") };
+        let luck = rate.luck_in_words(times);
+        print::sentence(&format!(
+            "passed {runs}; a program that failed {rate} runs does so by luck {luck}, and --times lowers that"
+        ));
     }
     match failed.len() {
         0 => Ok(()),

@@ -261,6 +261,9 @@ impl Steps {
                 self.event_pod = pod.rsplit('/').next().map(str::to_owned);
                 Ok(())
             }
+            Trigger::Write => tokio::time::timeout_at(until, self.observations.next_write())
+                .await
+                .map_err(|_| CliError::refused("timed out: no write was acknowledged")),
             Trigger::Settled => {
                 let within = until.saturating_duration_since(Instant::now()).as_secs_f64().ceil() as u64;
                 Box::pin(installation::wait_until_settled(self, within.saturating_mul(1_000))).await

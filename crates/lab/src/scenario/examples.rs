@@ -25,6 +25,7 @@ pub(super) const SCENARIO: &Examples = &[
     ("rest", "10s"),
     ("recovery", "settled"),
     ("repeat", "{times: 5}"),
+    ("repeat.failed", "2 of 6"),
     ("repeat.seeds", "1-20"),
     ("repeat.times", "5"),
     ("pick.*", "{pod: {selector: app=db}}"),

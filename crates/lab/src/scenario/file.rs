@@ -22,8 +22,9 @@ use super::picks::{FilePick, Picks};
 use super::planned::PlannedStep;
 use super::source::{FILE_BYTES_MAX, Values};
 use super::step::{ACTIONS, FileStep, Place, SETUP, STEPS, Step, read_steps};
-use super::when::{EVENT_POD, Event};
+use super::when::{EVENT_POD, Event, WRITES};
 use super::writing;
+use crate::rate::Rate;
 
 const SERVERS_DEFAULT: u64 = 3;
 const NODES_DEFAULT: u64 = 3;
@@ -73,6 +74,8 @@ pub(crate) struct Scenario {
     /// The seeds that the simulator runs, and how often a real cluster does.
     pub(crate) seeds: Option<RangeInclusive<u64>>,
     pub(crate) times: u32,
+    /// How often it failed when it was saved. It then runs only until its first failure.
+    pub(crate) rate: Option<Rate>,
     pub(super) parameters: Values,
     /// The parameters and the picks.
     pub(super) values: Values,
@@ -122,6 +125,7 @@ struct File {
 struct FileRepeat {
     seeds: Option<String>,
     times: Option<std::num::NonZeroU32>,
+    failed: Option<String>,
 }
 
 /// Reads the texts in the fields of a scenario.
@@ -300,6 +304,8 @@ impl Scenario {
         let operator = file.operator.map(|given| given.read(&reader));
         let operator = operator.transpose().map_err(|error| format!("operator: {error}"))?;
         Expectation::add_implied(&mut expectations, operator.is_some(), &steps);
+        let rate = file.repeat.failed.map(|text| reader.fill(&text).parse::<Rate>()).transpose();
+        let rate = rate.map_err(|error| format!("repeat: failed: {error}"))?;
         let size = own_cluster.as_ref().map_or((file.servers, file.nodes), OwnOptions::size);
         Ok(Self {
             about: reader.fill(file.about.trim()),
@@ -321,7 +327,8 @@ impl Scenario {
             rest_ms: reader.time("rest", file.rest.as_ref())?.unwrap_or(REST_MS_DEFAULT),
             must_settle,
             seeds: file.repeat.seeds.map(|text| read_seeds(&reader.fill(&text))).transpose()?,
-            times: file.repeat.times.map_or(1, Into::into),
+            times: file.repeat.times.map_or_else(|| rate.map_or(1, Rate::times), Into::into),
+            rate,
             parameters,
             values: reader.values,
             has_field_steps,
@@ -355,6 +362,9 @@ fn check_names(steps: &[Step], picks: &Picks, loads: &[Load]) -> Result<(), Stri
     let of_loads = loads.iter().filter(|load| load.model.is_some()).map(|load| &load.name);
     let roles: Vec<&String> = picks.roles().map(|(name, _)| name).chain(of_loads).collect();
     for step in steps {
+        if step.awaits_write() && loads.iter().all(|load| load.model.is_none()) {
+            return Err(format!("{}: when: `{WRITES}` needs a load with a model", step.place));
+        }
         for event in step.events() {
             if let Event::Moves(role) = event
                 && roles.iter().filter(|name| **name == role).count() != 1
@@ -462,6 +472,8 @@ rest: 3s
             ("{steps: [], pick: {a: nobody}}", "pick: a: invalid name"),
             ("{steps: [], pick: {a: leader}, with: {a: b}}", "both in `with` and in `pick`"),
             ("{steps: [], repeat: {seeds: 9-1}}", "expected FIRST-LAST"),
+            ("{steps: [], repeat: {failed: 7 of 6}}", "repeat: failed: expected the failed runs"),
+            ("{steps: [{when: writes, do: get pods}]}", "`writes` needs a load with a model"),
             ("{steps: [], load: [{name: a, every: 1ms}]}", "load[0]: every: expected"),
             ("{steps: [], load: [{name: a, at: n1}]}", "load[0]: at: the built-in load"),
             ("{steps: [], steady: [writes p99 < 1s]}", "steady[0]: \"writes\" is no load"),

@@ -9,6 +9,7 @@ use api::manifest::settings;
 use container_runtime::exec_session::EnvChanges;
 use regex_lite::Regex;
 use serde::{Deserialize, Deserializer};
+use trace::server::Hazard;
 
 use super::database::SecretKey;
 use super::file::Reader;
@@ -16,6 +17,7 @@ use super::load::FileLoad;
 use super::words::Words;
 
 const FILE_MIB_MAX: u64 = 1;
+const SETTINGS_MAX: usize = 16;
 const VALUE: &str = "VALUE";
 
 const EXAMPLES: &settings::Examples = &[
@@ -35,6 +37,11 @@ const EXAMPLES: &settings::Examples = &[
     ("primary", "redis-cli role"),
     ("primaryPrints", "master"),
     ("idle", "[redis-cli, subscribe, nothing]"),
+    ("settings", "[{name: sync, read: cat /etc/sync, safe: always, against: power-loss}]"),
+    ("settings.*.name", "sync"),
+    ("settings.*.read", "cat /etc/sync"),
+    ("settings.*.safe", "always"),
+    ("settings.*.against", "power-loss"),
 ];
 
 /// Each with its text.
@@ -66,6 +73,19 @@ pub(crate) struct Recipe {
     pub(crate) primary_prints: Option<Pattern>,
     /// A command that never ends. It keeps the pod of the application running, if the image has no shell.
     pub(crate) idle: Option<Words>,
+    #[serde(default)]
+    pub(crate) settings: Vec<Setting>,
+}
+
+/// A setting of the database that may explain a loss.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Setting {
+    pub(crate) name: String,
+    /// A command that prints its value.
+    pub(crate) read: Words,
+    pub(crate) safe: String,
+    pub(crate) against: Hazard,
 }
 
 /// The places of a login in a container. In each field, the first entry that has a value counts: `$NAME` is a variable, and any other
@@ -107,8 +127,12 @@ impl Recipe {
             _ => return Err("expected `add` and `read`, with an optional `failsWith`, or else `run`".to_owned()),
         }
         let commands = [&recipe.add, &recipe.read, &recipe.run, &recipe.primary, &recipe.idle];
-        if commands.into_iter().flatten().any(|command| command.texts().is_empty()) {
+        let reads = recipe.settings.iter().map(|setting| &setting.read);
+        if commands.into_iter().flatten().chain(reads).any(|command| command.texts().is_empty()) {
             return Err("a command is an empty list".to_owned());
+        }
+        if recipe.settings.len() > SETTINGS_MAX || recipe.settings.iter().any(|setting| setting.name.is_empty()) {
+            return Err(format!("{}: expected at most {SETTINGS_MAX}, each with a name", place_of("settings", text)));
         }
         if recipe.primary.is_none() && recipe.primary_prints.is_some() {
             return Err("`primaryPrints` needs `primary`".to_owned());
@@ -212,6 +236,8 @@ mod tests {
             ("run: p, failsWith: [1]", "or else `run`"),
             ("add: a, read: r, failsWith: [137]", "from 1 to 125"),
             ("run: []", "empty list"),
+            ("run: p, settings: [{name: a, read: [], safe: b, against: crash}]", "empty list"),
+            ("run: p, settings: [{name: a, read: r, safe: b, against: fire}]", "against"),
             ("run: p, primaryPrints: x", "needs `primary`"),
             ("run: p, denied: '('", "line 1: denied: "),
             ("run: p, write: w", "write"),

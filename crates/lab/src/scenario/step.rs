@@ -83,6 +83,10 @@ impl Step {
         self.when.iter().any(|when| matches!(when.trigger, Trigger::Recovery))
     }
 
+    pub(super) fn awaits_write(&self) -> bool {
+        self.when.iter().any(|when| matches!(when.trigger, Trigger::Write))
+    }
+
     /// The step with other values of the picks.
     pub(crate) fn refill(self, cluster: &str, picked: &BTreeMap<String, String>) -> Result<Self, String> {
         let step = self.given.read(self.place, &mut Reader::new(self.values, cluster, picked))?;

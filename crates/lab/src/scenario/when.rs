@@ -8,6 +8,7 @@ use super::condition::Asked;
 use super::file::Reader;
 
 pub(crate) const SETTLES: &str = "settles";
+pub(crate) const WRITES: &str = "writes";
 /// The parameter with the name of the pod of a step's event.
 pub(crate) const EVENT_POD: &str = "event-pod";
 pub(super) const EVENT_POD_IN_BRACES: &str = "{event-pod}";
@@ -26,6 +27,8 @@ pub(crate) enum Trigger {
     Recovery,
     /// All that `setup` has installed so far is settled.
     Settled,
+    /// The next write of a load with a model is acknowledged.
+    Write,
 }
 
 /// An event counts from the beginning of the previous step.
@@ -66,6 +69,7 @@ impl When {
             ["moves", role] => Trigger::Event(Event::Moves((*role).to_owned())),
             ["moves", ..] => return Err("expected `moves ROLE`".to_owned()),
             [SETTLES] => Trigger::Settled,
+            [WRITES] => Trigger::Write,
             ["recovers"] => Trigger::Recovery,
             ["recovers", ..] => return Err("`recovers` takes no arguments".to_owned()),
             _ => Trigger::Condition(Box::new(reader.condition(line)?)),

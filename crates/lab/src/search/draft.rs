@@ -7,6 +7,7 @@ use console::error::CliError;
 use trace::source::Source;
 
 use super::runner::Plan;
+use crate::rate::Rate;
 use crate::run::disks::CLASS_FIELD;
 use crate::run::{inputs, needs};
 use crate::save;
@@ -14,7 +15,7 @@ use crate::scenario::document::Document;
 use crate::scenario::expectation::RECOVERS;
 use crate::scenario::planned::PlannedStep;
 use crate::scenario::yaml::Yaml;
-use crate::scenario::{Scenario, manifests};
+use crate::scenario::{Scenario, manifests, writing};
 
 #[derive(Clone, Debug)]
 pub(super) struct Draft {
@@ -25,6 +26,8 @@ pub(super) struct Draft {
     /// The path of the first finding, without a number.
     first_path: PathBuf,
     pub(super) seed: Option<u64>,
+    /// How often the scenario asks to be run.
+    pub(super) times: u32,
 }
 
 impl Draft {
@@ -49,6 +52,7 @@ impl Draft {
             original: given.path.clone(),
             first_path: save.map_or(beside, Path::to_owned),
             seed: scenario.seed,
+            times: scenario.times,
         })
     }
 
@@ -98,6 +102,14 @@ impl Draft {
         scenario
             .and_then(|scenario| needs::check(&scenario).map(|()| scenario))
             .map_err(|error| CliError::in_file(&source.path, error))
+    }
+
+    /// Writes a finding, which repeats itself as often as its rate demands. Returns its path.
+    pub(super) fn save(&self, plan: &Plan, rate: Rate) -> Result<&Path, CliError> {
+        let mut plan = plan.clone();
+        plan.fields.insert("repeat".to_owned(), rate.to_repeat().into());
+        writing::save_privately(&self.source_for(&plan))?;
+        Ok(&self.path)
     }
 
     pub(super) fn source_for(&self, plan: &Plan) -> Source {

@@ -4,97 +4,113 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use console::duration::now_ms;
 use console::error::CliError;
 use console::print;
 use trace::kept;
 
 use super::Shrinking;
 use super::runner::{Plan, Runner};
-use super::shrinker::{Origin, Shrinker};
+use super::shrinker::{Cut, Origin, Shrinker};
 use super::trial::{FailureKey, Trial};
+use crate::rate::Rate;
 use crate::report::{self, Outcome};
 use crate::scenario::writing;
 use crate::verdict::Conclusion;
 
 const SHRINK_MS_DEFAULT: u64 = 600_000;
+const SHRINKING: &str = "shrinking";
 const REPEATS_DEFAULT: u8 = 5;
+/// Further repeats of a rare failure start for so long.
+const MEASURING_MS: u64 = 300_000;
+
+/// A run that has failed, and how often its plan has.
+pub(super) struct Sighting {
+    pub(super) trial: Trial,
+    pub(super) rate: Rate,
+}
 
 /// The shortest scenario so far. Its file is written at once, so that no end of this process can lose it.
 struct Finding<'a> {
     runner: &'a mut Runner,
-    best: Trial,
-    /// The run that failed first, once another one is the best.
-    first: Option<Trial>,
-    /// The way in which that has failed.
+    best: Sighting,
+    /// The scenario before the shrinking, once a shorter one is the best.
+    longer: Option<Sighting>,
+    /// The way in which it has failed.
     failure: FailureKey,
     /// The other ways in which runs have failed. The first run of each is kept.
     other_failures: BTreeSet<FailureKey>,
-    /// The runs of the final scenario.
-    repeats: usize,
-    failed: usize,
 }
 
-/// `first` has failed. The finding is kept also after a signal, or if a further run cannot be made. Returns the
-/// directory of its run.
+/// The finding is kept also after a signal, or if a further run cannot be made. Returns the directory of its run.
 pub(super) async fn report(
     runner: &mut Runner,
-    first: Trial,
+    first: Sighting,
     origin: Origin,
     flags: &Shrinking,
 ) -> Result<PathBuf, CliError> {
-    let failure = first.failures.first().cloned().expect("invariant: a wrong run has a finding");
-    let mut finding =
-        Finding { runner, best: first, first: None, failure, other_failures: BTreeSet::new(), repeats: 0, failed: 0 };
-    let improving = async {
-        finding.save()?;
-        if flags.shrink_ms == Some(0) && flags.repeats == Some(0) {
-            return Ok(());
-        }
-        Outcome::from_kept(&finding.best.run)?.print_findings();
-        finding.print_steps();
-        finding.shrink(origin, flags.shrink_ms.unwrap_or(SHRINK_MS_DEFAULT)).await?;
-        finding.choose(flags.repeats.unwrap_or(REPEATS_DEFAULT).into()).await
-    };
-    if let Err(error) = improving.await {
+    let failure = first.trial.failures.first().cloned().expect("invariant: a wrong run has a finding");
+    let mut finding = Finding { runner, best: first, longer: None, failure, other_failures: BTreeSet::new() };
+    if let Err(error) = Box::pin(finding.improve(origin, flags)).await {
         print::error(&error);
     }
     finding.keep()
 }
 
 impl Finding<'_> {
+    async fn improve(&mut self, origin: Origin, flags: &Shrinking) -> Result<(), CliError> {
+        self.save()?;
+        if flags.shrink_ms == Some(0) && flags.repeats == Some(0) {
+            return Ok(());
+        }
+        Outcome::from_kept(&self.best.trial.run)?.print_findings();
+        self.print_steps();
+        let (for_ms, began_ms) = (flags.shrink_ms.unwrap_or(SHRINK_MS_DEFAULT), now_ms());
+        let seemed_certain = self.best.rate.has_never_passed();
+        self.runner.cancel().await?;
+        self.runner.begin(SHRINKING, Some(for_ms));
+        if origin == Origin::Written && self.fails_without_steps().await? {
+            print::note("note: the expectation is also missed without any step, so the scenario is not shrunk");
+            return self.choose(flags.repeats).await;
+        }
+        self.shrink(origin, for_ms).await?;
+        let left_ms = for_ms.saturating_sub(now_ms().saturating_sub(began_ms));
+        self.choose(flags.repeats).await?;
+        // The shorter scenarios may have passed by luck.
+        if seemed_certain && !self.best.rate.is_high() {
+            self.runner.begin(SHRINKING, Some(left_ms));
+            self.shrink(origin, left_ms).await?;
+            if self.longer.is_some() {
+                self.choose(flags.repeats).await?;
+            }
+        }
+        Ok(())
+    }
+
     fn save(&mut self) -> Result<(), CliError> {
-        let source = &self.best.run.source;
-        self.runner.best = format!("{} fails, with {}", source.path.display(), steps_text(self.best.plan.steps.len()));
-        writing::save_privately(source)
+        let Sighting { trial, rate } = &self.best;
+        let path = self.runner.draft.save(&trial.plan, *rate)?;
+        self.runner.best = format!("{} fails, with {}", path.display(), steps_text(trial.plan.steps.len()));
+        Ok(())
     }
 
     fn fails_alike(&self, trial: &Trial) -> bool {
         trial.conclusion() == Conclusion::Wrong && trial.failures.contains(&self.failure)
     }
 
-    /// Takes a run as the best one if it has failed in the same way. Returns whether it has.
-    fn consider(&mut self, trial: Trial) -> Result<bool, CliError> {
-        if !self.fails_alike(&trial) {
-            if trial.is_grave && self.other_failures.insert(trial.failures[0].clone()) {
-                print::note(format!("note: run {} has failed in another way", trial.number));
-                self.runner.keep(&trial)?;
-            }
-            trial.remove()?;
-            return Ok(false);
+    /// Removes a run that has not failed in the same way, unless it shows another grave failure.
+    fn set_aside(&mut self, trial: Trial) -> Result<(), CliError> {
+        if trial.is_grave && self.other_failures.insert(trial.failures[0].clone()) {
+            print::note(format!("note: run {} has failed in another way", trial.number));
+            self.runner.keep(&trial)?;
         }
-        let former = std::mem::replace(&mut self.best, trial);
-        self.save()?;
-        match self.first {
-            Some(_) => former.remove()?,
-            None => self.first = Some(former),
-        }
-        Ok(true)
+        Ok(trial.remove()?)
     }
 
     /// An expectation that something happens is also missed if nothing is done. Then each shorter scenario would seem to fail.
     async fn fails_without_steps(&mut self) -> Result<bool, CliError> {
-        let plan = Plan::new(Vec::new(), self.best.plan.seed);
-        if self.best.is_grave || !self.runner.can_start() || self.runner.draft.parse(&plan).is_err() {
+        let plan = Plan::new(Vec::new(), self.best.trial.plan.seed);
+        if self.best.trial.is_grave || !self.runner.can_start() || self.runner.draft.parse(&plan).is_err() {
             return Ok(false);
         }
         self.runner.start(plan)?;
@@ -103,21 +119,18 @@ impl Finding<'_> {
     }
 
     async fn shrink(&mut self, origin: Origin, for_ms: u64) -> Result<(), CliError> {
-        self.runner.cancel().await?;
-        self.runner.begin("shrinking", Some(for_ms));
-        if origin == Origin::Written && self.fails_without_steps().await? {
-            print::note("note: the expectation is also missed without any step, so the scenario is not shrunk");
-            return Ok(());
-        }
-        let mut shrinker = Shrinker::new(&self.best.plan.steps, origin);
+        let mut shrinker = Shrinker::new(&self.best.trial.plan.steps, origin).for_rate(self.best.rate);
         let mut cuts = BTreeMap::new();
+        // The failed runs and all runs of each cut.
+        let mut counts = BTreeMap::<Cut, (u32, u32)>::new();
         loop {
             while self.runner.can_start()
                 && let Some((cut, steps)) = shrinker.propose()
             {
+                let best = &self.best.trial.plan;
                 // The choice of `any` depends on the position of its step, so each further try gets another seed.
-                let seed = self.best.plan.seed.wrapping_add(u64::from(shrinker.tries(&cut) - 1));
-                let plan = Plan { steps, seed, fields: self.best.plan.fields.clone() };
+                let seed = best.seed.wrapping_add(u64::from(shrinker.tries(&cut) - 1));
+                let plan = Plan { steps, seed, fields: best.fields.clone() };
                 // An expectation may name a step that the cut has removed.
                 if self.runner.draft.parse(&plan).is_ok() {
                     cuts.insert(self.runner.start(plan)?, cut);
@@ -134,12 +147,24 @@ impl Finding<'_> {
                 Err(error) => return Err(error),
             };
             let cut = cuts.remove(&trial.number).expect("invariant: each run has a cut");
-            if self.fails_alike(&trial) && !shrinker.is_confirmed_by_failure(&cut) {
-                trial.remove()?;
-            } else if self.consider(trial)? {
-                print::sentence(&self.runner.best);
-                self.runner.cancel().await?;
-                shrinker.accept(&cut, std::mem::take(&mut cuts).into_values());
+            let has_failed = self.fails_alike(&trial);
+            let (failed, runs) = counts.entry(cut.clone()).or_default();
+            (*failed, *runs) = (*failed + u32::from(has_failed), *runs + 1);
+            match Rate::new(*failed, *runs).filter(|_| has_failed) {
+                None => self.set_aside(trial)?,
+                Some(_) if !shrinker.is_confirmed_by_failure(&cut) => trial.remove()?,
+                Some(rate) => {
+                    let former = std::mem::replace(&mut self.best, Sighting { trial, rate });
+                    self.save()?;
+                    match self.longer {
+                        Some(_) => former.trial.remove()?,
+                        None => self.longer = Some(former),
+                    }
+                    print::sentence(&self.runner.best);
+                    self.runner.cancel().await?;
+                    shrinker.accept(&cut, std::mem::take(&mut cuts).into_values());
+                    counts.clear();
+                }
             }
         }
         if for_ms > 0 && (!cuts.is_empty() && self.runner.is_interrupted || shrinker.propose().is_some()) {
@@ -150,55 +175,74 @@ impl Finding<'_> {
         Ok(())
     }
 
-    /// Repeats the shortest scenario. If that fails in less than four of five runs, the first one is repeated, too, and the one
-    /// that fails more often stays.
-    async fn choose(&mut self, count: usize) -> Result<(), CliError> {
-        let first = self.first.take();
-        self.repeat(count).await?;
-        let Some(first) = first.filter(|_| self.repeats == count && self.failed * 5 < count * 4) else { return Ok(()) };
-        print::note(format!(
-            "note: the shorter scenario has failed in {} of {count} runs, so the first one is repeated",
-            self.failed
-        ));
-        let (shorter, failed) = (std::mem::replace(&mut self.best, first), self.failed);
+    /// Measures the shortest scenario. If that often passes and the longer one does not, the longer one stays.
+    async fn choose(&mut self, repeats: Option<u8>) -> Result<(), CliError> {
+        self.measure(repeats).await?;
+        let is_worth_runs = repeats != Some(0) && !self.runner.is_interrupted && !self.best.rate.is_high();
+        let Some(longer) = self.longer.take().filter(|longer| is_worth_runs && longer.rate.is_high()) else {
+            return Ok(());
+        };
+        let rate = self.best.rate;
+        print::note(format!("note: the shorter scenario has failed in {rate} runs, so the first one is repeated"));
+        let shorter = std::mem::replace(&mut self.best, longer);
         self.save()?;
-        self.repeat(count).await?;
-        if failed > 0 && self.failed <= failed {
-            (self.best, self.failed, self.repeats) = (shorter, failed, count);
+        self.repeat(repeats.unwrap_or(REPEATS_DEFAULT).into(), |_| false).await?;
+        if !self.best.rate.is_high() {
+            self.best = shorter;
         }
         self.save()
     }
 
-    fn print_steps(&self) {
-        print::line(format!("{}:", self.runner.best));
-        writing::steps(&self.best.plan.steps).items().iter().for_each(|step| print::lines(&writing::item_line(step)));
+    /// Repeats the best scenario as often as the user says. Otherwise a rare failure gets further runs.
+    async fn measure(&mut self, repeats: Option<u8>) -> Result<(), CliError> {
+        let count = repeats.unwrap_or(REPEATS_DEFAULT).into();
+        self.repeat(count, |rate| repeats.is_none() && !rate.is_measured()).await
     }
 
-    async fn repeat(&mut self, count: usize) -> Result<(), CliError> {
-        (self.repeats, self.failed) = (0, 0);
+    /// Runs the best scenario `count` times, and then for a while as long as its rate `needs_more`.
+    async fn repeat(&mut self, count: usize, needs_more: impl Fn(Rate) -> bool) -> Result<(), CliError> {
         self.runner.keeps_volumes = true;
-        let mut plans = std::iter::repeat_n(self.best.plan.clone(), count);
+        let (mut started, mut ended) = (0, 0);
         loop {
-            self.runner.begin(&format!("repeating, {} of {count}", self.repeats + 1), None);
-            while self.runner.can_start()
-                && let Some(plan) = plans.next()
-            {
-                self.runner.start(plan)?;
+            if ended < count {
+                self.runner.begin(&format!("repeating, {} of {count}", ended + 1), None);
+            } else if ended == count {
+                self.runner.begin("measuring its rate", Some(MEASURING_MS));
+            }
+            while self.runner.can_start() && (started < count || ended >= count && needs_more(self.best.rate)) {
+                self.runner.start(self.best.trial.plan.clone())?;
+                started += 1;
             }
             let Some(trial) = self.runner.next().await? else { return Ok(()) };
-            self.repeats += 1;
-            self.failed += usize::from(self.consider(trial)?);
+            ended += 1;
+            let has_failed = self.fails_alike(&trial);
+            self.best.rate = self.best.rate.after(has_failed);
+            if has_failed {
+                std::mem::replace(&mut self.best.trial, trial).remove()?;
+            } else {
+                self.set_aside(trial)?;
+            }
+            self.save()?;
         }
     }
 
-    /// Adds the count of the repeats to the report, keeps the run, and prints the result.
+    fn print_steps(&self) {
+        print::line(format!("{}:", self.runner.best));
+        let steps = writing::steps(&self.best.trial.plan.steps);
+        steps.items().iter().for_each(|step| print::lines(&writing::item_line(step)));
+    }
+
+    /// Adds the rate to the report, keeps the run, and prints the result.
     fn keep(self) -> Result<PathBuf, CliError> {
-        let Self { repeats, failed, .. } = self;
-        let note = match repeats {
-            0 => "this scenario has failed once, and was not run again".to_owned(),
-            _ => format!("this scenario was run again, and has failed in this way in {failed} of {repeats} runs"),
+        let rate = self.best.rate;
+        let note = match rate.times() {
+            _ if rate == Rate::ONCE => "this scenario has failed once, and was not run again".to_owned(),
+            1 => format!("this scenario has failed in this way in {rate} runs"),
+            times => {
+                format!("this scenario has failed in this way in {rate} runs, so a fix must pass it {times} times")
+            }
         };
-        let dir = publish(self.runner, &self.best, &note)?;
+        let dir = publish(self.runner, &self.best.trial, &note)?;
         self.print_steps();
         print_sharing(&dir);
         Ok(dir)

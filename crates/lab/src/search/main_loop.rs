@@ -1,4 +1,4 @@
-//! The main loop of a search: it keeps clusters busy with episodes, and confirms a suspicion in a new cluster.
+//! The main loop of a search: it keeps clusters busy with episodes, and replays a failure in a new cluster.
 
 use std::sync::Arc;
 
@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 use super::candidates::{Generator, Table};
 use super::cluster::{Cluster, Ending, EpisodeResult, Message};
 use super::episode::Episode;
+use super::finding::Sighting;
 use super::kinds::Kind;
 use super::pace::Pace;
 use super::results::Results;
@@ -20,6 +21,7 @@ use super::tally::{self, Tally};
 use super::targets::Targets;
 use super::trial::Trial;
 use super::{Search, Shrinking, UNDECIDED_KEPT, finding, replay};
+use crate::rate::Rate;
 use crate::report::PAGE_FILE;
 use crate::scenario::writing;
 use crate::verdict::evidence::FaultEvidence;
@@ -40,8 +42,8 @@ struct MainLoop<'a> {
     unfit_in_a_row: usize,
 }
 
-/// A run that has failed in a new cluster, and its case.
-type Confirmed = (Trial, Case);
+/// A failure that is on record or has come again in a new cluster, and its case.
+type Confirmed = (Sighting, Case);
 
 struct Progress {
     generator: Generator,
@@ -68,12 +70,12 @@ pub(super) async fn run(
     let progress = main_loop.progress;
     results.progress = format!("{} runs with faults were judged", results.cases.count_good());
     match (found, progress) {
-        (Ok(Some((trial, case))), progress) => {
+        (Ok(Some((sighting, case))), progress) => {
             results.cases.add(case);
             let written = results.write_unfinished(results.cases.clone());
             let shrink_ms = if progress.is_some() { args.shrinking.shrink_ms } else { Some(0) };
             let flags = Shrinking { shrink_ms, ..args.shrinking.clone() };
-            let dir = finding::report(runner, trial, Origin::Drawn, &flags).await?;
+            let dir = finding::report(runner, sighting, Origin::Drawn, &flags).await?;
             results.cases.add_detail(format!("report: {}", dir.join(PAGE_FILE).display()));
             written
         }
@@ -91,7 +93,7 @@ fn interrupted() -> CliError {
 }
 
 impl MainLoop<'_> {
-    /// Returns a run that has failed in a new cluster. Its return stops all clusters in `threads`.
+    /// Returns a finding. Its return stops all clusters in `threads`.
     async fn find(&mut self, threads: &mut JoinSet<()>) -> Result<Option<Confirmed>, CliError> {
         let (_alive, lifeline) = watch::channel(());
         let (messages, mut inbox) = mpsc::channel(1);
@@ -249,15 +251,13 @@ impl MainLoop<'_> {
             Ending::Unfit(mut trial) => {
                 self.print(&mut trial, "no fault");
                 let name = format!("run {}: no fault", trial.number);
-                if trial.is_grave {
-                    if let Some(found) = self.confirm(&name, &trial, &[], vec![trial.plan.clone(); 2]).await? {
-                        print::sentence("the scenario fails without any fault");
-                        return Ok(Some(found));
-                    }
-                } else {
-                    self.runner.keep(&trial)?;
-                    self.cases.add(Case::undecided(&name, &trial.headline));
+                if trial.is_failure_recorded() {
+                    print::sentence("the scenario fails without any fault");
+                    let plans = vec![trial.plan.clone(); 2];
+                    return self.confirm(&name, *trial, &[], plans).await;
                 }
+                self.runner.keep(&trial)?;
+                self.cases.add(Case::undecided(&name, &trial.headline));
                 self.unfit_in_a_row += 1;
                 match (trial.silence().filter(|_| trial.has_judged_loads), &self.progress) {
                     (Some(silence), _) => return Err(silence),
@@ -274,7 +274,8 @@ impl MainLoop<'_> {
                     for plan in plans.iter_mut().skip(1).filter(|_| result.episode.rest_ms > self.targets.rest_ms) {
                         plan.fields.insert("rest".to_owned(), writing::time(result.episode.rest_ms).into());
                     }
-                    return self.confirm(&case.name, &result.trial, &scopes(&result), plans).await;
+                    let scopes = scopes(&result);
+                    return self.confirm(&case.name, result.trial, &scopes, plans).await;
                 }
                 let status = case.status();
                 if status == Status::Accepted {
@@ -306,43 +307,75 @@ impl MainLoop<'_> {
         variants.chain([1, 1].into_iter().chain(longer).zip(0..).map(plan)).collect()
     }
 
-    /// Returns the first of these runs that fails. The suspect episode is kept unless that has refuted the same expectation.
+    /// Replays a failed episode until one of the plans fails. If none does, a failure that is on record is a finding all the same, with
+    /// the last plan.
     async fn confirm(
         &mut self,
         name: &str,
-        suspect: &Trial,
+        mut suspect: Trial,
         scopes: &[String],
         plans: Vec<Plan>,
     ) -> Result<Option<Confirmed>, CliError> {
+        self.prefer_new_failures(&mut suspect, scopes);
+        let is_recorded = suspect.is_failure_recorded();
+        if is_recorded {
+            suspect.plan = plans.last().cloned().expect("invariant: an episode has a replay");
+            self.runner.draft.save(&suspect.plan, Rate::ONCE)?;
+        }
         self.runner.rename_phase("confirming");
-        let found = self.first_failure(name, scopes, plans).await;
+        let mut passed = Vec::new();
+        let wanted = is_recorded.then_some(&suspect.refuted[0]);
+        let found = self.first_failure((name, scopes), plans, wanted, &mut passed).await;
         self.runner.rename_phase(SEARCHING);
-        if !matches!(&found, Ok(Some((trial, _))) if trial.refuted.contains(&suspect.refuted[0])) {
+        let is_confirmed = matches!(&found, Ok(Some(trial)) if trial.refuted.contains(&suspect.refuted[0]));
+        let trial = if is_confirmed {
+            found?
+        } else if is_recorded {
+            if let Some(error) = found.err().filter(|_| !self.runner.is_interrupted) {
+                print::error(&error);
+            }
+            print::note(format!("note: no replay has failed, but the failure of run {} is on record", suspect.number));
+            Some(suspect)
+        } else {
             let note = format!("no new cluster has confirmed the failure of run {}", suspect.number);
             print::note(format!("note: {note}"));
             self.progress.iter_mut().for_each(|progress| progress.tally.unconfirmed += 1);
             self.cases.add(Case::undecided(name, "").described(note, vec![suspect.headline.clone()]));
-            self.runner.keep(suspect)?;
-        }
-        found
+            self.runner.keep(&suspect)?;
+            found?
+        };
+        Ok(trial.map(|trial| {
+            let is_same = |plan: &&Plan| plan.steps == trial.plan.steps && plan.fields == trial.plan.fields;
+            let failures = if is_confirmed { Rate::ONCE.after(true) } else { Rate::ONCE };
+            let rate = passed.iter().filter(is_same).fold(failures, |rate, _| rate.after(false));
+            let mut case = self.case(name, &trial, scopes);
+            case.details.push(format!("again: holdfast experiment run {}", shell_word(&trial.run.source.path)));
+            (Sighting { trial, rate }, case)
+        }))
     }
 
+    fn prefer_new_failures(&self, trial: &mut Trial, scopes: &[String]) {
+        let accepted = self.cases.accepted();
+        trial.prefer_failures(|kind| scopes.iter().all(|scope| !accepted.contains(&format!("{scope}:{kind}"))));
+    }
+
+    /// Returns the first run that fails, and refutes the `wanted` expectation if there is one. `passed` gets the other plans.
     async fn first_failure(
         &mut self,
-        name: &str,
-        scopes: &[String],
+        (name, scopes): (&str, &[String]),
         plans: Vec<Plan>,
-    ) -> Result<Option<Confirmed>, CliError> {
+        wanted: Option<&String>,
+        passed: &mut Vec<Plan>,
+    ) -> Result<Option<Trial>, CliError> {
         for plan in plans {
-            self.runner.start(plan)?;
+            self.runner.start(plan.clone())?;
             let mut trial = self.runner.next().await?.ok_or_else(interrupted)?;
-            let mut case = self.case(name, &trial, scopes);
-            if case.status() == Status::WRONG {
-                let accepted = self.cases.accepted();
-                trial.prefer_failures(|kind| scopes.iter().all(|scope| !accepted.contains(&format!("{scope}:{kind}"))));
-                case.details.push(format!("again: holdfast experiment run {}", shell_word(&trial.run.source.path)));
-                return Ok(Some((trial, case)));
+            let is_wrong = self.case(name, &trial, scopes).status() == Status::WRONG;
+            if is_wrong && wanted.is_none_or(|text| trial.refuted.contains(text)) {
+                self.prefer_new_failures(&mut trial, scopes);
+                return Ok(Some(trial));
             }
+            passed.push(plan);
             trial.remove()?;
         }
         Ok(None)

@@ -39,11 +39,13 @@ use console::{duration, print};
 use trace::source::Source;
 
 use self::draft::Draft;
+use self::finding::Sighting;
 use self::kinds::{Choice, Kind};
 use self::results::{ResultFlags, Results};
 use self::runner::{Plan, Runner};
 use self::shrinker::{Origin, TRIES};
 use self::targets::Targets;
+use crate::rate::Rate;
 use crate::report::Out;
 use crate::run::disks::{FUSE_CLASS, probe_fuse};
 use crate::run::inputs;
@@ -117,7 +119,7 @@ pub(crate) struct Shrinking {
     /// Start no new shrinking attempt after this time [default: 10m].
     #[arg(long = "shrink-for", value_name = "TIME", value_parser = duration::parse_ms)]
     shrink_ms: Option<u64>,
-    /// Rerun the shortest failing scenario this many times, to see how often it fails [default: 5].
+    /// Rerun the shortest failing scenario this many times, to see how often it fails [default: 5, and more for a rare failure].
     #[arg(long, value_name = "COUNT")]
     repeats: Option<u8>,
     /// Number of clusters to run in parallel [default: 1].
@@ -231,13 +233,15 @@ pub(crate) async fn shrink(
 async fn reproduce(runner: &mut Runner, plan: &Plan, shrinking: &Shrinking, cases: &mut Cases) -> Result<(), CliError> {
     runner.begin("reproducing", None);
     let mut undecided = 0;
-    for _ in 0..TRIES {
+    let tries = TRIES.max(runner.draft.times);
+    for number in 1..=tries {
         runner.start(plan.clone())?;
         let trial = runner.next().await?.ok_or_else(|| CliError::refused("interrupted"))?;
         match trial.conclusion() {
             Conclusion::Wrong => {
                 cases.add(Case::from_run("the scenario", &trial.judgement, &[]));
-                return finding::report(runner, trial, Origin::Written, shrinking).await.map(drop);
+                let rate = Rate::new(1, number).expect("invariant: this run has failed");
+                return finding::report(runner, Sighting { trial, rate }, Origin::Written, shrinking).await.map(drop);
             }
             Conclusion::Passed => trial.remove()?,
             _ => {
@@ -247,10 +251,10 @@ async fn reproduce(runner: &mut Runner, plan: &Plan, shrinking: &Shrinking, case
         }
     }
     if undecided > 0 {
-        let reason = format!("{undecided} of {TRIES} runs were undecided, and none has refuted an expectation");
+        let reason = format!("{undecided} of {tries} runs were undecided, and none has refuted an expectation");
         return Err(CliError::refused(reason)
             .hint("a step that is the test needs `name`, `mayFail: true` and `expect: [{succeeds: NAME}]`"));
     }
-    print::sentence(&format!("the scenario has passed {TRIES} times, so there is nothing to shrink"));
+    print::sentence(&format!("the scenario has passed {tries} times, so there is nothing to shrink"));
     Ok(())
 }

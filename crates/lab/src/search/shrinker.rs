@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use faults::{FaultLine, Injection};
 
+use crate::rate::Rate;
 use crate::scenario::expectation::RECOVERS;
 use crate::scenario::planned::{PlannedStep, Time};
 
@@ -53,6 +54,8 @@ type Steps = BTreeMap<usize, PlannedStep>;
 pub(super) struct Shrinker {
     steps: Steps,
     origin: Origin,
+    /// How many passes show that a step or a target is needed, by the rate of the failure.
+    tries_min: u32,
     tries: BTreeMap<Cut, u32>,
     /// Once neither half could go, the halves of one unit less are not worth their runs.
     tries_halves: bool,
@@ -65,10 +68,21 @@ impl Shrinker {
         Self {
             steps: steps.iter().cloned().enumerate().collect(),
             origin,
+            tries_min: 1,
             tries: BTreeMap::new(),
             tries_halves: true,
             unconfirmed: BTreeSet::new(),
         }
+    }
+
+    /// Tries each step and each target so often that a rare failure would have shown.
+    pub(super) fn for_rate(self, rate: Rate) -> Self {
+        Self { tries_min: rate.times(), ..self }
+    }
+
+    fn tries_max(&self, cut: &Cut) -> u32 {
+        let usual = if self.origin == Origin::Drawn { 1 } else { cut.stage_and_tries().1 };
+        if matches!(cut, Cut::Unit(_) | Cut::Target(..)) { usual.max(self.tries_min) } else { usual }
     }
 
     pub(super) fn tries(&self, cut: &Cut) -> u32 {
@@ -78,7 +92,7 @@ impl Shrinker {
     /// The next cut with its steps. It counts as tried.
     pub(super) fn propose(&mut self) -> Option<(Cut, Vec<PlannedStep>)> {
         let mut open = self.cuts();
-        open.retain(|cut| self.tries(cut) < if self.origin == Origin::Drawn { 1 } else { cut.stage_and_tries().1 });
+        open.retain(|cut| self.tries(cut) < self.tries_max(cut));
         open.sort_by_key(|cut| (cut.stage_and_tries().0, self.tries(cut)));
         let (steps, cut) = open.into_iter().find_map(|cut| Some((self.after(&cut)?, cut)))?;
         *self.tries.entry(cut.clone()).or_default() += 1;
@@ -232,7 +246,8 @@ mod tests {
 
     /// Steps fail if they have all of `needed`, but only in every `nth` run of the same steps.
     fn shrunk(text: &str, origin: Origin, needed: &[&str], nth: u32) -> Vec<PlannedStep> {
-        let mut shrinker = Shrinker::new(&steps(text), origin);
+        let rate = if nth > TRIES { Rate::new(4, 4 * nth).unwrap() } else { Rate::ONCE };
+        let mut shrinker = Shrinker::new(&steps(text), origin).for_rate(rate);
         let mut runs = BTreeMap::<String, u32>::new();
         while let Some((cut, steps)) = shrinker.propose() {
             let text = format!("{:?}", crate::scenario::writing::steps(&steps));
@@ -257,6 +272,14 @@ mod tests {
 - {at: 22s, do: 'fault power-loss node of pod/a,node of pod/b,node of pod/c', mayFail: true}";
         let expected = "[{at: 2s, do: 'fault pause pod/{p} --for 2s'}, {at: 5s, do: fault power-loss node of pod/b, mayFail: true}]";
         assert_steps(&shrunk(drawn, Origin::Drawn, &["pause", "pod/b"], 1), expected);
+    }
+
+    #[test]
+    fn a_lucky_pass_keeps_no_step_of_a_rare_failure() {
+        let drawn = "[{at: 2s, do: fault crash pod/a}, {do: fault reset pod/b}]";
+        for origin in [Origin::Drawn, Origin::Written] {
+            assert_steps(&shrunk(drawn, origin, &["crash"], 5), "[{at: 2s, do: fault crash pod/a}]");
+        }
     }
 
     #[test]

@@ -13,7 +13,7 @@ use super::trial::Trial;
 use crate::verdict::{Cases, Status};
 
 pub(super) struct Tally {
-    /// The episodes that have failed, but not again in a new cluster.
+    /// The episodes that have failed by a timeout, but not again in a new cluster.
     pub(super) unconfirmed: usize,
     /// The name of each action, and whether it has ever succeeded; `None` until it is tried.
     actions: Vec<(String, Option<bool>)>,

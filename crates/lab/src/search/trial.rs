@@ -13,7 +13,7 @@ use trace::kept;
 use super::runner::Plan;
 use crate::report::Outcome;
 use crate::verdict::checks::check_run;
-use crate::verdict::evaluation::Cause;
+use crate::verdict::evaluation::{Cause, Finding};
 use crate::verdict::evidence::{Evidence, FaultEvidence, faults};
 use crate::verdict::{Conclusion, FailureKind, Judgement, notes};
 
@@ -133,6 +133,12 @@ impl Trial {
         let wanted: BTreeSet<&String> = wanted.map(|one| &one.text).collect();
         self.failures.sort_by_key(|key| !wanted.contains(&key.expectation));
         self.refuted.sort_by_key(|text| !wanted.contains(text));
+    }
+
+    /// Whether its first failure is on record: in a client history, or in the log. The others may rest on a timeout.
+    pub(super) fn is_failure_recorded(&self) -> bool {
+        let is_recorded = |one: &&Finding| one.history.is_some() || one.failures.contains(&FailureKind::BrokenPromise);
+        self.judgement.refuted().into_iter().filter(is_recorded).any(|one| Some(&one.text) == self.refuted.first())
     }
 
     /// Its faults and its result in one line.

@@ -12,7 +12,7 @@ use trace::kept::Run;
 use super::checks::Checked;
 use super::evaluation::{Cause, Finding, evaluate};
 use super::evidence::Evidence;
-use super::notes;
+use super::{diagnosis, notes};
 use crate::scenario::Scenario;
 
 /// The text of the expectation that every run has.
@@ -100,6 +100,9 @@ pub(crate) struct Judgement {
     pub(crate) headline: String,
     /// What else the reader must know to trust it.
     pub(crate) notes: Vec<String>,
+    /// The known reasons for its failures, each with a remedy.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) causes: Vec<String>,
     /// Why the steps ended early.
     pub(crate) failure: Option<String>,
     pub(crate) expectations: Vec<Finding>,
@@ -145,9 +148,13 @@ pub(crate) fn judge(scenario: &Scenario, run: &Run, checked: &Checked) -> Judgem
     let mut notes = notes::of_run(&trace, scenario, run.never_began);
     notes.extend(super::causes::of_run(&trace));
     notes.extend(run.note.iter().chain(&caveat).cloned());
+    let failures: BTreeSet<FailureKind> = wrong.flat_map(|one| one.failures.iter().copied()).collect();
+    let causes = diagnosis::causes(run, &trace, &expectations, &failures);
+    notes.extend(diagnosis::shared_volume(&trace).filter(|sentence| !causes.contains(sentence)));
     let judgement = Judgement {
         conclusion,
-        failures: wrong.flat_map(|one| one.failures.iter().copied()).collect(),
+        failures,
+        causes,
         headline: String::new(),
         notes,
         failure: run.failure.clone(),

@@ -1,8 +1,10 @@
 //! Tells the processes that a fault has killed from those that have ended by themselves.
 
+use domain::Event;
+use domain::object::{ContainerStatus, PodStatus};
 use fault_hooks::AccountFault;
 use faults::{Endpoint, Fault, FaultKind};
-use trace::facts::{CommandExit, Facts, Process};
+use trace::facts::{CommandExit, Facts, Process, Trace};
 use trace::spans::is_of_user;
 
 /// The records of a fault, of a batch and of the end that they cause may be so far apart.
@@ -20,6 +22,58 @@ pub(crate) fn own_ends(facts: &Facts) -> impl Iterator<Item = (&Process, u64)> {
         };
         let is_killed = facts.faults.iter().any(|fault| has_killed(fault, process, at_ms));
         (!is_killed && facts.processes.iter().any(is_successor)).then_some((process, at_ms))
+    })
+}
+
+/// Why the node has killed a container by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Killer {
+    LivenessProbe,
+    StartupProbe,
+    Memory,
+}
+
+impl Killer {
+    /// Reads it from the reports of the process's agent.
+    pub(crate) fn of(trace: &Trace, process: &Process) -> Option<Self> {
+        let reports: Vec<(u64, &PodStatus)> = Vec::from_iter(trace.batches().flat_map(|(at_ms, batch)| {
+            batch.events.iter().filter_map(move |event| match event {
+                Event::PodReported { uid, status, .. } if uid.0 == process.uid => Some((at_ms, status)),
+                _ => None,
+            })
+        }));
+        let last = reports.iter().position(|(_, pod)| status_after(process, pod).is_some());
+        if last.and_then(|last| status_after(process, reports[last].1)).is_some_and(|status| status.was_out_of_memory) {
+            return Some(Self::Memory);
+        }
+        // The message of a failed probe stays until that probe succeeds.
+        let until_ms = process.until_ms?;
+        let (_, pod) =
+            last.map(|last| &reports[last]).or_else(|| reports.iter().rfind(|(at_ms, _)| *at_ms <= until_ms))?;
+        let has_failed =
+            |probe: &str| pod.message.as_str().contains(&format!("{probe} probe of {} fails", process.container));
+        [("liveness", Self::LivenessProbe), ("startup", Self::StartupProbe)]
+            .into_iter()
+            .find_map(|(probe, killer)| has_failed(probe).then_some(killer))
+    }
+
+    /// It follows the name of the container.
+    pub(crate) const fn words(self) -> &'static str {
+        match self {
+            Self::LivenessProbe => "was killed by its liveness probe",
+            Self::StartupProbe => "was killed by its startup probe",
+            Self::Memory => "was killed at its memory limit",
+        }
+    }
+}
+
+/// The status of the process's container, if this report has the exit of that process.
+pub(crate) fn status_after<'a>(process: &Process, pod: &'a PodStatus) -> Option<&'a ContainerStatus> {
+    let attempt = process.attempt?;
+    pod.init_containers.iter().chain(&pod.containers).find(|status| {
+        status.name.as_str() == process.container
+            && status.last_exit.is_some()
+            && status.restart_count == attempt + u32::from(status.is_running)
     })
 }
 

@@ -2,12 +2,13 @@
 //! change a conclusion: `check` and the searches write scenarios and read judgements, and reports render them.
 //!
 //! `evaluation.rs` decides the expectations, and `checks.rs` asks the checkers of Holdfast. `evidence/` says how much a client history
-//! proves.
+//! proves, and `diagnosis/` why a program has failed.
 
 pub(crate) mod account_hits;
 mod cases;
 pub(crate) mod causes;
 pub(crate) mod checks;
+mod diagnosis;
 pub(crate) mod end_state;
 pub(crate) mod evaluation;
 pub(crate) mod evidence;

@@ -12,7 +12,7 @@ use trace::facts::Trace;
 use trace::spans::short;
 
 use super::evidence::{Effect, faults};
-use super::kills::own_ends;
+use super::kills::{Killer, own_ends};
 use crate::scenario::Scenario;
 
 /// How many pods that are not ready are explained.
@@ -25,10 +25,11 @@ pub(crate) fn restarts(trace: &Trace) -> Vec<String> {
     for (process, at_ms) in
         own_ends(&trace.facts).filter(|(one, _)| recovery.absent.iter().all(|pod| pod.pod != one.pod))
     {
-        ends.entry((short(&process.pod), &process.container)).or_default().push(trace.time(at_ms));
+        let how = Killer::of(trace, process).map_or("exited unexpectedly", Killer::words);
+        ends.entry((short(&process.pod), &process.container, how)).or_default().push(trace.time(at_ms));
     }
-    let sentence = |((pod, container), times)| {
-        format!("container {container} of {pod} exited unexpectedly at {}, and was started again", some_names(times))
+    let sentence = |((pod, container, how), times)| {
+        format!("container {container} of {pod} {how} at {}, and was started again", some_names(times))
     };
     ends.into_iter().map(sentence).collect()
 }

@@ -84,5 +84,5 @@ fn a_container_that_stops_after_its_liveness_probe_is_making_progress() {
     let place =
         place_with(&[("db.yaml", redis("db", 1, SERVER, fields).replace("PeriodSeconds: 5", "PeriodSeconds: 90"))]);
     let said = alone(&place, &format!("check db.yaml --events pause-primary --nodes 1 {FLAGS} --timeout 10s"));
-    assert!(said.code == Some(0) && said.stdout.contains("exited unexpectedly"), "{said:#?}");
+    assert!(said.code == Some(0) && said.stdout.contains("was killed by its liveness probe"), "{said:#?}");
 }

@@ -26,6 +26,10 @@ fn a_chart_without_a_volume_loses_its_data_with_its_pod_and_the_scenario_of_that
     let said = with_helm(&place, "check keys --pull=false --set persistence=false --events crash-primary,delete-pod");
     assert!(said.code == Some(1) && said.stderr.contains("--accept delete-pod:lost-writes"), "{said:#?}");
     assert_eq!(rows(&result(&place, "keys-check-1")), ["crash-primary passed []", "delete-pod wrong [lost-writes]"]);
+    assert!(said.stdout.contains("so it goes with its pod; a claim that is mounted there"), "{said:#?}");
     let said = with_helm(&place, "experiment run holdfast-runs/keys-check-1/delete-pod.yaml");
     assert!(said.code == Some(1) && said.stdout.contains("acknowledged writes are lost"), "{said:#?}");
+    let said = with_helm(&place, "check keys --pull=false --compare holdfast-runs/keys-check-1 --only-failed");
+    assert_eq!(rows(&result(&place, "keys-check-2")), ["delete-pod passed []"], "{said:#?}");
+    assert!(said.stdout.contains("values that differ: persistence\n") && said.stdout.contains("mended"), "{said:#?}");
 }

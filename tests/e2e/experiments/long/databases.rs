@@ -6,7 +6,7 @@ use crate::experiments::*;
 const NO_ANOMALY: &str = "✓ lists: ";
 
 /// A place whose `mine.yaml` is a built-in scenario with `client` instead of its commands.
-fn place_with_client(name: &str, client: &str) -> Cluster {
+pub(super) fn place_with_client(name: &str, client: &str) -> Cluster {
     let place = Cluster::prepared(&[]);
     let text = alone(&place, &format!("experiment scenarios {name}")).stdout;
     let mut scenario = api::manifest::parse_value(name, &text).expect("it is YAML");
@@ -19,7 +19,7 @@ fn place_with_client(name: &str, client: &str) -> Cluster {
     place
 }
 
-fn run_mine(place: &Cluster, flags: &str) -> Said {
+pub(super) fn run_mine(place: &Cluster, flags: &str) -> Said {
     alone(place, &format!("experiment run mine.yaml --keep-volumes=never {flags}"))
 }
 
@@ -78,13 +78,6 @@ fn redis_outlasts_a_power_loss_only_if_it_syncs() {
 fn postgresql_outlasts_a_power_loss_only_if_it_syncs() {
     let verdicts = [("", 1, LOST), ("--with synchronous_commit=on", 0, KEPT)];
     has_verdicts_with("postgresql-power-loss", "client: postgresql://postgres@localhost/postgres", &verdicts);
-}
-
-#[test]
-#[ignore = "needs patroni, postgresql and user namespaces"]
-fn patroni_keeps_all_rows_only_if_it_is_synchronous() {
-    let client = "client: postgresql://postgres@localhost/postgres?target_session_attrs=primary";
-    has_verdicts_with("patroni", client, &[("", 1, LOST), ("--with synchronous=true", 0, KEPT)]);
 }
 
 #[test]

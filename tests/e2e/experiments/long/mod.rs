@@ -8,5 +8,6 @@ mod findings;
 mod operator_search;
 mod page;
 mod programs;
+mod remedies;
 mod search;
 mod secrecy;

@@ -16,8 +16,8 @@ fn a_loss_that_needs_two_overlapping_faults_is_found_and_shrunk_to_them() {
     assert!(read(&place, "found.yaml").starts_with(&STORE[..STORE.find("pick:").unwrap()]));
     assert_eq!(names_in(&place), ["found.yaml", "holdfast-runs", "mine.yaml"]);
     let run = said.stderr.lines().find_map(|line| line.strip_prefix("to send it: ")?.rsplit('/').next()).unwrap();
-    assert!(read(&place, &format!("holdfast-runs/{run}/report.html")).contains(" of 5 runs"));
-    assert!(alone(&place, &format!("experiment judge --run {run}")).stderr.contains(" of 5 runs"));
+    assert!(read(&place, &format!("holdfast-runs/{run}/report.html")).contains("has failed in this way in "));
+    assert!(alone(&place, &format!("experiment judge --run {run}")).stderr.contains("has failed in this way in "));
     assert!(result(&place, run)["again"].as_str().unwrap().starts_with("holdfast experiment run found.yaml --seed"));
 }
 

@@ -10,6 +10,7 @@ use super::{Script, for_replay, picked_pod};
 use crate::check::events::Event;
 use crate::check::scenario_builder::{NODE, REPLICA, main_pick};
 use crate::scenario::planned::{PlannedStep, REMOVAL_MS, optional};
+use crate::scenario::when::WRITES;
 use crate::scenario::writing;
 
 impl Script<'_, '_> {
@@ -52,7 +53,7 @@ impl Script<'_, '_> {
     }
 
     pub(super) fn crash(&self, target: Targets) -> PlannedStep {
-        self.fault(Injection::Crash {
+        self.after_write(self.fault(Injection::Crash {
             target,
             after: None,
             nth: None,
@@ -60,11 +61,18 @@ impl Script<'_, '_> {
             // In Kubernetes the crash counts, so a container that fails at its next start has to wait.
             no_backoff: self.job.profile == Profile::Quick,
             repetition: Repetition::default(),
-        })
+        }))
     }
 
     pub(super) fn power_loss(&self, targets: Vec<Targets>, for_ms: Option<u64>) -> PlannedStep {
-        self.fault(Injection::PowerLoss { targets, cut: PowerCut::default(), timing: Timing::once(for_ms) })
+        let cut = Injection::PowerLoss { targets, cut: PowerCut::default(), timing: Timing::once(for_ms) };
+        self.after_write(self.fault(cut))
+    }
+
+    /// The step comes right after an acknowledged write, which the program has had no time to flush.
+    fn after_write(&self, mut step: PlannedStep) -> PlannedStep {
+        step.when = self.target.pods.protocol.as_ref().map(|_| WRITES.to_owned().into());
+        step
     }
 
     /// A disruption budget lets the pods of a node go one after another, or not at all.

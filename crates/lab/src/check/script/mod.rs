@@ -7,6 +7,7 @@ mod operator;
 mod thorough;
 mod upgrade;
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -136,6 +137,12 @@ impl Script<'_, '_> {
     fn rollout_status(&self, target: &Target, workload: &str) -> PlannedStep {
         let timeout = writing::time(target.pods.names.len() as u64 * self.replacement_ms());
         optional(command_in(&target.pods.namespace, &format!("rollout status {workload} --timeout {timeout}")))
+    }
+
+    /// As in a rollout, the highest ordinal goes first, but the primary last.
+    fn order_for_restart(&self, namespace: &str, pods: &mut [&str]) {
+        let primaries = self.stage.holders().remove(LOAD).unwrap_or_default();
+        pods.sort_by_key(|pod| (primaries.contains(&format!("{namespace}/{pod}")), Reverse((pod.len(), *pod))));
     }
 
     fn can_show_takeover(&self) -> bool {

@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::{LOOK_EVERY, Script, for_replay, picked_pod};
 use crate::check::operator::{Operator, Workload};
 use crate::check::pods::selects;
-use crate::check::scenario_builder::{LOAD, command_in, main_pick};
+use crate::check::scenario_builder::{command_in, main_pick};
 use crate::run::objects::{Objects, name, namespace, text};
 use crate::run::settling::RESTARTED_AT;
 use crate::run::stage::WriteOutcome;
@@ -25,7 +25,7 @@ const RESTART_BEGINS_MS: u64 = 20_000;
 const LEASE_MS: u64 = 20_000;
 
 /// The pods with these labels, also those that are terminating.
-fn selected<'a>(objects: &'a Objects, in_namespace: &str, labels: &str) -> Result<Vec<&'a Value>, CliError> {
+pub(super) fn selected<'a>(objects: &'a Objects, in_namespace: &str, labels: &str) -> Result<Vec<&'a Value>, CliError> {
     let selector = api::selector::Selector::parse(labels).map_err(CliError::usage)?;
     Ok(objects.lasting_pods().filter(|pod| namespace(pod) == in_namespace && selects(&selector, pod)).collect())
 }
@@ -58,8 +58,7 @@ impl Script<'_, '_> {
         }
         let (objects, pods) = (self.stage.objects()?, &self.target.pods);
         let mut names: Vec<&str> = selected(&objects, &pods.namespace, &pods.labels)?.into_iter().map(name).collect();
-        let primaries = self.stage.holders().remove(LOAD).unwrap_or_default();
-        names.sort_by_key(|pod| (primaries.contains(&format!("{}/{pod}", pods.namespace)), std::cmp::Reverse(*pod)));
+        self.order_for_restart(&pods.namespace, &mut names);
         self.notes.push(format!(
             "the operator did not restart the pods, so they were deleted in turn: {}",
             some_names(&names)
@@ -92,7 +91,9 @@ impl Script<'_, '_> {
         let gone_ms = for_replay(began_ms, limit_ms);
         self.begins_with_next_step();
         let main = main_pick(self.target);
-        let crash = self.picking(self.hitting(self.crash(picked_pod("", main))), &[main]);
+        let mut crash = self.picking(self.hitting(self.crash(picked_pod("", main))), &[main]);
+        // A database may take no writes without its operator.
+        crash.when = None;
         self.require(crash).await?;
         self.was_after(gone_ms);
         let (crashed_ms, limit_ms) = (now_ms(), self.job.args.longest_ms);

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use api::selector::Selector;
 use console::error::CliError;
 use console::print::some_names;
 use serde_json::Value;
 
 use super::Script;
+use super::operator::selected;
 use crate::check::discovery::Target;
 use crate::check::operator::Operator;
-use crate::check::pods::{self, selects};
-use crate::check::scenario_builder::{LOAD, command_in, upgrade_step};
+use crate::check::pods;
+use crate::check::scenario_builder::{command_in, upgrade_step};
 use crate::run::objects::{CONFIG_MAP, Objects, SECRET, SET, has_old_revision, name, namespace, text, workload_name};
 use crate::scenario::planned::optional;
 use crate::scenario::writing;
@@ -58,15 +58,14 @@ impl Script<'_, '_> {
 
     async fn replace_outdated(&mut self, before: &Objects, next: &Target) -> Result<(), CliError> {
         let (after, pods) = (self.stage.objects()?, &next.pods);
-        let selector = Selector::parse(&pods.labels).map_err(CliError::usage)?;
         let mut restarted = BTreeSet::new();
         let mut deleted = Vec::new();
-        for pod in after.lasting_pods().filter(|pod| namespace(pod) == pods.namespace && selects(&selector, pod)) {
+        for pod in selected(&after, &pods.namespace, &pods.labels)? {
             let Some(workload) = after.workload_of(pod) else { continue };
             let is_on_delete = workload["kind"] == SET && workload["spec"]["updateStrategy"]["type"] == "OnDelete";
             let has_old_settings = has_old_settings(pod, before, &after);
             if is_on_delete && (has_old_revision(pod, workload) || has_old_settings) {
-                deleted.push(name(pod).to_owned());
+                deleted.push(name(pod));
             } else if has_old_settings {
                 restarted.insert(workload_name(workload));
             }
@@ -81,11 +80,7 @@ impl Script<'_, '_> {
         if !deleted.is_empty() {
             self.notes.push(format!("with OnDelete, these pods were deleted in turn: {}", some_names(&deleted)));
         }
-        let primaries = self.stage.holders().remove(LOAD).unwrap_or_default();
-        // As in a rollout, the highest ordinal goes first, but the primary last.
-        deleted.sort_by_key(|pod| {
-            (primaries.contains(&format!("{}/{pod}", pods.namespace)), std::cmp::Reverse((pod.len(), pod.clone())))
-        });
+        self.order_for_restart(&pods.namespace, &mut deleted);
         for pod in deleted {
             // An old pod may reject the new login, so only the new one is waited for.
             let timeout = writing::time(self.replacement_ms());

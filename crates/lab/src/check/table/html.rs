@@ -1,6 +1,7 @@
 //! The table as a page, with a link to the report of each row.
 
 use super::{COLUMNS, Table};
+use crate::check::comparison::{self, Comparison};
 use crate::check::discovery::Found;
 use crate::check::row::Row;
 use crate::report::html::{code, document, escape, sections, table};
@@ -20,10 +21,22 @@ pub(in crate::check) fn page(all: &Table) -> String {
     let body = format!("<div class=events>{}</div>{LEGEND}{notes}", table(&COLUMNS, all.rows.iter().map(cells)))
         + &sections([
             ("Findings and notes", findings),
+            ("Before and after", all.comparison.as_ref().map(compared).unwrap_or_default()),
             ("The database", table(&["Subject", "Value", "Source"], all.found.iter().map(found))),
         ]);
     let kind = format!("A Holdfast check with the profile {}, with real processes on one machine", all.profile);
     document(&kind, &all.headline, &body)
+}
+
+fn compared(comparison: &Comparison) -> String {
+    let sentences = comparison.sentences().into_iter().map(|sentence| format!("<div>{}</div>", escape(&sentence)));
+    let rows = comparison.rows.iter().map(|row| row.cells().map(|cell| escape(&cell)).to_vec());
+    format!(
+        "<p><b>{}</b></p>{}{}",
+        escape(&comparison.title()),
+        sentences.collect::<String>(),
+        table(&comparison::COLUMNS, rows)
+    )
 }
 
 fn link(row: &Row) -> String {
@@ -43,7 +56,7 @@ fn cells(row: &Row) -> Vec<String> {
 }
 
 fn finding(all: &Table, row: &Row) -> String {
-    let details: String = row.details().into_iter().map(|detail| format!("<div>{}</div>", escape(detail))).collect();
+    let details: String = row.details().into_iter().map(|detail| format!("<div>{}</div>", escape(&detail))).collect();
     let again = all.again(row).map(|command| format!("<div class=aside>{}</div>", code(&command))).unwrap_or_default();
     format!("<p><b>{}</b></p>{details}{again}", link(row))
 }

@@ -3,6 +3,7 @@
 use console::error::CliError;
 
 use super::{COLUMNS, Table, cells};
+use crate::check::comparison;
 use crate::verdict::Status;
 
 pub(in crate::check) fn of(table: &Table) -> String {
@@ -16,9 +17,17 @@ pub(in crate::check) fn of(table: &Table) -> String {
     text.push('\n');
     for row in table.rows.iter().filter(|row| !row.details().is_empty()) {
         text += &format!("* {}\n", escape(&row.title));
-        text.extend(row.details().into_iter().map(|detail| format!("  * {}\n", escape(detail))));
+        text.extend(row.details().into_iter().map(|detail| format!("  * {}\n", escape(&detail))));
     }
     text.extend(table.notes.iter().map(|note| format!("* {}\n", escape(note))));
+    if let Some(comparison) = &table.comparison {
+        text += &format!("\n#### {}\n\n", escape(&comparison.title()));
+        text.extend(comparison.sentences().iter().map(|sentence| format!("* {}\n", escape(sentence))));
+        text += &format!("\n| {} |\n|---|---|---|---|\n", comparison::COLUMNS.join(" | "));
+        text.extend(
+            comparison.rows.iter().map(|row| format!("| {} |\n", row.cells().map(|cell| escape(&cell)).join(" | "))),
+        );
+    }
     text
 }
 

@@ -15,6 +15,7 @@ use domain::profile::Profile;
 use local_cluster::shell_word;
 use serde::{Serialize, Serializer};
 
+use super::comparison::{self, Comparison};
 use super::discovery::{Found, Target};
 use super::events::Event;
 use super::row::Row;
@@ -28,6 +29,7 @@ const COLUMNS: [&str; 6] =
 const CONCLUSION: usize = 4;
 const LOWER_BOUNDS: &str =
     "with the profile quick, the times are lower bounds, and a chart that passes may still fail in Kubernetes";
+const SAMPLE: &str = "a row is one sample, or up to three of a quick crash or power loss; --times takes more";
 const NO_DATA: &str = "no data was checked, because the protocol is unknown";
 
 #[derive(Clone, Debug, Serialize)]
@@ -43,6 +45,8 @@ pub(super) struct Table {
     pub(super) rows: Vec<Row>,
     /// The limits of the whole table, and the accepted failures that did not occur.
     notes: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) comparison: Option<Comparison>,
     took_ms: u64,
     #[serde(skip)]
     pub(super) is_interrupted: bool,
@@ -67,6 +71,7 @@ impl Table {
             found: Vec::new(),
             rows: Vec::new(),
             notes: Vec::from_iter((profile == Profile::Quick).then(|| LOWER_BOUNDS.to_owned())),
+            comparison: None,
             took_ms: 0,
             is_interrupted: false,
             has_load: false,
@@ -95,7 +100,7 @@ impl Table {
         for row in &self.rows {
             let columns = COLUMNS[1..CONCLUSION].iter().chain(&COLUMNS[CONCLUSION + 1..]);
             let measures = columns.zip(row.measures()).map(|(column, cell)| format!("{column}: {cell}"));
-            let details = measures.chain(row.case.details.iter().cloned()).chain(self.again(row)).collect();
+            let details = measures.chain(row.causes_and_notes()).chain(self.again(row)).collect();
             cases.add(row.case.clone().described(row.summary(), details));
         }
         if let Some(reason) = self.undecided_reason(&cases) {
@@ -107,6 +112,8 @@ impl Table {
         };
         self.notes
             .extend(accepted.iter().filter(has_passed).map(|name| format!("{name} is accepted, but did not occur")));
+        let is_sample = |row: &Row| row.runs > 0 && row.event != Event::Search && !row.shows_runs;
+        self.notes.extend(self.rows.iter().any(is_sample).then(|| SAMPLE.to_owned()));
         self.took_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.cases = cases;
         self.headline = self.headline();
@@ -174,13 +181,24 @@ impl Table {
         terminal::print(&rows);
         for row in self.rows.iter().filter(|row| !row.details().is_empty()) {
             print::line("");
-            print::section(&format!("{}:", row.title), row.details().into_iter().map(str::to_owned));
+            print::section(&format!("{}:", row.title), row.details().into_iter());
             if let Some((report, again)) = row.report.as_ref().zip(self.again(row)) {
                 print::line(format!("  report: {}", self.dir.join(report).display()));
                 print::line(format!("  again:  {again}"));
             }
         }
+        if let Some(comparison) = &self.comparison {
+            print::line("");
+            print::section(&format!("{}:", comparison.title()), comparison.sentences().into_iter());
+            let mut table = print::Table::new(comparison::COLUMNS.map(str::to_uppercase));
+            comparison.rows.iter().for_each(|row| table.row(row.cells().to_vec()));
+            print::line("");
+            table.print();
+        }
         print::line("");
+        if self.rows.iter().any(|row| row.event != Event::Search && row.status() == Status::WRONG) {
+            print::line(format!("to prove a fix, add: --compare {} --only-failed", shell_word(&self.dir)));
+        }
         self.notes.iter().for_each(|note| print::sentence(&format!("note: {note}")));
         print::sentence(&self.headline);
     }

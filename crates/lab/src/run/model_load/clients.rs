@@ -29,7 +29,7 @@ use super::recorder::{Answer, Caller, Recorder, Request, Response};
 use super::servers::{self, Servers};
 use super::stops::Stops;
 use super::writes::{Write, WriteOutcome, Writes};
-use super::{client_pods, transactions};
+use super::{client_pods, durability, transactions};
 use crate::run::containers::{Container, Containers};
 use crate::run::observations::Observations;
 use crate::run::recovery::ANNOUNCE_AFTER_MS;
@@ -204,6 +204,8 @@ impl ModelClients {
         if shared.target.is_some() {
             shared.prepare(within_ms).await?;
         }
+        let server = Box::pin(durability::ask(&shared.probe(), shared.running()?, shared.timeout())).await;
+        lock(&shared.recorder).server = server;
         let mut clients = Self {
             shared,
             must_stop: watch::Sender::new(false),
@@ -451,6 +453,7 @@ impl Shared {
         let outcome = WriteOutcome::from_response(request.function, response);
         let server = response.server.as_deref().and_then(|name| self.pod_named(name));
         if outcome == WriteOutcome::Acknowledged {
+            self.observations.add_write();
             // A ready-made client that talks to its own pod names it.
             let may_serve = self.target.is_none() && self.model.image.is_none();
             self.observations.set_holder(&self.load.name, pod, server.as_deref().or(may_serve.then_some(pod)));

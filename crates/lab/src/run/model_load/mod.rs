@@ -11,6 +11,7 @@ pub(super) mod application;
 mod client_pods;
 mod clients;
 pub mod database;
+mod durability;
 mod final_reads;
 pub(super) mod probe;
 mod recorder;

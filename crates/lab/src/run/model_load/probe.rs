@@ -166,7 +166,7 @@ impl Probe {
         Ok(pattern.0.is_match(&output.printed))
     }
 
-    fn without_password(&self, text: String) -> String {
+    pub(super) fn without_password(&self, text: String) -> String {
         match self.model.variables.iter().find(|(name, value)| *name == PASSWORD_VARIABLE && !value.is_empty()) {
             Some((_, password)) => text.replace(password, "***"),
             None => text,

@@ -149,6 +149,7 @@ pub(super) struct Recorder {
     pub(super) answered_ms: BTreeMap<String, u64>,
     /// When the latest acknowledged write began.
     pub(super) written_ms: Option<u64>,
+    pub(super) server: Option<trace::server::Server>,
     /// The last reason for which an operation was not acknowledged, by the pod of its client.
     pub(super) last_errors: BTreeMap<String, String>,
     /// When the latest acknowledged write of the application began. The fields above leave that client out.
@@ -181,6 +182,7 @@ impl Recorder {
             latest: BTreeMap::new(),
             answered_ms: BTreeMap::new(),
             written_ms: None,
+            server: None,
             last_errors: BTreeMap::new(),
             entered_ms: None,
             refused_ms: None,
@@ -439,6 +441,7 @@ impl Recorder {
             began_ms: self.began_ms,
             pods,
             versions,
+            server: self.server.clone(),
             entries,
         };
         (history, std::mem::take(&mut self.changes))

@@ -77,6 +77,7 @@ impl<'a> Review<'a> {
             rest_ms: _,
             seeds: _,
             times: _,
+            rate: _,
             parameters: _,
             values: _,
             has_field_steps: _,
@@ -183,7 +184,7 @@ impl<'a> Review<'a> {
         } = step;
         for when in when {
             match when.trigger {
-                Trigger::Condition(_) | Trigger::Event(_) | Trigger::Recovery | Trigger::Settled => {}
+                Trigger::Condition(_) | Trigger::Event(_) | Trigger::Recovery | Trigger::Settled | Trigger::Write => {}
             }
         }
         self.command(&place.to_string(), words);

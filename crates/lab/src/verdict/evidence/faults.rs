@@ -260,7 +260,7 @@ fn deletions(trace: &Trace) -> Vec<(u64, &Process)> {
 }
 
 /// The time at which the deletion of each pod began, by its uid.
-pub(super) fn deleted_pods(trace: &Trace) -> BTreeMap<u64, u64> {
+pub(in crate::verdict) fn deleted_pods(trace: &Trace) -> BTreeMap<u64, u64> {
     let mut deleted = BTreeMap::new();
     for (at_ms, batch) in trace.batches() {
         for event in &batch.events {

@@ -1,0 +1,254 @@
+//! Compares a check with an earlier one: their values, and each row.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use console::error::CliError;
+use console::print::some_names;
+use serde::{Deserialize, Serialize};
+
+use super::events::Event;
+use super::measures::Measure;
+use super::row::Row;
+use super::values::Values;
+use crate::rate::Rate;
+use crate::report::RESULT_FILE;
+
+pub(super) const COLUMNS: [&str; 4] = ["Event", "Before", "After", "Change"];
+/// An outage is slower if it is half as long again, and so much longer besides. Less is the noise of probes and of the machine.
+const SLOWER_BY_MS: u64 = 2_000;
+const KEYS_NAMED_MAX: usize = 20;
+
+/// The results of an earlier check.
+#[derive(Debug, Deserialize)]
+pub(super) struct Earlier {
+    /// The first releases had no profiles.
+    profile: Option<String>,
+    rows: Vec<Outcome>,
+    #[serde(skip)]
+    dir: PathBuf,
+    #[serde(skip)]
+    values: Option<Values>,
+}
+
+/// The fields of a row in `result.json` that are compared.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Outcome {
+    event: String,
+    conclusion: String,
+    failures: Vec<String>,
+    application_outage: Option<Measure>,
+    longest_without_write: Option<Measure>,
+    /// Both are 0 in the tables of earlier releases.
+    #[serde(default)]
+    runs: u16,
+    #[serde(default)]
+    failed_runs: u16,
+}
+
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Comparison {
+    directory: PathBuf,
+    /// `None` if the earlier values are not known.
+    changed_values: Option<Vec<String>>,
+    pub(super) rows: Vec<ComparedRow>,
+    #[serde(skip)]
+    notes: Vec<String>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct ComparedRow {
+    event: Event,
+    #[serde(skip)]
+    title: String,
+    before: String,
+    after: String,
+    change: Change,
+    /// How likely the mend of a failure that did not always come is luck.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    luck: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+enum Change {
+    Mended,
+    Broken,
+    Slower,
+    StillFails,
+    Same,
+    /// One side has no verdict.
+    Unknown,
+}
+
+impl Outcome {
+    fn has_failed(&self) -> bool {
+        matches!(self.conclusion.as_str(), "wrong" | "accepted")
+    }
+
+    fn rate(&self) -> Rate {
+        Rate::new(self.failed_runs.into(), self.runs.into()).unwrap_or(Rate::ONCE)
+    }
+
+    /// The outages of both, by the same clients.
+    fn outages(&self, other: &Self) -> Option<(Measure, Measure)> {
+        let outside = self.application_outage.zip(other.application_outage);
+        outside.or_else(|| self.longest_without_write.zip(other.longest_without_write))
+    }
+
+    fn words(&self, outage: Option<Measure>) -> String {
+        let result = match self.conclusion.as_str() {
+            _ if self.has_failed() => format!("{} in {}", some_names(&self.failures).replace('-', " "), self.rate()),
+            "passed" => format!("passed {runs} of {runs}", runs = self.runs.max(1)),
+            "notTried" => "not tried".to_owned(),
+            _ => "undecided".to_owned(),
+        };
+        result + &outage.map(|outage| format!(", outage {outage}")).unwrap_or_default()
+    }
+
+    fn change_to(&self, after: &Self) -> Change {
+        let has_passed = |side: &Self| side.conclusion == "passed";
+        let is_slower = self
+            .outages(after)
+            .is_some_and(|(old, new)| new.ms > old.ms.saturating_add(old.ms / 2).saturating_add(SLOWER_BY_MS));
+        match (self.has_failed(), after.has_failed()) {
+            (true, true) if after.failures.iter().all(|failure| self.failures.contains(failure)) => Change::StillFails,
+            (true, true) => Change::Broken,
+            (true, false) if has_passed(after) => Change::Mended,
+            (false, true) if has_passed(self) => Change::Broken,
+            _ if !has_passed(self) || !has_passed(after) => Change::Unknown,
+            _ if is_slower => Change::Slower,
+            _ => Change::Same,
+        }
+    }
+}
+
+impl Earlier {
+    pub(super) fn read(dir: &Path) -> Result<Self, CliError> {
+        let read = || -> anyhow::Result<Self> {
+            let bytes = std::fs::read(dir.join(RESULT_FILE)).context(RESULT_FILE)?;
+            let table: Self = serde_json::from_slice(&bytes).context(RESULT_FILE)?;
+            Ok(Self { dir: dir.to_owned(), values: Values::read(dir)?, ..table })
+        };
+        read().map_err(|error| {
+            CliError::usage(format!("--compare {}: {error:#}", dir.display()))
+                .hint("expected the directory of a check, such as holdfast-runs/NAME-check-1")
+        })
+    }
+
+    fn row(&self, event: Event) -> Option<&Outcome> {
+        self.rows.iter().find(|row| row.event == event.to_string())
+    }
+
+    /// How many passes show that an event is mended. It is 0 unless the event has failed or was undecided.
+    pub(super) fn runs_to_prove(&self, event: Event) -> u32 {
+        let is_open = |row: &&Outcome| matches!(row.conclusion.as_str(), "wrong" | "undecided");
+        self.row(event).filter(is_open).map_or(0, |row| row.rate().times())
+    }
+
+    pub(super) fn compare(&self, rows: &[Row], values: &Values, profile: &str) -> serde_json::Result<Comparison> {
+        let mut compared = Vec::new();
+        for row in rows {
+            let after: Outcome = serde_json::from_value(serde_json::to_value(row)?)?;
+            let before = self.row(row.event);
+            if after.conclusion == "notTried" && before.is_none_or(|before| before.conclusion == after.conclusion) {
+                continue;
+            }
+            let change = before.map_or(Change::Unknown, |before| before.change_to(&after));
+            let (old, new) = before.and_then(|before| before.outages(&after)).unzip();
+            let rate = before.map(Outcome::rate).filter(|rate| change == Change::Mended && !rate.has_never_passed());
+            compared.push(ComparedRow {
+                event: row.event,
+                title: row.title.clone(),
+                before: before.map_or_else(|| "no row".to_owned(), |before| before.words(old)),
+                after: after.words(new),
+                change,
+                luck: rate.map(|rate| rate.luck_in_words(row.runs)),
+            });
+        }
+        let mut notes = Vec::new();
+        let is_left_out =
+            |one: &&Outcome| one.conclusion != "notTried" && rows.iter().all(|row| row.event.to_string() != one.event);
+        let left_out: Vec<&str> = self.rows.iter().filter(is_left_out).map(|one| one.event.as_str()).collect();
+        notes.extend((!left_out.is_empty()).then(|| format!("not tried again: {}", some_names(left_out))));
+        let earlier_profile = self.profile.as_deref().unwrap_or("quick");
+        notes.extend(
+            (earlier_profile != profile).then(|| format!("the earlier check had the profile {earlier_profile}")),
+        );
+        Ok(Comparison {
+            directory: self.dir.clone(),
+            changed_values: self.values.as_ref().map(|earlier| earlier.differing_keys(values)),
+            rows: compared,
+            notes,
+        })
+    }
+}
+
+impl Comparison {
+    pub(super) fn title(&self) -> String {
+        format!("Compared with {}", self.directory.display())
+    }
+
+    /// The sentences above its table. They have the keys of values, and no value.
+    pub(super) fn sentences(&self) -> Vec<String> {
+        let values = match self.changed_values.as_deref() {
+            None => "the values of the earlier check are not known".to_owned(),
+            Some([]) => "no value differs".to_owned(),
+            Some(keys) => {
+                let (named, others) = keys.split_at(keys.len().min(KEYS_NAMED_MAX));
+                let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+                format!("values that differ: {}{more}", named.join(", "))
+            }
+        };
+        [values].into_iter().chain(self.notes.iter().cloned()).collect()
+    }
+}
+
+impl ComparedRow {
+    /// In the order of [`COLUMNS`].
+    pub(super) fn cells(&self) -> [String; COLUMNS.len()] {
+        let change = match self.change {
+            Change::Mended => "mended",
+            Change::Broken => "broken",
+            Change::Slower => "slower",
+            Change::StillFails => "still fails",
+            Change::Same => "the same",
+            Change::Unknown => "-",
+        };
+        let luck = self.luck.as_ref().map(|luck| format!("; by luck {luck}")).unwrap_or_default();
+        [self.title.clone(), self.before.clone(), self.after.clone(), format!("{change}{luck}")]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The conclusion, the outage in seconds, and the failures.
+    fn outcome(text: &str) -> Outcome {
+        let words: Vec<&str> = text.split(' ').collect();
+        let outage = serde_json::json!({"ms": words[1].parse::<u64>().unwrap() * 1_000, "hasEnded": true});
+        let row = serde_json::json!({"event": "drain", "conclusion": words[0], "failures": words[2..], "longestWithoutWrite": outage});
+        serde_json::from_value(row).unwrap()
+    }
+
+    #[test]
+    fn a_row_is_mended_or_broken_only_if_both_sides_have_a_verdict() {
+        for (before, after, change) in [
+            ("wrong 1 lost-writes", "passed 30", Change::Mended),
+            ("accepted 1 lost-writes", "passed 1", Change::Mended),
+            ("wrong 1 lost-writes", "undecided 1", Change::Unknown),
+            ("wrong 1 lost-writes", "notTried 0", Change::Unknown),
+            ("wrong 1 lost-writes no-recovery", "accepted 1 lost-writes", Change::StillFails),
+            ("wrong 1 lost-writes", "wrong 1 no-recovery", Change::Broken),
+            ("passed 1", "wrong 1 no-recovery", Change::Broken),
+            ("undecided 1", "wrong 1 no-recovery", Change::Unknown),
+            ("passed 10", "passed 17", Change::Same),
+            ("passed 10", "passed 18", Change::Slower),
+        ] {
+            assert_eq!(outcome(before).change_to(&outcome(after)), change, "{before}, {after}");
+        }
+    }
+}
