@@ -8,7 +8,9 @@ use std::io;
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::file::{Content, LostData, UnsyncedFile};
+use serde::{Deserialize, Serialize};
+
+use crate::file::{Content, Kept, LostData, UnsyncedFile};
 
 /// The age at which a transaction is committed: the default of ext4's option `commit`.
 pub const COMMIT_AFTER: Duration = Duration::from_secs(5);
@@ -24,10 +26,10 @@ const RANGES_MAX: usize = 300_000;
 const TRUNCATION_BYTES_MAX: u64 = 64 << 20;
 
 /// An inode number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct FileId(pub u64);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WriteMode {
     Buffered,
     /// With `O_DIRECT`. The data is in the cache of the drive, which each commit flushes.
@@ -56,7 +58,7 @@ pub struct Rollback<C, D> {
 }
 
 /// `C` is the content of a file. `D` is a directory change, which is dropped when it is durable.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Disk<C, D> {
     now: Duration,
     files: BTreeMap<FileId, Tracked<C>>,
@@ -66,14 +68,15 @@ pub struct Disk<C, D> {
     transaction: Option<Transaction<D>>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Tracked<C> {
-    file: UnsyncedFile<C>,
+    content: C,
+    file: UnsyncedFile,
     due: Option<Duration>,
     was_emptied: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Transaction<D> {
     due: Duration,
     changes: Vec<D>,
@@ -115,8 +118,12 @@ impl<C: Content, D> Disk<C, D> {
             return apply();
         }
         let delay = if mode == WriteMode::Mapped { COMMIT_AFTER } else { WRITEBACK_AFTER };
-        self.track(id, delay, open)?.file.preserve(range.clone())?;
+        let Tracked { content, file, .. } = self.track(id, delay, open)?;
+        file.preserve(content, range.clone())?;
         apply()?;
+        if mode == WriteMode::Buffered && file.note_append(&range) {
+            self.transaction().resized.insert(id);
+        }
         self.update(id, |file| file.note_write(range));
         if mode == WriteMode::Direct {
             self.order(id);
@@ -136,7 +143,7 @@ impl<C: Content, D> Disk<C, D> {
         let former_len = tracked.file.len();
         let is_large = former_len.saturating_sub(len) > TRUNCATION_BYTES_MAX;
         if !is_large {
-            tracked.file.preserve(len..former_len)?;
+            tracked.file.preserve(&mut tracked.content, len..former_len)?;
         }
         apply()?;
         tracked.was_emptied |= len == 0;
@@ -221,16 +228,25 @@ impl<C: Content, D> Disk<C, D> {
         if kind != PowerLoss::Plain {
             self.commit();
         }
-        let seed = if let PowerLoss::Torn { seed } = kind { Some(seed) } else { None };
         let mut files = Vec::new();
-        for Tracked { mut file, .. } in self.files.into_values() {
-            let lost = file.roll_back(seed)?;
+        for Tracked { mut content, file, .. } in self.files.into_values() {
+            let kept = if let PowerLoss::Torn { seed } = kind { file.tear(seed) } else { Kept::default() };
+            let lost = file.roll_back(&mut content, &kept)?;
             if !lost.is_empty() {
-                files.push((file.content, lost));
+                files.push((content, lost));
             }
         }
         let changes = self.transaction.into_iter().flat_map(|open| open.changes).rev().collect();
         Ok(Rollback { files, changes })
+    }
+
+    pub(crate) fn unsynced_files(&self) -> impl Iterator<Item = (FileId, &C, &UnsyncedFile)> {
+        self.files.iter().map(|(id, tracked)| (*id, &tracked.content, &tracked.file))
+    }
+
+    /// Oldest first.
+    pub(crate) fn uncommitted_changes(&self) -> &[D] {
+        self.transaction.as_ref().map_or(&[], |open| &open.changes)
     }
 
     /// Returns a file, which is written back after `delay` at the latest.
@@ -244,7 +260,7 @@ impl<C: Content, D> Disk<C, D> {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(vacant) => {
                 let (content, len) = open()?;
-                vacant.insert(Tracked { file: UnsyncedFile::new(content, len), due: None, was_emptied: false })
+                vacant.insert(Tracked { content, file: UnsyncedFile::new(len), due: None, was_emptied: false })
             }
         };
         let due = self.now + delay;
@@ -257,7 +273,7 @@ impl<C: Content, D> Disk<C, D> {
         Ok(tracked)
     }
 
-    fn update(&mut self, id: FileId, change: impl FnOnce(&mut UnsyncedFile<C>)) {
+    fn update(&mut self, id: FileId, change: impl FnOnce(&mut UnsyncedFile)) {
         if let Some(Tracked { file, .. }) = self.files.get_mut(&id) {
             self.range_count -= file.range_count();
             change(file);
@@ -266,14 +282,14 @@ impl<C: Content, D> Disk<C, D> {
     }
 
     fn write_back(&mut self, id: FileId) {
-        let Some(Tracked { mut file, due, .. }) = self.files.remove(&id) else { return };
+        let Some(Tracked { content, mut file, due, .. }) = self.files.remove(&id) else { return };
         self.range_count -= file.range_count();
         if let Some(due) = due {
             self.queue.remove(&(due, id));
         }
         if file.has_dropped_data() {
             file.write_back();
-            self.files.insert(id, Tracked { file, due: None, was_emptied: false });
+            self.files.insert(id, Tracked { content, file, due: None, was_emptied: false });
         }
     }
 

@@ -58,9 +58,27 @@ struct Resizes {
     last: u64,
 }
 
-#[derive(Debug)]
-pub(crate) struct UnsyncedFile<C> {
-    pub(crate) content: C,
+/// The unsynced parts of a file that have reached the disk.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Kept {
+    /// Whole sectors.
+    pub(crate) sectors: RangeSet<u64>,
+    pub(crate) length: KeptLength,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum KeptLength {
+    /// That of the last commit.
+    #[default]
+    Committed,
+    /// It also covers the kept sectors.
+    OfSectors,
+    /// The one that programs saw.
+    Whole,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct UnsyncedFile {
     len: u64,
     disk_len: u64,
     /// The bytes that may be different on the disk.
@@ -74,10 +92,10 @@ pub(crate) struct UnsyncedFile<C> {
     resizes: Option<Resizes>,
 }
 
-impl<C: Content> UnsyncedFile<C> {
-    pub(crate) fn new(content: C, len: u64) -> Self {
+impl UnsyncedFile {
+    pub(crate) fn new(len: u64) -> Self {
         let [stale, saved, dirty, dropped] = std::array::from_fn(|_| RangeSet::new());
-        Self { content, len, disk_len: len, stale, saved, dirty, dropped, resizes: None }
+        Self { len, disk_len: len, stale, saved, dirty, dropped, resizes: None }
     }
 
     pub(crate) const fn len(&self) -> u64 {
@@ -86,6 +104,10 @@ impl<C: Content> UnsyncedFile<C> {
 
     pub(crate) fn is_dirty(&self) -> bool {
         !self.dirty.is_empty()
+    }
+
+    pub(crate) const fn dirty(&self) -> &RangeSet<u64> {
+        &self.dirty
     }
 
     pub(crate) fn has_dropped_data(&self) -> bool {
@@ -98,13 +120,13 @@ impl<C: Content> UnsyncedFile<C> {
     }
 
     /// Saves the disk's values of bytes that are about to change.
-    pub(crate) fn preserve(&mut self, range: Range<u64>) -> io::Result<()> {
+    pub(crate) fn preserve(&mut self, content: &mut impl Content, range: Range<u64>) -> io::Result<()> {
         if range.is_empty() {
             return Ok(());
         }
         let on_disk = range.start..range.end.min(self.disk_len).min(self.len);
         for gap in outside(&self.stale, &on_disk) {
-            self.content.save(gap.clone())?;
+            content.save(gap.clone())?;
             self.saved.insert(gap);
         }
         self.stale.insert(range);
@@ -114,6 +136,18 @@ impl<C: Content> UnsyncedFile<C> {
     pub(crate) fn note_write(&mut self, range: Range<u64>) {
         self.len = self.len.max(range.end);
         self.dirty.insert(range);
+    }
+
+    /// ext4 journals the new length of an append into the last block, and not its data. Returns whether this write is one.
+    pub(crate) fn note_append(&mut self, range: &Range<u64>) -> bool {
+        let Resizes { shortest, last } =
+            self.resizes.unwrap_or(Resizes { shortest: self.disk_len, last: self.disk_len });
+        let block_end = last.next_multiple_of(PAGE_BYTES);
+        let is_append = range.start < block_end && last < range.end.min(block_end);
+        if is_append {
+            self.resizes = Some(Resizes { shortest, last: range.end.min(block_end) });
+        }
+        is_append
     }
 
     pub(crate) fn note_resize(&mut self, len: u64) {
@@ -135,7 +169,7 @@ impl<C: Content> UnsyncedFile<C> {
     /// Makes the dirty pages durable. The journal must be committed.
     pub(crate) fn write_back(&mut self) {
         for range in std::mem::take(&mut self.dirty) {
-            self.dropped.remove(range.start / PAGE_BYTES * PAGE_BYTES..range.end.next_multiple_of(PAGE_BYTES));
+            self.dropped.remove(widen(&range, PAGE_BYTES));
         }
         self.saved = &self.saved & &self.dropped;
         self.stale = self.dropped.clone();
@@ -148,33 +182,38 @@ impl<C: Content> UnsyncedFile<C> {
         self.disk_len = self.len;
     }
 
-    /// Gives the file the content that it has on the disk. With a seed, about half of the dirty sectors stay.
-    pub(crate) fn roll_back(&mut self, seed: Option<u64>) -> io::Result<LostData> {
+    /// About half of the dirty sectors.
+    pub(crate) fn tear(&self, seed: u64) -> Kept {
         // Otherwise all files would tear alike.
-        let seed = seed.map(|seed| seed.wrapping_add(self.len));
-        let dirty = &self.dirty;
-        let stays = |offset: u64| {
-            let sector = offset / SECTOR_BYTES;
-            seed.is_some_and(|seed| fastrand::Rng::with_seed(seed.rotate_left(32) ^ sector).bool())
-                && dirty.overlaps(&(sector * SECTOR_BYTES..(sector + 1) * SECTOR_BYTES))
-        };
-        let piece_bytes = if seed.is_some() { SECTOR_BYTES } else { u64::MAX };
-        let mut lost = LostData { length_before: self.len, length_after: self.disk_len, ..LostData::default() };
-        for piece in pieces(&(dirty | &self.dropped), piece_bytes) {
-            if stays(piece.start) {
-                lost.length_after = lost.length_after.max(piece.end);
-            } else {
-                lost.add(piece);
-            }
+        let seed = seed.wrapping_add(self.len).rotate_left(32);
+        let dirty = self.dirty.iter().flat_map(|range| range.start / SECTOR_BYTES..range.end.div_ceil(SECTOR_BYTES));
+        let kept = dirty.filter(|sector| fastrand::Rng::with_seed(seed ^ sector).bool());
+        let sectors = kept.map(|sector| sector * SECTOR_BYTES..(sector + 1) * SECTOR_BYTES).collect();
+        Kept { sectors, length: KeptLength::OfSectors }
+    }
+
+    /// Gives the file the content that it has on the disk.
+    pub(crate) fn roll_back(&self, content: &mut impl Content, kept: &Kept) -> io::Result<LostData> {
+        let mut stays = &kept.sectors & &self.dirty.iter().map(|range| widen(range, SECTOR_BYTES)).collect();
+        if kept.length == KeptLength::Committed {
+            // Data that follows a truncation is in new blocks.
+            stays.remove(self.resizes.map_or(self.disk_len, |resizes| resizes.shortest.min(self.disk_len))..u64::MAX);
         }
-        self.content.set_len(lost.length_after)?;
-        self.stale.remove(lost.length_after..u64::MAX);
-        for piece in pieces(&self.stale, piece_bytes).filter(|piece| !stays(piece.start)) {
+        let length_after = if kept.length == KeptLength::Whole { self.len } else { self.disk_len };
+        let mut lost = LostData { length_before: self.len, length_after, ..LostData::default() };
+        for range in (&self.dirty | &self.dropped).iter() {
+            stays.gaps(range).for_each(|gap| lost.add(gap));
+            let ends = stays.overlapping(range).map(|stayed| stayed.end.min(range.end));
+            lost.length_after = ends.fold(lost.length_after, u64::max);
+        }
+        content.set_len(lost.length_after)?;
+        let stale = self.stale.iter().map(|range| range.start..range.end.min(lost.length_after));
+        for piece in stale.flat_map(|range| outside(&stays, &range)) {
             for saved in self.saved.overlapping(&piece) {
-                self.content.restore(saved.start.max(piece.start)..saved.end.min(piece.end))?;
+                content.restore(saved.start.max(piece.start)..saved.end.min(piece.end))?;
             }
             for gap in self.saved.gaps(&piece) {
-                self.content.zero(gap)?;
+                content.zero(gap)?;
             }
         }
         Ok(lost)
@@ -185,10 +224,7 @@ fn outside(set: &RangeSet<u64>, range: &Range<u64>) -> Vec<Range<u64>> {
     if range.is_empty() { Vec::new() } else { set.gaps(range).collect() }
 }
 
-/// The ranges of a set, cut at each multiple of `size`.
-fn pieces(set: &RangeSet<u64>, size: u64) -> impl Iterator<Item = Range<u64>> {
-    set.iter().flat_map(move |range| {
-        let indexes = range.start / size..range.end.div_ceil(size);
-        indexes.map(move |index| range.start.max(index * size)..range.end.min((index + 1) * size))
-    })
+/// The whole pages or sectors that a range touches.
+pub(crate) const fn widen(range: &Range<u64>, size: u64) -> Range<u64> {
+    range.start / size * size..range.end.next_multiple_of(size)
 }

@@ -24,6 +24,9 @@ pub struct Loss {
     pub undone: Vec<Operation>,
     /// The last operations, oldest first.
     pub last_operations: Vec<Operation>,
+    /// The last rename of a file with unsynced data over another file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unsynced_rename: Option<Operation>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

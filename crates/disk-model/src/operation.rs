@@ -61,6 +61,15 @@ impl Operation {
         Self { verb, path, to: None, range: None }
     }
 
+    /// Extends a write by one that begins at its end. Returns whether `next` is one.
+    pub fn absorb(&mut self, next: &Self) -> bool {
+        match (&mut self.range, &next.range) {
+            (Some(own), Some(range)) if self.path == next.path && own.end == range.start => own.end = range.end,
+            _ => return false,
+        }
+        true
+    }
+
     /// The pattern of this operation with the numbers in its path masked, if a fault can wait for its verb.
     pub fn kind(&self) -> Option<Pattern> {
         // The old name is often a random one.
@@ -114,6 +123,22 @@ pub enum PatternError {
 }
 
 impl Pattern {
+    pub fn new(verb: Verb, path: &str) -> Result<Self, PatternError> {
+        let is_plain = path == "." || path.split('/').all(|part| !["", ".", ".."].contains(&part));
+        if !is_plain || path.len() > PATH_BYTES_MAX {
+            return Err(PatternError::Path);
+        }
+        Ok(Self { verb, path: path.to_owned() })
+    }
+
+    pub const fn verb(&self) -> Verb {
+        self.verb
+    }
+
+    pub fn path(&self) -> &str {
+        &self.path
+    }
+
     /// A rename matches by its old or its new path.
     pub fn matches(&self, operation: &Operation) -> bool {
         let mut paths = std::iter::once(&operation.path).chain(&operation.to);
@@ -145,12 +170,7 @@ impl FromStr for Pattern {
     fn from_str(text: &str) -> Result<Self, PatternError> {
         let (verb, path) = text.trim().split_once(' ').unwrap_or((text.trim(), "*"));
         let verb = Verb::ANCHORS.into_iter().find(|known| known.name() == verb).ok_or(PatternError::Verb)?;
-        let path = path.trim_start();
-        let is_plain = path == "." || path.split('/').all(|part| !["", ".", ".."].contains(&part));
-        if !is_plain || path.len() > PATH_BYTES_MAX {
-            return Err(PatternError::Path);
-        }
-        Ok(Self { verb, path: path.to_owned() })
+        Self::new(verb, path.trim_start())
     }
 }
 

@@ -2,5 +2,6 @@
 
 #![cfg(test)]
 
+mod crash_states;
 mod patterns;
 mod survival;

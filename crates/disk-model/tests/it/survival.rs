@@ -188,9 +188,14 @@ impl Model {
             Step::Write(index, range, mode) => {
                 let file = &mut self.files[index];
                 fill(&mut file.cache, range.clone(), number);
-                fill(&mut file.dirty, range, 1);
+                fill(&mut file.dirty, range.clone(), 1);
                 let due = self.now + if mode == WriteMode::Mapped { COMMIT_AFTER } else { WRITEBACK_AFTER };
                 file.due = Some(file.due.unwrap_or(due).min(due));
+                let last = self.resizes.iter().rfind(|(own, _)| *own == index).map_or(file.disk.len(), |(_, len)| *len);
+                let end = range.end.min(last.next_multiple_of(PAGE));
+                if mode == WriteMode::Buffered && range.start < end && last < end {
+                    self.resizes.push((index, end));
+                }
                 if mode == WriteMode::Direct {
                     self.step(Step::RenameOver(index), 0);
                 }
@@ -269,6 +274,17 @@ fn the_seed_chooses_the_sectors_that_stay() {
     let torn = |seed| play(&[write.clone(), Step::Sync(0), write.clone()], PowerLoss::Torn { seed }).0.remove(0);
     assert!(torn(1).contains(&1) && torn(1).contains(&3));
     assert!(torn(1) == torn(1) && torn(1) != torn(2));
+}
+
+#[test]
+fn a_commit_leaves_zeros_at_the_end_of_a_log_up_to_the_end_of_its_block() {
+    let write = |range| Step::Write(0, range, WriteMode::Buffered);
+    for (end, loss, zeros) in
+        [(5, PowerLoss::Plain, 0), (5, PowerLoss::AfterCommit, 3), (9_000, PowerLoss::AfterCommit, PAGE - 2)]
+    {
+        let log = play(&[write(0..2), Step::Sync(0), write(2..end)], loss).0.remove(0);
+        assert_eq!(log, [vec![1, 1], vec![0; zeros]].concat());
+    }
 }
 
 #[test]

@@ -1,0 +1,154 @@
+//! Replays a recording on the model of the disk.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::image::{Bytes, Listed, Node, Tree, Versions};
+use crate::file::UnsyncedFile;
+use crate::{Change, Disk, FileId, Name, Step};
+
+pub(super) const IN_MEMORY: &str = "invariant: a file in memory has no errors";
+
+#[derive(Debug)]
+pub(super) struct Replay {
+    /// Whether the data of a file is written before a rename or a truncation that replaces another's, as on ext4.
+    orders_replacements: bool,
+    nodes: BTreeMap<FileId, Node>,
+    tree: Arc<Tree>,
+    /// The tree before the first change that is not committed.
+    committed_tree: Arc<Tree>,
+    files: Vec<Arc<Bytes>>,
+    /// Its directory changes are the indexes of steps.
+    disk: Disk<Versions, usize>,
+}
+
+/// A volume at the moment of a power loss.
+#[derive(Debug)]
+pub(super) struct Moment {
+    /// The number of the steps before it.
+    pub(super) point: usize,
+    pub(super) is_committed: bool,
+    pub(super) listing: Arc<[Listed]>,
+    /// As programs see them.
+    pub(super) files: Vec<Arc<Bytes>>,
+    /// The unsynced ones in the listing, each with its content at its last sync.
+    pub(super) unsynced: BTreeMap<Node, (Arc<Bytes>, UnsyncedFile)>,
+    /// The steps whose directory changes are lost.
+    pub(super) undone: Vec<usize>,
+}
+
+const fn id_of(node: Node) -> FileId {
+    FileId(node as u64)
+}
+
+impl Replay {
+    pub(super) fn new(orders_replacements: bool) -> Self {
+        Self {
+            orders_replacements,
+            nodes: BTreeMap::new(),
+            tree: Arc::default(),
+            committed_tree: Arc::default(),
+            files: Vec::new(),
+            disk: Disk::default(),
+        }
+    }
+
+    pub(super) fn advance(&mut self, at_ms: u64) {
+        self.disk.advance(Duration::from_millis(at_ms));
+    }
+
+    /// `None` if the step names a file that the recording has not created.
+    pub(super) fn apply(&mut self, index: usize, step: &Step) -> Option<()> {
+        match &step.change {
+            Change::Create { id, name, kind, attributes } => {
+                let node = self.change_tree(index).add_node(kind.clone(), *attributes);
+                self.files.push(Arc::default());
+                self.nodes.insert(*id, node);
+                if let Some(name) = name {
+                    self.replace(name, Some(node))?;
+                }
+            }
+            Change::Link { id, name } => {
+                self.change_tree(index);
+                self.replace(name, Some(self.node(*id)?))?;
+            }
+            Change::Remove(name) => {
+                self.change_tree(index);
+                self.replace(name, None)?;
+            }
+            Change::Rename { from, to, is_exchange } => {
+                self.change_tree(index);
+                let node = self.replace(from, None)??;
+                let replaced = self.replace(to, Some(node))?;
+                if *is_exchange {
+                    self.replace(from, replaced)?;
+                }
+                if replaced.is_some() && self.orders_replacements {
+                    self.disk.order(id_of(node));
+                }
+            }
+            Change::SetAttributes { id, attributes } => {
+                let node = self.node(*id)?;
+                self.change_tree(index).set_attributes(node, *attributes);
+            }
+            Change::Resize { id, len } => {
+                let (node, open) = self.open(*id)?;
+                self.disk.resize(id_of(node), *len, || Ok(open), || Ok(())).expect(IN_MEMORY);
+                Arc::make_mut(&mut self.files[node]).set_len(*len);
+            }
+            Change::Write { id, range, mode } => {
+                let (node, open) = self.open(*id)?;
+                self.disk.write(id_of(node), range.clone(), *mode, || Ok(open), || Ok(())).expect(IN_MEMORY);
+                Arc::make_mut(&mut self.files[node]).write(range.clone(), index);
+            }
+            Change::Close(_) if !self.orders_replacements => {}
+            Change::Close(id) => self.disk.close(id_of(self.node(*id)?)),
+            Change::Order(id) => self.disk.order(id_of(self.node(*id)?)),
+            Change::Sync(id) => self.disk.sync(id_of(self.node(*id)?)),
+            Change::SyncAll => self.disk.sync_all(),
+            Change::Commit => self.disk.commit(),
+        }
+        Some(())
+    }
+
+    /// The volume now, or just after a further commit of its journal.
+    pub(super) fn moment(&self, point: usize, is_committed: bool) -> Moment {
+        let mut disk = self.disk.clone();
+        if is_committed {
+            disk.commit();
+        }
+        let undone = disk.uncommitted_changes().to_vec();
+        let listing = Arc::clone(if undone.is_empty() { &self.tree } else { &self.committed_tree }.listing());
+        let all: BTreeMap<_, _> = disk.unsynced_files().map(|(id, versions, file)| (id, (versions, file))).collect();
+        let unsynced = listing.iter().filter_map(|listed| {
+            let (versions, file) = all.get(&id_of(listed.node))?;
+            Some((listed.node, (Arc::clone(&versions.synced), (*file).clone())))
+        });
+        Moment { point, is_committed, unsynced: unsynced.collect(), listing, files: self.files.clone(), undone }
+    }
+
+    fn node(&self, id: FileId) -> Option<Node> {
+        self.nodes.get(&id).copied()
+    }
+
+    fn open(&self, id: FileId) -> Option<(Node, (Versions, u64))> {
+        let node = self.node(id)?;
+        let synced = Arc::clone(&self.files[node]);
+        Some((node, (Versions { synced, present: Bytes::default() }, self.files[node].len)))
+    }
+
+    fn change_tree(&mut self, index: usize) -> &mut Tree {
+        if self.disk.uncommitted_changes().is_empty() {
+            self.committed_tree = Arc::clone(&self.tree);
+        }
+        self.disk.record(index);
+        Arc::make_mut(&mut self.tree)
+    }
+
+    /// The inner value is the former node of the entry.
+    fn replace(&mut self, name: &Name, node: Option<Node>) -> Option<Option<Node>> {
+        let entry = (self.node(name.dir)?, name.name.clone());
+        Some(Arc::make_mut(&mut self.tree).replace(entry, node))
+    }
+}

@@ -1,0 +1,129 @@
+//! Lists the crash states of short programs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use disk_model::{
+    Attributes, Change, CrashState, FileId, Name, NodeKind, Operation, Recording, Step, Verb, WriteMode, crash_states,
+};
+
+const ROOT: FileId = FileId(0);
+const ATTRIBUTES: Attributes = Attributes { mode: 0o600, uid: 1, gid: 1 };
+
+/// A program has one operation for each millisecond, with commas between them. Those before `|` have made the volume.
+fn record(program: &str) -> Recording {
+    let root = Change::Create { id: ROOT, name: None, kind: NodeKind::Directory, attributes: ATTRIBUTES };
+    let mut steps = vec![Step { at_ms: 0, change: root, operation: None, data: Vec::new() }];
+    let mut ids = BTreeMap::from([(".", ROOT)]);
+    let name = |name: &str| Name { dir: ROOT, name: name.into() };
+    let (before, after) = program.split_once('|').expect("the program has both parts");
+    let lines = before.split(',').chain(["sync-all"]).map(|line| (line, false));
+    for (at_ms, (line, is_own)) in (1..).zip(lines.chain(after.split(',').map(|line| (line, true)))) {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let number = |word: &str| word.parse::<u64>().expect("it is a number");
+        let mut data = Vec::new();
+        let (verb, change) = match words[..] {
+            ["create", file] => {
+                ids.insert(file, FileId(at_ms));
+                let change = Change::Create {
+                    id: ids[file],
+                    name: Some(name(file)),
+                    kind: NodeKind::File,
+                    attributes: ATTRIBUTES,
+                };
+                (Verb::Create, change)
+            }
+            ["write", file, offset, len, letter] => {
+                data = letter.repeat(number(len) as usize).into_bytes();
+                let range = number(offset)..number(offset) + number(len);
+                (Verb::Write, Change::Write { id: ids[file], range, mode: WriteMode::Buffered })
+            }
+            ["truncate", file] => (Verb::Truncate, Change::Resize { id: ids[file], len: 0 }),
+            ["rename", from, to] => {
+                (Verb::Rename, Change::Rename { from: name(from), to: name(to), is_exchange: false })
+            }
+            ["remove", file] => (Verb::Remove, Change::Remove(name(file))),
+            ["sync", file] => (Verb::Sync, Change::Sync(ids[file])),
+            ["sync-all"] => (Verb::Sync, Change::SyncAll),
+            _ => panic!("unknown operation: {line}"),
+        };
+        let operation = is_own.then(|| Operation::new(verb, words[1].to_owned()));
+        steps.push(Step { at_ms, change, operation, data });
+    }
+    Recording { ended_ms: steps.len() as u64, steps }
+}
+
+/// Such as `log=a2+_3`, for two letters and three zeros.
+fn describe(state: &CrashState<'_>) -> String {
+    let files = state.entries().into_iter().filter(|entry| *entry.kind == NodeKind::File).map(|entry| {
+        let mut bytes = vec![b'_'; entry.len as usize];
+        for (offset, data) in entry.data {
+            bytes[offset as usize..][..data.len()].copy_from_slice(data);
+        }
+        let runs = bytes.chunk_by(|a, b| a == b).map(|run| format!("{}{}", char::from(run[0]), run.len()));
+        format!("{}={}", entry.path.display(), runs.collect::<Vec<_>>().join("+"))
+    });
+    let mark = if state.is_posix_only { "posix: " } else { "" };
+    mark.to_owned() + &Vec::from_iter(files.collect::<BTreeSet<_>>()).join(" ")
+}
+
+#[test]
+fn each_state_is_listed_once() {
+    for (program, expected) in [
+        ("create f, write f 0 2 a | write f 2 3 b, sync f", "f=a2; f=a2+_3; f=a2+b3"),
+        ("create f, write f 0 2 a | truncate f, write f 0 3 b, sync f", "f=; f=_3; f=a2; f=b3"),
+        (
+            "create f, write f 0 2 a | create t, write t 0 3 b, sync t, rename t f",
+            "f=a2; f=a2 t=; f=a2 t=_3; f=a2 t=b3; f=b3",
+        ),
+        (
+            "create f, write f 0 2 a | create t, write t 0 3 b, rename t f",
+            "f=a2; f=a2 t=; f=a2 t=_3; f=a2 t=b3; f=b3; posix: f=",
+        ),
+        (
+            "create f, write f 0 1 a, create g, write g 0 1 a | write f 0 1 b, write g 0 1 b",
+            "f=a1 g=a1; f=a1 g=b1; f=b1 g=a1; f=b1 g=b1",
+        ),
+        (
+            "create f, write f 0 1 a, create g, write g 0 1 a | write f 0 1 b, sync f, write g 0 1 b",
+            "f=a1 g=a1; f=b1 g=a1; f=b1 g=b1",
+        ),
+        (
+            "create f, write f 0 8192 a | write f 0 8192 b, sync f",
+            "f=a4096+b4096; f=a512+b7680; f=a8192; f=b4096+a4096; f=b512+a7680; f=b8192",
+        ),
+        ("create f, create g | remove f, remove g", "; f= g=; g="),
+    ] {
+        let recording = record(program);
+        let mut found: Vec<String> = crash_states(&recording, 0, 1).unwrap().states.iter().map(describe).collect();
+        found.sort();
+        assert_eq!(found.join("; "), expected, "{program}");
+    }
+}
+
+#[test]
+fn a_state_has_the_last_time_at_which_it_can_come_and_says_what_it_has_lost() {
+    let recording = record("create data, create index | write data 0 5 a, write index 0 1 b, sync index, sync data");
+    let states = crash_states(&recording, 0, 1).unwrap().states;
+    let state = states.iter().find(|state| describe(state) == "data= index=b1").unwrap();
+    let explanation = state.explain();
+    assert_eq!((state.at_ms, explanation.first_loss_ms), (7, Some(4)));
+    assert_eq!((explanation.files[0].path.as_str(), explanation.files[0].data.bytes), ("data", 5));
+    assert_eq!(explanation.overtaking.unwrap().to_string(), "write index");
+    assert_eq!(explanation.after[0].to_string(), "sync data");
+}
+
+#[test]
+fn a_rare_operation_comes_early_in_a_long_recording() {
+    let appends = (0..400).map(|offset| format!("write log {offset} 1 a, sync log")).collect::<Vec<_>>().join(",");
+    let recording = record(&format!("create log, create old | {appends}, remove old"));
+    let listed = crash_states(&recording, 0, 1).unwrap();
+    assert!(listed.taken_points < listed.points);
+    assert!(listed.states.iter().take(10).any(|state| !describe(state).contains("old")));
+}
+
+#[test]
+fn a_recording_with_an_unknown_file_is_refused() {
+    let mut recording = record("create f | sync f");
+    recording.steps.remove(1);
+    assert!(crash_states(&recording, 0, 1).is_err());
+}
