@@ -60,7 +60,7 @@ load:
   every: 20ms
   run: /usr/bin/python3 -I /client/client.py
 steps:
-- {at: 2s, do: fault volume pod/db-0 fail-sync}
+- {at: 2s, do: "fault volume pod/db-0 fail-sync --path '*.wal'"}
 - {when: "logs db-0 matches 'ready to serve client requests'", do: get pods}
 - {after: 500ms, do: "fault power-loss node of pod/db-0 --after 'sync *.wal' --wait 30s"}
 expect:

@@ -1,4 +1,4 @@
-//! The requests of a client. Keys and values are numbers, so statements can contain them without escaping.
+//! The requests of a client. Keys and values are numbers, and a padding has letters, so statements can contain them without escaping.
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -24,7 +24,7 @@ pub(crate) enum Request {
 /// A request that becomes part of the history.
 #[derive(Debug)]
 pub(crate) enum Operation {
-    Add { value: u64 },
+    Add { value: u64, padding: String },
     ReadSet,
     Read { key: u64 },
     Write { key: u64, value: u64 },
@@ -45,17 +45,22 @@ struct Line {
     key: Value,
     #[serde(default)]
     value: Value,
+    #[serde(default)]
+    padding: String,
 }
 
 impl Request {
     pub(crate) fn parse(line: &str, data: Data) -> Result<Self> {
-        let Line { f, key, value } = serde_json::from_str(line).map_err(Error::failed)?;
+        let Line { f, key, value, padding } = serde_json::from_str(line).map_err(Error::failed)?;
         let operation = match (f.as_str(), data) {
             ("ping", _) => return Ok(Self::Ping),
             ("prepare", _) => return Ok(Self::Prepare),
             ("status", _) => return Ok(Self::Status),
             ("durability", _) => return Ok(Self::Durability),
-            ("add", Data::Set) => Operation::Add { value: field(value)? },
+            ("add", _) if !padding.bytes().all(|byte| byte.is_ascii_alphabetic()) => {
+                return Err(Error::failed("expected only letters as the padding"));
+            }
+            ("add", Data::Set) => Operation::Add { value: field(value)?, padding },
             ("read", Data::Set) => Operation::ReadSet,
             ("read", Data::Register) => Operation::Read { key: field(key)? },
             ("write", Data::Register) => Operation::Write { key: field(key)?, value: field(value)? },

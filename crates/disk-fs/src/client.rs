@@ -8,7 +8,7 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use disk_model::{Loss, Operation, Pattern};
+use disk_model::{Loss, Operation, Pattern, Recording};
 use rustix::fs::CWD;
 use rustix::mount::MoveMountFlags;
 use serde::de::DeserializeOwned;
@@ -16,12 +16,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::inodes::proc_path;
 use crate::protocol::{self, Fault, Request};
+use crate::recorder::{self, End};
 
 /// The directory with the files of a volume, below the volume's own.
 pub const CONTENT_DIR: &str = "files";
 /// The directory beside it, with the socket, the log and the undo log of the daemon.
 const DAEMON_DIR: &str = "fuse";
 pub(crate) const SOCKET: &str = "socket";
+/// While this file lies beside the volumes, each new daemon records its changes.
+const RECORD_MARK: &str = ".record";
 /// How long a daemon may take to respond, unless it has to wait for the disk.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -30,6 +33,19 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 #[serde(transparent)]
 pub struct Volume {
     pub dir: PathBuf,
+}
+
+#[derive(Debug)]
+pub struct Recorded {
+    pub recording: Recording,
+    /// Whether it has ended early, at its limit.
+    pub is_full: bool,
+}
+
+/// Lets the daemons that start from now on record their volumes below this directory.
+pub fn record_volumes(storage: &Path) -> io::Result<()> {
+    fs::create_dir_all(storage)?;
+    fs::write(storage.join(RECORD_MARK), "")
 }
 
 impl Volume {
@@ -44,6 +60,30 @@ impl Volume {
 
     pub(crate) fn daemon_dir(&self) -> PathBuf {
         self.dir.join(DAEMON_DIR)
+    }
+
+    pub(crate) fn record_mark(&self) -> PathBuf {
+        self.dir.with_file_name(RECORD_MARK)
+    }
+
+    pub(crate) fn recording_file(&self) -> PathBuf {
+        self.daemon_dir().join("recording")
+    }
+
+    /// The next daemon replaces the files of the volume by the [state](crate::save_state) in this directory, and removes it.
+    pub fn next_state_dir(&self) -> PathBuf {
+        self.daemon_dir().join("next")
+    }
+
+    /// Ends its recording, and returns it. No later daemon of the cluster records.
+    pub fn end_recording(&self) -> io::Result<Recorded> {
+        fs::remove_file(self.record_mark())?;
+        let end: Option<End> = self.call(&Request::EndRecording)?;
+        let End { at_ms, is_full } = end.ok_or_else(|| io::Error::other("the volume is not mounted"))?;
+        Ok(Recorded {
+            recording: Recording { steps: recorder::read(&self.recording_file())?, ended_ms: at_ms },
+            is_full,
+        })
     }
 
     /// Registers a node, by a path of its own. Returns `false` if a daemon must be started first.

@@ -14,7 +14,7 @@ use std::process::{Command, ExitCode, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use disk_model::FileId;
+use disk_model::{Change, FileId};
 use fuser::{Config, Session, SessionACL};
 use rustix::fs::Mode;
 use rustix::process::{Resource, Rlimit, getegid, geteuid};
@@ -29,7 +29,7 @@ use crate::inodes::proc_path;
 use crate::mount::{self, DEVICE, Mount};
 use crate::protocol::{self, Request};
 use crate::shared::Shared;
-use crate::{Fault, Volume, syncs};
+use crate::{Fault, Volume, saved_state, syncs};
 
 /// The hidden verb: `disk-fs DIR` starts the daemon of a volume, and `disk-fs` alone tests the machine.
 pub const VERB: &str = "disk-fs";
@@ -132,6 +132,7 @@ fn serve(volume: &Volume) -> io::Result<()> {
     // An earlier daemon may still be ending.
     dir.lock()?;
     let log_file = File::options().create(true).append(true).open(path.join("log"))?;
+    saved_state::adopt(&volume.next_state_dir(), &volume.content())?;
     let shared = Arc::new(Shared::open(volume)?);
     let (mount, device) = Mount::new()?;
     let mut config = Config::default();
@@ -210,7 +211,9 @@ impl Daemon {
             }
             Request::Detach { node } => {
                 if self.nodes().remove(&node) {
-                    self.shared.lock().disk.sync_all();
+                    let mut state = self.shared.lock();
+                    state.disk.sync_all();
+                    state.record(Change::SyncAll);
                 }
                 return Ok(json!(self.nodes().len()));
             }
@@ -223,6 +226,10 @@ impl Daemon {
             Request::Fired(fault) => return Ok(json!(self.shared.lock().fired(&fault))),
             Request::Rejections(counter) => return Ok(json!(self.shared.lock().rejections(&counter))),
             Request::TakeKinds => return Ok(json!(Vec::from_iter(std::mem::take(&mut self.shared.lock().kinds)))),
+            Request::EndRecording => {
+                let recorder = self.shared.lock().recorder.take();
+                return Ok(json!(recorder.ok_or_else(|| io::Error::other("the volume is not recorded"))?.finish()?));
+            }
             Request::LosePower { torn_seed } => return Ok(json!(self.shared.lose_power(torn_seed)?)),
             Request::Mount => *file = Some(self.mount.copy()?),
             Request::CatchSyncs { volumes } => {
@@ -232,7 +239,14 @@ impl Daemon {
                 std::thread::Builder::new().spawn(serve)?;
             }
             Request::SyncAll => self.shared.sync_all()?,
-            Request::Order { inode } => self.shared.lock().disk.order(FileId(inode)),
+            Request::Order { inode } => {
+                let mut state = self.shared.lock();
+                // The file may be one of another volume.
+                if state.disk.is_dirty(FileId(inode)) {
+                    state.disk.order(FileId(inode));
+                    state.record(Change::Order(FileId(inode)));
+                }
+            }
             Request::Hang => self.shared.lock().has_lost_power = true,
             Request::Reload { inode } => {
                 self.shared.lock().disk.forget(FileId(inode));

@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 
-use disk_model::{Operation, Verb};
+use disk_model::{Change, Operation, Verb};
 use fuser::Owner;
 use rustix::fs::{Mode, RenameFlags};
 use rustix::io::Errno;
@@ -17,6 +17,7 @@ use crate::undo::Undo;
 impl State {
     /// Records an entry that the daemon has just created, and gives it to its owner. A hard link has none.
     pub(crate) fn adopt(&mut self, entry: Entry, owner: Option<Owner>) -> io::Result<Arc<Inode>> {
+        let is_link = owner.is_none();
         let adopted = self.inodes.find(&entry).and_then(|inode| {
             if let Some(owner) = owner {
                 give(&inode, &entry.dir, &owner)?;
@@ -24,7 +25,13 @@ impl State {
             Ok(inode)
         });
         match &adopted {
-            Ok(inode) => self.note_change(self.operation(Verb::Create, inode), Undo::Creation(entry)),
+            Ok(inode) => {
+                let operation = self.operation(Verb::Create, inode);
+                if let Some(recorder) = &mut self.recorder {
+                    recorder.record_creation(&entry, inode, is_link, operation.clone());
+                }
+                self.note_change(operation, Undo::Creation(entry));
+            }
             Err(_) => Undo::Creation(entry).apply()?,
         }
         adopted
@@ -38,6 +45,7 @@ impl State {
         }
         let operation = self.operation(Verb::Remove, &inode);
         let stashed = self.undo_dir.take(&entry, inode)?;
+        self.record_operation(&operation, Change::Remove(entry.to_name()), &[]);
         self.note_change(operation, Undo::Removal(entry, stashed));
         Ok(())
     }
@@ -62,7 +70,11 @@ impl State {
         rustix::fs::renameat_with(&from.dir.file, &from.name, &to.dir.file, &to.name, flags)?;
         self.inodes.set_name(&inode, &to);
         let operation = Operation { to: Some(self.inodes.path(inode.id)), ..old };
+        self.record_operation(&operation, Change::Rename { from: from.to_name(), to: to.to_name(), is_exchange }, &[]);
         if let Some(target) = target {
+            if self.disk.is_dirty(inode.id) {
+                self.unsynced_rename = Some(operation.clone());
+            }
             self.disk.order(inode.id);
             if is_exchange {
                 self.inodes.set_name(&target, &from);
@@ -70,6 +82,7 @@ impl State {
             // An exchange and a replaced directory are rare, so they are committed at once.
             if replaced.is_none() {
                 self.disk.commit();
+                self.record(Change::Commit);
                 self.note(operation);
                 return Ok(());
             }

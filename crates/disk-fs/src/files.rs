@@ -6,13 +6,14 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use disk_model::{Operation, PAGE_BYTES, SECTOR_BYTES, Verb, WriteMode};
+use disk_model::{Change, Operation, PAGE_BYTES, SECTOR_BYTES, Verb, WriteMode};
 use fuser::{SetAttr, TimeOrNow};
 use rustix::fs::{AtFlags, CWD, FallocateFlags, Mode, SeekFrom, Timespec, Timestamps, UTIME_NOW, UTIME_OMIT};
 use rustix::io::Errno;
 
 use crate::Fault;
 use crate::inodes::{Inode, proc_path};
+use crate::recorder::attributes_of;
 use crate::state::State;
 use crate::undo::{Undo, Unsynced};
 
@@ -25,7 +26,9 @@ impl State {
         }
         let open = || Unsynced::open(inode, &self.undo_dir);
         self.disk.write(inode.id, range.clone(), mode, open, || inode.file.write_all_at(data, offset))?;
-        self.note(Operation { range: Some(range), ..self.operation(Verb::Write, inode) });
+        let operation = Operation { range: Some(range.clone()), ..self.operation(Verb::Write, inode) };
+        self.record_operation(&operation, Change::Write { id: inode.id, range, mode }, data);
+        self.note(operation);
         Ok(())
     }
 
@@ -38,9 +41,14 @@ impl State {
             // Holes and zeroed ranges are not undone. The file is synced with them, to keep the order of its changes.
             apply()?;
             self.disk.forget(inode.id);
+            let range = range.start..range.end.min(inode.file.metadata()?.len());
+            self.record(Change::Write { id: inode.id, range, mode: WriteMode::Buffered });
+            self.record(Change::Sync(inode.id));
             Ok(())
         } else if flags.is_empty() && range.end > inode.file.metadata()?.len() {
-            self.disk.resize(inode.id, range.end, || Unsynced::open(inode, &self.undo_dir), apply)
+            self.disk.resize(inode.id, range.end, || Unsynced::open(inode, &self.undo_dir), apply)?;
+            self.record(Change::Resize { id: inode.id, len: range.end });
+            Ok(())
         } else {
             apply()
         }
@@ -50,7 +58,9 @@ impl State {
         let path = proc_path(&inode.file);
         if let Some(len) = changes.size {
             self.disk.resize(inode.id, len, || Unsynced::open(inode, &self.undo_dir), || inode.file.set_len(len))?;
-            self.note(self.operation(Verb::Truncate, inode));
+            let operation = self.operation(Verb::Truncate, inode);
+            self.record_operation(&operation, Change::Resize { id: inode.id, len }, &[]);
+            self.note(operation);
         }
         let changes_owner = changes.uid.is_some() || changes.gid.is_some();
         if changes_owner || changes.mode.is_some() {
@@ -62,6 +72,10 @@ impl State {
         }
         if let Some(mode) = changes.mode {
             rustix::fs::chmod(&path, Mode::from_raw_mode(mode.bits().into()))?;
+        }
+        if self.recorder.is_some() && (changes_owner || changes.mode.is_some()) {
+            let change = Change::SetAttributes { id: inode.id, attributes: attributes_of(&inode.file.metadata()?) };
+            self.record_operation(&self.operation(Verb::Setattr, inode), change, &[]);
         }
         if changes.atime.is_some() || changes.mtime.is_some() {
             let times =

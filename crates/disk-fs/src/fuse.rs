@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use disk_model::{PAGE_BYTES, WriteMode};
+use disk_model::{Change, PAGE_BYTES, WriteMode};
 use fuser::{
     FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
     KernelConfig, LockOwner, Mode, OpenAccMode, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyData, ReplyDirectory,
@@ -79,6 +79,7 @@ impl Fuse {
             change(&state.inodes.get(ino)?.file)?;
             // This change is not undone, so all earlier ones must stay, too.
             state.disk.commit();
+            state.record(Change::Commit);
             Ok(())
         });
         reply_empty(reply, changed);
@@ -110,6 +111,9 @@ impl Filesystem for Fuse {
         let found = self.0.inspect(|state| {
             let entry = state.inodes.entry(parent, name)?;
             let inode = state.inodes.find(&entry)?;
+            if let Some(recorder) = &mut state.recorder {
+                recorder.record_if_new(Some(&entry), &inode);
+            }
             announce(state, &inode)
         });
         reply_entry(reply, found);
@@ -355,7 +359,15 @@ impl Filesystem for Fuse {
     }
 
     fn flush(&self, _: &Request, ino: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        reply_empty(reply, self.0.inspect(|state| state.inodes.get(ino).map(|inode| state.disk.close(inode.id))));
+        let closed = self.0.inspect(|state| {
+            let id = state.inodes.get(ino)?.id;
+            if state.disk.is_dirty(id) {
+                state.disk.close(id);
+                state.record(Change::Close(id));
+            }
+            Ok(())
+        });
+        reply_empty(reply, closed);
     }
 
     fn fsync(&self, _: &Request, ino: INodeNo, _: FileHandle, is_only_data: bool, reply: ReplyEmpty) {

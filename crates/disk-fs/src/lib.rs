@@ -12,11 +12,15 @@ mod fuse;
 mod inodes;
 mod mount;
 mod protocol;
+mod recorder;
+mod saved_state;
 mod shared;
 mod state;
 mod syncs;
 mod undo;
 
-pub use self::client::{CONTENT_DIR, Volume, catch_syncs};
+pub use self::client::{CONTENT_DIR, Recorded, Volume, catch_syncs, record_volumes};
 pub use self::daemon::{Support, probe};
 pub use self::protocol::Fault;
+pub use self::recorder::RECORDING_BYTES_MAX;
+pub use self::saved_state::{OWNERS_FILE, save_state};

@@ -28,8 +28,12 @@ pub enum Fault {
     Failing,
     /// Each sync takes so much longer.
     Slow { id: u64, delay: Duration },
-    /// The next sync of a file with unsynced data fails. The id tells a new fault from one that has fired.
-    FailSync { id: u64 },
+    /// The next sync of a file with unsynced data fails, if it matches. The id tells a new fault from one that has fired.
+    FailSync {
+        id: u64,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pattern: Option<Pattern>,
+    },
     /// The next such operation is executed. Then the file system hangs, without a response, until it loses power. With `tears`, a
     /// sync hangs before it has an effect.
     HangAfter { id: u64, pattern: Pattern, tears: bool },
@@ -42,7 +46,7 @@ impl Fault {
     pub const fn id(&self) -> Option<u64> {
         match self {
             Self::Slow { id, .. }
-            | Self::FailSync { id }
+            | Self::FailSync { id, .. }
             | Self::HangAfter { id, .. }
             | Self::CountRejections { id, .. } => Some(*id),
             Self::Full | Self::Failing => None,
@@ -68,6 +72,7 @@ pub(crate) enum Request {
     Fired(Fault),
     Rejections(Fault),
     TakeKinds,
+    EndRecording,
     Hang,
     LosePower { torn_seed: Option<u64> },
     Stop,

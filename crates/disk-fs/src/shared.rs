@@ -4,14 +4,13 @@ use std::io;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
 
-use disk_model::{Disk, Loss, PowerLoss};
+use disk_model::{Change, Loss, PowerLoss};
 use fuser::{INodeNo, Notifier};
 use rustix::io::Errno;
 
 use crate::daemon::log;
 use crate::inodes::Inode;
 use crate::state::State;
-use crate::undo::{Change, Unsynced};
 use crate::{Fault, Volume};
 
 const NOT_POISONED: &str = "invariant: a panic ends the daemon";
@@ -50,6 +49,10 @@ impl Shared {
     /// Executes a request of a program that needs no working disk. It neither begins nor returns while the file system hangs.
     pub(crate) fn inspect<T>(&self, request: impl FnOnce(&mut State) -> io::Result<T>) -> io::Result<T> {
         let mut state = self.wait_while_hanging(self.lock())?;
+        // The agent has prepared the volume by now.
+        if let State { recorder: Some(recorder), inodes, .. } = &mut *state {
+            recorder.record_if_new(None, &inodes.root);
+        }
         let result = request(&mut state);
         self.wait_while_hanging(state).and(result)
     }
@@ -150,7 +153,7 @@ impl Shared {
     pub(crate) fn sync(&self, number: INodeNo, is_only_data: bool) -> io::Result<()> {
         let inode = self.begin_sync(number)?;
         if is_only_data { inode.file.sync_data() } else { inode.file.sync_all() }?;
-        self.complete_sync(&inode, |disk| disk.sync(inode.id))
+        self.complete_sync(&inode, false)
     }
 
     pub(crate) fn sync_all(&self) -> io::Result<()> {
@@ -158,19 +161,19 @@ impl Shared {
         let mappable: Vec<u64> = self.lock().mappable.keys().copied().collect();
         self.flush(&mappable)?;
         rustix::fs::syncfs(&root.file)?;
-        self.complete_sync(&root, Disk::sync_all)
+        self.complete_sync(&root, true)
     }
 
-    fn complete_sync(&self, inode: &Inode, apply: impl Fn(&mut Disk<Unsynced, Change>)) -> io::Result<()> {
+    fn complete_sync(&self, inode: &Inode, is_of_all: bool) -> io::Result<()> {
         let is_postponed = self.execute(|state| {
-            state.note_sync(inode)?;
+            state.note_sync(inode, if is_of_all { Change::SyncAll } else { Change::Sync(inode.id) })?;
             if !state.is_tearing() {
-                apply(&mut state.disk);
+                if is_of_all { state.disk.sync_all() } else { state.disk.sync(inode.id) }
             }
             Ok(state.is_tearing())
         })?;
         // The fault has ended without a power loss.
-        if is_postponed { self.complete_sync(inode, apply) } else { Ok(()) }
+        if is_postponed { self.complete_sync(inode, is_of_all) } else { Ok(()) }
     }
 
     /// Waits for the delay of a slow disk. If that fault ends or is replaced, the new delay counts for this sync, too.

@@ -10,6 +10,7 @@ use disk_model::{Disk, Loss, LostFile, Operation, Pattern, PowerLoss, Verb};
 use rustix::io::Errno;
 
 use crate::inodes::{Inode, Inodes};
+use crate::recorder::Recorder;
 use crate::undo::{Change, Undo, UndoDir, Unsynced};
 use crate::{Fault, Volume};
 
@@ -34,6 +35,9 @@ pub(crate) struct State {
     /// Whether mapped pages are accepted although the file system hangs, so that a power loss can list them.
     pub(crate) collects_pages: bool,
     pub(crate) is_stopping: bool,
+    pub(crate) recorder: Option<Recorder>,
+    /// The last rename of a file with unsynced data over another one.
+    pub(crate) unsynced_rename: Option<Operation>,
     faults: Vec<Imposed>,
     last_operations: VecDeque<Operation>,
 }
@@ -58,6 +62,12 @@ impl State {
             flushing: 0,
             collects_pages: false,
             is_stopping: false,
+            recorder: volume
+                .record_mark()
+                .try_exists()?
+                .then(|| Recorder::create(&volume.recording_file()))
+                .transpose()?,
+            unsynced_rename: None,
             faults: Vec::new(),
             last_operations: VecDeque::new(),
         })
@@ -138,7 +148,21 @@ impl State {
         Operation::new(verb, self.inodes.path(inode.id))
     }
 
-    /// Records an operation that was executed.
+    /// Adds a change without an operation of its own to the recording, if there is one.
+    pub(crate) fn record(&mut self, change: disk_model::Change) {
+        if let Some(recorder) = &mut self.recorder {
+            recorder.record(change, None, &[]);
+        }
+    }
+
+    /// Adds an operation to the recording, if there is one.
+    pub(crate) fn record_operation(&mut self, operation: &Operation, change: disk_model::Change, data: &[u8]) {
+        if let Some(recorder) = &mut self.recorder {
+            recorder.record(change, Some(operation.clone()), data);
+        }
+    }
+
+    /// Notes an operation that was executed.
     pub(crate) fn note(&mut self, operation: Operation) {
         if self.collects_pages {
             return;
@@ -154,12 +178,7 @@ impl State {
             *self.kinds.entry(kind).or_default() += 1;
         }
         // Consecutive writes count as one, or a large file would push out all other operations.
-        if let Some(Operation { path, range: Some(earlier), .. }) = self.last_operations.back_mut()
-            && let Some(range) = &operation.range
-            && *path == operation.path
-            && earlier.end == range.start
-        {
-            earlier.end = range.end;
+        if self.last_operations.back_mut().is_some_and(|last| last.absorb(&operation)) {
             return;
         }
         if self.last_operations.len() == LISTED_MAX {
@@ -168,16 +187,21 @@ impl State {
         self.last_operations.push_back(operation);
     }
 
-    /// Records a directory change that was executed.
+    /// Notes a directory change that was executed.
     pub(crate) fn note_change(&mut self, operation: Operation, undo: Undo) {
         self.disk.record(Change { operation: operation.clone(), undo });
         self.note(operation);
     }
 
-    /// Records a sync that is about to take effect, or makes it fail.
-    pub(crate) fn note_sync(&mut self, inode: &Inode) -> io::Result<()> {
-        let is_waiting =
-            |imposed: &Imposed| matches!(imposed, Imposed { fault: Fault::FailSync { .. }, fired: None, .. });
+    /// Notes a sync that is about to take effect, or makes it fail.
+    pub(crate) fn note_sync(&mut self, inode: &Inode, change: disk_model::Change) -> io::Result<()> {
+        let sync = self.operation(Verb::Sync, inode);
+        let is_waiting = |imposed: &Imposed| match imposed {
+            Imposed { fault: Fault::FailSync { pattern, .. }, fired: None, .. } => {
+                pattern.as_ref().is_none_or(|pattern| pattern.matches(&sync))
+            }
+            _ => false,
+        };
         if let Some(index) = self.faults.iter().position(is_waiting)
             && self.disk.is_dirty(inode.id)
         {
@@ -187,7 +211,8 @@ impl State {
             self.note(operation);
             return Err(Errno::IO.into());
         }
-        self.note(self.operation(Verb::Sync, inode));
+        self.record_operation(&sync, change, &[]);
+        self.note(sync);
         Ok(())
     }
 
@@ -227,6 +252,7 @@ impl State {
             undone_count: undone.len(),
             undone: undone.into_iter().take(LISTED_MAX).rev().collect(),
             last_operations: self.last_operations.drain(..).collect(),
+            unsynced_rename: self.unsynced_rename.take(),
         };
         Ok(self.loss.insert(loss).clone())
     }

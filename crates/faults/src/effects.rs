@@ -152,7 +152,10 @@ impl Injection {
     /// The faults of the verbs that take only pods.
     fn faults_of_pods(&self, names: &mut Names<'_, '_>) -> Result<Vec<FaultKind>, Error> {
         match *self {
-            Self::Volume { ref target, state, sync_time, ref volume, .. } => {
+            Self::Volume { ref target, state, sync_time, ref path, ref volume, .. } => {
+                if path.is_some() && state != VolumeState::FailSync {
+                    return Err(Error::Usage("only fail-sync takes --path".to_owned()));
+                }
                 let fault = match (state, sync_time) {
                     (VolumeState::Slow, time) => VolumeFault::Slow { sync_ms: time.map_or(0, |time| time.ms) },
                     (_, Some(_)) => {
@@ -162,7 +165,12 @@ impl Injection {
                     (VolumeState::Fail, None) => VolumeFault::Failing,
                     (VolumeState::FailSync, None) => VolumeFault::FailSync,
                 };
-                names.each_pod(target, |target| FaultKind::Volume { target, volume: volume.clone(), fault })
+                names.each_pod(target, |target| FaultKind::Volume {
+                    target,
+                    volume: volume.clone(),
+                    fault,
+                    sync: path.clone(),
+                })
             }
             Self::Damage { ref target, ref path, damage, ref volume, seed, .. } => {
                 let damage = match damage {

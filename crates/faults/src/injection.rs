@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Subcommand;
+use disk_model::{Pattern, Verb};
 use fault_hooks::{FailedResponse, RequestPattern};
 
 use crate::arguments::{
@@ -93,6 +94,9 @@ pub enum Injection {
         /// With `slow`: latency to add to each sync.
         #[arg(value_name = "TIME", required_if_eq("state", "slow"))]
         sync_time: Option<ShortTime>,
+        /// With `fail-sync`: only a file with this path from the root of the volume; * matches any characters.
+        #[arg(long, value_name = "PATTERN", value_parser = |path: &str| Pattern::new(Verb::Sync, path))]
+        path: Option<Pattern>,
         /// Only the volume that has this name in the pod [default: all its persistent volumes].
         #[arg(long, value_name = "NAME")]
         volume: Option<String>,

@@ -317,6 +317,9 @@ pub enum FaultKind {
         volume: Option<String>,
         /// The fault.
         fault: VolumeFault,
+        /// Only such a sync fails.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        sync: Option<Pattern>,
     },
     /// A file in a volume of a pod is damaged. This takes no time.
     Damage {
@@ -622,9 +625,10 @@ impl FaultKind {
                 return write!(f, "the clock of {target} {is} {}", offset_text(*ahead_ms));
             }
             Self::PodPause { target } => return write!(f, "{target} {is} paused"),
-            Self::Volume { target, volume, fault } => {
+            Self::Volume { target, volume, fault, sync } => {
                 let volume = volume.as_ref().map_or_else(|| "the storage".to_owned(), |name| format!("volume {name}"));
-                return write!(f, "{volume} of {target} {is} {fault}");
+                let file = sync.as_ref().map(|sync| format!(" of {}", sync.path())).unwrap_or_default();
+                return write!(f, "{volume} of {target} {is} {fault}{file}");
             }
             Self::Damage { target, path, damage, seed, .. } => {
                 let damage = if *damage == Damage::Bit { "a flipped bit" } else { "a lost end" };

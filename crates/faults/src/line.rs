@@ -139,9 +139,12 @@ impl Injection {
             Self::Reset { .. } => ("reset", first),
             Self::Disk { state, sync_time: None, .. } => ("disk", first.value(name_of(state))),
             Self::Disk { state, sync_time: Some(time), .. } => ("disk", first.value(name_of(state)).value(time)),
-            Self::Volume { state, sync_time, volume, .. } => {
+            Self::Volume { state, sync_time, path, volume, .. } => {
                 let values = sync_time.iter().fold(first.value(name_of(state)), Arguments::value);
-                ("volume", values.flag("volume", volume.as_ref()))
+                (
+                    "volume",
+                    values.flag("path", path.as_ref().map(disk_model::Pattern::path)).flag("volume", volume.as_ref()),
+                )
             }
             Self::Damage { path, damage, volume, seed, .. } => {
                 let values = first.value(path.display()).value(name_of(damage));

@@ -105,14 +105,29 @@ impl Session {
         }
     }
 
+    /// A padding has a key of its own, so that reads of the set stay small.
+    async fn write_padding(&mut self, padding: &str) -> Result<()> {
+        let command = self.commands.write("padding", padding);
+        let reply = match &mut self.cluster {
+            Some(cluster) => cluster.call_all(&mut self.link, &[command]).await?.remove(0).0,
+            None => self.link.call(command).await?,
+        };
+        replies::outcome(&Operation::Write { key: 0, value: 0 }, &reply).map(drop)
+    }
+
     async fn send(&mut self, operation: &Operation) -> Result<Success> {
+        if let Operation::Add { padding, .. } = operation
+            && !padding.is_empty()
+        {
+            self.write_padding(padding).await?;
+        }
         let list = |number: u64| match self.cluster {
             Some(_) => format!("{SET_KEY}:{{{}}}", HASH_TAGS[number as usize % HASH_TAGS.len()]),
             None => SET_KEY.to_owned(),
         };
         let lists = if self.cluster.is_some() { HASH_TAGS.len() as u64 } else { 1 };
         let mut commands = match operation {
-            Operation::Add { value } => vec![self.commands.append(list(*value), value)],
+            Operation::Add { value, .. } => vec![self.commands.append(list(*value), value)],
             Operation::ReadSet => (0..lists).map(|number| self.commands.read_list(list(number))).collect(),
             Operation::Read { key } => vec![self.commands.read(key)],
             Operation::Write { key, value } => vec![self.commands.write(key, value)],

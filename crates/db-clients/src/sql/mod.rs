@@ -113,7 +113,8 @@ impl<D: Driver> Session<D> {
     fn statements_of(&self, operation: &Operation) -> Vec<String> {
         let sql = &self.statements;
         match operation {
-            Operation::Add { value } => vec![sql.add(value)],
+            Operation::Add { value, padding } if !padding.is_empty() => vec![sql.add_padded(value, padding)],
+            Operation::Add { value, .. } => vec![sql.add(value)],
             Operation::ReadSet => vec![sql.read_all()],
             Operation::Read { key } => vec![sql.read(key)],
             Operation::Write { key, value } => vec![sql.write(key, value)],

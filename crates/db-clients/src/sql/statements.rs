@@ -67,7 +67,8 @@ impl Statements {
             Dialect::Postgresql => "TEXT",
             Dialect::Mysql => "LONGTEXT",
         };
-        format!("CREATE TABLE IF NOT EXISTS {} (k BIGINT PRIMARY KEY, v {text} NOT NULL)", self.table)
+        let padding = if self.data == Data::Set { format!(", padding {text}") } else { String::new() };
+        format!("CREATE TABLE IF NOT EXISTS {} (k BIGINT PRIMARY KEY, v {text} NOT NULL{padding})", self.table)
     }
 
     /// The statement that sets the level of a connection, if `BEGIN` cannot name it.
@@ -113,27 +114,35 @@ impl Statements {
         self.append(&value, &value)
     }
 
+    pub(super) fn add_padded(&self, value: impl Display, padding: &str) -> String {
+        let longer = self.longer(&value);
+        self.upsert("k, v, padding", &format!("{value}, '{value}', '{padding}'"), &longer)
+    }
+
     pub(super) fn append(&self, key: impl Display, value: impl Display) -> String {
-        let longer = match self.dialect {
+        self.upsert("k, v", &format!("{key}, '{value}'"), &self.longer(&value))
+    }
+
+    fn longer(&self, value: impl Display) -> String {
+        match self.dialect {
             Dialect::Postgresql => format!("{}.v || ',{value}'", self.table),
             Dialect::Mysql => format!("CONCAT(v, ',{value}')"),
-        };
-        self.upsert(key, value, &longer)
+        }
     }
 
     pub(super) fn write(&self, key: impl Display, value: impl Display) -> String {
-        self.upsert(key, &value, &format!("'{value}'"))
+        self.upsert("k, v", &format!("{key}, '{value}'"), &format!("'{value}'"))
     }
 
     pub(super) fn cas(&self, key: impl Display, old: impl Display, new: impl Display) -> String {
         format!("UPDATE {} SET v = '{new}' WHERE k = {key} AND v = '{old}'", self.table)
     }
 
-    fn upsert(&self, key: impl Display, value: impl Display, updated: &str) -> String {
+    fn upsert(&self, columns: &str, values: &str, updated: &str) -> String {
         let on_conflict = match self.dialect {
             Dialect::Postgresql => "ON CONFLICT (k) DO UPDATE SET",
             Dialect::Mysql => "ON DUPLICATE KEY UPDATE",
         };
-        format!("INSERT INTO {} (k, v) VALUES ({key}, '{value}') {on_conflict} v = {updated}", self.table)
+        format!("INSERT INTO {} ({columns}) VALUES ({values}) {on_conflict} v = {updated}", self.table)
     }
 }

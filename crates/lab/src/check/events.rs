@@ -36,6 +36,8 @@ pub(super) enum Event {
     LaggingFailover,
     OperatorDown,
     OperatorCrash,
+    /// It comes after the others, in a cluster of its own.
+    CrashStates,
     /// The row of `--search`.
     #[value(skip)]
     Search,
@@ -134,6 +136,7 @@ impl Event {
             Self::LaggingFailover => "failover with a lagging replica".to_owned(),
             Self::OperatorDown => "crash while the operator is down".to_owned(),
             Self::OperatorCrash => "operator's crash in a failover".to_owned(),
+            Self::CrashStates => "states after a power loss".to_owned(),
             Self::Search => "search for faults".to_owned(),
         }
     }
@@ -150,6 +153,10 @@ impl Event {
         let operator = target.operator.as_ref();
         Some(match self {
             OperatorDown | OperatorCrash if operator.is_none() => "no operator runs the pods",
+            Self::CrashStates if !is_alone => "they are tried only for a single pod",
+            Self::CrashStates if target.disk_faults != DiskFaults::All => "it needs a volume of the class fuse",
+            Self::CrashStates if pods.protocol.is_none() => "there is no client",
+            Self::CrashStates if pods.are_bare => "nothing would replace a pod without a controller",
             LosePrimaryVolume if is_alone => "no other pod has the data",
             CrashReplica | CrashAll | DeleteAll | PartitionPrimary | LoseReplicaVolume | StartCutOff | Scale
             | PowerLossAll | LaggingFailover | OperatorCrash

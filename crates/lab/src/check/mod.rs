@@ -64,6 +64,8 @@ const STANDARD_CLASS: &str = StorageClass::Standard.name();
 const POD_READY_MS_DEFAULT: u64 = 60_000;
 /// Some operators wait for two minutes before they choose a primary, and look only twice a minute.
 const OPERATOR_PATIENCE_MS: u64 = 180_000;
+/// How long the row of crash states tries them.
+const CRASH_STATES_MS: u64 = 60_000;
 const MARKDOWN_FILE: &str = "table.md";
 /// The scenario that a search takes, unless `--save` names another place.
 const SCENARIO_FILE: &str = "all-events.yaml";
@@ -104,10 +106,18 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
         let target = tokio::task::block_in_place(|| runner::run_events(&job, &mut table));
         let target = target.or_else(|error| job.write_refusal(&error).and(Err(error)))?;
         let saved = job.save(&target, &table);
+        let search_of = |saved: &PathBuf, for_ms| {
+            Search::of_file(saved.clone(), for_ms, Out { out: Some(job.dir.clone()) }, args.privileged)
+        };
+        let wants_states = job.runs().contains(&Event::CrashStates) && Event::CrashStates.obstacle(&target).is_none();
+        if let (Ok(saved), true) = (&saved, wants_states && table.can_be_searched()) {
+            job.write_unfinished(table.clone(), Event::CrashStates, &target)?;
+            let case = Box::pin(search::try_crash_states(search_of(saved, CRASH_STATES_MS), &job.accepted)).await;
+            table.rows.push(Row::new(Event::CrashStates, &target, |_| case));
+        }
         if let (Ok(saved), Some(for_ms)) = (&saved, args.search_ms.filter(|_| table.can_be_searched())) {
-            job.write_unfinished(table.clone(), &target)?;
-            let search = Search::of_file(saved.clone(), for_ms, Out { out: Some(job.dir.clone()) }, args.privileged);
-            let cases = Box::pin(search::find(&search, "default", false)).await;
+            job.write_unfinished(table.clone(), Event::Search, &target)?;
+            let cases = Box::pin(search::find(&search_of(saved, for_ms), "default", false)).await;
             table.rows.push(Row::new(Event::Search, &target, |name| cases.to_case(name)));
         }
         table.finish(&job.accepted);
@@ -217,9 +227,9 @@ impl<'a> Job<'a> {
     }
 
     /// Writes the table that a process leaves if it is killed during the search.
-    fn write_unfinished(&self, mut table: Table, target: &Target) -> Result<(), CliError> {
+    fn write_unfinished(&self, mut table: Table, event: Event, target: &Target) -> Result<(), CliError> {
         let reason = "holdfast was killed before the end of the search";
-        table.rows.push(Row::new(Event::Search, target, |name| Case::undecided(name, reason)));
+        table.rows.push(Row::new(event, target, |name| Case::undecided(name, reason)));
         table.finish(&self.accepted);
         self.write(&table)
     }

@@ -230,6 +230,7 @@ impl Installing<'_> {
                 .await
         };
         let options = stage::Options {
+            records_volumes: false,
             seed: SEED,
             allows_privileged: job.allows_privileged,
             shows_setup: first.is_none(),

@@ -74,6 +74,7 @@ impl Schedule {
         for event in std::mem::take(&mut self.pending) {
             match event.obstacle(&target) {
                 Some(reason) => drop(self.add(Row::new(event, &target, |name| Case::not_tried(name, reason)))),
+                None if event == Event::CrashStates => {}
                 None => self.pending.push_back(event),
             }
         }

@@ -26,9 +26,11 @@ pub(super) fn from_trace(trace: &Trace, secrets: &Secrets) -> Vec<Disk> {
             DiskEffect::FailedSync(_) => &Loss::default(),
             DiskEffect::DelayedSync(_) | DiskEffect::Rejections(_) => return None,
         };
+        let rename =
+            loss.unsynced_rename.as_ref().map(|rename| format!("; `{rename}` came without a sync of that file"));
         Some(Disk {
             at_ms: relative(trace, event.at_ms),
-            sentence: secrets.hide(&event.to_string()),
+            sentence: secrets.hide(&format!("{event}{}", rename.unwrap_or_default())),
             files: loss.files.iter().map(|file| LostFile { path: secrets.hide(&file.path), ..file.clone() }).collect(),
             undone: texts(&loss.undone),
             last_operations: texts(&loss.last_operations),

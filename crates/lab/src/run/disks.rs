@@ -9,6 +9,7 @@ use disk_fs::{Support, Volume};
 use disk_model::Pattern;
 use domain::State;
 use domain::driver::{DRIVER_FUSE, DRIVER_LOOP};
+use domain::object::Pod;
 
 /// The field of a scenario's `cluster` that chooses the default storage class.
 pub(crate) const CLASS_FIELD: &str = "storage-class";
@@ -47,12 +48,15 @@ pub(super) fn take_operation_counts(data_dir: &Path, state: &State) -> io::Resul
     let storage = local_cluster::Layout::open(data_dir)?.storage();
     let mut counts = OperationCounts::new();
     for (key, pod) in &state.pods {
-        let volumes =
-            pod.claims.iter().filter_map(|one| state.volumes.get(state.claims.get(&one.claim)?.volume.as_ref()?));
-        for volume in volumes.filter(|volume| volume.spec.driver.as_str() == DRIVER_FUSE) {
-            let kinds = Volume { dir: storage.join(volume.spec.handle.as_str()) }.take_kinds()?;
-            counts.entry(key.to_string()).or_default().extend(kinds);
+        for volume in fuse_volumes(&storage, state, pod) {
+            counts.entry(key.to_string()).or_default().extend(volume.take_kinds()?);
         }
     }
     Ok(counts)
+}
+
+pub(super) fn fuse_volumes(storage: &Path, state: &State, pod: &Pod) -> Vec<Volume> {
+    let volumes = pod.claims.iter().filter_map(|one| state.volumes.get(state.claims.get(&one.claim)?.volume.as_ref()?));
+    let of_fuse = volumes.filter(|volume| volume.spec.driver.as_str() == DRIVER_FUSE);
+    of_fuse.map(|volume| Volume { dir: storage.join(volume.spec.handle.as_str()) }).collect()
 }

@@ -26,8 +26,9 @@ use trace::source::Source;
 
 use super::beside;
 use super::containers::Containers;
+use super::model_load::probe::Probe;
 use super::model_load::writes::Write;
-use super::model_load::{ModelClients, Pace, remove_client_pods};
+use super::model_load::{Additions, ModelClients, Pace, remove_client_pods};
 use super::observations::Observations;
 use super::process_group::ProcessGroup;
 use crate::scenario::Load;
@@ -233,6 +234,14 @@ impl Clients {
             ended.map_err(anyhow::Error::from)??;
         }
         Ok(())
+    }
+
+    /// Ends all clients. Returns the way to the data of the first load with a model, and what that has added to its set.
+    pub(super) async fn halt(&mut self) -> Result<(Probe, Additions), CliError> {
+        self.must_stop.send_replace(true);
+        let halted = join_all(self.with_models.iter_mut().map(ModelClients::halt)).await;
+        let first = halted.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter().next();
+        first.ok_or_else(|| CliError::refused("no load has a model"))
     }
 
     /// Starts the loads with a model again after [`Self::end_episode`].

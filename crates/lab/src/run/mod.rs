@@ -20,6 +20,7 @@ mod load;
 mod log_excerpts;
 mod log_news;
 mod log_text;
+pub(crate) mod lone_server;
 mod model_load;
 pub(crate) mod needs;
 pub(crate) mod objects;

@@ -40,6 +40,8 @@ impl LeftBehind {
 pub(super) struct OwnCluster {
     dir: PathBuf,
     allows_privileged: bool,
+    /// Whether the volumes of the class `fuse` record their changes from the start.
+    pub(super) records_volumes: bool,
     /// Removes the cluster if this process ends without having done that, for example because it is killed.
     guard: Child,
 }
@@ -56,7 +58,7 @@ impl OwnCluster {
             shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()
         };
         let guard = start_guard().map_err(|error| CliError::refused(format!("starting /bin/sh: {error}")))?;
-        Ok(Self { dir, allows_privileged, guard })
+        Ok(Self { dir, allows_privileged, records_volumes: false, guard })
     }
 
     pub(super) fn dir(&self) -> &Path {
@@ -88,6 +90,10 @@ impl OwnCluster {
             error
         })?;
         status.network_note.iter().for_each(print::note);
+        if self.records_volumes {
+            let record = || disk_fs::record_volumes(&local_cluster::Layout::open(&self.dir)?.storage());
+            record().map_err(|error| CliError::refused(format!("beginning to record the volumes: {error}")))?;
+        }
         let client = Client::new(&ClusterAddress::Directory(self.dir.clone()));
         let nodes = up::create_classes(&client, given.up.storage_class).await?;
         up::describe_runtime(&nodes).iter().for_each(print::note);

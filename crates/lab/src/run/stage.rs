@@ -50,8 +50,8 @@ pub(crate) struct Closed {
 /// Pods are named `NAMESPACE/NAME`, and times are those of [`duration::now_ms`].
 pub(crate) struct Stage<'a> {
     experiment: &'a Experiment<'a>,
-    prepared: &'a mut Prepared,
-    live: &'a mut Live,
+    pub(super) prepared: &'a mut Prepared,
+    pub(super) live: &'a mut Live,
     /// The first values of the picks, which loads and expectations keep.
     picked: &'a BTreeMap<String, String>,
     /// When the loads with a model were last started.
@@ -69,6 +69,8 @@ pub(crate) struct Options {
     pub(crate) shows_setup: bool,
     /// Whether steps may wait for log lines, starts and roles. Watching them closely takes processor time.
     pub(crate) watches_events: bool,
+    /// Whether the volumes of the class `fuse` record their changes from the start.
+    pub(crate) records_volumes: bool,
 }
 
 /// Starts a cluster and the loads of a scenario without steps, calls `execute`, and removes the cluster. `stop` cancels everything but
@@ -93,7 +95,7 @@ pub(crate) async fn open(
 
 async fn run_in_own_cluster(
     source: &Source,
-    Options { seed, allows_privileged, shows_setup, watches_events }: Options,
+    Options { seed, allows_privileged, shows_setup, watches_events, records_volumes }: Options,
     stop: impl Future<Output = u8>,
     complete: impl AsyncFnOnce(&Installed<'_>) -> Result<Option<Source>, CliError>,
     execute: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
@@ -115,7 +117,8 @@ async fn run_in_own_cluster(
         code
     });
     let results = Results::default();
-    let own = OwnCluster::reserve(allows_privileged)?;
+    let mut own = OwnCluster::reserve(allows_privileged)?;
+    own.records_volumes = records_volumes;
     let experiment = Experiment {
         source,
         dir: own.dir().to_owned(),

@@ -54,6 +54,7 @@ pub(super) const SCENARIO: &Examples = &[
     ("load.*.in", "pods -l app=db"),
     ("load.*.image", "redis"),
     ("load.*.keys", "5"),
+    ("load.*.size", "100-9000"),
     ("load.*.settle", "1m"),
     ("load.*.add", "redis-cli sadd all $VALUE"),
     ("load.*.read", "redis-cli smembers all"),

@@ -88,6 +88,7 @@ pub(super) struct FileLoad {
     pub(super) within: Option<String>,
     pub(super) image: Option<String>,
     pub(super) keys: Option<String>,
+    pub(super) size: Option<String>,
     pub(super) settle: Option<String>,
     pub(super) add: Option<String>,
     pub(super) read: Option<String>,

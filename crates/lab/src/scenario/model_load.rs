@@ -2,6 +2,7 @@
 //! history is recorded.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::path::Path;
 
 use consistency::{Function, Model};
@@ -23,6 +24,9 @@ pub(crate) const SETTLE_MS_DEFAULT: u64 = 30_000;
 const KEYS_DEFAULT: u32 = 3;
 const LISTS_DEFAULT: u32 = 8;
 const KEYS_MAX: u32 = 100;
+/// Linux limits an argument to 128 KiB.
+const SIZE_MAX: u64 = 65_536;
+pub(crate) const PADDING_VARIABLE: &str = "PADDING";
 
 /// What a load with a model has beside the fields of all loads.
 #[derive(Clone, Debug)]
@@ -36,6 +40,8 @@ pub(crate) struct ModelLoad {
     pub(crate) variables: Vec<(&'static str, String)>,
     pub(crate) functions: Vec<Function>,
     pub(crate) keys: u32,
+    /// The number of letters that each `add` writes beside its value.
+    pub(crate) size: Option<RangeInclusive<u64>>,
     /// The number of further clients in each pod that only read.
     pub(crate) readers: u32,
     /// How long the program may take to recover, and to show a write, if the file says so.
@@ -81,8 +87,8 @@ impl ModelLoad {
         let Some(model) = given.model.as_deref().or(given.recipe.as_ref().map(|_| "set")) else {
             let has_place = given.within.is_some() || given.image.is_some() || given.client.is_some();
             let has_others = given.keys.is_some() || given.fails_with.is_some() || given.operations.is_some();
-            if given.entrance.is_some() || given.then.is_some() {
-                return Err("`entrance` and `then` need `model`".to_owned());
+            if given.entrance.is_some() || given.then.is_some() || given.size.is_some() {
+                return Err("`entrance`, `then` and `size` need `model`".to_owned());
             }
             if has_place || has_others || given.settle.is_some() || given.readers.is_some() || !lines.is_empty() {
                 return Err(
@@ -148,7 +154,9 @@ impl ModelLoad {
             }
             None => None,
         };
+        let size = given.size.as_ref().map(|text| read_size(&reader.fill(text), model, &way)).transpose()?;
         Ok(Some(Self {
+            size,
             entrance,
             then,
             model,
@@ -176,6 +184,11 @@ impl ModelLoad {
     /// Whether it has a client at an entrance, now or later.
     pub(crate) fn has_application(&self) -> bool {
         !self.entrance.is_empty() || !self.last().entrance.is_empty()
+    }
+
+    /// Whether a `size` is known to reach its database.
+    pub(crate) fn writes_padding(&self) -> bool {
+        self.model == Model::Set && self.way.writes_padding()
     }
 
     pub(crate) fn password(&self) -> Option<&SecretKey> {
@@ -222,6 +235,30 @@ impl ModelLoad {
         }
         commands
     }
+}
+
+impl Way {
+    fn writes_padding(&self) -> bool {
+        match self {
+            Self::Commands { lines, .. } => {
+                lines.get(&Function::Add).is_some_and(|line| line.texts().concat().contains(PADDING_VARIABLE))
+            }
+            Self::Client(_) => true,
+            Self::Program(_) | Self::Recipe(_) => false,
+        }
+    }
+}
+
+fn read_size(text: &str, model: Model, way: &Way) -> Result<RangeInclusive<u64>, String> {
+    if model != Model::Set || !(way.writes_padding() || matches!(way, Way::Program(_))) {
+        return Err(format!(
+            "size: it needs `model: set`, with `client`, `run`, or an `add` that writes ${PADDING_VARIABLE}"
+        ));
+    }
+    let (least, most) = text.split_once('-').unwrap_or((text, text));
+    let size = least.parse().ok().zip(most.parse().ok()).map(|(least, most)| least..=most);
+    size.filter(|size| !size.is_empty() && *size.end() <= SIZE_MAX)
+        .ok_or_else(|| format!("size: expected up to {SIZE_MAX} bytes, or a range such as 100-9000"))
 }
 
 fn check_database_fields(given: &FileLoad) -> Result<(), String> {

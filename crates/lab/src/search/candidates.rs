@@ -43,7 +43,7 @@ pub(super) enum Role {
 pub(super) struct Move {
     pub(super) kind: Kind,
     pub(super) role: Role,
-    /// Which action or workload, for the kinds that take one. For a power loss, the number of its file operation, or 0.
+    /// Which action or workload, for the kinds that take one. For a power loss or a failed sync, the number of its file operation, or 0.
     pub(super) index: usize,
 }
 
@@ -91,6 +91,8 @@ pub(super) struct Table {
     pub(super) workloads: usize,
     /// The number of the kinds of file operations.
     pub(super) operations: usize,
+    /// The numbers of those that sync a file, from 1.
+    pub(super) file_syncs: Vec<usize>,
     pub(super) has_pairs: bool,
 }
 
@@ -221,6 +223,9 @@ impl Table {
                 // These take turns with the other kinds. They hit all pods if they may, because a replica would hide the loss.
                 ranked.extend((1..=self.operations).map(|index| (rank + index, Move { index, ..moves[0].clone() })));
             }
+            if kind == Kind::FailSync {
+                ranked.extend(self.file_syncs.iter().map(|&index| (rank + index, Move { index, ..moves[0].clone() })));
+            }
             // The user has listed each action on purpose.
             let gap = if kind == Kind::Action { 0 } else { OPENING_EPISODES };
             ranked.extend(moves.into_iter().enumerate().map(|(turn, one)| (rank + turn * gap, one)));
@@ -315,6 +320,7 @@ mod tests {
         let kinds = kinds.iter().map(|kind| (*kind, usize::MAX)).collect();
         Table {
             kinds,
+            file_syncs: vec![1],
             pods: 3,
             roles: vec![Role::Named("leader".into()), Role::Other],
             actions: 2,

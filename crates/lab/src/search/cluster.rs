@@ -96,6 +96,7 @@ impl Cluster {
                 allows_privileged: self.allows_privileged,
                 shows_setup: false,
                 watches_events: true,
+                records_volumes: false,
             };
             let closed = Box::pin(stage::open(&source, options, stop, async |_| Ok(None), execute)).await;
             closed.left_behind.iter().for_each(|cluster| cluster.warn());

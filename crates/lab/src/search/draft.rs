@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use console::error::CliError;
+use console::print;
 use trace::source::Source;
 
 use super::runner::Plan;
@@ -78,6 +79,22 @@ impl Draft {
             self.document.set("cluster", Some(Yaml::Map(cluster)));
         }
         is_new
+    }
+
+    /// Gives a size to each load that has none, and would write it.
+    pub(super) fn default_to_size(&mut self, scenario: &Scenario, size: &str) {
+        let mut items = self.document.items("load").to_vec();
+        for (item, load) in items.iter_mut().zip(&scenario.loads) {
+            if load.model.as_ref().is_some_and(|model| model.size.is_none() && model.writes_padding()) {
+                let mut fields = item.clone().into_fields();
+                fields.insert("size".to_owned(), size.to_owned().into());
+                *item = Yaml::Map(fields);
+                print::sentence(&format!("the load {} gets the size {size}, so that its writes span pages", load.name));
+            }
+        }
+        if items != self.document.items("load") {
+            self.document.set("load", Some(Yaml::List(items)));
+        }
     }
 
     /// After a finding is saved, makes room for the next one.

@@ -93,7 +93,7 @@ impl FaultStep {
             // The data of the failed sync is readable until then.
             Kind::FailSync => {
                 let trigger = Trigger::After(self.for_ms.unwrap_or(0));
-                Self { kind: Kind::PowerLoss, trigger, for_ms: None, ..self.clone() }.steps(targets)
+                Self { kind: Kind::PowerLoss, index: 0, trigger, for_ms: None, ..self.clone() }.steps(targets)
             }
             Kind::Drain => vec![PlannedStep::command(&format!("uncordon {}", self.node))],
             _ => Vec::new(),
@@ -149,10 +149,11 @@ impl FaultStep {
             }
             Kind::SlowVolume => {
                 let sync_time = Some(ShortTime::of_ms(self.one_of(&[2_000, 200, 10_000])));
-                Injection::Volume { target, state: VolumeState::Slow, sync_time, volume: None, timing }
+                Injection::Volume { target, state: VolumeState::Slow, sync_time, path: None, volume: None, timing }
             }
             Kind::FailSync => {
-                Injection::Volume { target, state: VolumeState::FailSync, sync_time: None, volume: None, timing }
+                let path = targets.operation_of(self).cloned();
+                Injection::Volume { target, state: VolumeState::FailSync, sync_time: None, path, volume: None, timing }
             }
             Kind::Restart => Injection::Restart { target: each("node of "), new_boot: true, repetition },
             Kind::Clock => Injection::Clock {

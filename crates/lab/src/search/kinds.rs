@@ -153,9 +153,14 @@ impl Choice {
         self.kinds.iter().copied().find(|kind| kind.is_of_disks())
     }
 
-    /// Whether a power loss may be drawn, and so the file operations are worth learning.
-    pub(super) fn may_cut_power(&self) -> bool {
-        self.kinds.is_empty() || self.kinds.iter().any(|kind| matches!(kind, Kind::PowerLoss | Kind::Torn))
+    /// Whether a fault may be aimed at a file operation, and so these are worth learning.
+    pub(super) fn may_aim_at_files(&self) -> bool {
+        self.kinds.is_empty() || self.kinds.contains(&Kind::PowerLoss) || self.needs_large_values()
+    }
+
+    /// Whether it names a fault that small records rarely meet.
+    pub(super) fn needs_large_values(&self) -> bool {
+        self.kinds.iter().any(|kind| matches!(kind, Kind::Torn | Kind::FailSync))
     }
 
     /// The kinds that are wanted and can work. It prints them, and the reasons for the others.

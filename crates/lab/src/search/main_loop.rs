@@ -25,7 +25,7 @@ use crate::rate::Rate;
 use crate::report::PAGE_FILE;
 use crate::scenario::writing;
 use crate::verdict::evidence::FaultEvidence;
-use crate::verdict::{Case, Cases, Status};
+use crate::verdict::{Case, Cases, Status, notes};
 
 /// The search ends when so many clusters in a row have not passed without faults.
 const UNFIT_MAX: usize = 3;
@@ -109,7 +109,7 @@ impl MainLoop<'_> {
         let mut running = 0;
         loop {
             while running < if self.progress.is_some() { self.runner.jobs } else { 1 } && self.runner.can_start() {
-                let learns_operations = self.progress.is_none() && self.args.choice.may_cut_power();
+                let learns_operations = self.progress.is_none() && self.args.choice.may_aim_at_files();
                 let cluster = Cluster { learns_operations, ..cluster.clone() };
                 threads.spawn_blocking(move || cluster.run());
                 running += 1;
@@ -180,6 +180,7 @@ impl MainLoop<'_> {
             actions: actions.len(),
             workloads: workloads.len(),
             operations: operations.len(),
+            file_syncs: self.targets.file_syncs(),
             has_pairs: self.args.choice.faults > 1,
         };
         let drawn_actions = if kinds.contains_key(&Kind::Action) { actions.len() } else { 0 };
@@ -226,6 +227,12 @@ impl MainLoop<'_> {
             tally.add_action(episode.fault_steps[0].index, episode.fault_steps[0].is_done);
             // No fault can meet an event that comes before the action has returned.
             events.retain(|(_, at_ms)| *at_ms >= episode.healed_ms);
+        }
+        if !tally.has_unsynced_rename
+            && let Some(note) = notes::unsynced_rename(&trial.run.trace())
+        {
+            tally.has_unsynced_rename = true;
+            print::note(format!("note: {note}"));
         }
         trial.step_errors.iter().for_each(|error| print::note(format!("note: a step has failed: {error}")));
         let effective = tally.add(trial, episode, case.status().is_good());

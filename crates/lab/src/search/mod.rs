@@ -4,11 +4,13 @@
 //! `main_loop.rs` is the main loop. It gives the `candidates.rs` to each `cluster.rs`, which runs them as `episode.rs` says. `targets.rs`, `roles.rs`
 //! and `lines.rs` learn from a quiet cluster what there is to hit, and `pace.rs` and `reaction.rs` how long to wait. After a failure,
 //! `replay.rs` writes the `fault_steps.rs` into the user's file (`draft.rs`), and `runner.rs` runs that. `finding.rs` keeps it, and tries the
-//! shorter scenarios that `shrinker.rs` proposes. `account/` is the search for the bugs of an operator.
+//! shorter scenarios that `shrinker.rs` proposes. `account/` is the search for the bugs of an operator, and `crash_states/` tries the states that a
+//! power loss can leave.
 
 mod account;
 mod candidates;
 mod cluster;
+mod crash_states;
 mod draft;
 mod episode;
 mod fault_steps;
@@ -27,7 +29,7 @@ mod tally;
 mod targets;
 mod trial;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -40,7 +42,7 @@ use trace::source::Source;
 
 use self::draft::Draft;
 use self::finding::Sighting;
-use self::kinds::{Choice, Kind};
+use self::kinds::Choice;
 use self::results::{ResultFlags, Results};
 use self::runner::{Plan, Runner};
 use self::shrinker::{Origin, TRIES};
@@ -50,10 +52,12 @@ use crate::report::Out;
 use crate::run::disks::{FUSE_CLASS, probe_fuse};
 use crate::run::inputs;
 use crate::scenario::{Parameters, Scenario, open_source};
-use crate::verdict::{Case, Cases, Conclusion};
+use crate::verdict::{Case, Cases, Conclusion, Status};
 
 /// So many undecided runs are kept.
 const UNDECIDED_KEPT: usize = 3;
+/// Records within a sector, and across several pages.
+const SIZE_FOR_DISKS: &str = "0-10000";
 
 /// The flags of `experiment search`.
 #[derive(Debug, Args)]
@@ -78,6 +82,8 @@ pub struct Search {
     #[command(flatten)]
     choice: Choice,
     #[command(flatten)]
+    states: crash_states::Flags,
+    #[command(flatten)]
     results: ResultFlags,
     /// With --account: run only one part of the plans, such as 2/4.
     #[arg(long, value_name = "PART/PARTS", requires = "account")]
@@ -101,6 +107,7 @@ impl Search {
             seed: None,
             selector: None,
             choice: Choice::default(),
+            states: crash_states::Flags::default(),
             results: ResultFlags::default(),
             shard: None,
             shrinking: Shrinking::default(),
@@ -108,6 +115,21 @@ impl Search {
             privileged,
         }
     }
+}
+
+/// The row of a check that tries crash states for so long.
+pub(crate) async fn try_crash_states(mut search: Search, accepted: &BTreeSet<String>) -> Case {
+    search.states.crash_states = true;
+    let own = accepted.iter().filter(|name| crash_states::validate_accepted(name).is_ok());
+    search.results.accept = own.cloned().collect();
+    let mut results = Results::new(&search.results, &search.file);
+    if let Err(refusal) = Box::pin(start(&search, "default", false, &mut results)).await {
+        results.cases.add_doubt(refusal);
+    }
+    let with_status = |status| results.cases.iter().find(|case| case.status() == status).cloned();
+    let summary = results.cases.summary_case(crash_states::NAME, &results.progress);
+    let accepted = with_status(Status::Accepted).filter(|_| summary.status() == Status::PASSED);
+    with_status(Status::WRONG).or(accepted).unwrap_or(summary)
 }
 
 /// The flags that `experiment search` and `experiment run --shrink` share.
@@ -155,8 +177,13 @@ pub(crate) async fn find(args: &Search, namespace: &str, is_named: bool) -> Case
 
 /// An error means that no run has been made.
 async fn start(args: &Search, namespace: &str, is_named: bool, results: &mut Results<'_>) -> Result<(), CliError> {
-    results.begin(if args.account.is_some() { account::validate_accepted } else { kinds::validate_accepted })?;
-    let mut draft = open_draft(&open_source(&args.file, &args.parameters)?, args.shrinking.save.as_deref(), is_named)?;
+    results.begin(match &args.account {
+        Some(_) => account::validate_accepted,
+        None if args.states.are_given() => crash_states::validate_accepted,
+        None => kinds::validate_accepted,
+    })?;
+    let source = open_source(&args.file, &args.parameters)?;
+    let mut draft = open_draft(&source, args.shrinking.save.as_deref(), is_named)?;
     let runner_for = |draft| Runner::new(draft, &args.shrinking, args.out.out.as_deref(), args.privileged);
     if let Some(account) = &args.account {
         let order = account::Order::new(args, account, namespace, &draft)?;
@@ -172,12 +199,20 @@ async fn start(args: &Search, namespace: &str, is_named: bool, results: &mut Res
         draft.expect_recovery();
     }
     if let Some(kind) = args.choice.named_disk_fault() {
-        choose_fuse(&mut draft, kind)?;
+        choose_fuse(&mut draft, &kind.to_string(), &format!("--kinds {kind}"))?;
+    } else if args.states.are_given() {
+        choose_fuse(&mut draft, "crash states", "--crash-states")?;
+    }
+    if args.choice.needs_large_values() || args.states.are_given() {
+        draft.default_to_size(&scenario, SIZE_FOR_DISKS);
     }
     if !draft.steps().is_empty() {
         print::note("note: the search draws its own steps, and leaves out those of the scenario");
     }
     let seed = args.seed.map_or_else(draw_seed, Ok).map_err(with_code(Failure::Unreachable))?;
+    if args.states.are_given() {
+        return Box::pin(crash_states::search(args, (&source, &draft), seed, results)).await;
+    }
     let mut runner = runner_for(draft)?;
     let ended = Box::pin(main_loop::run(args, &mut runner, results, targets, seed)).await;
     results.finish(ended);
@@ -186,10 +221,10 @@ async fn start(args: &Search, namespace: &str, is_named: bool, results: &mut Res
 }
 
 /// Gives the class `fuse` to the claims that name none.
-fn choose_fuse(draft: &mut Draft, kind: Kind) -> Result<(), CliError> {
+fn choose_fuse(draft: &mut Draft, purpose: &str, flag: &str) -> Result<(), CliError> {
     match probe_fuse() {
         Ok(_) if draft.default_to_class(FUSE_CLASS) => {
-            print::sentence(&format!("claims that name no storage class get the class fuse, for {kind}"))
+            print::sentence(&format!("claims that name no storage class get the class fuse, for {purpose}"))
         }
         Ok(_) => {}
         // The claims may name the class `loop`.
@@ -197,7 +232,7 @@ fn choose_fuse(draft: &mut Draft, kind: Kind) -> Result<(), CliError> {
             print::note(format!("note: the storage class fuse is off: {error}"))
         }
         Err(error) => {
-            return Err(CliError::usage(format!("--kinds {kind}: needs root, or the storage class fuse: {error}")));
+            return Err(CliError::usage(format!("{flag}: needs root, or the storage class fuse: {error}")));
         }
     }
     Ok(())

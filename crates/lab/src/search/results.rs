@@ -14,7 +14,7 @@ use crate::verdict::Cases;
 pub(super) struct ResultFlags {
     /// A failure that does not change the exit code, such as crash:lost-writes, or with --account crash:missing/secret/tls; can be repeated.
     #[arg(long, value_name = "KIND:FAILURE", value_delimiter = ',')]
-    accept: Vec<String>,
+    pub(super) accept: Vec<String>,
     /// File with such a failure on each line.
     #[arg(long, value_name = "FILE")]
     accept_file: Option<PathBuf>,

@@ -15,6 +15,8 @@ use crate::verdict::{Cases, Status};
 pub(super) struct Tally {
     /// The episodes that have failed by a timeout, but not again in a new cluster.
     pub(super) unconfirmed: usize,
+    /// Whether a note has named a rename without a sync.
+    pub(super) has_unsynced_rename: bool,
     /// The name of each action, and whether it has ever succeeded; `None` until it is tried.
     actions: Vec<(String, Option<bool>)>,
     /// The expectations whose periods no judged episode has had; `None` before the first.
@@ -43,6 +45,7 @@ impl Tally {
         let kinds = kinds.map(|kind| (kind, Coverage::NotTried)).collect();
         Self {
             unconfirmed: 0,
+            has_unsynced_rename: false,
             actions: actions.map(|action| (action, None)).collect(),
             missing_periods: None,
             writes: 0,

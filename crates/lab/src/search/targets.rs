@@ -6,7 +6,7 @@ use api::selector::Selector;
 use consistency::Model;
 use console::error::CliError;
 use console::print;
-use disk_model::Pattern;
+use disk_model::{Pattern, Verb};
 use domain::State;
 use domain::id::Key;
 use domain::object::Pod;
@@ -200,7 +200,13 @@ impl Targets {
         self.operations.truncate(OPERATIONS_MAX);
     }
 
-    /// The file operation at which a step cuts the power.
+    /// The numbers of the operations that may sync a file.
+    pub(super) fn file_syncs(&self) -> Vec<usize> {
+        let syncs = (1..).zip(&self.operations).filter(|(_, kind)| kind.verb() == Verb::Sync && kind.path() != ".");
+        syncs.map(|(number, _)| number).collect()
+    }
+
+    /// The file operation at which a step cuts the power, or that it lets fail.
     pub(super) fn operation_of(&self, fault_step: &FaultStep) -> Option<&Pattern> {
         if fault_step.kind.is_of_disks() { self.operations.get(fault_step.index.checked_sub(1)?) } else { None }
     }
@@ -253,7 +259,9 @@ impl Targets {
             Kind::Drain | Kind::Restart => fault_step.node.clone(),
             _ => print::some_names(&fault_step.pods),
         };
-        let moment = self.operation_of(fault_step).map(|operation| format!(" after `{operation}`")).unwrap_or_default();
+        let word = if fault_step.kind == Kind::FailSync { "at" } else { "after" };
+        let moment =
+            self.operation_of(fault_step).map(|operation| format!(" {word} `{operation}`")).unwrap_or_default();
         format!("{} {object}{moment}", fault_step.kind)
     }
 

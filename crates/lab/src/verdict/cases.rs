@@ -41,7 +41,7 @@ impl Serialize for Status {
     }
 }
 
-/// A named result. Only a [`Judgement`] makes one pass.
+/// A named result. Only a [`Judgement`] or the read of a crash state makes one pass.
 #[derive(Clone, Debug)]
 pub(crate) struct Case {
     pub(crate) name: String,
@@ -94,6 +94,15 @@ impl Case {
         Self { failures, ..Self::new(name, Status::WRONG, message) }
     }
 
+    /// The case of a program that was started on a crash state. `SCOPE:KIND` accepts its failure.
+    pub(crate) fn of_crash_state(name: &str, failure: Option<(&str, FailureKind)>, message: &str) -> Self {
+        Self {
+            kinds: failure.iter().map(|(_, kind)| *kind).collect(),
+            failures: failure.iter().map(|(scope, kind)| vec![format!("{scope}:{kind}")]).collect(),
+            ..Self::new(name, if failure.is_some() { Status::WRONG } else { Status::PASSED }, message)
+        }
+    }
+
     /// A case for which no run gives a result.
     pub(crate) fn undecided(name: &str, reason: &str) -> Self {
         Self::new(name, Status::UNDECIDED, reason)
@@ -126,7 +135,7 @@ pub(crate) struct Cases {
     tolerates_undecided: bool,
     /// Why the list as a whole proves too little.
     doubt: Option<CliError>,
-    /// The lines `not covered:` of the list as a whole.
+    /// The notes and the lines `not covered:` of the list as a whole.
     gaps: Vec<String>,
 }
 
@@ -199,6 +208,14 @@ impl Cases {
 
     pub(crate) fn add_gaps(&mut self, gaps: Vec<String>) {
         self.gaps.extend(gaps.iter().map(|gap| format!("not covered: {gap}")));
+    }
+
+    pub(crate) fn add_note(&mut self, note: String) {
+        self.gaps.push(note);
+    }
+
+    pub(crate) fn has_failure(&self) -> bool {
+        self.count(Status::WRONG) > 0
     }
 
     pub(crate) const fn accepted(&self) -> &BTreeSet<String> {

@@ -70,6 +70,17 @@ pub(super) fn of_run(trace: &Trace, scenario: &Scenario, never_began: bool) -> V
     notes
 }
 
+/// A sentence about the first file that has replaced another without a sync, before a power loss.
+pub(crate) fn unsynced_rename(trace: &Trace) -> Option<String> {
+    let rename = trace.facts.disks.iter().find_map(|event| match &event.effect {
+        DiskEffect::Loss(loss) => loss.unsynced_rename.as_ref(),
+        _ => None,
+    })?;
+    Some(format!(
+        "`{rename}` came without a sync of that file; ext4 forgives that, but another file system may leave it empty"
+    ))
+}
+
 /// The warning for a run whose volumes may have lost more than a real disk would.
 pub(super) fn disk_caveat(trace: &Trace) -> Option<String> {
     let loss = trace.facts.disks.iter().find(|event| matches!(event.effect, DiskEffect::Loss(_)))?;

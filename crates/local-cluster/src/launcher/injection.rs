@@ -50,7 +50,7 @@ impl Launcher {
                 self.check_has_clock(target).await?;
                 check_is_awaited(client, &self.parts.notices)?;
             }
-            FaultKind::Volume { target, volume, fault } => self.check_volumes(target, volume.as_deref(), *fault)?,
+            FaultKind::Volume { target, volume, fault, .. } => self.check_volumes(target, volume.as_deref(), *fault)?,
             FaultKind::PowerLossAfter { nodes, .. } => self.check_loses_power(nodes, Some("--after"))?,
             FaultKind::Damage { .. } => unreachable!("invariant: `on_asked` gives damage to a task"),
             FaultKind::OfAccount { account, fault } => return self.begin_for_account(account, fault, for_ms),

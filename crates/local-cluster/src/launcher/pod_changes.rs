@@ -215,7 +215,7 @@ impl Launcher {
                 let pod = self.find_started(target)?;
                 changes.extend(pod.map(|pod| Change::Clock { pod_dir: pod.dir(), ahead_ms: *ahead_ms }));
             }
-            FaultKind::Volume { target, volume: name, fault } => {
+            FaultKind::Volume { target, volume: name, fault, sync } => {
                 let Some(pod) = self.find_started(target)? else { return Ok(changes) };
                 for (_, volume) in volume_faults::volumes_of(&pod, name.as_deref())? {
                     // The counter comes first, so that it misses no rejection.
@@ -235,7 +235,9 @@ impl Launcher {
                         VolumeFault::Slow { sync_ms } => {
                             on_fuse(volume, disk_fs::Fault::Slow { id, delay: Duration::from_millis(*sync_ms) })
                         }
-                        VolumeFault::FailSync => on_fuse(volume, disk_fs::Fault::FailSync { id }),
+                        VolumeFault::FailSync => {
+                            on_fuse(volume, disk_fs::Fault::FailSync { id, pattern: sync.clone() })
+                        }
                     });
                 }
             }

@@ -1,5 +1,6 @@
 //! The storage class `fuse`, in the clusters of an ordinary user. Root only makes the machine of that user.
 
+mod crash_states;
 mod long;
 
 use std::path::PathBuf;
@@ -116,7 +117,8 @@ fn a_power_loss_keeps_the_data_of_each_kind_of_sync_and_drops_the_rest() {
         let kept: usize = shell(cluster, "tr -cd x < torn | wc -c").trim().parse().unwrap();
         assert!(kept.is_multiple_of(512) && (16_384..49_152).contains(&kept), "{kept}");
 
-        ok(cluster, "fault volume pod/web-0 fail-sync");
+        ok(cluster, "fault volume pod/web-0 fail-sync --path d*");
+        shell(cluster, "echo z > spared && sync spared");
         assert!(
             in_volume(cluster, "web-0", "echo y | dd of=dsync conv=notrunc && sync dsync")
                 .stderr

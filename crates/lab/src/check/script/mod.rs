@@ -51,7 +51,7 @@ pub(super) async fn play(
     let mut script =
         Script { stage, job: builder.job, target: builder.target, next: builder.next, tried, notes: Vec::new() };
     match (event, &builder.target.operator) {
-        (Event::NoFault | Event::Search, _) => Box::pin(script.wait(quiet_until_ms)).await?,
+        (Event::NoFault | Event::CrashStates | Event::Search, _) => Box::pin(script.wait(quiet_until_ms)).await?,
         (Event::Upgrade, _) => Box::pin(script.upgrade()).await?,
         (Event::RollingRestart, Some(operator)) => Box::pin(script.restart_through(operator)).await?,
         (Event::OperatorDown, Some(operator)) => Box::pin(script.crash_without(operator)).await?,

@@ -112,7 +112,7 @@ impl Table {
         };
         self.notes
             .extend(accepted.iter().filter(has_passed).map(|name| format!("{name} is accepted, but did not occur")));
-        let is_sample = |row: &Row| row.runs > 0 && row.event != Event::Search && !row.shows_runs;
+        let is_sample = |row: &Row| row.runs > 0 && row.event < Event::CrashStates && !row.shows_runs;
         self.notes.extend(self.rows.iter().any(is_sample).then(|| SAMPLE.to_owned()));
         self.took_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.cases = cases;

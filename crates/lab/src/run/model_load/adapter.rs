@@ -14,11 +14,13 @@ use serde_json::{Value, json};
 use super::recorder::{Answer, Request, Response};
 use super::{database, refusals};
 use crate::run::containers::{Container, Output, Running, read_errors, read_more};
-use crate::scenario::model_load::{ModelLoad, Way};
+use crate::scenario::model_load::{ModelLoad, PADDING_VARIABLE, Way};
 use crate::scenario::words::Words;
 
 /// How long a ready-made client may take to start.
 const START_WITHIN: Duration = Duration::from_secs(30);
+/// How long a lasting program may take to end after its input.
+const END_WITHIN: Duration = Duration::from_millis(200);
 /// A user's program that has only failed for so long is started again, because it may cling to a dead connection.
 const FAILING_MAX: Duration = Duration::from_secs(10);
 /// How much of an answer that cannot be understood is quoted.
@@ -123,6 +125,16 @@ impl<'a> Adapter<'a> {
         }
     }
 
+    /// Lets the lasting program end by itself. One that is killed keeps its container from ending, until the init process of the
+    /// machine has reaped it.
+    pub(super) async fn close(self) {
+        if let Some(Program { mut process, streams, .. }) = self.program {
+            drop(streams);
+            // Otherwise it is killed after all.
+            let _ = tokio::time::timeout(END_WITHIN, process.wait()).await;
+        }
+    }
+
     /// Calls a function of a ready-made client that is no operation of the history.
     pub(super) async fn call(&mut self, function: &str) -> Response {
         self.warm_up().await;
@@ -142,6 +154,9 @@ impl<'a> Adapter<'a> {
         let numbers = [("KEY", &request.key), ("OLD", old), ("VALUE", value)].into_iter();
         let mut variables = self.load.variables.clone();
         variables.extend(numbers.filter_map(|(name, value)| Some((name, value.as_u64()?.to_string()))));
+        if command.texts().iter().any(|text| text.contains(PADDING_VARIABLE)) {
+            variables.push((PADDING_VARIABLE, request.padding.clone()));
+        }
         Ok(match self.container.start(self.container.argv(command, &variables), self.env, false).await {
             Ok((process, streams)) => of_output(self.load.model, &process.output(streams).await?, fails_with),
             Err(error) => Answer::Failed(format!("{error:#}")),
@@ -362,7 +377,7 @@ mod tests {
             (Model::Register, r#"{"type": "invoke"}"#, Err("ok, fail or info")),
             (Model::Register, "connected", Err("ok, fail or info")),
         ] {
-            let read = Request { function: Function::Read, key: Value::Null, value: Value::Null, is_final: false };
+            let read = Request::new(Function::Read, Value::Null, Value::Null);
             match (of_reply(line, |value| of_value(model, &read, value)).map(|response| response.answer), expected) {
                 (Err(error), Err(end)) => assert!(error.ends_with(end), "{error}"),
                 (found, expected) => assert_eq!(found.ok(), expected.ok(), "{line}"),

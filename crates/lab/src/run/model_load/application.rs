@@ -91,7 +91,7 @@ impl Probe {
         if self.settings.is_some() {
             self.value_of(inside.call("prepare").await)?;
         }
-        let request = |function, value| Request { function, key: Value::Null, value, is_final: false };
+        let request = |function, value| Request::new(function, Value::Null, value);
         let outside = self.through(address);
         for value in values.clone() {
             let mut adapter = outside.adapter(application, timeout);

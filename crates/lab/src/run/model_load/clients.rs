@@ -25,7 +25,7 @@ use super::application::{self, TRIAL_VALUES};
 use super::client_pods::ClientPods;
 use super::final_reads::{FinalReads, Round};
 use super::probe::Probe;
-use super::recorder::{Answer, Caller, Recorder, Request, Response};
+use super::recorder::{Additions, Answer, Caller, Recorder, Request, Response};
 use super::servers::{self, Servers};
 use super::stops::Stops;
 use super::writes::{Write, WriteOutcome, Writes};
@@ -351,6 +351,14 @@ impl ModelClients {
         let stopped = std::mem::take(&mut self.supervisor).join_all().await.into_iter().collect::<Result<(), _>>();
         let finished = self.shared.read_last(pace, skipped).await.and(stopped).and(self.shared.check_support());
         finished.map_err(|error| self.shared.in_load(&error))
+    }
+
+    /// Ends the clients without final reads. Returns the way to their data, and what they have added to a set.
+    pub(in crate::run) async fn halt(&mut self) -> Result<(Probe, Additions), CliError> {
+        self.stop();
+        let stopped = std::mem::take(&mut self.supervisor).join_all().await.into_iter().collect::<Result<(), _>>();
+        stopped.map_err(|error| self.shared.in_load(&error))?;
+        Ok((Probe::clone(&self.shared.probe()), lock(&self.shared.recorder).additions()))
     }
 
     pub(in crate::run) fn primaries(&self) -> Vec<Role> {

@@ -23,3 +23,4 @@ pub(super) mod writes;
 
 pub(super) use self::client_pods::remove as remove_client_pods;
 pub(super) use self::clients::{ModelClients, Pace};
+pub(crate) use self::recorder::Additions;

@@ -8,15 +8,18 @@ use consistency::Function;
 use console::error::CliError;
 use container_runtime::exec_session::EnvChanges;
 use db_clients::Settings;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::adapter::Adapter;
+use super::application::TRIAL_VALUES;
 use super::recorder::{Answer, Request, Response};
 use crate::run::containers::Container;
 use crate::scenario::Load;
 use crate::scenario::database::SecretKey;
 use crate::scenario::entrance::Address;
 use crate::scenario::model_load::{ModelLoad, Way};
+use crate::scenario::pods::Pods;
 use crate::scenario::recipe::{Recipe, RecipeUse};
 
 /// How long a program may take to start and to ask its server.
@@ -33,6 +36,13 @@ pub(crate) struct Probe {
     /// Only for a ready-made client.
     pub(super) settings: Option<Settings>,
     pub(super) recipe: Option<Recipe>,
+}
+
+/// What a client of another cluster needs to read the same data.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Access {
+    table: Option<String>,
+    password: Option<String>,
 }
 
 /// The reason why a server has not answered.
@@ -103,6 +113,41 @@ impl Probe {
         (old.is_some_and(|old| old != Some(password)) || probe.model.variables != self.model.variables).then_some(probe)
     }
 
+    pub(in crate::run) fn access(&self) -> Access {
+        let of_recipe = self.model.variables.iter().find(|(name, _)| *name == PASSWORD_VARIABLE);
+        let of_client = self.settings.as_ref().and_then(|settings| settings.password.clone());
+        Access {
+            table: self.settings.as_ref().map(|settings| settings.table.clone()),
+            password: of_client.or_else(|| Some(of_recipe?.1.clone())),
+        }
+    }
+
+    pub(in crate::run) fn with_access(&self, access: &Access) -> Self {
+        let with_password = access.password.as_ref().and_then(|password| self.with_password(password));
+        let mut probe = with_password.unwrap_or_else(|| self.clone());
+        if let Some((settings, table)) = probe.settings.as_mut().zip(access.table.as_ref()) {
+            settings.table.clone_from(table);
+        }
+        probe
+    }
+
+    pub(in crate::run) const fn pods(&self) -> &Pods {
+        &self.model.pods
+    }
+
+    /// Reads the set, outside of any history. Unless it `has_table`, a ready-made client only logs in.
+    pub(in crate::run) async fn read_set(&self, container: &Container, has_table: bool) -> Result<Vec<Value>, Refusal> {
+        let mut adapter = self.adapter(container, ANSWER_WITHIN);
+        let response = match self.settings.is_some() && !has_table {
+            true => adapter.call("status").await,
+            false => adapter.perform(&Request::new(Function::Read, Value::Null, Value::Null)).await,
+        };
+        adapter.close().await;
+        let values = self.value_of(response)?;
+        let is_of_load = |value: &&Value| value.as_u64().is_none_or(|value| !TRIAL_VALUES.contains(&value));
+        Ok(values.as_array().into_iter().flatten().filter(is_of_load).cloned().collect())
+    }
+
     /// The way to the same data for the load that takes over. It has no password yet.
     pub(super) fn handed_to(&self, load: &Load, next: &ModelLoad) -> Result<Self, CliError> {
         let mut probe = Self::new(&Load { model: Some(next.clone()), ..load.clone() }, None)?;
@@ -134,7 +179,7 @@ impl Probe {
     /// Logs in at the server of a container. A ready-made client returns its status, and a recipe reads the data.
     pub(in crate::run) async fn greet(&self, container: &Container) -> Result<Value, Refusal> {
         let mut adapter = self.adapter(container, ANSWER_WITHIN);
-        let read = Request { function: Function::Read, key: Value::Null, value: Value::Null, is_final: false };
+        let read = Request::new(Function::Read, Value::Null, Value::Null);
         let response =
             if self.settings.is_some() { adapter.call("status").await } else { adapter.perform(&read).await };
         self.value_of(response)

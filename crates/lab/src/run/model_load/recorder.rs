@@ -1,6 +1,7 @@
 //! Chooses the operations of a load, and writes them down with the times of one monotonic clock.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use consistency::{Entry, Function, Kind, Model};
@@ -30,6 +31,8 @@ pub(super) struct Request {
     pub(super) function: Function,
     #[serde(skip_serializing_if = "Value::is_null")]
     pub(super) key: Value,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(super) padding: String,
     #[serde(skip_serializing_if = "Value::is_null")]
     pub(super) value: Value,
     #[serde(skip)]
@@ -37,6 +40,10 @@ pub(super) struct Request {
 }
 
 impl Request {
+    pub(super) const fn new(function: Function, key: Value, value: Value) -> Self {
+        Self { function, key, padding: String::new(), value, is_final: false }
+    }
+
     pub(super) fn is_read(&self) -> bool {
         match self.function {
             Function::Txn => transactions::appended(&self.value).next().is_none(),
@@ -88,6 +95,15 @@ impl Answer {
     }
 }
 
+/// The values that a load has added to its set.
+#[derive(Debug)]
+pub(crate) struct Additions {
+    /// Each after the time of its acknowledgement, in that order.
+    pub(crate) acknowledged: Vec<(u64, u64)>,
+    /// All values from 1 to this one were sent.
+    pub(crate) highest: u64,
+}
+
 /// One client, as the history knows it.
 #[derive(Debug)]
 pub(super) struct Caller {
@@ -131,6 +147,7 @@ pub(super) struct Recorder {
     model: Model,
     functions: Vec<Function>,
     keys: u32,
+    size: Option<RangeInclusive<u64>>,
     began: Instant,
     began_ms: u64,
     chance: Chance,
@@ -169,6 +186,7 @@ impl Recorder {
             model: model.model,
             functions: model.functions.clone(),
             keys: model.keys,
+            size: model.size.clone(),
             began: Instant::now(),
             began_ms: duration::now_ms(),
             chance: Chance::new(seed, Stream::Clients),
@@ -257,7 +275,14 @@ impl Recorder {
             (Function::Cas, None) => (Function::Write, json!(self.values)),
             (Function::Add | Function::Write, _) => (function, json!(self.values)),
         };
-        Request { function, key, value, is_final: false }
+        let padding = if function == Function::Add { self.draw_padding() } else { String::new() };
+        Request { padding, ..Request::new(function, key, value) }
+    }
+
+    /// Random letters, which a database cannot compress much.
+    fn draw_padding(&mut self) -> String {
+        let len = self.size.clone().map_or(0, |size| self.chance.between(size));
+        (0..len).map(|_| char::from(b'a' + self.chance.below(26) as u8)).collect()
     }
 
     /// The next operation of a client that only reads. `None` if the read of a whole set is not due.
@@ -269,7 +294,7 @@ impl Recorder {
             Model::Register => (Function::Read, self.chance.between(1..=self.keys.into()).into(), Value::Null),
             Model::Append => (Function::Txn, Value::Null, self.transactions.draw_reads(&mut self.chance)),
         };
-        Some(Request { function, key, value, is_final: false })
+        Some(Request::new(function, key, value))
     }
 
     /// Notes how far the set in the pod of a client has got. The read need not be in the history.
@@ -291,12 +316,12 @@ impl Recorder {
 
     /// The reads that see all the data.
     pub(super) fn all_reads(&self, is_final: bool) -> Vec<Request> {
-        let read = |key| Request { function: Function::Read, key, value: Value::Null, is_final };
+        let read = |key| Request { is_final, ..Request::new(Function::Read, key, Value::Null) };
         match self.model {
             Model::Set => vec![read(Value::Null)],
             Model::Register => (1..=self.keys).map(|key| read(key.into())).collect(),
             Model::Append => {
-                let transaction = |value| Request { function: Function::Txn, key: Value::Null, value, is_final };
+                let transaction = |value| Request { is_final, ..Request::new(Function::Txn, Value::Null, value) };
                 self.transactions.all_reads().into_iter().map(transaction).collect()
             }
         }
@@ -313,6 +338,13 @@ impl Recorder {
             }
         }
         values
+    }
+
+    pub(super) fn additions(&self) -> Additions {
+        let acknowledged =
+            self.entries.iter().filter(|entry| entry.kind == Kind::Ok && entry.function == Function::Add);
+        let with_time = |entry: &Entry| Some((self.began_ms + entry.time? / 1_000_000, entry.value.as_u64()?));
+        Additions { acknowledged: acknowledged.filter_map(with_time).collect(), highest: self.values }
     }
 
     /// Returns the time of the beginning, for [`Self::end`].
@@ -398,7 +430,7 @@ impl Recorder {
         &mut self,
         caller: &Caller,
         kind: Kind,
-        Request { function, key, value, is_final }: Request,
+        Request { function, key, value, is_final, .. }: Request,
         error: Value,
     ) -> Duration {
         let (now, process, client) = (self.began.elapsed(), caller.process.into(), caller.name.clone().into());
@@ -493,7 +525,7 @@ mod tests {
         for (model, function, kept_count) in [(Model::Set, Function::Add, 2), (Model::Register, Function::Write, 4)] {
             let mut recorder = recorder(model);
             let mut caller = recorder.add_caller("db-0".into(), "default/db-0");
-            let write = Request { function, key: 1.into(), value: 1.into(), is_final: false };
+            let write = Request::new(function, 1.into(), 1.into());
             let read = recorder.all_reads(true).remove(0);
             for request in [write, read] {
                 let began = recorder.begin(&caller, &request);
@@ -514,7 +546,7 @@ mod tests {
         for seed in 0..20 {
             let mut recorder = Recorder::new("a", scenario.loads[0].model.as_ref().unwrap(), seed);
             let mut caller = recorder.add_caller("db-0".into(), "default/db-0");
-            let write = Request { function: Function::Write, key: 1.into(), value: 0.into(), is_final: false };
+            let write = Request::new(Function::Write, 1.into(), 0.into());
             recorder.end(&mut caller, write, Duration::ZERO, Answer::Failed("refused".into()).into());
             assert!(recorder.answered_ms.is_empty());
             let mut keys = BTreeSet::new();

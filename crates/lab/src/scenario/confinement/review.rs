@@ -145,6 +145,7 @@ impl<'a> Review<'a> {
             variables: _,
             functions: _,
             keys: _,
+            size: _,
             readers: _,
             settle_ms: _,
             entrance: _,

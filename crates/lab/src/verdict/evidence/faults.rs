@@ -458,7 +458,11 @@ mod tests {
             (FaultKind::Memory { target: db(), bytes: 1 }, nothing, Effect::NoEnd),
             (FaultKind::Memory { target: db(), bytes: 1 }, ended, Effect::EndedProcess),
             (FaultKind::PodPause { target: db() }, nothing, Effect::RanProcess),
-            (FaultKind::Volume { target: db(), volume: None, fault: VolumeFault::Full }, nothing, Effect::NoWrite),
+            (
+                FaultKind::Volume { target: db(), volume: None, fault: VolumeFault::Full, sync: None },
+                nothing,
+                Effect::NoWrite,
+            ),
             (damage(), nothing, Effect::UnreadDamage),
             (damage(), |facts| facts.processes[0].since_ms = 300, Effect::DamagedFile),
         ] {
@@ -499,7 +503,8 @@ mod tests {
                 (&[Some(0), None], Effect::UncountedRejections),
                 (&[], Effect::UncountedRejections),
             ] {
-                let kind = FaultKind::Volume { target: Endpoint::of_pod("default/db-0"), volume: None, fault };
+                let kind =
+                    FaultKind::Volume { target: Endpoint::of_pod("default/db-0"), volume: None, fault, sync: None };
                 let disks = counts.iter().copied().map(DiskEffect::Rejections).collect();
                 assert_eq!(effects_with_disks(kind, disks), [expected, Effect::MetWrite], "{fault}: {counts:?}");
             }
@@ -531,7 +536,12 @@ mod tests {
             delay_ms,
             jitter_ms,
         };
-        let slow = |sync_ms| FaultKind::Volume { target: target(), volume: None, fault: VolumeFault::Slow { sync_ms } };
+        let slow = |sync_ms| FaultKind::Volume {
+            target: target(),
+            volume: None,
+            fault: VolumeFault::Slow { sync_ms },
+            sync: None,
+        };
         let of_port = |fault| FaultKind::OfPort { port: 7, fault: Box::new(fault) };
         let clock = |ahead_ms| FaultKind::PodClock { target: target(), ahead_ms };
         for (zero, other, hit) in [

@@ -1,6 +1,9 @@
 //! The class `fuse` against ext4, real databases and the search.
 
+use std::collections::BTreeSet;
+
 use super::super::outcomes::{KEPT, LOST, assert_verdict};
+use super::crash_states::{search, with_stores};
 use super::*;
 
 /// Runs a scenario with 30 power losses, which take turns among these operations.
@@ -139,12 +142,64 @@ fn a_power_loss_leaves_only_states_that_ext4_allows() {
         let is_equal = in_volume(&cluster, "web-0", &format!("diff -r /fuse/{seed} /loop/{seed}")).code == Some(0);
         results.push((run("check"), is_equal, said.contains("directory change")));
     }
-    // Not all results are equal: ext4 may append zeros to a file, and writes some data at moments of its own.
+    // Not all results are equal: ext4 writes some data at moments of its own.
     let equal_losses = results.iter().filter(|(found, is_equal, _)| *found == ["lost\n"; 2] && *is_equal);
     assert!(
         equal_losses.clone().count() >= 10 && equal_losses.clone().any(|(.., has_undone)| *has_undone),
         "{results:?}"
     );
+}
+
+#[test]
+#[ignore = "needs root, /dev/fuse, loop devices and python3"]
+fn each_kind_of_state_that_ext4_leaves_can_be_left_by_the_model() {
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
+    apply_pod(&cluster, &["fuse", "loop"]);
+    let (mut of_model, mut of_ext4) = (BTreeSet::new(), BTreeSet::new());
+    for (seed, ending) in ["none", "commit", "sync"].into_iter().cycle().take(6).enumerate() {
+        let run = |verb: &str, class: &str, more: &[&str]| {
+            let [dir, seed] = [format!("/{class}/{seed}"), seed.to_string()];
+            let words = ["exec", "web-0", "--", needs::PYTHON, "-c", include_str!("../states.py"), verb, &dir, &seed];
+            cluster.ok(&[&words, more].concat())
+        };
+        // A `syncfs` of any volume also syncs those of the class `fuse`.
+        for class in ["loop", "fuse"] {
+            run("change", class, &[ending]);
+        }
+        lose_power(&cluster);
+        of_model.extend(run("look", "fuse", &[]).lines().map(str::to_owned));
+        of_ext4.extend(run("look", "loop", &[]).lines().map(str::to_owned));
+    }
+    assert!(of_model.contains("append: with zeros") && of_ext4.len() > 16, "{of_model:?}\n{of_ext4:?}");
+    assert_eq!(&of_ext4 - &of_model, [].into());
+}
+
+#[test]
+#[ignore = "needs root, /dev/fuse, uidmap and python3"]
+fn the_crash_states_show_each_classic_mistake_and_no_other() {
+    with_stores(|place| {
+        for (mistake, text) in [
+            ("torn-tail", "no sync would prevent"),
+            ("overwrite", "no sync would prevent"),
+            ("index-first", "missing sync: of log, before `write index"),
+            ("no-barrier", "missing sync: of log, before `write index"),
+        ] {
+            search(place, &format!("--with mistake={mistake}"), 1, &[text]);
+            search(place, &format!("--with mistake={mistake} --with version=right --for 20s"), 0, &["nothing found"]);
+        }
+    });
+}
+
+#[test]
+#[ignore = "needs root, /dev/fuse, uidmap and python3"]
+fn a_search_finds_a_store_that_repeats_a_failed_sync() {
+    with_stores(|place| {
+        let line =
+            "experiment search stores.yaml --kinds fail-sync --repeats 0 --shrink-for 0s --with mistake=repeated-sync";
+        assert_verdict(&alone(place, &format!("{line} --for 5m")), 1, LOST);
+        let said = alone(place, &format!("{line} --for 40s --with version=right"));
+        assert!(said.code == Some(0) && said.stdout.contains("fail-sync db-0 at `sync log`"), "{said:#?}");
+    });
 }
 
 #[test]
