@@ -262,8 +262,11 @@ impl Daemon {
             // The caller waits for the end of the connection.
             Request::Stop => {
                 self.shared.stop();
-                fs::remove_file(&self.socket)?;
-                std::process::exit(0);
+                match fs::remove_file(&self.socket) {
+                    // Another caller may be stopping it, too.
+                    Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                    _ => std::process::exit(0),
+                }
             }
         }
         Ok(Value::Null)

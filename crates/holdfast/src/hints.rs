@@ -51,6 +51,8 @@ const PRINTED_BY: &[(&str, &str, &[&str])] = &[
     ("faults/", "", &["fault"]),
     ("holdfast/src/commands/completion.rs", "", UNCHECKED),
     ("holdfast/src/hints.rs", "", UNCHECKED),
+    ("lab/src/run/lone_server.rs", "--no-backoff", &["fault crash"]),
+    ("lab/src/search/crash_states/", "", &["experiment search"]),
     ("image-pull/", "", &["image pull", "agent", "up", "check"]),
     ("images/", "--tag", &["image load"]),
     ("lab/src/check/", "", &["check"]),

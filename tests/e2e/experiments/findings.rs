@@ -38,10 +38,11 @@ fn a_red_row_names_its_setting_and_a_comparison_shows_the_mend() {
     }
 
     place.file("files.yaml", &store("always"));
-    let said = alone(&place, &format!("{check} --compare {first} --only-failed"));
+    let said = alone(&place, &format!("{check} --events crash-primary --compare {first} --only-failed"));
     let table = result(&place, "files-check-2");
     assert_eq!(rows(&table), ["crash-primary passed []"], "{said:#?}");
     assert_eq!(table["comparison"]["rows"][0]["change"], "mended");
+    assert_eq!(table["comparison"]["rows"][0]["luck"], "about once in 10 times");
     for text in [said.stdout, read(&place, "table.md").replace('\\', "")] {
         let key = "values that differ: statefulset/files: spec.template.spec.containers[0].env[0].value\n";
         assert!(text.contains(key) && text.contains("lost writes in 2 of 2") && text.contains("mended"), "{text}");

@@ -7,6 +7,7 @@ use console::error::CliError;
 use console::print::some_names;
 use serde::{Deserialize, Serialize};
 
+use super::discovery::Target;
 use super::events::Event;
 use super::measures::Measure;
 use super::row::Row;
@@ -17,6 +18,8 @@ use crate::report::RESULT_FILE;
 pub(super) const COLUMNS: [&str; 4] = ["Event", "Before", "After", "Change"];
 /// An outage is slower if it is half as long again, and so much longer besides. Less is the noise of probes and of the machine.
 const SLOWER_BY_MS: u64 = 2_000;
+/// So few failed runs do not show that an event always fails, so its mend needs as many passes.
+const SHORT_COUNT: u32 = 3;
 const KEYS_NAMED_MAX: usize = 20;
 
 /// The results of an earlier check.
@@ -66,7 +69,7 @@ pub(super) struct ComparedRow {
     before: String,
     after: String,
     change: Change,
-    /// How likely the mend of a failure that did not always come is luck.
+    /// How likely a mend is luck.
     #[serde(skip_serializing_if = "Option::is_none")]
     luck: Option<String>,
 }
@@ -145,10 +148,14 @@ impl Earlier {
     /// How many passes show that an event is mended. It is 0 unless the event has failed or was undecided.
     pub(super) fn runs_to_prove(&self, event: Event) -> u32 {
         let is_open = |row: &&Outcome| matches!(row.conclusion.as_str(), "wrong" | "undecided");
-        self.row(event).filter(is_open).map_or(0, |row| row.rate().times())
+        let times = |row: &Outcome| match row.has_failed() && u32::from(row.runs) <= SHORT_COUNT {
+            true => row.rate().times().max(SHORT_COUNT),
+            false => row.rate().times(),
+        };
+        self.row(event).filter(is_open).map_or(0, times)
     }
 
-    pub(super) fn compare(&self, rows: &[Row], values: &Values, profile: &str) -> serde_json::Result<Comparison> {
+    pub(super) fn compare(&self, rows: &[Row], target: &Target, profile: &str) -> serde_json::Result<Comparison> {
         let mut compared = Vec::new();
         for row in rows {
             let after: Outcome = serde_json::from_value(serde_json::to_value(row)?)?;
@@ -156,9 +163,13 @@ impl Earlier {
             if after.conclusion == "notTried" && before.is_none_or(|before| before.conclusion == after.conclusion) {
                 continue;
             }
-            let change = before.map_or(Change::Unknown, |before| before.change_to(&after));
+            let change = match before.map_or(Change::Unknown, |before| before.change_to(&after)) {
+                // No data was checked.
+                Change::Mended if target.pods.protocol.is_none() => Change::Unknown,
+                change => change,
+            };
             let (old, new) = before.and_then(|before| before.outages(&after)).unzip();
-            let rate = before.map(Outcome::rate).filter(|rate| change == Change::Mended && !rate.has_never_passed());
+            let rate = before.map(Outcome::rate).filter(|_| change == Change::Mended);
             compared.push(ComparedRow {
                 event: row.event,
                 title: row.title.clone(),
@@ -179,7 +190,7 @@ impl Earlier {
         );
         Ok(Comparison {
             directory: self.dir.clone(),
-            changed_values: self.values.as_ref().map(|earlier| earlier.differing_keys(values)),
+            changed_values: self.values.as_ref().map(|earlier| earlier.differing_keys(&target.values)),
             rows: compared,
             notes,
         })

@@ -36,7 +36,7 @@ pub(super) enum Event {
     LaggingFailover,
     OperatorDown,
     OperatorCrash,
-    /// It comes after the others, in a cluster of its own.
+    // It comes after the others, in a cluster of its own.
     CrashStates,
     /// The row of `--search`.
     #[value(skip)]

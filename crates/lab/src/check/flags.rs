@@ -39,7 +39,7 @@ pub struct Check {
     #[arg(long, value_name = "DIR")]
     pub(super) compare: Option<PathBuf>,
     /// Try only the events that failed or were undecided in that check, as often as their rates demand.
-    #[arg(long, requires = "compare", conflicts_with_all = ["events", "thorough"])]
+    #[arg(long, requires = "compare")]
     pub(super) only_failed: bool,
     /// Number of clusters that try events in parallel [default: two for each processor, at most 4, as far as the memory allows].
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=32))]

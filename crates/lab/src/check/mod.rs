@@ -112,6 +112,7 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
         let wants_states = job.runs().contains(&Event::CrashStates) && Event::CrashStates.obstacle(&target).is_none();
         if let (Ok(saved), true) = (&saved, wants_states && table.can_be_searched()) {
             job.write_unfinished(table.clone(), Event::CrashStates, &target)?;
+            print::note(format!("trying the {}", Event::CrashStates.title(&target)));
             let case = Box::pin(search::try_crash_states(search_of(saved, CRASH_STATES_MS), &job.accepted)).await;
             table.rows.push(Row::new(Event::CrashStates, &target, |_| case));
         }
@@ -120,9 +121,10 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
             let cases = Box::pin(search::find(&search_of(saved, for_ms), "default", false)).await;
             table.rows.push(Row::new(Event::Search, &target, |name| cases.to_case(name)));
         }
+        table.must_try_all = args.only_failed;
         table.finish(&job.accepted);
         if let Some(earlier) = &job.earlier {
-            table.comparison = Some(earlier.compare(&table.rows, &target.values, job.profile.name())?);
+            table.comparison = Some(earlier.compare(&table.rows, &target, job.profile.name())?);
         }
         job.publish(&table)?;
         let saved = saved?;
@@ -184,6 +186,7 @@ impl<'a> Job<'a> {
             named => named.contains(event),
         };
         let times = |event: &Event| match self.earlier.as_ref().filter(|_| self.args.only_failed) {
+            Some(_) if !self.args.events.is_empty() && !is_wanted(event) => 0,
             Some(earlier) if earlier.runs_to_prove(*event) > 0 => {
                 self.args.times.unwrap_or_else(|| earlier.runs_to_prove(*event))
             }

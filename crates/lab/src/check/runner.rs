@@ -35,7 +35,7 @@ use crate::verdict::{Cases, FailureKind, Status};
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// A run that takes no longer is cheap to repeat.
-const QUICK_MS: u64 = 30_000;
+const QUICK_MS: u64 = 60_000;
 const OUTPUT_LINES_MAX: usize = 10;
 const INTERRUPTED: &str = "the check was interrupted";
 const MUST_PASS_QUIETLY: &str = "the installation must pass without a fault first";

@@ -34,7 +34,7 @@ const EAGER_PAUSE: Duration = Duration::from_millis(25);
 /// Collects until it is finished or dropped.
 #[derive(Debug)]
 pub(super) struct Collector {
-    must_stop: oneshot::Sender<()>,
+    must_stop: Option<oneshot::Sender<()>>,
     task: JoinHandle<Vec<ContainerLog>>,
     news: Arc<News>,
 }
@@ -73,7 +73,7 @@ impl Collector {
                 is_last = tokio::time::timeout(pause, &mut stop).await.is_ok();
             }
         });
-        Self { must_stop, task, news }
+        Self { must_stop: Some(must_stop), task, news }
     }
 
     /// When a container last printed a line that it had not printed before; 0 if it never has.
@@ -86,10 +86,24 @@ impl Collector {
         all.get(&container.dir).map(|news| news.last_lines.iter().cloned().collect()).unwrap_or_default()
     }
 
-    pub(super) async fn finish(self) -> anyhow::Result<Vec<ContainerLog>> {
-        drop(self.must_stop);
+    /// Collects no more.
+    pub(super) fn stop(&mut self) {
+        self.must_stop = None;
+    }
+
+    pub(super) async fn finish(mut self) -> anyhow::Result<Vec<ContainerLog>> {
+        self.stop();
         Ok(self.task.await?)
     }
+}
+
+/// The last lines of a container that is not followed.
+pub(super) fn read_last_lines(container: &Container) -> io::Result<Vec<String>> {
+    let follower = Some(LogFollower::open(&log_path(&container.dir), LogQuery::default())?);
+    let mut news = LogNews::default();
+    Followed { container: container.clone(), follower, program: None, text: LogText::default() }
+        .read(&mut news, None)?;
+    Ok(news.last_lines.into_iter().collect())
 }
 
 /// `count` is the number of containers that earlier turns have seen.

@@ -14,7 +14,9 @@ use local_cluster::Layout;
 use serde_json::Value;
 use tokio::task::block_in_place;
 use trace::logs::newest_state;
+use trace::spans::is_of_user;
 
+use super::container_logs::read_last_lines;
 use super::containers::Container;
 use super::copy_volume;
 use super::disks::fuse_volumes;
@@ -92,6 +94,7 @@ impl<'a, 'b> LoneServer<'a, 'b> {
         stage.begin(&[]).await?;
         tokio::time::sleep(time).await;
         let (probe, additions) = stage.live.clients.halt().await?;
+        stage.prepared.logs.stop();
         let recorded = block_in_place(|| volume.end_recording()).context("reading the recording of the volume")?;
         let running = stage.prepared.steps.containers.all()?.into_iter().filter(Container::is_alive);
         let containers = running.filter(|one| one.pod == pod.to_string()).map(|one| one.name).collect();
@@ -102,6 +105,11 @@ impl<'a, 'b> LoneServer<'a, 'b> {
 
     pub(crate) fn name(&self) -> &str {
         self.pod.name.as_str()
+    }
+
+    pub(crate) fn has_init_containers(&self) -> anyhow::Result<bool> {
+        let (all, pod) = (self.stage.prepared.steps.containers.all()?, self.pod.to_string());
+        Ok(all.iter().any(|one| one.pod == pod && is_of_user(&one.name) && !self.containers.contains(&one.name)))
     }
 
     pub(crate) fn access(&self) -> Access {
@@ -197,11 +205,16 @@ impl<'a, 'b> LoneServer<'a, 'b> {
             Restart::PowerLoss => (EXITS_MAX, own_settle.map_or(SETTLE, Duration::from_millis)),
         };
         let patience_ms = scenario.patience_ms();
-        let (mut answered, mut error) = (None, "it has not started".to_owned());
+        let (mut answered, mut error) =
+            (None, "a container has not started, perhaps because an init container fails".to_owned());
         let began = Instant::now();
         loop {
             let started = self.started(since_ms)?;
-            let (running, ended): (Vec<_>, Vec<_>) = started.iter().partition(|one| one.is_alive());
+            let (running, mut ended): (Vec<_>, Vec<_>) = started.iter().partition(|one| one.is_alive());
+            // A sidecar may exit while the server recovers.
+            if let Some((_, name)) = self.readers.iter().find(|(pod, _)| *pod == self.pod.to_string()) {
+                ended.retain(|one| one.name == *name);
+            }
             let is_late = began.elapsed() >= Duration::from_millis(patience_ms);
             if ended.len() >= exits_max || is_late {
                 let reason = match ended.len() {
@@ -209,10 +222,11 @@ impl<'a, 'b> LoneServer<'a, 'b> {
                     1 => "it has exited".to_owned(),
                     count => format!("it has exited {count} times"),
                 };
-                let logs = &self.stage.prepared.logs;
-                let lines =
-                    ended.iter().chain(&running).map(|one| logs.last_lines(one)).find(|lines| !lines.is_empty());
-                return Ok(Reading::Nothing(reason, lines.unwrap_or_default()));
+                let lines = ended.last().or(running.first()).map_or(Ok(Vec::new()), |one| read_last_lines(one));
+                return Ok(Reading::Nothing(
+                    reason,
+                    lines.unwrap_or_else(|error| vec![format!("it cannot be read: {error}")]),
+                ));
             }
             let all = self.stage.prepared.steps.containers.all()?;
             let reader =

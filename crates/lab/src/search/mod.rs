@@ -120,10 +120,12 @@ impl Search {
 /// The row of a check that tries crash states for so long.
 pub(crate) async fn try_crash_states(mut search: Search, accepted: &BTreeSet<String>) -> Case {
     search.states.crash_states = true;
+    search.states.is_quiet = true;
     let own = accepted.iter().filter(|name| crash_states::validate_accepted(name).is_ok());
     search.results.accept = own.cloned().collect();
     let mut results = Results::new(&search.results, &search.file);
-    if let Err(refusal) = Box::pin(start(&search, "default", false, &mut results)).await {
+    let starting = Box::pin(start(&search, "default", false, &mut results));
+    if let (Err(refusal), _) = print::recording(starting, 0, false).await {
         results.cases.add_doubt(refusal);
     }
     let with_status = |status| results.cases.iter().find(|case| case.status() == status).cloned();

@@ -69,6 +69,29 @@ fn a_mistake_that_ext4_forgives_fails_only_on_request() {
 
 #[test]
 #[ignore = "needs root, /dev/fuse, uidmap and python3"]
+fn data_beside_the_claim_does_not_pass() {
+    with_stores(|place| {
+        let scenario = include_str!("stores.yaml")
+            .replace("{name: data, mountPath: /data}", "{name: data, mountPath: /other}, {name: tmp, mountPath: /data}")
+            .replace("volumes: [", "volumes: [{name: tmp, emptyDir: {}}, ");
+        place.file("stores.yaml", &scenario);
+        search(place, "--with version=right", 3, &["the data lies elsewhere"]);
+    });
+}
+
+#[test]
+#[ignore = "needs root, /dev/fuse, uidmap and python3"]
+fn an_init_container_meets_each_state() {
+    with_stores(|place| {
+        let init = "initContainers: [{name: tidy, image: busybox, command: [rm, -f, /data/log], volumeMounts: [{name: data, mountPath: /data}]}]";
+        let scenario = include_str!("stores.yaml").replace("containers:", &format!("{init}\n        containers:"));
+        place.file("stores.yaml", &scenario);
+        search(place, "--with version=right", 1, &["has init containers", "db-0 has lost"]);
+    });
+}
+
+#[test]
+#[ignore = "needs root, /dev/fuse, uidmap and python3"]
 fn several_servers_have_no_crash_states() {
     with_stores(|place| {
         place.file(
@@ -84,14 +107,12 @@ fn several_servers_have_no_crash_states() {
 fn a_check_has_a_row_for_crash_states() {
     needs::file("/dev/fuse");
     with_machine(&[], |place| {
-        place.file("files.yaml", check::FILES);
+        place.file("files.yaml", &check::FILES.replace("> word;", "> word; sync;"));
         place.file("recipe.yaml", check::RECIPE);
-        let said = alone(&place, "check files.yaml --pull=false --nodes 1 --recipe recipe.yaml --events crash-states");
-        assert_eq!(
-            check::rows(&result(&place, "files-check-1")),
-            ["crash-states wrong [\"lost-writes\"]"],
-            "{said:#?}"
-        );
-        assert!(said.code == Some(1) && said.stdout.contains("missing sync: of"), "{said:#?}");
+        let line = "check files.yaml --pull=false --nodes 1 --recipe recipe.yaml --events crash-states -o json";
+        let said = alone(&place, line);
+        let table = serde_json::from_str(&said.stdout).unwrap();
+        assert_eq!(check::rows(&table), ["crash-states wrong [lost-writes]"], "{said:#?}");
+        assert!(said.code == Some(1) && said.stdout.contains("missing sync: of values"), "{said:#?}");
     });
 }

@@ -69,8 +69,9 @@ fn assert_mends(place: &Cluster, broken: &str, expected: &[&str], mended: &str) 
 fn redis_needs_a_log_that_it_syncs() {
     let place = server(REDIS, "redis://localhost");
     let log = "--with 'flags=--appendonly yes'";
-    assert_mends(&place, "", &["appendonly is no (no ConfigMap or argument sets it)"], log);
-    let always = format!("{POWER_LOSS} --with 'flags=--appendonly yes --appendfsync always'");
+    let always = "--with 'flags=--appendonly yes --appendfsync always'";
+    assert_mends(&place, "", &["appendonly is no (no ConfigMap or argument sets it)"], always);
+    let always = format!("{POWER_LOSS} {always}");
     assert_mends(&place, POWER_LOSS, &["appendonly is no"], &always);
     assert_mends(&place, &format!("{POWER_LOSS} {log}"), &["appendfsync is everysec"], &always);
 }

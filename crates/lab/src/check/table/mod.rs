@@ -50,6 +50,9 @@ pub(super) struct Table {
     took_ms: u64,
     #[serde(skip)]
     pub(super) is_interrupted: bool,
+    /// Whether it is to show that earlier failures are mended, which a row that is not tried does not.
+    #[serde(skip)]
+    pub(super) must_try_all: bool,
     #[serde(skip)]
     has_load: bool,
     /// How many further events `--thorough` would try.
@@ -74,6 +77,7 @@ impl Table {
             comparison: None,
             took_ms: 0,
             is_interrupted: false,
+            must_try_all: false,
             has_load: false,
             thorough_count: 0,
             dir,
@@ -133,6 +137,8 @@ impl Table {
             Some("it was interrupted".to_owned())
         } else if undecided > 0 {
             Some(format!("{undecided} of {} gave too little evidence", count_tried(cases)))
+        } else if let Some(row) = self.rows.iter().find(|row| self.must_try_all && row.status() == Status::NotTried) {
+            Some(format!("the {} could not be tried again", row.title))
         } else if !self.rows.iter().any(|row| row.event != Event::Search && row.status().is_good()) {
             Some("no event could be tried".to_owned())
         } else {

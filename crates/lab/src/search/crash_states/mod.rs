@@ -15,7 +15,7 @@ use consistency::Model;
 use console::error::CliError;
 use console::{duration, print};
 use disk_fs::{RECORDING_BYTES_MAX, Recorded};
-use disk_model::{CrashState, CrashStates};
+use disk_model::{Change, CrashState, CrashStates, Step};
 use local_cluster::shell_word;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -39,6 +39,7 @@ const RECORD_MS_MAX: u64 = 120_000;
 const PROGRESS_EVERY: Duration = Duration::from_secs(15);
 /// After so many quick restarts in a row have failed where a power loss has not, only power losses follow.
 const MISLEADING_MAX: usize = 3;
+const DATA_ELSEWHERE: &str = "nothing was written to the claim under the load, so the data lies elsewhere";
 const STATE_FILE: &str = "state.json";
 const STATE_FILE_MIB_MAX: u64 = 16;
 
@@ -56,6 +57,9 @@ pub(super) struct Flags {
     /// Try only the crash state that an earlier search has saved in this directory.
     #[arg(long, value_name = "DIR", group = "states", conflicts_with_all = OF_EPISODES)]
     state: Option<PathBuf>,
+    /// Whether it prints nothing, as for the row of a check.
+    #[arg(skip)]
+    pub(super) is_quiet: bool,
 }
 
 const OF_EPISODES: [&str; 10] =
@@ -117,12 +121,17 @@ pub(super) async fn search(
     if loads.iter().find_map(|load| load.model.as_ref()).is_none_or(|load| load.model != Model::Set) {
         return Err(CliError::usage("crash states need a load with `model: set`, before any load with another model"));
     }
+    if args.states.state.is_none()
+        && loads.iter().filter_map(|load| load.model.as_ref()).all(|load| load.size.is_none())
+    {
+        print::note("note: the load has no `size`, so perhaps no write spans a page, and none is torn there");
+    }
     let saved = args.states.state.as_deref().map(|dir| Ok::<_, CliError>((dir, read_saved(dir)?))).transpose()?;
     let record_ms = if saved.is_some() { 0 } else { args.states.record_ms.unwrap_or(RECORD_MS_DEFAULT) };
     let options = stage::Options {
         seed,
         allows_privileged: args.privileged.consent()?,
-        shows_setup: true,
+        shows_setup: !args.states.is_quiet,
         watches_events: false,
         records_volumes: true,
     };
@@ -139,7 +148,7 @@ pub(super) async fn search(
                 None => Box::pin(trials.try_all(&recorded, seed)).await,
             }
         };
-        print::recording(Box::pin(trying), 0, true).await.0
+        print::recording(Box::pin(trying), 0, !args.states.is_quiet).await.0
     };
     let source = Source { path: scenario.path.clone(), ..draft.source_for(&Plan::new(Vec::new(), seed)) };
     let stop = console::terminal::wait_for_signal();
@@ -181,6 +190,12 @@ impl Trials<'_, '_, '_> {
         print::sentence(&format!(
             "{all} distinct states at {taken_points} of {points} crash points, with {writes} acknowledged writes; seed: {seed}"
         ));
+        if self.server.has_init_containers()? {
+            print::note(
+                "note: the pod has init containers, so its node loses power for each state, which takes longer",
+            );
+            self.misleading_in_a_row = MISLEADING_MAX;
+        }
         let (began, mut shown) = (Instant::now(), Instant::now());
         let (mut tried, mut excused, mut reported) = (0, BTreeSet::new(), BTreeSet::new());
         for state in &states {
@@ -216,7 +231,12 @@ impl Trials<'_, '_, '_> {
             }
         }
         let time = duration::format_ms(began.elapsed().as_secs() * 1_000);
-        let found = if reported.is_empty() { "nothing found; " } else { "" };
+        let is_write =
+            |step: &Step| step.at_ms >= first_ms && matches!(step.change, Change::Write { .. } | Change::Create { .. });
+        if reported.is_empty() && !recorded.recording.steps.iter().any(is_write) {
+            return Err(super::tally::refusal(DATA_ELSEWHERE));
+        }
+        let found = if reported.is_empty() && tried > 0 { "nothing found; " } else { "" };
         print::sentence(&format!("{found}{tried} of {all} states were tried in {time}"));
         let has_judged = !reported.is_empty() || self.results.cases.count_good() > 0;
         if has_judged { Ok(()) } else { Err(super::tally::refusal("its time was over before the first state")) }
@@ -234,6 +254,9 @@ impl Trials<'_, '_, '_> {
             };
             return Err(super::tally::refusal(&reason));
         };
+        if recording.steps.is_empty() {
+            return Err(super::tally::refusal(DATA_ELSEWHERE));
+        }
         if *is_full {
             print::note(format!("note: {limit}, and has ended early"));
         }
@@ -247,12 +270,17 @@ impl Trials<'_, '_, '_> {
         }
     }
 
-    /// A failure counts only if it also comes after a power loss of the node.
+    /// A failure counts only if it also comes after a power loss of the node. One of the first start does not count anyway.
     async fn try_state(&mut self, state: &CrashState<'_>, demand: &Demand) -> Result<Option<Failure>, CliError> {
         let fill = |dir: &Path| Ok(disk_fs::save_state(state, dir)?);
-        if self.misleading_in_a_row < MISLEADING_MAX && self.try_once(fill, demand, Restart::Quick).await?.is_none() {
-            self.misleading_in_a_row = 0;
-            return Ok(None);
+        if self.misleading_in_a_row < MISLEADING_MAX {
+            let failure = self.try_once(fill, demand, Restart::Quick).await?;
+            if failure.is_none() {
+                self.misleading_in_a_row = 0;
+            }
+            if failure.is_none() || demand.acknowledged.is_empty() {
+                return Ok(failure);
+            }
         }
         let failure = self.try_once(fill, demand, Restart::PowerLoss).await?;
         self.misleading_in_a_row += usize::from(failure.is_none());
@@ -297,7 +325,9 @@ impl Trials<'_, '_, '_> {
         let sentence = |when: &str| format!("after a power loss{when}, {} {}", self.server.name(), failure.words);
         let note = excuse.map(|excuse| match excuse {
             Excuse::FirstStart => sentence(" before the first acknowledged write"),
-            Excuse::Posix => sentence(" on another file system than ext4") + "; --posix makes this a failure",
+            Excuse::Posix => {
+                sentence(" on another file system than ext4") + "; `experiment search --posix` fails on this"
+            }
         });
         print::sentence(&note.as_ref().map_or_else(|| sentence(""), |note| format!("note: {note}")));
         lines.iter().for_each(|line| print::line(format!("  {line}")));

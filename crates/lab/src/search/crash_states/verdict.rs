@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use console::print::some_names;
-use disk_model::{Explanation, LostFile, Operation};
+use disk_model::{Explanation, LostFile, Operation, Verb};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -29,6 +29,7 @@ pub(super) struct Failure {
     /// It follows the name of the pod.
     pub(super) words: String,
     pub(super) log: Vec<String>,
+    /// The acknowledged values that cannot be read.
     lost: BTreeSet<u64>,
 }
 
@@ -48,7 +49,7 @@ impl Demand {
             Reading::Values(values) => self.judge_values(&values),
             Reading::Nothing(reason, log) => {
                 let words = format!("does not recover: {reason}");
-                Some(Failure { kind: FailureKind::NoRecovery, words, log, lost: BTreeSet::new() })
+                Some(Failure { kind: FailureKind::NoRecovery, words, log, lost: self.acknowledged.clone() })
             }
         }
     }
@@ -114,7 +115,11 @@ fn missing_sync(failure: &Failure, state: &Explanation, additions: &Additions) -
             None => "the directory .".to_owned(),
         });
     let unsynced = some_names(files.chain(dirs).collect::<BTreeSet<_>>());
-    let is_early = |(at_ms, value): &(u64, u64)| failure.lost.contains(value) && at_ms + 1 >= first_loss_ms;
+    // A program that is about to sync has only acknowledged the writes of other clients meanwhile.
+    let is_syncing = state.undone.is_empty() && state.after.first().is_some_and(|next| next.verb == Verb::Sync);
+    let may_be_early = failure.kind == FailureKind::LostWrites || !is_syncing;
+    let is_early =
+        |(at_ms, value): &(u64, u64)| may_be_early && failure.lost.contains(value) && at_ms + 1 >= first_loss_ms;
     match &state.overtaking {
         Some(operation) => format!("missing sync: of {unsynced}, before `{operation}`"),
         None if additions.acknowledged.iter().any(is_early) => {
@@ -127,7 +132,7 @@ fn missing_sync(failure: &Failure, state: &Explanation, additions: &Additions) -
 
 #[cfg(test)]
 mod tests {
-    use disk_model::{LostData, Verb};
+    use disk_model::LostData;
     use serde_json::json;
 
     use super::*;

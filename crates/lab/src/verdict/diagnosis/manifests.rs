@@ -79,7 +79,9 @@ impl Manifests {
     /// both win over a file.
     pub(super) fn place_of(&self, setting: &str) -> Option<String> {
         let name = |object: &Value| text(&object["metadata"]["name"]).to_owned();
-        if let Some(object) = self.custom.iter().find(|object| mentions(&object["spec"].to_string(), setting)) {
+        if let Some(object) =
+            self.custom.iter().find(|object| mentions(&object["spec"].to_string().replace("\\n", "\n"), setting))
+        {
             return Some(format!("the spec of {}/{}", text(&object["kind"]).to_lowercase(), name(object)));
         }
         let container = self.container();

@@ -18,7 +18,7 @@ enum Rule {
     Other(fn(&Symptoms) -> Vec<String>),
 }
 
-const RULES: [Rule; 16] = [
+const RULES: [Rule; 15] = [
     Rule::Other(|seen| {
         Vec::from_iter(seen.kill.as_ref().map(|(killer, words)| format!("{words}; {}", remedy(*killer))))
     }),
@@ -31,21 +31,19 @@ const RULES: [Rule; 16] = [
         name: "appendonly",
         // A server that is stopped writes a snapshot, if it makes any.
         explains: |seen, value| {
-            let forgets = seen.end == Some(End::Killed) || seen.end == Some(End::Stopped) && seen.is("save", "");
+            let forgets = seen.end >= Some(End::Killed) || seen.end == Some(End::Stopped) && seen.is("save", "");
             value == "no" && forgets && seen.has_lost_own_data()
         },
-        effect: "recent writes are only in memory",
-        remedy: "appendonly yes usually prevents this",
-    },
-    Rule::Setting {
-        name: "appendonly",
-        explains: |seen, value| value == "no" && seen.met(Hazard::PowerLoss),
         effect: "recent writes are only in memory",
         remedy: "appendonly yes with appendfsync always usually prevents this",
     },
     Rule::Setting {
         name: "appendfsync",
-        explains: |seen, value| value != "always" && seen.is("appendonly", "yes") && seen.met(Hazard::PowerLoss),
+        // `everysec` loses only the last seconds. While a sync is slow, it also holds writes back in memory.
+        explains: |seen, value| {
+            let is_recent = value == "everysec" && seen.met(Hazard::Crash) && !seen.is_total_loss;
+            seen.is("appendonly", "yes") && (is_recent || value == "no" && seen.met(Hazard::PowerLoss))
+        },
         effect: "a write is acknowledged before it is on the disk",
         remedy: "appendfsync always usually prevents this",
     },
@@ -71,7 +69,7 @@ const RULES: [Rule; 16] = [
         name: "synchronous_standby_names",
         explains: |seen, value| value.is_empty() && seen.met(Hazard::Failover),
         effect: "a commit waits for no replica",
-        remedy: "synchronous replication usually prevents this; Patroni and operators have options that set it",
+        remedy: "synchronous replication usually prevents this; Patroni calls it synchronous_mode, and operators have a field for it",
     },
     Rule::Setting {
         name: "fsync",
@@ -225,7 +223,9 @@ mod tests {
             (volatile, "kill failover", ""),
             (volatile, "kill failover all", "appendonly"),
             (volatile, "cut failover", "min-replicas-to-write"),
-            (lazy, "kill", ""),
+            (lazy, "kill", "appendfsync"),
+            (lazy, "power total", ""),
+            ("appendonly=yes appendfsync=no", "kill", ""),
             (lazy, "power", "appendfsync"),
             (lazy, "power failover", ""),
             ("appendonly=yes appendfsync=always", "power", ""),

@@ -84,7 +84,6 @@ impl Symptoms {
         let successor = writes.iter().find(|write| {
             write.ended_ms >= facts.began_ms && write.server.is_some_and(|server| !primaries.contains(server))
         });
-        let successor = successor.filter(|_| !primaries.is_empty());
 
         let server = history.server.clone().unwrap_or_default();
         let is_server = |process: &&Process| {
@@ -94,6 +93,11 @@ impl Symptoms {
                 && process.until_ms.is_none_or(|at_ms| at_ms >= facts.began_ms)
         };
         let servers = || facts.processes.iter().filter(is_server);
+        // The next pod of a Deployment has another name, but is no replica.
+        let first_pods: BTreeSet<&str> =
+            servers().filter(|process| process.since_ms <= facts.began_ms).map(|process| short(&process.pod)).collect();
+        let successor =
+            successor.filter(|write| !primaries.is_empty() && write.server.is_some_and(|pod| first_pods.contains(pod)));
         let of_losers = || servers().filter(|process| losers.contains(short(&process.pod)));
         let deleted = deleted_pods(trace);
         let mut firsts =
