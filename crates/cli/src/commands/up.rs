@@ -215,9 +215,10 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
         let status = local_cluster::up_detached(options, print_progress, READY_MS_MAX).await?;
         warn_of_ended_processes(&status);
         replace_lost_servers(data_dir, &status).await;
-        status.network_note.iter().chain(&status.port_note).for_each(print::note);
+        status.port_note.iter().for_each(print::note);
         let client = Client::new(&ClusterAddress::Directory(data_dir.to_owned()));
-        set_up(args, &client, data_dir, &given).await.inspect_err(|_| print_still_running(data_dir))?;
+        let network_note = status.network_note.as_deref();
+        set_up(args, &client, data_dir, &given, network_note).await.inspect_err(|_| print_still_running(data_dir))?;
         next_steps::print_down(data_dir);
         return Ok(());
     }
@@ -230,12 +231,14 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
     let client = connect_to(running.cluster())?;
     let controller = crate::fault_objects::control(data_dir);
     let setting_up = async {
+        let mut network_note = None;
         if let Response::Status(status) = running.ask(Request::Status).await? {
             warn_of_ended_processes(&status);
             replace_lost_servers(data_dir, &status).await;
-            status.network_note.iter().chain(&status.port_note).for_each(print::note);
+            status.port_note.iter().for_each(print::note);
+            network_note = status.network_note;
         }
-        set_up(args, &client, data_dir, &given).await
+        set_up(args, &client, data_dir, &given, network_note.as_deref()).await
     };
     tokio::select! {
         done = setting_up => match done {
@@ -289,11 +292,17 @@ async fn apply_to_running(args: &Up, data_dir: &Path, given: &[Manifest]) -> Res
 
 /// Prepares a cluster that has just started: describes how its pods run, creates the storage classes that are missing, writes
 /// the kubeconfig, and applies the manifests.
-async fn set_up(args: &Up, client: &Client, data_dir: &Path, given: &[Manifest]) -> Result<(), CliError> {
+async fn set_up(
+    args: &Up,
+    client: &Client,
+    data_dir: &Path,
+    given: &[Manifest],
+    network_note: Option<&str>,
+) -> Result<(), CliError> {
     let nodes = create_classes(client, args.storage_class).await?;
-    describe_runtime(&nodes)
+    describe_runtime(&nodes, network_note)
         .into_iter()
-        .chain(fuse_advice(&nodes))
+        .chain(fuse_warning(&nodes))
         .chain(helm::warning(data_dir))
         .for_each(print::note);
     let kubeconfig = refresh_or_warn(data_dir, IfRevoked::Replace).await;
@@ -419,9 +428,10 @@ fn storage_classes(nodes: &[Object]) -> String {
 }
 
 /// Describes how pods run. All nodes are on this machine, so one is enough to tell.
-pub fn describe_runtime(nodes: &[Object]) -> Vec<String> {
+pub fn describe_runtime(nodes: &[Object], network_note: Option<&str>) -> Vec<String> {
     let unknown = BTreeMap::new();
-    let describe = |node: &Object| pod_runtime::sentences(node.name(), features(node).unwrap_or(&unknown));
+    let describe =
+        |node: &Object| pod_runtime::sentences(node.name(), features(node).unwrap_or(&unknown), network_note);
     let ceph = nodes.first().and_then(features).and_then(|features| features.get(CEPH_FEATURE));
     let trouble = ceph.filter(|said| !["on", agent::volume::NO_CEPH].contains(&said.as_str()));
     let warning = trouble.map(|said| format!("warning: volumes on CephFS are {said}"));
@@ -437,12 +447,9 @@ fn describe_profile(nodes: &[Object]) -> Option<String> {
     }
 }
 
-/// Says how to get the class `fuse` if only its device is lacking, or warns that it misses syncs.
-fn fuse_advice(nodes: &[Object]) -> Option<String> {
+/// Warns if the class `fuse` misses syncs.
+fn fuse_warning(nodes: &[Object]) -> Option<String> {
     match Feature::parse(features(nodes.first()?)?.get(FUSE_FEATURE)?) {
-        Feature::Off(reason) if reason.contains("/dev/fuse") => {
-            Some(format!("the storage class fuse, for power losses without root, is off: {reason}"))
-        }
         Feature::On(lack) if !lack.is_empty() => Some(format!("warning: on the storage class fuse, {lack}")),
         _ => None,
     }

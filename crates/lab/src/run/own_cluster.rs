@@ -89,14 +89,13 @@ impl OwnCluster {
             }
             error
         })?;
-        status.network_note.iter().for_each(print::note);
         if self.records_volumes {
             let record = || disk_fs::record_volumes(&local_cluster::Layout::open(&self.dir)?.storage());
             record().map_err(|error| CliError::refused(format!("beginning to record the volumes: {error}")))?;
         }
         let client = Client::new(&ClusterAddress::Directory(self.dir.clone()));
         let nodes = up::create_classes(&client, given.up.storage_class).await?;
-        up::describe_runtime(&nodes).iter().for_each(print::note);
+        up::describe_runtime(&nodes, status.network_note.as_deref()).iter().for_each(print::note);
         Ok(())
     }
 

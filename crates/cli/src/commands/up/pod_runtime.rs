@@ -10,8 +10,8 @@ const SANDBOX: &str = "sandbox";
 /// The feature that tells which network the pods of a node have.
 const NETWORK: &str = "network";
 
-/// Describes how pods run on a node with these features.
-pub(super) fn sentences(node: &str, features: &BTreeMap<String, String>) -> Vec<String> {
+/// Describes how pods run on a node with these features. `network_note` is what the launcher could not give their network.
+pub(super) fn sentences(node: &str, features: &BTreeMap<String, String>, network_note: Option<&str>) -> Vec<String> {
     let mut lines = vec![sandboxes(node, features.get(SANDBOX).map_or("", String::as_str))];
     if features.get(NETWORK).is_some_and(|state| state == agent::SHARED_NETWORK) {
         lines.push(
@@ -19,15 +19,15 @@ pub(super) fn sentences(node: &str, features: &BTreeMap<String, String>) -> Vec<
                 .to_owned(),
         );
     }
-    let is_off =
-        |(feature, state): &(&String, &String)| *feature != SANDBOX && matches!(Feature::parse(state), Feature::Off(_));
-    let off: Vec<&str> = features.iter().filter(is_off).map(|(feature, _)| feature.as_str()).collect();
-    if !off.is_empty() {
-        lines.push(format!(
-            "not available on this machine: {} (holdfast describe node {node} shows the reasons)",
-            off.join(", ")
-        ));
-    }
+    let is_lacking = |(feature, state): &(&String, &String)| {
+        *feature != SANDBOX && *state != agent::volume::NO_CEPH && matches!(Feature::parse(state), Feature::Off(_))
+    };
+    let lacking: Vec<&str> = features.iter().filter(is_lacking).map(|(feature, _)| feature.as_str()).collect();
+    let list = (!lacking.is_empty()).then(|| {
+        format!("not available on this machine: {} (holdfast describe node {node} says why)", lacking.join(", "))
+    });
+    let parts: Vec<&str> = list.as_deref().into_iter().chain(network_note).collect();
+    lines.extend((!parts.is_empty()).then(|| parts.join("; ")));
     lines
 }
 
@@ -105,21 +105,25 @@ mod tests {
             (NOT_WANTED, "without sandboxes, as --runtime=process says: they can change your files"),
         ] {
             let features = BTreeMap::from([(SANDBOX.to_owned(), state.to_owned())]);
-            let said = sentences("n1", &features);
+            let said = sentences("n1", &features, None);
             assert!(said.len() == 1 && said[0].contains(expected), "{state}: {said:?}");
         }
     }
 
     #[test]
-    fn features_that_are_off_are_listed() {
+    fn one_line_has_all_that_is_not_available() {
         let features = [
             ("sandbox", "on: overlay"),
             ("network", agent::SHARED_NETWORK),
             ("cpu-limits", "off: no cgroups"),
             ("stand-in", NOT_WANTED),
+            ("volumes-cephfs", agent::volume::NO_CEPH),
+            ("volumes-fuse", "off: this user may not open /dev/fuse"),
         ];
         let features = features.map(|(name, state)| (name.to_owned(), state.to_owned())).into();
-        let said = sentences("n1", &features);
-        assert!(said[1].contains("share the ports") && said[2].contains("machine: cpu-limits (holdfast"), "{said:?}");
+        let said = sentences("n1", &features, Some("no other users"));
+        assert!(said[1].contains("share the ports"), "{said:?}");
+        let line = "not available on this machine: cpu-limits, volumes-fuse (holdfast describe node n1 says why); no other users";
+        assert_eq!(said[2..], [line]);
     }
 }
