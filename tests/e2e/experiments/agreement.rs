@@ -27,6 +27,7 @@ pub(super) fn assert_outputs_agree(place: &Cluster, line: &str, said: &Said) {
     if let Some(xml) = named("--junit").map(|path| text(&path)) {
         assert_eq!(xml.contains("<failure"), said.code == Some(1), "{xml}\n{said:#?}");
         assert_eq!(xml.contains("<failure") || xml.contains("<error"), said.code != Some(0), "{xml}\n{said:#?}");
+        assert!(!xml.contains("<failure") || xml.lines().any(is_timed_case), "{xml}");
     }
     // The last output of a check is the path of its table.
     let table = said.stderr.lines().find_map(|line| line.strip_prefix("table: "));
@@ -38,6 +39,10 @@ pub(super) fn assert_outputs_agree(place: &Cluster, line: &str, said: &Said) {
         };
         assert_eq!(said.code, Some(code), "{said:#?}");
     }
+}
+
+fn is_timed_case(line: &str) -> bool {
+    line.contains("<testcase ") && line.contains(" time=") && !line.contains(r#" time="0.000""#)
 }
 
 fn assert_run_agrees(place: &Cluster, dir: &Path) {

@@ -31,6 +31,7 @@ mod values;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
 use anyhow::Context as _;
 use clap::ValueEnum as _;
@@ -113,13 +114,15 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
         if let (Ok(saved), true) = (&saved, wants_states && table.can_be_searched()) {
             job.write_unfinished(table.clone(), Event::CrashStates, &target)?;
             print::note(format!("trying the {}", Event::CrashStates.title(&target)));
+            let began = Instant::now();
             let case = Box::pin(search::try_crash_states(search_of(saved, CRASH_STATES_MS), &job.accepted)).await;
-            table.rows.push(Row::new(Event::CrashStates, &target, |_| case));
+            table.rows.push(Row::new(Event::CrashStates, &target, |_| case.lasting(began.elapsed())));
         }
         if let (Ok(saved), Some(for_ms)) = (&saved, args.search_ms.filter(|_| table.can_be_searched())) {
             job.write_unfinished(table.clone(), Event::Search, &target)?;
+            let began = Instant::now();
             let cases = Box::pin(search::find(&search_of(saved, for_ms), "default", false)).await;
-            table.rows.push(Row::new(Event::Search, &target, |name| cases.to_case(name)));
+            table.rows.push(Row::new(Event::Search, &target, |name| cases.to_case(name).lasting(began.elapsed())));
         }
         table.must_try_all = args.only_failed;
         table.finish(&job.accepted);

@@ -164,9 +164,11 @@ impl Row {
             Status::Concluded(_) => (3, 0),
         };
         let counts = (self.runs + other.runs, self.failed_runs + other.failed_runs);
+        let took = self.case.took + other.case.took;
         let is_worse = gravity(&other) > gravity(self);
         let milder = if is_worse { std::mem::replace(self, other) } else { other };
         (self.runs, self.failed_runs) = counts;
+        self.case.took = took;
         let further: Vec<_> = milder.case.kinds().difference(self.case.kinds()).map(|kind| kind.words()).collect();
         let note = (!further.is_empty()).then(|| format!("another run has failed otherwise: {}", some_names(further)));
         self.case.details.extend(note.filter(|note| !self.case.details.contains(note)));

@@ -1,6 +1,8 @@
 //! Renders lists of cases as JUnit XML. A file has a failure or an error exactly if its command does not end with 0.
 
+use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
 
 use console::error::CliError;
 
@@ -30,10 +32,11 @@ impl Suite {
         }
     }
 
-    /// The suite of a search, whose first case says whether it has ended with a result.
+    /// The suite of a search, whose first case says whether it has ended with a result, and has the time outside of the others.
     pub(crate) fn from_search(name: &str, seconds: f64, cases: &Cases, progress: &str) -> Self {
         let mut suite = Self::new(name, seconds, cases);
-        suite.cases.insert(0, cases.summary_case("the search ends with a result", progress));
+        let rest = Duration::from_secs_f64(seconds).saturating_sub(cases.iter().map(|case| case.took).sum());
+        suite.cases.insert(0, cases.summary_case("the search ends with a result", progress).lasting(rest));
         suite
     }
 
@@ -80,8 +83,9 @@ impl Suite {
         }
     }
 
-    fn to_xml(&self, escape: &dyn Fn(&str) -> String) -> String {
-        let name = escape(&self.name);
+    /// `name` is escaped.
+    fn to_xml(&self, name: &str, escape: &dyn Fn(&str) -> String) -> String {
+        let mut names = Names::default();
         let property =
             |(name, value): &(&str, String)| format!("      <property name=\"{name}\" value=\"{}\"/>\n", escape(value));
         let case = |case: &Case| {
@@ -95,8 +99,9 @@ impl Suite {
             };
             let text = escape(&[std::slice::from_ref(&case.message), &case.details].concat().join("\n"));
             format!(
-                "    <testcase classname=\"{name}\" name=\"{}\">\n      <{element}{attributes}>{text}</{element}>\n    </testcase>\n",
-                escape(&case.name)
+                "    <testcase classname=\"{name}\" name=\"{}\" time=\"{:.3}\">\n      <{element}{attributes}>{text}</{element}>\n    </testcase>\n",
+                names.distinct(&escape(&case.name)),
+                case.took.as_secs_f64()
             )
         };
         format!(
@@ -106,6 +111,22 @@ impl Suite {
             self.properties.iter().map(property).collect::<String>(),
             self.cases.iter().map(case).collect::<String>(),
         )
+    }
+}
+
+/// The names that are taken. CI services show only one of several cases with the same names.
+#[derive(Default)]
+struct Names(BTreeSet<String>);
+
+impl Names {
+    /// Adds a number to a name that is taken.
+    fn distinct(&mut self, name: &str) -> String {
+        let (mut candidate, mut number) = (name.to_owned(), 1);
+        while !self.0.insert(candidate.clone()) {
+            number += 1;
+            candidate = format!("{name} ({number})");
+        }
+        candidate
     }
 }
 
@@ -123,7 +144,10 @@ fn counts(suites: &[Suite]) -> String {
 /// Applies `change` to each text.
 pub(super) fn to_xml(suites: &[Suite], change: &dyn Fn(&str) -> String) -> String {
     let counts = counts(suites);
-    let suites: String = suites.iter().map(|suite| suite.to_xml(&|text| escape(&change(text)))).collect();
+    let written = |text: &str| escape(&change(text));
+    let mut names = Names::default();
+    let suites: String =
+        suites.iter().map(|suite| suite.to_xml(&names.distinct(&written(&suite.name)), &written)).collect();
     format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {counts}>\n{suites}</testsuites>\n")
 }
 
@@ -136,6 +160,25 @@ fn escape(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn cases_have_times_and_names_that_differ_also_after_secrets_are_hidden() {
+        let mut cases = Cases::default();
+        for (name, ms) in [("saw a", 1_500), ("saw b", 250)] {
+            cases.add(Case::undecided(name, "").lasting(Duration::from_millis(ms)));
+        }
+        let suite = Suite::from_search("db", 2.0, &cases, "");
+        let xml = to_xml(&[suite.clone(), suite], &|text| text.replace("saw b", "saw a"));
+        for suite in ["db", "db (2)"] {
+            for (name, time) in [("the search ends with a result", "0.250"), ("saw a", "1.500"), ("saw a (2)", "0.250")]
+            {
+                assert!(
+                    xml.contains(&format!(r#"<testcase classname="{suite}" name="{name}" time="{time}">"#)),
+                    "{xml}"
+                );
+            }
+        }
+    }
 
     #[test]
     fn the_text_of_a_user_stays_text() {

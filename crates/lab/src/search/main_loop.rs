@@ -264,7 +264,7 @@ impl MainLoop<'_> {
                     return self.confirm(&name, *trial, &[], plans).await;
                 }
                 self.runner.keep(&trial)?;
-                self.cases.add(Case::undecided(&name, &trial.headline));
+                self.cases.add(Case::undecided(&name, &trial.headline).lasting(trial.judgement.took));
                 self.unfit_in_a_row += 1;
                 match (trial.silence().filter(|_| trial.has_judged_loads), &self.progress) {
                     (Some(silence), _) => return Err(silence),
@@ -347,7 +347,8 @@ impl MainLoop<'_> {
             let note = format!("no new cluster has confirmed the failure of run {}", suspect.number);
             print::note(format!("note: {note}"));
             self.progress.iter_mut().for_each(|progress| progress.tally.unconfirmed += 1);
-            self.cases.add(Case::undecided(name, "").described(note, vec![suspect.headline.clone()]));
+            let case = Case::undecided(name, "").described(note, vec![suspect.headline.clone()]);
+            self.cases.add(case.lasting(suspect.judgement.took));
             self.runner.keep(&suspect)?;
             found?
         };

@@ -1,6 +1,7 @@
 //! The results of many runs: the rows of a check, the episodes of a search, the plans for an operator, or the parts of one run.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use console::error::{CliError, Failure};
 use serde::{Serialize, Serializer};
@@ -48,6 +49,8 @@ pub(crate) struct Case {
     /// The finding, or the reason why there is none.
     pub(crate) message: String,
     pub(crate) details: Vec<String>,
+    /// Zero if it has no run of its own.
+    pub(crate) took: Duration,
     status: Status,
     kinds: BTreeSet<FailureKind>,
     /// For each failure, the names of which any one accepts it.
@@ -62,6 +65,7 @@ impl Case {
             name: name.to_owned(),
             message: message.to_owned(),
             details: Vec::new(),
+            took: Duration::ZERO,
             status,
             kinds: BTreeSet::new(),
             failures: Vec::new(),
@@ -76,6 +80,7 @@ impl Case {
             _ => scopes.iter().map(|scope| format!("{scope}:{kind}")).collect(),
         };
         Self {
+            took: judgement.took,
             kinds: judgement.failures().clone(),
             failures: judgement.failures().iter().map(names).collect(),
             doubt: judgement.doubt().map(str::to_owned),
@@ -124,6 +129,10 @@ impl Case {
     pub(crate) fn described(self, message: impl Into<String>, details: Vec<String>) -> Self {
         Self { message: message.into(), details, ..self }
     }
+
+    pub(crate) fn lasting(self, took: Duration) -> Self {
+        Self { took, ..self }
+    }
 }
 
 /// A list of cases, which gives one conclusion and the exit code.
@@ -165,7 +174,8 @@ impl Cases {
         };
         let status = if judgement.failure.is_none() && has_begun { Status::PASSED } else { undecided };
         let steps = Case::new(STEPS, status, "")
-            .described(judgement.failure.clone().unwrap_or_default(), judgement.notes.clone());
+            .described(judgement.failure.clone().unwrap_or_default(), judgement.notes.clone())
+            .lasting(judgement.took);
         let findings = judgement.findings().filter(|one| judgement.shows(one));
         Self { all: std::iter::once(steps).chain(findings.map(case)).collect(), ..Self::default() }
     }

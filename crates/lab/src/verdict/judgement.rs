@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::time::Duration;
 
 use clap::ValueEnum;
 use console::error::CliError;
@@ -111,6 +112,9 @@ pub(crate) struct Judgement {
     pub(crate) evidence: Vec<Evidence>,
     #[serde(skip)]
     pub(crate) is_aborted: bool,
+    /// From the first step to the end of the run.
+    #[serde(skip)]
+    pub(crate) took: Duration,
     /// The warning that the disks of the run were harsher than real ones.
     #[serde(skip)]
     caveat: Option<String>,
@@ -162,6 +166,7 @@ pub(crate) fn judge(scenario: &Scenario, run: &Run, checked: &Checked) -> Judgem
         expectations,
         checkers,
         is_aborted,
+        took: Duration::from_millis(run.facts.ended_ms.saturating_sub(run.facts.began_ms)),
         caveat,
     };
     judgement.with_headline()

@@ -38,12 +38,50 @@ pub(in crate::check) fn of_refusal(name: &str, error: &CliError) -> String {
 
 /// Keeps a text on one line, and from being read as markup or as a mention.
 fn escape(text: &str) -> String {
+    let line = text.replace(char::is_control, " ");
+    // An indented line would be a block of code.
+    let line = line.trim_start();
+    let marker = list_marker(line);
     let mut escaped = String::new();
-    for char in text.chars() {
-        if "\\`*_[]<>|&#~!@$".contains(char) {
+    for (index, char) in line.char_indices() {
+        if "\\`*_[]<>|&#~!@$".contains(char) || marker == Some(index) {
             escaped.push('\\');
         }
-        escaped.push(if char.is_control() { ' ' } else { char });
+        escaped.push(char);
+        // GitHub looks for people and issues in the rendered text, where the backslash is gone.
+        if matches!(char, '@' | '#') && line[index + 1..].starts_with(char::is_alphanumeric) {
+            escaped.push_str("<!-- -->");
+        }
     }
     escaped
+}
+
+/// The position of the character with which a line would begin a list or a rule.
+fn list_marker(line: &str) -> Option<usize> {
+    let rest = line.trim_start_matches(|char: char| char.is_ascii_digit());
+    let markers = if rest.len() == line.len() { ['-', '+'] } else { ['.', ')'] };
+    let after = rest.strip_prefix(markers)?;
+    (after.trim_start_matches('-').chars().next().is_none_or(char::is_whitespace)).then_some(line.len() - rest.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::escape;
+
+    #[test]
+    fn a_text_mentions_nobody_and_begins_no_list() {
+        for (text, expected) in [
+            ("ask @ann or @org/team", r"ask \@<!-- -->ann or \@<!-- -->org/team"),
+            ("fixes #12 @ noon", r"fixes \#<!-- -->12 \@ noon"),
+            ("- a", r"\- a"),
+            ("+\ta", r"\+ a"),
+            ("---", r"\---"),
+            ("12. a", r"12\. a"),
+            ("\n    1) a", r"1\) a"),
+            ("1.5s - a", "1.5s - a"),
+            ("--accept", "--accept"),
+        ] {
+            assert_eq!(escape(text), expected);
+        }
+    }
 }

@@ -41,7 +41,7 @@ impl OperatorSearch<'_, '_> {
             let reason = "is noise: runs without faults differ in that, too".to_owned();
             return Some((without_symptoms(&alarm.plan, &alarm.trial), reason));
         }
-        let case = with_symptoms(&alarm.plan, symptoms);
+        let case = with_symptoms(alarm, symptoms);
         let new: Vec<&Symptom> = symptoms.iter().filter(|one| !self.is_accepted(one)).collect();
         if new.is_empty() {
             return Some((case, format!("is accepted: {}", summary(symptoms))));
@@ -114,10 +114,8 @@ impl OperatorSearch<'_, '_> {
             Some(Proof::First) => self.publish(source, &first, before, 1)?,
             Some(Proof::Repeat) => self.publish(source, &repeat, again, 1)?,
             None => {
-                self.add_case(
-                    &first.plan,
-                    Case::undecided(&first.plan.title, &format!("{words}: {}", summary(&before))),
-                );
+                let case = Case::undecided(&first.plan.title, &format!("{words}: {}", summary(&before)));
+                self.add_case(&first.plan, case.lasting(first.trial.judgement.took));
                 self.unconfirmed.extend(first.saved);
                 return Ok(first.trial.remove().and(repeat.trial.remove())?);
             }
@@ -155,7 +153,7 @@ impl OperatorSearch<'_, '_> {
         self.runner.best = format!("{} found", self.findings.len() + 1);
         print::sentence(&format!("found: {}", source.path.display()));
         let message = format!("{}: {}", source.path.display(), summary(&symptoms));
-        let case = with_symptoms(&shown.plan, &symptoms);
+        let case = with_symptoms(shown, &symptoms);
         self.findings.push(Finding { path: source.path.clone(), plan: shown.plan.clone(), symptoms });
         let dir = finding::publish(self.runner, &shown.trial, &notes.join(". "))?;
         let outcome = Outcome::from_kept(&shown.trial.run)?;

@@ -369,15 +369,16 @@ impl OperatorSearch<'_, '_> {
 fn without_symptoms(plan: &FaultPlan, trial: &Trial) -> Case {
     match trial.conclusion() {
         Conclusion::Passed => Case::from_run(&plan.title, &trial.judgement, &[]),
-        _ => Case::undecided(&plan.title, &trial.headline),
+        _ => Case::undecided(&plan.title, &trial.headline).lasting(trial.judgement.took),
     }
 }
 
 /// The case of a run that differs from the plain ones in these ways.
-fn with_symptoms(plan: &FaultPlan, symptoms: &[Symptom]) -> Case {
+fn with_symptoms(attempt: &Attempt, symptoms: &[Symptom]) -> Case {
     let names = symptoms.iter().map(|symptom| symptom.name.to_string());
     let names = names.map(|name| validate_accepted(&name).is_ok().then_some(name));
-    Case::from_differences(&plan.title, &summary(symptoms), names.collect())
+    Case::from_differences(&attempt.plan.title, &summary(symptoms), names.collect())
+        .lasting(attempt.trial.judgement.took)
 }
 
 /// Whether a run has failed only because the operator has not come to rest.

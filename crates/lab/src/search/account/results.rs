@@ -46,7 +46,9 @@ impl OperatorSearch<'_, '_> {
     }
 
     fn open_cases(&self) -> Vec<Case> {
-        self.open_alarms().map(|(alarm, text)| Case::undecided(&alarm.plan.title, &text)).collect()
+        self.open_alarms()
+            .map(|(alarm, text)| Case::undecided(&alarm.plan.title, &text).lasting(alarm.trial.judgement.took))
+            .collect()
     }
 
     fn describe(&mut self) {

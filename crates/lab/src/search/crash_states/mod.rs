@@ -168,17 +168,18 @@ fn read_saved(dir: &Path) -> Result<Saved, CliError> {
 impl Trials<'_, '_, '_> {
     async fn try_saved(&mut self, dir: &Path, saved: &Saved) -> Result<(), CliError> {
         self.server.set_access(&saved.access);
+        let began = Instant::now();
         let failure = self.try_once(|to| copy_state(dir, to), &saved.demand, Restart::PowerLoss).await?;
         let count = saved.demand.acknowledged.len();
         let Some(failure) = failure else {
             self.results.progress =
                 format!("{} has recovered, with all {count} acknowledged writes", self.server.name());
             print::sentence(&self.results.progress);
-            self.results.cases.add(Case::of_crash_state(NAME, None, &self.results.progress));
+            self.results.cases.add(Case::of_crash_state(NAME, None, &self.results.progress).lasting(began.elapsed()));
             return Ok(());
         };
         let log = failure.log.iter().map(|line| format!("log: {line}"));
-        self.report(&failure, None, saved.explanation.iter().cloned().chain(log).collect());
+        self.report(&failure, None, saved.explanation.iter().cloned().chain(log).collect(), began.elapsed());
         Ok(())
     }
 
@@ -210,14 +211,16 @@ impl Trials<'_, '_, '_> {
                 break;
             }
             let demand = Demand::at(state.at_ms, &self.additions);
+            let start = Instant::now();
             let failure = self.try_state(state, &demand).await?;
+            let took = start.elapsed();
             tried += 1;
             self.results.progress = format!("{tried} of {all} states were tried");
             match failure {
-                None => self.results.cases.add(Case::of_crash_state(&format!("state {tried}"), None, "")),
+                None => self.results.cases.add(Case::of_crash_state(&format!("state {tried}"), None, "").lasting(took)),
                 Some(failure) if excuse.is_some() || reported.insert(failure.kind) => {
                     let lines = self.save(state, demand, &failure)?;
-                    self.report(&failure, excuse, lines);
+                    self.report(&failure, excuse, lines, took);
                     excused.extend(excuse);
                 }
                 Some(_) => {}
@@ -321,7 +324,7 @@ impl Trials<'_, '_, '_> {
         Ok(lines)
     }
 
-    fn report(&mut self, failure: &Failure, excuse: Option<Excuse>, lines: Vec<String>) {
+    fn report(&mut self, failure: &Failure, excuse: Option<Excuse>, lines: Vec<String>, took: Duration) {
         let sentence = |when: &str| format!("after a power loss{when}, {} {}", self.server.name(), failure.words);
         let note = excuse.map(|excuse| match excuse {
             Excuse::FirstStart => sentence(" before the first acknowledged write"),
@@ -335,7 +338,7 @@ impl Trials<'_, '_, '_> {
             Some(note) => self.results.cases.add_note(note),
             None => {
                 let case = Case::of_crash_state(NAME, Some((NAME, failure.kind)), "").described(sentence(""), lines);
-                self.results.cases.add(case);
+                self.results.cases.add(case.lasting(took));
             }
         }
     }
