@@ -1,4 +1,7 @@
 //! What the application has seen in the episode of a row.
+//!
+//! The application is one more client of the same load, so one history shows whose writes were lost, and whether the entrance
+//! leads to the same data.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,9 @@
 //! Waits for an installation, and finds its database: the pods, the protocol, a login that works, and the primary.
+//!
+//! The wait for the installation ends early if an image cannot be pulled, or a container keeps restarting.
+//!
+//! The stage begins with a scenario that only installs the chart. It then gets one with a load and picks, which saves a second
+//! installation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,8 @@
 //! Finds the liveness probes that may never succeed. Each event restarts their pods, and with them the count of failures, so only
 //! waiting shows that.
+//!
+//! A probe is known to work if it equals the readiness or startup probe, connects to the database's port, or is a command that
+//! succeeds now, within its timeout.
 
 use std::time::Duration;
 

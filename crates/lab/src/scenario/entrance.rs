@@ -1,4 +1,9 @@
 //! The entrance of a load: the addresses at which an application reaches the database from a pod of its own.
+//!
+//! After the step of `then`, a client inside a pod keeps the old login until that fails.
+//!
+//! The client node has the hostname label of `n1`, so that it adds no empty domain to a spread constraint. A pod that tolerates
+//! every taint can land there, and an event that hits its node then hits the application, too.
 
 use std::fmt;
 

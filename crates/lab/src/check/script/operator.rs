@@ -1,4 +1,7 @@
 //! The steps that go through an operator, and those that hit it.
+//!
+//! The write at which the operator is killed is of the kind with which it has labelled the pods during the installation. If it
+//! has not, it is a change of a Service, or of a status.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

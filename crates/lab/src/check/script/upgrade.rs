@@ -1,4 +1,10 @@
 //! The steps of an upgrade. It must reach each pod with data, so the pods that it leaves with old settings are replaced.
+//!
+//! If the new release has no entrance, the application keeps the old one. If no Secret has the password by itself, and both
+//! charts have the same values, the clients keep the old password.
+//!
+//! An upgrade takes its new pods, login and entrance from the first installation: detecting them in the upgraded cluster could
+//! find a login that only the old data still has.
 
 use std::collections::BTreeSet;
 

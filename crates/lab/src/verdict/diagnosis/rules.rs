@@ -1,4 +1,8 @@
 //! The causes of failures. A rule names a setting only if that can explain what the run has shown.
+//!
+//! No setting of durability is named if a claim was deleted, or if a replica that kept running took over with its data. No
+//! cause is named if the load's table is gone in a pod with a new name: that run fails as `no-recovery`. Without a ready-made
+//! client the data directory is unknown, so the rules about volumes fit only a container that mounts no claim.
 
 use trace::server::Hazard;
 
