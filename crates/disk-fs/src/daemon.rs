@@ -1,6 +1,8 @@
 //! The process of one volume's file system: its start, its end, and the requests on its socket.
 //!
 //! It belongs to no node. So it outlives agents, and still takes the mapped pages of pods that are killed with their node.
+//!
+//! The list of lost data may omit pages of `mmap` if the power was cut during a read, a write or a sync.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;

@@ -1,4 +1,7 @@
 //! A crash state as a plain directory. Any user can write and read one, so the owners and the modes are in a file beside the files.
+//!
+//! To try a state, the search writes it to `fuse/next`, ends the daemon and kills the containers. The agent starts a new daemon
+//! before their restart. That moves the state into place and sets its owners, which an ordinary user could not do.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, Permissions};

@@ -1,4 +1,7 @@
 //! Serves the calls `sync`, `syncfs` and `sync_file_range` that a seccomp filter has caught in a sandbox.
+//!
+//! Unlike on ext4, a signal can interrupt `sync` and `syncfs` in the moment before they are caught, if its handler lacks
+//! `SA_RESTART`. They wait for each slow volume of the container in turn.
 
 use std::io;
 use std::os::fd::{AsFd as _, OwnedFd};

@@ -2,6 +2,8 @@
 //!
 //! A server reads the file for each request of an account. A signal would be cheaper, but a fault must be in effect at all
 //! servers as soon as its command returns.
+//!
+//! If a server drops the moment of a stale view while the fault lasts, it responds to the stale lists with 503 and the reason.
 
 use std::fmt;
 use std::fs::{self, File};

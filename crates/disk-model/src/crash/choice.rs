@@ -1,4 +1,7 @@
 //! The choices of unsynced data that a power loss keeps.
+//!
+//! A state keeps nothing, everything, or only the lengths. For each of the files that were written last, states also drop or
+//! keep alone the file and single pages, and drop its end or its first sector.
 
 use std::cmp::Reverse;
 use std::ops::Range;

@@ -1,4 +1,6 @@
 //! The directories and the files of a recorded volume at one moment.
+//!
+//! A file is a map from byte ranges to the steps that wrote them, so listing and comparing states copies no data.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

@@ -1,4 +1,6 @@
 //! Waits for the operator of a scenario to come to rest, which its recorded requests show.
+//!
+//! A step or a condition that has failed while the operator was unavailable is tried once more.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,6 @@
 //! The ways between processes, each direction by itself: open or cut, and how slow. Carries nothing.
+//!
+//! Unlike in a real cluster, a message or a sync that has begun keeps its delay when its fault ends.
 
 use crate::chance::Chance;
 use crate::scenario::{Direction, Process};

@@ -1,4 +1,7 @@
 //! Starts a program on each state that a power loss could have left. docs/reference/crash-states.md has the rules.
+//!
+//! When a failure is confirmed by a power loss of the node, the program may exit twice. It may answer with wrong data for 5 s,
+//! or for the load's `settle`.
 
 mod verdict;
 

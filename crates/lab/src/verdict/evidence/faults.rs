@@ -1,4 +1,6 @@
 //! What each fault has met. Each kind has its own evidence, and the deletion of a pod counts as a fault.
+//!
+//! A cluster that was started before commit fb7d8bb3 records hits only for faults with `--port`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
