@@ -5,6 +5,9 @@
 //! operation is sent twice, and an error after a commit was sent means `info`, unless it is known to leave the data
 //! unchanged.
 //! `docs/reference/database-clients.md` lists these errors.
+//!
+//! In SQL, a set has a row for each value, and the other models a row for each key. In RESP, a set is one list, a register uses
+//! `GET`, `SET` and `EVAL`, and `append` has a list for each key, with `MULTI` and `EXEC`.
 
 mod client;
 mod connection;

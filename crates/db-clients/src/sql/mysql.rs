@@ -1,4 +1,6 @@
 //! The protocol of MySQL, and the meaning of its errors.
+//!
+//! The client does not notice that an idle connection was closed, so its next write may be unknown.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
