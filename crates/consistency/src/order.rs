@@ -7,6 +7,8 @@
 //! * A read takes effect as soon as it can.
 //! * An operation without an answer takes effect only if another one then has another result.
 //! * A state is not tried again, nor one that differs only in having used up more operations without an answer.
+//!
+//! It uses no library, because it must stop at a memory limit, and name the first operation that fits no order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;

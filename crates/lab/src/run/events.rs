@@ -1,4 +1,6 @@
 //! Waits for an event of a step's `when`.
+//!
+//! Logs and starts are noticed within about 25 ms, and roles at the next write or poll.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -1,4 +1,7 @@
 //! Decides whether the objects of a cluster are settled. An installation, a recovery and an upgrade all wait for that.
+//!
+//! With custom objects, no pod, workload or Job may come or go for a while, no such object may get another spec, nor a Lease
+//! another holder. Each Lease that was in use must have been renewed again, or have run out twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

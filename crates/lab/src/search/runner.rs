@@ -1,4 +1,6 @@
 //! Runs scenarios side by side, each in a process of `experiment run`, and shows the progress.
+//!
+//! The search confirms and shrinks a finding in this way, so that a user can run its scenario unchanged.
 
 use std::fs::{self, File};
 use std::io::IsTerminal as _;

@@ -1,4 +1,8 @@
 //! The hidden verb that is a ready-made client, and its settings in a pod.
+//!
+//! The client enters only the network of its container, and uses the same line protocol as a user's long-running client. It is
+//! a separate process, because only a single-threaded process can enter a user namespace. It reads its settings from standard
+//! input, so no password is in a command line.
 
 use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr};

@@ -1,4 +1,6 @@
 //! Closes the connections of clients to a pod that is slow to stop. PostgreSQL's smart shutdown waits for them.
+//!
+//! The clients keep their connections while a fault lasts, because an old connection shows a split brain.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,4 +1,13 @@
 //! Compares the end of a run with that of the runs without faults. Whatever differs among those is noise.
+//!
+//! Two runs often agree by chance, so these are never compared: times and private IP addresses in values of up to 200 bytes;
+//! the values of Secrets; the `message` in a status; the order in a list of texts; of a condition, all but its `status`, and
+//! that only if both runs have it; of a pod's spec, all but the images; of a built-in status, all but `phase`, `Ready`,
+//! `readyReplicas` and `succeeded`; and the status of pods with the operator's account.
+//!
+//! Nor are Leases, Events, nodes, CSI nodes, volumes and their attachments, CRDs, controller revisions and endpoint slices.
+//! After a lag or a downtime, an object may be absent if it was first made for a state which the operator has skipped. A pod
+//! may still be stopping, and so may an object that was being deleted when a plain run ended.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;

@@ -1,4 +1,8 @@
 //! Saves an alarm, and decides by further runs whether it is a finding.
+//!
+//! The plain run is repeated after the first alarm, and after any alarm whose run outlasted every plain run. The scenario of an
+//! alarm then runs with twice the time for the rest, and the whole `backoff`. If it has the same difference only for a while,
+//! the plan has passed.
 
 use anyhow::Context as _;
 use console::error::CliError;

@@ -1,4 +1,8 @@
 //! Turns the verdict on a history and the evidence of its run into the conclusion. Runs, searches and shrinking all use it.
+//!
+//! These gaps give a `not covered:` line, and the run may still pass: no write was acknowledged before the first fault, or none
+//! after the last; a fault met nothing, or no fault touched a pod of the load; a pod did not come back, or no final read
+//! reached it; after a restart or a deletion, a key of a register was written before it was read.
 
 use consistency::{Conclusion, NO_CONTENTION, Verdict};
 use console::print::some_names;
