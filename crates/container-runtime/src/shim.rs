@@ -4,6 +4,8 @@
 //! It runs on one thread: the container asks the kernel to be killed when the thread that spawned it ends, and only a
 //! process with one thread may fork or enter a user namespace.
 //! The single-threaded event loop is tokio's, because it offers signals without unsafe code.
+//!
+//! A spare shim that starts before there is a pod does not make a start faster.
 
 use std::ffi::OsString;
 use std::fs::{self, File};

@@ -2,6 +2,7 @@
 //!
 //! Each change reads and writes these ids, so this must be fast. The ids are in blocks by age, and a full block never changes.
 //! Each block has a Bloom filter, so a search looks into hardly any block that lacks the id.
+//! Indexed trees would take a tenth of the time of a change.
 
 use crate::id::{RequestId, Revision};
 use std::collections::VecDeque;

@@ -1,4 +1,7 @@
 //! Configures mimalloc, the allocator of the program.
+//!
+//! With mimalloc, servers handle a tenth more calls a second. With its default arenas, a state takes a third more
+//! memory. Keeping freed memory longer gains nothing, and takes half as much memory again in followers.
 
 use std::ffi::c_int;
 
@@ -16,7 +19,7 @@ unsafe extern "C" {
 }
 
 /// Makes mimalloc return freed segments to the system at once, instead of keeping them in an arena. A state of many pods
-/// then takes less memory (docs/internals/performance.md). The variable `MIMALLOC_DISALLOW_ARENA_ALLOC` takes precedence.
+/// then takes less memory. The variable `MIMALLOC_DISALLOW_ARENA_ALLOC` takes precedence.
 ///
 /// mimalloc reads the option whenever it needs a new segment of 32 MiB. So an allocation of the Rust runtime before `main`
 /// only leaves the first segment of the main thread in an arena.

@@ -1,5 +1,19 @@
 //! Summaries of the pods of each set, replica set and budget, so that a change costs as much among many pods as among few. A draft
 //! builds each from the state when it first needs it, and then updates it for the changed pods. They are never stored.
+//!
+//! This work still grows with the number of pods:
+//!
+//! * The beginning and the end of a set's rollout, a change of its claim templates or `minReadySeconds`, a new leader
+//!   and a dry run look at all pods of the set, once.
+//! * The deletion of a set that orphans its pods or deletes its claims handles all of them in one batch, because that
+//!   choice is not stored.
+//! * Each batch of a deletion in the foreground, or of a namespace, looks at the pods that are still ending.
+//! * Each step of a replica set looks at its held pods, and at the pods without an owner in its namespace.
+//! * Each step of a set looks at its outdated pods that are not ready, and at its claims that are too small and cannot
+//!   grow.
+//! * `why` and `RolloutStatus` of a set look at all its pods. So does its gRPC message while one of them is held.
+//! * The change of a node's assignment looks at the pods of that node.
+//! * Each step of a Job or a `DaemonSet` looks at all its pods.
 
 use super::waits::templates_of;
 use super::{replica_set, stateful_set};

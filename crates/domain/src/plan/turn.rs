@@ -22,7 +22,8 @@ pub(crate) const TURNS: usize = 10;
 /// How much of a batch planning may take.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Share {
-    /// Nobody else waits, and fewer batches cost less.
+    /// Nobody else waits, and fewer batches cost less. Small ones would schedule a third fewer pods a second, because
+    /// each agent would get a message for each pod.
     #[default]
     Whole,
     /// Other requests arrive, each of which waits for several batches. One then takes about a millisecond.

@@ -44,7 +44,7 @@ const STEP_INPUTS_MAX: usize = 8_192;
 
 /// While this many calls wait for an answer, each step is delayed by [`GATHERING`]. Calls that arrive during the delay
 /// share the sync, the messages and the wake-ups of the step. With so many calls waiting, each waits longer than the
-/// delay anyway.
+/// delay anyway. Without the delay, each read takes a fifth more processor time.
 const GATHERING_CALLS_MIN: usize = 64;
 const GATHERING: Duration = Duration::from_millis(1);
 

@@ -1,5 +1,9 @@
 //! The core's thread. Its runtime runs the engine and the Raft connections in both directions. So a message of another server
 //! wakes no second thread, and never waits behind the connections of clients and agents.
+//!
+//! As a task on the threads of the connections, the core would commit a tenth more changes, but elections would wait
+//! behind thousands of agents. Sending the commit index to followers later would halve the messages, but commit a tenth
+//! fewer changes with many clients.
 
 use crate::ServerError;
 use std::sync::Arc;
