@@ -8,6 +8,12 @@
 //! * Its mount appears. A call mounts its path once.
 //! * The driver responds to a method with `ABORTED`, which shows that it runs one call at a time, and that method later succeeds.
 //! * The process of the driver ends.
+//!
+//! A new agent repeats the call for a pod that is still wanted, so the pod starts. If the first call stays open, the
+//! agent logs a warning, and the pod's deletion waits until the driver's pod on that node is deleted.
+//!
+//! As in the kubelet, an unstage that outlives its agent may still hit the next pod of the same node, if the driver
+//! lets calls overtake. It is not tracked, because only calls that mount can give a disk to two nodes.
 
 use domain::csi::MountCalls;
 use domain::id::Name;

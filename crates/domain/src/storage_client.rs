@@ -2,6 +2,15 @@
 //!
 //! No pod writes through a client that is not in the log. So the log knows every client that may still write, and the next
 //! holder of a volume has the storage block them before its containers start. `decide/storage_clients.rs` has the decisions.
+//!
+//! 1. A node gets the volume (`AttachmentRequested`). Its assignment lists the former clients.
+//! 2. Its agent puts these on Ceph's blocklist for ten years, and reads the list back (`ClientFenced`). Each entry must
+//!    last at least a year.
+//! 3. The agent mounts the volume, and reports the client's address (`ClientMounted`). The address is recorded only if
+//!    the pod is still bound to the node, so a node that mounts late, after an exit, never passes this step.
+//! 4. Containers start when the assignment names this client, and all former ones are fenced.
+//!
+//! A volume that is given to another claim keeps its clients on record.
 
 use crate::driver::{self, DRIVER_CEPHFS, DRIVER_LOOP, DriverInfo};
 use crate::id::{Key, Name, NodeName, Revision, VolumeName};

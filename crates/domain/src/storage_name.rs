@@ -1,4 +1,7 @@
 //! The names of storage: those that new volumes get, and when two volumes name the same storage.
+//!
+//! Two volumes on CephFS may share a handle if their groups differ, or if both name a file system and these differ.
+//! Agents before version 0.5.0 reject the later of two such volumes.
 
 use crate::driver::{CEPHFS_FILE_SYSTEM, CEPHFS_GROUP, DRIVER_CEPHFS};
 use crate::id::{Name, Revision, Uid, VolumeName, fnv1a};

@@ -8,6 +8,9 @@
 //!
 //! A node that returns after an exit, or has pods that a restored backup lacks, unmounts their volumes without the
 //! driver. If that fails for 5 s, it logs a warning and continues.
+//!
+//! The check of the disk skips volumes that are `ReadWriteMany` or staged for reading, network file systems,
+//! directories of a larger file system, and volumes that a driver without staging has unpublished.
 
 mod calls;
 

@@ -1,5 +1,7 @@
 //! The volumes of CSI drivers that one pod has. The calls run in tasks of their own, so a driver that hangs delays neither the probes of
 //! the pod nor the end of its containers. No call is cancelled: the driver would go on with it beside the next one.
+//!
+//! A reader that joins a writer shares its mount, which stays writable until the node's last pod has ended.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

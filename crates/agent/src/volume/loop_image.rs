@@ -7,6 +7,9 @@
 //!
 //! Before a volume is mounted under a new fence, the driver stops all other mounts of its file system. So a process
 //! that was left behind cannot write any more, and an image is never written through two mounts.
+//!
+//! A volume that cannot grow on a full disk keeps its size. `fstrim` gives unused space back to the disk until the
+//! volume is attached again.
 
 use std::ffi::OsString;
 use std::fs::{self, File};

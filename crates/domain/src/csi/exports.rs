@@ -3,6 +3,8 @@
 //! An export has the uid of its former claim in `claimRef`. With the policy `Delete`, such a volume is released at once, and its
 //! provisioner deletes the storage. That is right only for a volume which the provisioner itself has created too late. Without the
 //! uid, the volume is reserved for the next claim of that name.
+//!
+//! A volume counts as an export if it has a `metadata.uid`, or comes from kubectl, gRPC or a server-side apply.
 
 use crate::id::Key;
 use crate::object::{Volume, VolumePhase};

@@ -8,6 +8,12 @@
 //!
 //! After a network partition, the agent also evicts a client that it mounted while it was cut off, and that the log
 //! never recorded.
+//!
+//! Ceph cannot extend an entry of its blocklist. If a former client has one that expires within a year, the pod waits
+//! with `FencePending` until it has expired or was removed.
+//!
+//! A missing `subPath` does not change a volume that the pod only reads. `up --moved` marks the subvolumes of a copy
+//! with the metadata key `holdfast.dev/owner`.
 
 mod ceph;
 mod mount;
