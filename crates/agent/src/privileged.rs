@@ -3,6 +3,9 @@
 //!
 //! The agent rejects the option if something else is mounted at `host-paths`. The propagations `None` and
 //! `HostToContainer` behave alike, so a change between them replaces no pod.
+//!
+//! A running container keeps its rights when its agent restarts without the option. A `hostPath` that is mounted at
+//! `/dev` also replaces `/dev/shm`, and `terminationMessagePath` must then lie elsewhere.
 
 use std::fs::{self, Permissions};
 use std::io;

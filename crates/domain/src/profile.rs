@@ -2,6 +2,14 @@
 //!
 //! Only the shells know the name of a profile. They give the cores its [`Rules`] and its [`NodeSettings`]. The values of
 //! [`Profile::Kubernetes`] are checked against recordings of real kubelets, in `tests/conformance/nodes`.
+//!
+//! With the profile `kubernetes`, these rare differences from a kubelet remain, and no conformance case covers them:
+//!
+//! * The restart of an agent does not apply `fsGroup` again. That of a kubelet may.
+//! * A change of `fsGroupChangePolicy` alone replaces no pod. It applies to the next one.
+//! * On CephFS and on the volumes of CSI drivers, `fsGroup` changes files without the event `ModeChanged`.
+//! * A process that a hook has left running ends when the agent restarts. With `shareProcessNamespace`, or without a
+//!   sandbox, it ends with the hook.
 
 use crate::spec::Template;
 

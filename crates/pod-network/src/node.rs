@@ -1,4 +1,9 @@
 //! The network of a node, as its agent uses it: makes the networks of pods, and finds them again after a restart.
+//!
+//! For UDP, a pod with `hostNetwork` should listen on 0.0.0.0, and be called at a service or at the address of the
+//! node. It cannot listen on 0.0.0.0 at port 53, where the node has its DNS server.
+//!
+//! In a pod, `/sys/class/net` shows the devices of the machine; `ip address` shows those of the pod.
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -1,5 +1,7 @@
 //! `hostPort`: ports of a node that lead to a pod. The agent serves them on the machine. Between pods with networks of their own,
 //! the network daemon lets the kernel do it.
+//!
+//! If a port of the machine is in use, the agent keeps retrying.
 
 use std::net::IpAddr;
 

@@ -7,6 +7,7 @@
 //! listen on the port that resolvers use. With that server and the profile `kubernetes`, the file has only the pod's own names.
 //!
 //! Containers may change both files. While they run, the agent replaces only the marked part of `/etc/hosts`.
+//! Their changes last until a container starts while no other container of the pod runs.
 
 use std::fmt::Write as _;
 use std::fs::{self, OpenOptions};

@@ -6,6 +6,13 @@
 //! becomes the container's process. That process is PID 1, as in Kubernetes without a shared process namespace: it must
 //! reap orphans, and all other processes end with it. A sandbox can share its shared memory, or also its
 //! PID namespace, with another one.
+//!
+//! Volume mounts may be nested. A container with a volume at `/dev` itself, or in `/proc`, waits with the reason
+//! `BadMountPath`; only the machine's devices may cover `/dev`.
+//!
+//! In a sandbox, the umask is 022, regardless of the agent's. A process that a hook, a probe or `exec` starts in
+//! the background runs until its container ends. The terminal of the main process has no name, so `tty` prints `not a
+//! tty`; `/dev/tty` works.
 
 mod beneath;
 mod build;
