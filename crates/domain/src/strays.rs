@@ -3,6 +3,8 @@
 //!
 //! A hold records the pod's replica set and deployment by name. If the pod keeps its place and is relabelled, its
 //! replica set releases it only when the hold ends. A rolling update starts no surge pod for it.
+//!
+//! A held pod that has lost its replica set counts for every deployment with a matching selector.
 
 use crate::id::{Key, Name};
 use crate::object::Pod;

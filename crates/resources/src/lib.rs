@@ -1,5 +1,22 @@
 //! The objects of the cluster as the Kubernetes API shows and takes them. An object is made from its record alone, so one `resourceVersion`
 //! has one content. This crate knows neither HTTP nor a clock.
+//!
+//! Objects differ from those of Kubernetes in these rare cases, besides those of `docs/reference/differences.md`:
+//!
+//! * The protection finalizer of a claim or a volume is always last, and cannot be removed.
+//! * A terminating namespace has only the conditions that are true. They name at most 10 finalizers, of the first 100
+//!   objects of each kind.
+//! * With readiness gates, `ContainersReady` has the start of the pod as its time.
+//! * The Endpoints `kubernetes` have the address of their service, not those of the servers, because the agent of each
+//!   node answers there.
+//! * Each `VolumeAttachment` has a new name, `csi-VOLUME-REVISION` with two numbers, because the late write of a
+//!   deposed attacher must not reach the next attachment.
+//! * A read-only claim is stored as read-only mounts, so the two cannot be told apart. A CSI volume is therefore
+//!   published read-only if its claim is `ReadOnlyMany`, or if all mounts of the pod are read-only. On CephFS,
+//!   `fsGroup` skips the volumes that a pod only reads.
+//! * The CRD formats `email`, `uri` and `creditcard` are checked only approximately.
+//! * With `holdfast patch` or a kustomization, changing the type of `updateStrategy` also removes the fields of the old
+//!   type. A `holdfast patch` that removes `replicas` from a set leaves the number unchanged.
 
 mod columns;
 mod custom;

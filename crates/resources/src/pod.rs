@@ -1,5 +1,7 @@
 //! A pod. A held one looks like a pod on a lost node of Kubernetes, because programs read that: it is not ready, and its phase and its
 //! containers are as they were reported last. The reason and a condition say that it is held.
+//!
+//! k9s computes its own column STATUS, and shows `Init:…` for a pod that is held before its init containers are done.
 
 use crate::json::{each, elements, put};
 use crate::objects::{condition, to_json};

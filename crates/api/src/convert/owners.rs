@@ -1,4 +1,8 @@
 //! References to owners, and the metadata of templates that has them, both ways.
+//!
+//! A reference with a uid of another cluster names an owner that is gone. The typed gRPC services drop such a
+//! reference, so an exported manifest can be applied. They also drop the finalizers that Kubernetes adds to volumes and
+//! load balancers, so that such an object can be deleted.
 
 use super::check::{At, FieldError};
 use crate::kinds::api_version_of;

@@ -1,5 +1,8 @@
 //! Chooses a node for a pod: filters and scores the nodes in one pass. Among equals, the lowest name wins, so every
 //! leader would choose the same node.
+//!
+//! The required anti-affinity of a pod also keeps later pods out of its zone until it has left its node, unless they
+//! have a `nodeName`. `why` names up to 8 such pods.
 
 use super::sharing::{self, Blocker};
 use super::spreading::Counts;

@@ -1,4 +1,7 @@
 //! Deletions and evictions.
+//!
+//! `Delete` in a typed gRPC service keeps the propagation policy of an earlier deletion. The service `Objects` can
+//! change it.
 
 use super::identity::is_current;
 use super::{Class, Content, Refusal, Write, advice};

@@ -5,6 +5,10 @@
 //! So, unlike in Kubernetes, the write changes the `resourceVersion` of the service, and does not conflict with pod
 //! changes. A watch sees a deletion as `MODIFIED`. Derived Endpoints disappear when the service loses its selector, but
 //! not by delete-collection, and the objects that they own are not garbage-collected with them.
+//!
+//! Adding a selector to a service removes the written objects of its name, with a warning. For a service without
+//! written Endpoints, `holdfast get endpoints` and gRPC show the addresses that it routes to. So `holdfast wait
+//! --for=delete` on Endpoints also waits for their service.
 
 use super::identity::is_current;
 use super::typed::forbidden;

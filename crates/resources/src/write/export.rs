@@ -4,6 +4,8 @@
 //! A provisioner's volume keeps the uid in its `claimRef`, so a volume that was provisioned too late is released and
 //! deleted. With the policy `Retain`, the Kubernetes API keeps the uid of an export, too; the typed gRPC service drops
 //! it.
+//!
+//! Unedited fields of an export's `spec` keep their spelling, and conflict with no manager.
 
 use super::{Content, Live, Part, Planning, Write, copy};
 use crate::json::take;

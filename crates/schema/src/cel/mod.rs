@@ -2,6 +2,13 @@
 //!
 //! The library `cel` parses and evaluates expressions. This module adds the check of types, the values and the functions of
 //! Kubernetes, an estimate of the cost, and a limit on it. [`validation`](crate::validation) applies rules to objects.
+//!
+//! Some results have no bound in any schema, so their estimated cost is too high, as in Kubernetes.
+//! `'is %d'.format([self])` passes in place of `'is ' + string(self)`, and `!has(self.a) || self.a.all(…)` in place of
+//! `self.?a.orValue([]).all(…)`.
+//!
+//! In an evaluation, a macro counts its whole body for each element, even if it ends early. When a write is compared
+//! with the fields that a broken rule reads, a list without keys counts as one field.
 
 mod check;
 mod conditions;

@@ -1,4 +1,6 @@
 //! The log of a container, as plain text. As in Kubernetes, a followed log ends with the run of its container.
+//!
+//! With `timestamps`, a broken stream gets no line that says so, and ends only with an HTTP error.
 
 use super::failure::Failure;
 use super::output::{self, Gone, Writer};

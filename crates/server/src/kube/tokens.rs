@@ -1,4 +1,7 @@
 //! The tokens of service accounts: when one counts, and the subresource that makes one.
+//!
+//! While a finalizer or a hold keeps a deleted object, its tokens stay valid until 60 s after its `deletionTimestamp`.
+//! A pod keeps its tokens while its node stops it, and a held pod loses them when it is force-deleted.
 
 use super::body;
 use super::failure::Failure;

@@ -1,5 +1,13 @@
 //! The claims of a set: created before their pods, enlarged with their template, and deleted if the retention policy
 //! says so. Does not look at volumes, except to enlarge them.
+//!
+//! A claim gets the owners of its template. With `whenDeleted: Delete`, it stays until both the set and such an owner
+//! are deleted. If the owner is its controller, the claim does not wait for the set. The Kubernetes API adds owners to
+//! a template without any only if the set has so far been written over gRPC alone.
+//!
+//! Pod templates and claim templates also store `name`, `generateName` and `namespace`. A claim template keeps these
+//! fields if an apply omits them. In the pod template, these fields and `ownerReferences` are not copied to pods, and
+//! changing them does not replace pods.
 
 use super::revision::revision_for;
 use super::{Step, ordinals};

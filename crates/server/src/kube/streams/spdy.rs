@@ -1,4 +1,7 @@
 //! The frames of SPDY/3.1, as far as the clients of Kubernetes use them. Those ignore its flow control, and so does this.
+//!
+//! Over SPDY, `kubectl cp` can exit with 0 after a broken connection, and leave half a file in the pod. kubectl 1.30
+//! and later use WebSocket, and report the failure.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use flate2::{Decompress, FlushDecompress};
