@@ -1,5 +1,15 @@
 //! The lease of each node: how long its agent may send nothing. Only the leader has leases, in its memory; the consequences of an
 //! expired one are decided elsewhere.
+//!
+//! A new leader waits long enough for an agent to try each server in these cases:
+//!
+//! * It knows no recent heartbeat of the node: all servers were restarted, or the agent or the former leader is of
+//!   version 0.1.0.
+//! * There was no leader for more than 3 s, with the default heartbeat.
+//! * The agent has connected, and its registration is not decided yet.
+//!
+//! The time until an agent counts as stalled begins anew with each registration and with each leader, and a gap between
+//! two fallback heartbeats counts for at most 3 s. So neither a reconnect nor a slow leader causes a stall.
 
 use crate::heartbeats::Heartbeats;
 use crate::io::Config;
