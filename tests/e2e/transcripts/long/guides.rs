@@ -47,7 +47,7 @@ fn readme_with_a_chart() {
     let replacements = [
         (PUBLISHED_CHART, chart.as_str()),
         ("image.tag=7.0.15", "image.tag=7.0.15 --events crash-primary --storage-class standard -- --plain-http"),
-        ("7.0.15 lost all 162", "… lost …"),
+        ("7.0.15 lost all 228", "… lost …"),
     ];
     terminal.follow(&blocks(&replaced(walk, &replacements)));
     terminal.ok("mv *.tar.gz found-1.tar.gz");
