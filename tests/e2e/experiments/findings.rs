@@ -42,7 +42,9 @@ fn a_red_row_names_its_setting_and_a_comparison_shows_the_mend() {
     let table = result(&place, "files-check-2");
     assert_eq!(rows(&table), ["crash-primary passed []"], "{said:#?}");
     assert_eq!(table["comparison"]["rows"][0]["change"], "mended");
-    assert_eq!(table["comparison"]["rows"][0]["luck"], "about once in 10 times");
+    // The rate asks for two runs, and a quick crash gets a third.
+    let odds = if table["rows"][0]["runs"] == 2 { 10 } else { 15 };
+    assert_eq!(table["comparison"]["rows"][0]["luck"], format!("about once in {odds} times"));
     for text in [said.stdout, read(&place, "table.md").replace('\\', "")] {
         let key = "values that differ: statefulset/files: spec.template.spec.containers[0].env[0].value\n";
         assert!(text.contains(key) && text.contains("lost writes in 2 of 2") && text.contains("mended"), "{text}");

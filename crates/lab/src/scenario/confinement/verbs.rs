@@ -72,7 +72,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "fault partition, fault split, fault bridge, fault ring, fault delay, fault loss, fault bandwidth, fault reset",
         "for, every, times, from, one-way, port, jitter",
     ),
-    ("fault disk, fault volume, fault damage, fault power-loss", "for, every, times, volume, seed, after, wait, torn"),
+    (
+        "fault disk, fault volume, fault damage, fault power-loss",
+        "for, every, times, volume, seed, after, wait, torn, path",
+    ),
     (
         "fault clock, fault cpu, fault memory, fault kill, fault shutdown, fault restart, fault pause",
         "for, every, times, new-boot",
