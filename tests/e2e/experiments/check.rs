@@ -93,7 +93,7 @@ fn an_unknown_protocol_gets_times_of_recovery_and_never_passes() {
     let table = result(&place, "files-check-1");
     assert_eq!(rows(&table), ["crash-primary passed []", "crash-all notTried []"]);
     assert_eq!(table["rows"][0]["untilReady"]["hasEnded"], true, "{table}");
-    assert!(read(&place, "a/b.xml").contains(r#"<testsuites tests="2" failures="0" errors="1">"#));
+    assert!(read(&place, "a/b.xml").contains(r#"<testsuites tests="2" failures="0" errors="1" "#));
 }
 
 #[test]

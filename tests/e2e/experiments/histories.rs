@@ -108,7 +108,7 @@ steps:
         assert!(page.contains(words), "{words}");
     }
     let junit = read(&place, "results.xml");
-    assert!(junit.contains(r#"<testsuites tests="8" failures="2" errors="2">"#), "{junit}");
+    assert!(junit.contains(r#"<testsuites tests="8" failures="2" errors="2" "#), "{junit}");
     assert!(read(&place, "holdfast-runs/mine-1/data/history-broken.jsonl").contains("client on n2"));
     let again = alone(&place, "judge holdfast-runs/mine-1");
     assert!(

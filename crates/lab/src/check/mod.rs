@@ -228,7 +228,7 @@ impl<'a> Job<'a> {
 
     fn write_named(&self, suite: junit::Suite, markdown: &str) -> Result<(), CliError> {
         let suites = [suite];
-        let files = [(&self.args.junit, Document::Junit(&suites)), (&self.args.markdown, Document::Text(markdown))];
+        let files = [(&self.args.junit, Document::Junit(&suites)), (&self.args.markdown, Document::Markdown(markdown))];
         files.into_iter().filter_map(|(path, document)| Some(output::write(path.as_ref()?, document))).collect()
     }
 
@@ -255,7 +255,7 @@ impl<'a> Job<'a> {
         let markdown = table::markdown::of(table);
         output::write(&self.dir.join(PAGE_FILE), Document::Html(&table::html::page(table)))?;
         output::write(&self.dir.join(RESULT_FILE), Document::Json(&table.to_json()?))?;
-        output::write(&self.dir.join(MARKDOWN_FILE), Document::Text(&markdown))?;
+        output::write(&self.dir.join(MARKDOWN_FILE), Document::Markdown(&markdown))?;
         self.write_named(table.to_suite(), &markdown)
     }
 

@@ -105,9 +105,8 @@ impl Suite {
             )
         };
         format!(
-            "  <testsuite name=\"{name}\" {} time=\"{:.3}\">\n    <properties>\n{}    </properties>\n{}  </testsuite>\n",
+            "  <testsuite name=\"{name}\" {}>\n    <properties>\n{}    </properties>\n{}  </testsuite>\n",
             counts(std::slice::from_ref(self)),
-            self.seconds,
             self.properties.iter().map(property).collect::<String>(),
             self.cases.iter().map(case).collect::<String>(),
         )
@@ -137,8 +136,13 @@ pub(crate) fn write(path: Option<&Path>, suites: &[Suite]) -> Result<(), CliErro
 
 fn counts(suites: &[Suite]) -> String {
     let elements: Vec<_> = suites.iter().flat_map(|suite| suite.cases.iter().map(|case| suite.element(case))).collect();
-    let [failures, errors] = ["failure", "error"].map(|name| elements.iter().filter(|one| **one == name).count());
-    format!("tests=\"{}\" failures=\"{failures}\" errors=\"{errors}\"", elements.len())
+    let [failures, errors, skipped] =
+        ["failure", "error", "skipped"].map(|name| elements.iter().filter(|one| **one == name).count());
+    let seconds = suites.iter().fold(0.0, |sum, suite| sum + suite.seconds);
+    format!(
+        r#"tests="{}" failures="{failures}" errors="{errors}" skipped="{skipped}" time="{seconds:.3}""#,
+        elements.len()
+    )
 }
 
 /// Applies `change` to each text.
@@ -169,6 +173,7 @@ mod tests {
         }
         let suite = Suite::from_search("db", 2.0, &cases, "");
         let xml = to_xml(&[suite.clone(), suite], &|text| text.replace("saw b", "saw a"));
+        assert!(xml.contains(r#"<testsuites tests="6" failures="0" errors="4" skipped="0" time="4.000">"#), "{xml}");
         for suite in ["db", "db (2)"] {
             for (name, time) in [("the search ends with a result", "0.250"), ("saw a", "1.500"), ("saw a (2)", "0.250")]
             {

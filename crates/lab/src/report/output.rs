@@ -34,8 +34,8 @@ struct Known {
 /// The content of a file. Its format tells the texts from the syntax, which must stay as it is.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Document<'a> {
-    /// Plain text, or Markdown.
     Text(&'a str),
+    Markdown(&'a str),
     Html(&'a str),
     Json(&'a str),
     Junit(&'a [Suite]),
@@ -46,11 +46,26 @@ impl Document<'_> {
     pub(crate) fn render(self, change: &dyn Fn(&str) -> String) -> String {
         match self {
             Self::Text(text) => change(text),
+            // A secret with a comment in it would not be found.
+            Self::Markdown(text) => without_mentions(&change(text)),
             Self::Html(page) => markup::change_html(page, change),
             Self::Json(json) => markup::change_json(json, change),
             Self::Junit(suites) => junit::to_xml(suites, change),
         }
     }
+}
+
+/// Puts an empty comment into each `@name` and `#12`. GitHub looks for these in the rendered text, so a backslash does not help.
+fn without_mentions(markdown: &str) -> String {
+    let mut parts = markdown.split_inclusive(['@', '#']);
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        if part.starts_with(char::is_alphanumeric) {
+            text.push_str("<!-- -->");
+        }
+        text.push_str(part);
+    }
+    text
 }
 
 impl Known {
@@ -141,13 +156,14 @@ mod tests {
     #[test]
     fn a_file_of_any_format_loses_the_secrets_and_keeps_its_syntax() {
         let secret = "QZX<\"*>QZX";
-        learn([secret, "731955"].map(value));
+        learn([secret, "731955", "QZX@m#1"].map(value));
         let suites = [Suite::not_started("db", &CliError::refused(format!("saw {secret}")))];
         let json = serde_json::json!({"took": 731_955, "words": [secret, "731955"]}).to_string();
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("new/file");
         for (document, expected) in [
             (Document::Text(r#"saw QZX\<"\*\>QZX"#), "saw *"),
+            (Document::Markdown(r"## QZX\@m\#1 \@ann \#12 \@ 5"), r"## * \@<!-- -->ann \#<!-- -->12 \@ 5"),
             (Document::Html("<p width='731955'>saw QZX&lt;&quot;*&gt;QZX</p>"), "<p width='731955'>saw *</p>"),
             (Document::Json(&json), r#"{"took":731955,"words":["*","*"]}"#),
             (Document::Junit(&suites), r#"message="saw *">saw *</error>"#),
@@ -166,7 +182,7 @@ mod tests {
     }
 
     /// The files that write by themselves. No user is told to publish their output.
-    const PRIVATE_WRITERS: [&str; 7] = [
+    const PRIVATE_WRITERS: [&str; 9] = [
         // The files of tests.
         "golden.rs",
         // Scenarios, which must keep their passwords to run.
@@ -178,6 +194,9 @@ mod tests {
         "run/load.rs",
         "run/kept_volumes.rs",
         "run/copy_volume.rs",
+        // Saved crash states, which are volumes, too.
+        "run/lone_server.rs",
+        "search/crash_states/mod.rs",
     ];
     const WAYS_TO_WRITE: [&str; 8] = [
         "fs::write",

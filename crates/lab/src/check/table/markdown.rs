@@ -36,7 +36,7 @@ pub(in crate::check) fn of_refusal(name: &str, error: &CliError) -> String {
     format!("### The check of {} has no result\n\n{}\n\n{details}", escape(name), escape(&error.message))
 }
 
-/// Keeps a text on one line, and from being read as markup or as a mention.
+/// Keeps a text on one line, and from being read as markup. A link would show the backslashes, so a URL stays text, too.
 fn escape(text: &str) -> String {
     let line = text.replace(char::is_control, " ");
     // An indented line would be a block of code.
@@ -44,14 +44,10 @@ fn escape(text: &str) -> String {
     let marker = list_marker(line);
     let mut escaped = String::new();
     for (index, char) in line.char_indices() {
-        if "\\`*_[]<>|&#~!@$".contains(char) || marker == Some(index) {
+        if "\\`*_[]<>|&#~!@$".contains(char) || marker == Some(index) || line[index..].starts_with("://") {
             escaped.push('\\');
         }
         escaped.push(char);
-        // GitHub looks for people and issues in the rendered text, where the backslash is gone.
-        if matches!(char, '@' | '#') && line[index + 1..].starts_with(char::is_alphanumeric) {
-            escaped.push_str("<!-- -->");
-        }
     }
     escaped
 }
@@ -69,10 +65,9 @@ mod tests {
     use super::escape;
 
     #[test]
-    fn a_text_mentions_nobody_and_begins_no_list() {
+    fn a_text_begins_no_list_and_no_link() {
         for (text, expected) in [
-            ("ask @ann or @org/team", r"ask \@<!-- -->ann or \@<!-- -->org/team"),
-            ("fixes #12 @ noon", r"fixes \#<!-- -->12 \@ noon"),
+            ("https://a.example/b_c", r"https\://a.example/b\_c"),
             ("- a", r"\- a"),
             ("+\ta", r"\+ a"),
             ("---", r"\---"),

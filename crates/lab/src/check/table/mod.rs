@@ -308,6 +308,6 @@ mod tests {
     fn the_text_of_a_user_stays_text() {
         let table = table(&[(Event::Drain, &[]), (Event::Upgrade, &[WITHOUT_PERIOD])], true, "<i>|`x`\n@y");
         assert!(!html::page(&table).contains("<i>"));
-        assert_eq!(markdown::of(&table).matches("\\<i\\>\\|\\`x\\` \\@<!-- -->y").count(), 3);
+        assert_eq!(markdown::of(&table).matches("\\<i\\>\\|\\`x\\` \\@y").count(), 3);
     }
 }
