@@ -180,8 +180,8 @@ class Publishing(unittest.TestCase):
     def test_actions_of_others_are_pinned_by_their_hashes(self) -> None:
         text = "".join(path.read_text() for path in (ROOT / ".github").rglob("*.yml"))
         used = re.findall(r"uses: (\S+)", text)
-        self.assertTrue(used)
-        self.assertEqual([one for one in used if not re.fullmatch(r"\./.*|.+@[0-9a-f]{40}", one)], [])
+        assert used
+        assert all(re.fullmatch(r"\./.*|.+@[0-9a-f]{40}", one) for one in used), used
 
     def test_the_action_needs_a_program_if_there_is_no_repository(self) -> None:
         self.set_repository("")
