@@ -4,8 +4,8 @@ use super::check::{FILES, RECIPE, place_with_charts, rows, with_helm};
 use super::*;
 use crate::needs;
 
-pub(super) const SERVER: &str =
-    "exec redis-server --dir /data --protected-mode no --appendonly yes --repl-diskless-sync-delay 0";
+/// With `everysec`, Redis postpones a write while a sync is slow, so even a crash of the process can lose it.
+pub(super) const SERVER: &str = "exec redis-server --dir /data --protected-mode no --appendonly yes --appendfsync always --repl-diskless-sync-delay 0";
 
 /// A set of Redis that runs a line of the shell. `fields` are further ones of its container.
 pub(super) fn redis(name: &str, replicas: u32, line: &str, fields: &str) -> String {

@@ -53,8 +53,7 @@ fn the_other_thorough_events_pass_side_by_side_and_in_one_scenario() {
 #[test]
 #[ignore = "needs redis-server, user namespaces and /dev/fuse"]
 fn a_lost_node_holds_its_only_pod_until_it_is_deleted() {
-    let place =
-        place_with(&[("db.yaml", redis("db", 1, &format!("{SERVER} --appendfsync always"), "") + &front("db"))]);
+    let place = place_with(&[("db.yaml", redis("db", 1, SERVER, "") + &front("db"))]);
     let said = alone(&place, "check db.yaml --pull=false --events lose-node,lose-primary-volume");
     assert!(said.stdout.contains("db-0 stayed on hold, and writes did not go on without a person"), "{said:#?}");
     let table = result(&place, "db-check-1");

@@ -80,7 +80,7 @@ fn redis_needs_a_log_that_it_syncs() {
 #[ignore = "needs redis-server, user namespaces and /dev/fuse"]
 fn data_needs_a_claim() {
     let place = server(REDIS, "redis://localhost");
-    let log = "--with 'flags=--appendonly yes'";
+    let log = "--with 'flags=--appendonly yes --appendfsync always'";
     assert_mends(&place, &format!("{log} --with dir=/tmp"), &["the data directory /tmp is in no volume"], log);
     let deletion = "--with 'fault=delete pod db-0'";
     let cause = "the data directory /scratch is in the emptyDir scratch";
@@ -151,7 +151,7 @@ fn check(line: &str, fields: &str, flags: &str) -> Said {
 #[ignore = "needs redis-server and user namespaces"]
 fn a_slow_start_needs_a_patient_startup_probe() {
     // Only a restart is slow.
-    let line = "trap exit TERM; [ -e /data/appendonlydir ] && { sleep 8 & wait; }; exec redis-server --dir /data --protected-mode no --appendonly yes";
+    let line = "trap exit TERM; [ -e /data/appendonlydir ] && { sleep 8 & wait; }; exec redis-server --dir /data --protected-mode no --appendonly yes --appendfsync always";
     let probe = |kind: &str, failures: u32| {
         format!("{kind}Probe: {{tcpSocket: {{port: 6379}}, periodSeconds: 1, failureThreshold: {failures}}}")
     };
@@ -168,7 +168,7 @@ fn a_slow_start_needs_a_patient_startup_probe() {
 #[ignore = "needs redis-server, root and control groups"]
 fn a_recovery_needs_its_memory() {
     needs::root();
-    let line = "[ -e /data/appendonlydir ] && { dd if=/dev/zero of=/dev/null bs=100M count=1 || exit; }; exec redis-server --dir /data --protected-mode no --appendonly yes";
+    let line = "[ -e /data/appendonlydir ] && { dd if=/dev/zero of=/dev/null bs=100M count=1 || exit; }; exec redis-server --dir /data --protected-mode no --appendonly yes --appendfsync always";
     let with_limit = |limit: &str| {
         check(line, &format!("resources: {{limits: {{memory: {limit}}}}}"), "--events crash-primary --profile quick")
     };

@@ -11,6 +11,7 @@ data:
     save ""
     repl-diskless-sync-delay 0
     appendonly {{ ternary "yes" "no" .Values.appendonly }}
+    appendfsync always
 ---
 apiVersion: v1
 kind: Service
