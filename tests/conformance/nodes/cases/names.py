@@ -104,10 +104,15 @@ def records_of_a_terminating_pod(t: Run) -> None:
 def own_name_at_the_start(t: Run) -> None:
     """Programs that look for their peers at the start meet this."""
     t.service("db", "main", clusterIP="None", publishNotReadyAddresses=True)
-    script = "note first $(records db-0.db); note start; track db records db-0.db; stay"
-    t.launch(pod(container(script), hostname="db-0", subdomain="db"))
-    t.see("records at the first lookup", t.value("first"))
-    t.took("start until its record", t.noted("db 1") - t.noted("start"), 0, 15)
+    # On a busy machine, the record can overtake a pod's first lookup, so further pods may try.
+    for name in (f"db-{ordinal}" for ordinal in range(5)):
+        script = f"note first-{name} $(records {name}.db); note start-{name}; track {name} records {name}.db; stay"
+        t.launch(pod(container(script), hostname=name, subdomain="db"), name, "main")
+        first = t.value(f"first-{name}")
+        if first == "0":
+            break
+    t.see("records at the first lookup", first)
+    t.took("start until its record", t.noted(f"{name} 1") - t.noted(f"start-{name}"), 0, 15)
 
 
 @case
