@@ -24,6 +24,7 @@ impl State {
         if mode != WriteMode::Mapped {
             self.check_room(inode, &range)?;
         }
+        let mode = if mode == WriteMode::Buffered && has_data(inode, &range)? { WriteMode::Overwrite } else { mode };
         let open = || Unsynced::open(inode, &self.undo_dir);
         self.disk.write(inode.id, range.clone(), mode, open, || inode.file.write_all_at(data, offset))?;
         let operation = Operation { range: Some(range.clone()), ..self.operation(Verb::Write, inode) };
@@ -102,6 +103,14 @@ impl State {
         } else {
             Err(self.reject(&Fault::Full, Errno::NOSPC))
         }
+    }
+}
+
+/// Whether a range lies within the file, and outside of its holes and preallocated blocks.
+fn has_data(inode: &Inode, range: &Range<u64>) -> io::Result<bool> {
+    match rustix::fs::seek(&inode.file, SeekFrom::Hole(range.start)) {
+        Err(Errno::NXIO) => Ok(false),
+        hole => Ok(range.end <= hole?),
     }
 }
 

@@ -17,6 +17,14 @@ const NOT_POISONED: &str = "invariant: a panic ends the daemon";
 /// How long a power loss waits for the mapped pages. The kernel does not send a page that a hanging request has locked.
 const COLLECT_WITHIN: Duration = Duration::from_millis(250);
 
+/// The reach of `fdatasync`, `fsync` and `syncfs`.
+#[derive(Clone, Copy, Debug)]
+enum Scope {
+    Data,
+    File,
+    Volume,
+}
+
 #[derive(Debug)]
 pub(crate) struct Shared {
     state: Mutex<State>,
@@ -153,7 +161,7 @@ impl Shared {
     pub(crate) fn sync(&self, number: INodeNo, is_only_data: bool) -> io::Result<()> {
         let inode = self.begin_sync(number)?;
         if is_only_data { inode.file.sync_data() } else { inode.file.sync_all() }?;
-        self.complete_sync(&inode, false)
+        self.complete_sync(&inode, if is_only_data { Scope::Data } else { Scope::File })
     }
 
     pub(crate) fn sync_all(&self) -> io::Result<()> {
@@ -161,19 +169,27 @@ impl Shared {
         let mappable: Vec<u64> = self.lock().mappable.keys().copied().collect();
         self.flush(&mappable)?;
         rustix::fs::syncfs(&root.file)?;
-        self.complete_sync(&root, true)
+        self.complete_sync(&root, Scope::Volume)
     }
 
-    fn complete_sync(&self, inode: &Inode, is_of_all: bool) -> io::Result<()> {
+    fn complete_sync(&self, inode: &Inode, scope: Scope) -> io::Result<()> {
         let is_postponed = self.execute(|state| {
-            state.note_sync(inode, if is_of_all { Change::SyncAll } else { Change::Sync(inode.id) })?;
-            if !state.is_tearing() {
-                if is_of_all { state.disk.sync_all() } else { state.disk.sync(inode.id) }
+            let change = match scope {
+                Scope::Data => Change::SyncData(inode.id),
+                Scope::File => Change::Sync(inode.id),
+                Scope::Volume => Change::SyncAll,
+            };
+            state.note_sync(inode, change)?;
+            match scope {
+                _ if state.is_tearing() => {}
+                Scope::Data => state.disk.sync_data(inode.id),
+                Scope::File => state.disk.sync(inode.id),
+                Scope::Volume => state.disk.sync_all(),
             }
             Ok(state.is_tearing())
         })?;
         // The fault has ended without a power loss.
-        if is_postponed { self.complete_sync(inode, is_of_all) } else { Ok(()) }
+        if is_postponed { self.complete_sync(inode, scope) } else { Ok(()) }
     }
 
     /// Waits for the delay of a slow disk. If that fault ends or is replaced, the new delay counts for this sync, too.

@@ -32,6 +32,8 @@ pub struct FileId(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WriteMode {
     Buffered,
+    /// Buffered, and only over bytes that were written before. It needs no new blocks.
+    Overwrite,
     /// With `O_DIRECT`. The data is in the cache of the drive, which each commit flushes.
     Direct,
     /// A page of a shared mapping. The kernel may have held it for the whole of [`WRITEBACK_AFTER`].
@@ -74,6 +76,8 @@ struct Tracked<C> {
     file: UnsyncedFile,
     due: Option<Duration>,
     was_emptied: bool,
+    /// Whether its length and its blocks are those on the disk.
+    is_only_overwritten: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -118,10 +122,11 @@ impl<C: Content, D> Disk<C, D> {
             return apply();
         }
         let delay = if mode == WriteMode::Mapped { COMMIT_AFTER } else { WRITEBACK_AFTER };
-        let Tracked { content, file, .. } = self.track(id, delay, open)?;
+        let Tracked { content, file, is_only_overwritten, .. } = self.track(id, delay, open)?;
+        *is_only_overwritten &= mode == WriteMode::Overwrite;
         file.preserve(content, range.clone())?;
         apply()?;
-        if mode == WriteMode::Buffered && file.note_append(&range) {
+        if matches!(mode, WriteMode::Buffered | WriteMode::Overwrite) && file.note_append(&range) {
             self.transaction().resized.insert(id);
         }
         self.update(id, |file| file.note_write(range));
@@ -147,6 +152,7 @@ impl<C: Content, D> Disk<C, D> {
         }
         apply()?;
         tracked.was_emptied |= len == 0;
+        tracked.is_only_overwritten = false;
         // ext4 leaves the length on the disk alone in this case.
         if len == former_len {
             return Ok(());
@@ -199,6 +205,16 @@ impl<C: Content, D> Disk<C, D> {
     /// `fsync` of a file or a directory.
     pub fn sync(&mut self, id: FileId) {
         self.commit();
+        self.write_back(id);
+    }
+
+    /// `fdatasync`. ext4 needs no commit for a file that was only overwritten, so earlier directory changes can still be lost.
+    pub fn sync_data(&mut self, id: FileId) {
+        let is_only_overwritten = self.files.get(&id).is_some_and(|tracked| tracked.is_only_overwritten);
+        // It flushes the cache of the drive in any case, which may hold the data of ordered files.
+        if !is_only_overwritten || self.transaction.as_ref().is_some_and(|open| !open.ordered.is_empty()) {
+            self.commit();
+        }
         self.write_back(id);
     }
 
@@ -260,7 +276,13 @@ impl<C: Content, D> Disk<C, D> {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(vacant) => {
                 let (content, len) = open()?;
-                vacant.insert(Tracked { content, file: UnsyncedFile::new(len), due: None, was_emptied: false })
+                vacant.insert(Tracked {
+                    content,
+                    file: UnsyncedFile::new(len),
+                    due: None,
+                    was_emptied: false,
+                    is_only_overwritten: true,
+                })
             }
         };
         let due = self.now + delay;
@@ -289,7 +311,7 @@ impl<C: Content, D> Disk<C, D> {
         }
         if file.has_dropped_data() {
             file.write_back();
-            self.files.insert(id, Tracked { content, file, due: None, was_emptied: false });
+            self.files.insert(id, Tracked { content, file, due: None, was_emptied: false, is_only_overwritten: false });
         }
     }
 

@@ -62,6 +62,7 @@ pub enum Change {
     Close(FileId),
     Order(FileId),
     Sync(FileId),
+    SyncData(FileId),
     SyncAll,
     Commit,
 }

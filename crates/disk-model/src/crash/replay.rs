@@ -106,6 +106,7 @@ impl Replay {
             Change::Close(id) => self.disk.close(id_of(self.node(*id)?)),
             Change::Order(id) => self.disk.order(id_of(self.node(*id)?)),
             Change::Sync(id) => self.disk.sync(id_of(self.node(*id)?)),
+            Change::SyncData(id) => self.disk.sync_data(id_of(self.node(*id)?)),
             Change::SyncAll => self.disk.sync_all(),
             Change::Commit => self.disk.commit(),
         }

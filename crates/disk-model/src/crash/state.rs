@@ -55,6 +55,10 @@ fn operations(steps: &[Step]) -> Vec<Operation> {
     all
 }
 
+const fn commits(step: &Step) -> bool {
+    matches!(step.change, Change::Sync(_) | Change::SyncData(_) | Change::SyncAll | Change::Commit)
+}
+
 impl CrashState<'_> {
     /// Each directory comes before its entries. A file with several names is listed under each.
     pub fn entries(&self) -> Vec<StateEntry<'_>> {
@@ -95,6 +99,7 @@ impl CrashState<'_> {
                 // The kernel passes a large write on in parts, between which no program could sync.
                 Some(Verb::Write) => kept_writes.contains(index) && !self.continues(*index),
                 Some(Verb::Create | Verb::Remove | Verb::Rename) => true,
+                Some(Verb::Truncate) => self.moment.is_committed || earlier[*index..].iter().any(commits),
                 _ => false,
             };
             earlier[(*first..earlier.len()).find(stays)?].operation.clone()

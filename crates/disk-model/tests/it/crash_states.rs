@@ -32,10 +32,11 @@ fn record(program: &str) -> Recording {
                 };
                 (Verb::Create, change)
             }
-            ["write", file, offset, len, letter] => {
+            [verb @ ("write" | "overwrite"), file, offset, len, letter] => {
                 data = letter.repeat(number(len) as usize).into_bytes();
                 let range = number(offset)..number(offset) + number(len);
-                (Verb::Write, Change::Write { id: ids[file], range, mode: WriteMode::Buffered })
+                let mode = if verb == "write" { WriteMode::Buffered } else { WriteMode::Overwrite };
+                (Verb::Write, Change::Write { id: ids[file], range, mode })
             }
             ["truncate", file] => (Verb::Truncate, Change::Resize { id: ids[file], len: 0 }),
             ["rename", from, to] => {
@@ -43,6 +44,7 @@ fn record(program: &str) -> Recording {
             }
             ["remove", file] => (Verb::Remove, Change::Remove(name(file))),
             ["sync", file] => (Verb::Sync, Change::Sync(ids[file])),
+            ["sync-data", file] => (Verb::Sync, Change::SyncData(ids[file])),
             ["sync-all"] => (Verb::Sync, Change::SyncAll),
             _ => panic!("unknown operation: {line}"),
         };
@@ -110,6 +112,28 @@ fn a_state_has_the_last_time_at_which_it_can_come_and_says_what_it_has_lost() {
     assert_eq!((explanation.files[0].path.as_str(), explanation.files[0].data.bytes), ("data", 5));
     assert_eq!(explanation.overtaking.unwrap().to_string(), "write index");
     assert_eq!(explanation.after[0].to_string(), "sync data");
+}
+
+#[test]
+fn a_rename_can_be_undone_after_a_sync_of_overwritten_data() {
+    for (operations, can_be_undone) in [
+        ("overwrite t 0 2 b, sync-data t", true),
+        ("overwrite t 0 2 b, sync t", false),
+        ("write t 2 2 b, overwrite t 0 2 b, sync-data t", false),
+    ] {
+        let recording = record(&format!("create t, write t 0 2 a | rename t f, {operations}"));
+        let states = crash_states(&recording, 0, 1).unwrap().states;
+        let mut last = states.iter().filter(|state| state.at_ms == recording.ended_ms);
+        assert_eq!(last.any(|state| describe(state).starts_with("t=")), can_be_undone, "{operations}");
+    }
+}
+
+#[test]
+fn a_truncation_that_stays_can_overtake_lost_data() {
+    let recording = record("create db, create log, write log 0 5 a | write db 0 5 a, truncate log, sync log, sync db");
+    let states = crash_states(&recording, 0, 1).unwrap().states;
+    let state = states.iter().find(|state| describe(state) == "db= log=").unwrap();
+    assert_eq!(state.explain().overtaking.unwrap().to_string(), "truncate log");
 }
 
 #[test]

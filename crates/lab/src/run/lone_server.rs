@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use console::error::CliError;
 use console::{duration, print};
 use disk_fs::{CONTENT_DIR, OWNERS_FILE, Recorded, Volume};
-use domain::id::Key;
+use domain::id::{Key, Uid};
 use local_cluster::Layout;
 use serde_json::Value;
 use tokio::task::block_in_place;
@@ -56,6 +56,9 @@ pub(crate) enum Reading {
 pub(crate) struct LoneServer<'a, 'b> {
     stage: &'a mut Stage<'b>,
     pod: Key,
+    uid: Uid,
+    /// The pod that the last power loss has ended. Its container may have started once more just before.
+    ended: Option<Uid>,
     volume: Volume,
     /// The names of its containers that have run under the load.
     containers: BTreeSet<String>,
@@ -67,7 +70,7 @@ pub(crate) struct LoneServer<'a, 'b> {
 }
 
 /// The pod and the volume whose crash states can be tried.
-fn find(dir: &Path) -> Result<(Key, Volume), CliError> {
+fn find(dir: &Path) -> Result<(Key, Uid, Volume), CliError> {
     let state = block_in_place(|| newest_state(dir))?;
     let pods: Vec<_> = state.pods.iter().filter(|(_, pod)| !pod.has_finished() && !pod.claims.is_empty()).collect();
     let [(key, pod)] = pods.as_slice() else {
@@ -79,7 +82,7 @@ fn find(dir: &Path) -> Result<(Key, Volume), CliError> {
         return Err(CliError::usage(format!("crash states need exactly one pod with a claim, but found {names}")));
     };
     match fuse_volumes(&Layout::open(dir).map_err(anyhow::Error::from)?.storage(), &state, pod).pop() {
-        Some(volume) if pod.claims.len() == 1 => Ok(((*key).clone(), volume)),
+        Some(volume) if pod.claims.len() == 1 => Ok(((*key).clone(), pod.meta.uid, volume)),
         _ => Err(CliError::usage(format!("crash states need exactly one claim in {}, of the class fuse", key.name))),
     }
 }
@@ -90,7 +93,7 @@ impl<'a, 'b> LoneServer<'a, 'b> {
         stage: &'a mut Stage<'b>,
         time: Duration,
     ) -> Result<(Self, Recorded, Additions), CliError> {
-        let (pod, volume) = find(&stage.prepared.steps.dir)?;
+        let (pod, uid, volume) = find(&stage.prepared.steps.dir)?;
         stage.begin(&[]).await?;
         tokio::time::sleep(time).await;
         let (probe, additions) = stage.live.clients.halt().await?;
@@ -98,7 +101,17 @@ impl<'a, 'b> LoneServer<'a, 'b> {
         let recorded = block_in_place(|| volume.end_recording()).context("reading the recording of the volume")?;
         let running = stage.prepared.steps.containers.all()?.into_iter().filter(Container::is_alive);
         let containers = running.filter(|one| one.pod == pod.to_string()).map(|one| one.name).collect();
-        let mut server = Self { stage, pod, volume, containers, probe, readers: BTreeSet::new(), has_failed: false };
+        let mut server = Self {
+            stage,
+            pod,
+            uid,
+            ended: None,
+            volume,
+            containers,
+            probe,
+            readers: BTreeSet::new(),
+            has_failed: false,
+        };
         server.find_pods().await?;
         Ok((server, recorded, additions))
     }
@@ -146,6 +159,7 @@ impl<'a, 'b> LoneServer<'a, 'b> {
         let since_ms = duration::now_ms();
         if restart == Restart::PowerLoss || self.has_failed || !self.crash().await? {
             self.find_pods().await?;
+            self.ended = Some(self.uid);
             if !self.fault(&format!("power-loss node of pod/{}", self.name())).await? {
                 return Err(CliError::refused(self.stage.last_error().unwrap_or_default()));
             }
@@ -178,8 +192,8 @@ impl<'a, 'b> LoneServer<'a, 'b> {
         let pods = self.probe.pods().list(&steps.client).await?;
         self.readers.extend(pods.into_iter().map(|(pod, member)| (pod, member.container)));
         // The pod may be missing for a moment.
-        if let Ok((pod, _)) = find(&steps.dir) {
-            self.pod = pod;
+        if let Ok((pod, uid, _)) = find(&steps.dir) {
+            (self.pod, self.uid) = (pod, uid);
         }
         Ok(())
     }
@@ -188,6 +202,7 @@ impl<'a, 'b> LoneServer<'a, 'b> {
     fn started(&self, since_ms: u64) -> anyhow::Result<Vec<Container>> {
         let (mut all, pod) = (self.stage.prepared.steps.containers.all()?, self.pod.to_string());
         all.retain(|one| one.since_ms >= since_ms && one.pod == pod && self.containers.contains(&one.name));
+        all.retain(|one| Some(Uid(one.uid)) != self.ended);
         Ok(all)
     }
 

@@ -30,6 +30,12 @@ def open_file(name):
     return file, os.pread(file, os.fstat(file).st_size, 0)
 
 
+def sync_directory():
+    directory = os.open(".", os.O_RDONLY)
+    os.fsync(directory)
+    os.close(directory)
+
+
 class Log:
     """Appends a record for each value."""
 
@@ -91,9 +97,27 @@ class Snapshot:
         if name == "new":
             os.rename("new", "all")
         if self.mistake != "unsynced-directory":
-            directory = os.open(".", os.O_RDONLY)
-            os.fsync(directory)
-            os.close(directory)
+            sync_directory()
+
+
+class Segments:
+    """Fills a file with zeros for each value, renames it, and overwrites it."""
+
+    def __init__(self, mistake):
+        self.mistake = mistake
+        names = [name for name in os.listdir() if name.endswith(".wal")]
+        self.values = [int(text) for name in names for text in decode(open_file(name)[1].rstrip(b"\0"))[0]]
+
+    def add(self, value, _padding):
+        file = os.open("new", os.O_WRONLY | os.O_CREAT)
+        os.write(file, bytes(4096))
+        os.fsync(file)
+        os.rename("new", f"{value}.wal")
+        if not self.mistake:
+            sync_directory()
+        os.pwrite(file, encode(str(value)), 0)
+        os.fdatasync(file)
+        os.close(file)
 
 
 STORES = {
@@ -104,6 +128,7 @@ STORES = {
     "overwrite": Snapshot,
     "unsynced-rename": Snapshot,
     "unsynced-directory": Snapshot,
+    "unsynced-segment": Segments,
 }
 
 

@@ -56,20 +56,25 @@ impl Demand {
 
     pub(super) fn judge_values(&self, values: &[Value]) -> Option<Failure> {
         let lost = &self.acknowledged - &values.iter().filter_map(Value::as_u64).collect();
-        let stranger =
-            values.iter().find(|value| !value.as_u64().is_some_and(|value| (1..=self.highest).contains(&value)));
-        let (kind, words) = match (lost.len(), stranger) {
-            (0, None) => return None,
-            (0, Some(value)) => {
-                let quoted = consistency::shorten(&value.to_string(), QUOTED_CHARS_MAX);
-                (FailureKind::WrongData, format!("returns {quoted}, which nobody has written"))
-            }
-            (count, _) => {
+        let (kind, words) = match lost.len() {
+            0 => (FailureKind::WrongData, self.unexpected_in_words(values)?),
+            count => {
                 let (all, names) = (self.acknowledged.len(), some_names(lost.iter().map(u64::to_string)));
                 (FailureKind::LostWrites, format!("has lost {count} of {all} acknowledged writes: {names}"))
             }
         };
         Some(Failure { kind, words, log: Vec::new(), lost })
+    }
+
+    fn unexpected_in_words(&self, values: &[Value]) -> Option<String> {
+        let mut seen = BTreeSet::new();
+        values.iter().find_map(|value| match value.as_u64().filter(|number| (1..=self.highest).contains(number)) {
+            Some(number) => (!seen.insert(number)).then(|| format!("returns {number} twice, which was written once")),
+            None => {
+                let quoted = consistency::shorten(&value.to_string(), QUOTED_CHARS_MAX);
+                Some(format!("returns {quoted}, which nobody has written"))
+            }
+        })
     }
 }
 
@@ -108,7 +113,9 @@ fn missing_sync(failure: &Failure, state: &Explanation, additions: &Additions) -
         return "no sync would prevent this: nothing is lost, so a crash of the process at this moment does the same"
             .to_owned();
     };
-    let files = state.files.iter().map(|file| file.path.escape_debug().to_string());
+    // A file whose creation is undone has never been synced.
+    let created = state.undone.first().filter(|first| first.verb == Verb::Create).map(|first| &first.path);
+    let files = state.files.iter().map(|file| &file.path).chain(created).map(|path| path.escape_debug().to_string());
     let dirs =
         state.undone.iter().map(|operation| match operation.to.as_ref().unwrap_or(&operation.path).rsplit_once('/') {
             Some((dir, _)) => format!("the directory {}", dir.escape_debug()),
@@ -148,6 +155,7 @@ mod tests {
             (203, json!([1]), Some("has lost 1 of 2 acknowledged writes: 2")),
             (203, json!([1, 2, 3]), None),
             (203, json!([1, 2, 5]), Some("returns 5, which nobody has written")),
+            (203, json!([1, 2, 1]), Some("returns 1 twice, which was written once")),
             (0, json!(["x"]), Some("returns \"x\", which nobody has written")),
         ] {
             let failure = Demand::at(at_ms, &additions()).judge_values(values.as_array().unwrap());
@@ -158,12 +166,14 @@ mod tests {
     #[test]
     fn a_sync_is_named_only_if_it_would_have_helped() {
         let rename = Operation { to: Some("a/b".into()), ..Operation::new(Verb::Rename, "tmp".into()) };
+        let create = Operation::new(Verb::Create, "log".into());
         let log = LostFile { path: "log".into(), data: LostData::default() };
         for (files, undone, first_loss_ms, overtaking, expected) in [
             (vec![], vec![], None, None, "no sync would prevent this: nothing is lost"),
             (vec![log.clone()], vec![], Some(190), None, "missing sync: of log, before the write is acknowledged"),
             (vec![log.clone()], vec![], Some(250), None, "no sync would prevent this: the program must survive"),
             (vec![log], vec![], Some(250), Some(rename.clone()), "missing sync: of log, before `rename tmp to a/b`"),
+            (vec![], vec![create], Some(190), None, "missing sync: of log"),
             (vec![], vec![rename], Some(190), None, "missing sync: of the directory a, before the write"),
         ] {
             let state = Explanation { before: vec![], after: vec![], files, undone, first_loss_ms, overtaking };

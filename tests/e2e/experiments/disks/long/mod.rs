@@ -183,10 +183,19 @@ fn the_crash_states_show_each_classic_mistake_and_no_other() {
             ("overwrite", "no sync would prevent"),
             ("index-first", "missing sync: of log, before `write index"),
             ("no-barrier", "missing sync: of log, before `write index"),
+            ("unsynced-segment", "missing sync: of the directory ."),
         ] {
             search(place, &format!("--with mistake={mistake}"), 1, &[text]);
             search(place, &format!("--with mistake={mistake} --with version=right --for 20s"), 0, &["nothing found"]);
         }
+    });
+}
+
+#[test]
+#[ignore = "needs root, /dev/fuse, uidmap and python3"]
+fn a_search_goes_on_after_states_on_which_the_server_keeps_exiting() {
+    with_stores(|place| {
+        search(place, "--with size=30 --accept crash-states:no-recovery --for 1m", 0, &["states were tried"]);
     });
 }
 
