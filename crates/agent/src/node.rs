@@ -249,7 +249,7 @@ fn serve_names(
     let (mut tasks, mut in_node) = (JoinSet::new(), None);
     let delay = Duration::from_millis(context.settings.service_delay_ms);
     let of_services = known.delayed(delay, &mut tasks);
-    // A new pod waits for the routes, and must not know its own name by then.
+    // In Kubernetes, the name of a pod follows its start after one or two seconds.
     let of_dns = of_services.delayed(delay, &mut tasks);
     if let Some(network) = &config.network {
         let listen =

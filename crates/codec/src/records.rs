@@ -217,6 +217,7 @@ variants! {
         1: SignalIgnored { 1: container, 2: signal, 3: grace_ms, 4: has_waited },
         2: GraceExceeded { 1: container, 2: grace_ms },
         3: ModeChanged { 1: path, 2: before, 3: after },
+        4: VolumeCovered { 1: container, 2: path },
     }
 
     RemovalCause {
@@ -469,7 +470,7 @@ record! {
     Place { 1: pod, 2: owner, 3: template_hash, 4: node, 5: boot_id }
     Rules {
         1: silence_patience_ms, 2: default_toleration_ms, 3: waits_for_stuck_pods, 4: has_fixed_claim_templates,
-        5: keeps_places,
+        5: keeps_places, 6: hides_unstarted_pods,
     }
     PodEnd { 1: cause, 2: at_ms, 3: node }
     PodClaim { 1: volume, 2: claim }

@@ -76,12 +76,17 @@ impl Names {
         };
         for namespace in asked.diff(&self.asked).filter_map(namespace_of).collect::<BTreeSet<_>>() {
             for (key, pod) in in_namespace(&after.pods, &namespace) {
-                has_changed |= self.follow_pod(key, pod);
+                has_changed |= self.follow_pod(after, key, pod);
+            }
+        }
+        if before.rules != after.rules {
+            for (key, pod) in &after.pods {
+                has_changed |= self.follow_pod(after, key, pod);
             }
         }
         for change in before.pods.diff(&after.pods) {
             has_changed |= match change {
-                DiffItem::Add(key, pod) | DiffItem::Update { new: (key, pod), .. } => self.follow_pod(key, pod),
+                DiffItem::Add(key, pod) | DiffItem::Update { new: (key, pod), .. } => self.follow_pod(after, key, pod),
                 DiffItem::Remove(key, _) => self.put_pod(key, None),
             };
         }
@@ -173,9 +178,10 @@ impl Names {
         self.put_service(key, named.map(Arc::new))
     }
 
-    fn follow_pod(&mut self, key: &Key, pod: &Pod) -> bool {
+    fn follow_pod(&mut self, state: &State, key: &Key, pod: &Pod) -> bool {
         let is_asked = |feature| self.asked.contains_key(&(key.namespace.clone(), feature));
-        let named = NamedPod::of(pod, is_asked).map(Arc::new);
+        let is_hidden = state.rules.hides_unstarted_pods && !pod.status.has_started();
+        let named = NamedPod::of(pod, is_asked).filter(|_| !is_hidden).map(Arc::new);
         self.put_pod(key, named)
     }
 

@@ -18,6 +18,8 @@ pub enum PodNotice {
     GraceExceeded { container: Name, grace_ms: u64 },
     /// `fsGroup` has given its group a file or a directory that only its owner could use. The path is that in a container.
     ModeChanged { path: Name, before: u32, after: u32 },
+    /// A `VOLUME` of a container's image covers this part of a volume of the pod.
+    VolumeCovered { container: Name, path: Name },
 }
 
 impl Default for PodNotice {
@@ -34,12 +36,21 @@ impl PodNotice {
             Self::SignalIgnored { .. } => "SignalIgnored",
             Self::GraceExceeded { .. } => "GracePeriodExceeded",
             Self::ModeChanged { .. } => "ModeChanged",
+            Self::VolumeCovered { .. } => "VolumeCovered",
         }
+    }
+
+    /// Whether a container was killed.
+    #[must_use]
+    pub const fn is_kill(&self) -> bool {
+        matches!(self, Self::SignalIgnored { .. } | Self::GraceExceeded { .. })
     }
 
     pub(crate) fn is_within_limit(&self) -> bool {
         let bytes = match self {
-            Self::SignalIgnored { container, signal, .. } => container.as_str().len() + signal.as_str().len(),
+            Self::SignalIgnored { container, signal: text, .. } | Self::VolumeCovered { container, path: text } => {
+                container.as_str().len() + text.as_str().len()
+            }
             Self::GraceExceeded { container: text, .. } | Self::ModeChanged { path: text, .. } => text.as_str().len(),
         };
         bytes <= TEXTS_BYTES_MAX
@@ -63,6 +74,11 @@ impl PodNotice {
             }
             Self::ModeChanged { path, before, after } => {
                 format!("fsGroup has changed the mode of {path} in {pod} from {before:o} to {after:o}")
+            }
+            Self::VolumeCovered { container, path } => {
+                format!(
+                    "files below {path} in {pod} end with container {container}: a VOLUME of its image covers the pod's volume there"
+                )
             }
         }
     }

@@ -315,6 +315,13 @@ impl PodStatus {
         let mut containers = self.containers.iter().chain(&self.init_containers);
         containers.any(|container| container.reason.as_str() == CRASHING)
     }
+
+    /// Whether a container or an init container has started.
+    #[must_use]
+    pub fn has_started(&self) -> bool {
+        let has_run = |init: &ContainerStatus| init.is_running || init.is_ready || init.last_exit.is_some();
+        self.phase != Phase::Pending || self.init_containers.iter().any(has_run)
+    }
 }
 
 /// The reason of a container that ends again and again, as Kubernetes calls it.

@@ -6,8 +6,9 @@
 //! With the profile `kubernetes`, these rare differences from a kubelet remain, and no conformance case covers them:
 //!
 //! * The restart of an agent does not apply `fsGroup` again. That of a kubelet may.
-//! * A change of `fsGroupChangePolicy` alone replaces no pod. It applies to the next one.
+//! * A `VOLUME` of an image covers no part of a read-only volume, or of one with mount propagation.
 //! * On CephFS and on the volumes of CSI drivers, `fsGroup` changes files without the event `ModeChanged`.
+//! * A pod whose first container cannot start has no name, even with `publishNotReadyAddresses`.
 //! * A process that a hook has left running ends when the agent restarts. With `shareProcessNamespace`, or without a
 //!   sandbox, it ends with the hook.
 
@@ -39,6 +40,8 @@ pub struct Rules {
     pub has_fixed_claim_templates: bool,
     /// The successor of a pod that a reboot has ended takes [its place](crate::places).
     pub keeps_places: bool,
+    /// Names and services lead to a pod only after a container of it has started: a kubelet reports no address before that.
+    pub hides_unstarted_pods: bool,
 }
 
 /// The part of a profile that nodes follow.
@@ -60,6 +63,8 @@ pub struct NodeSettings {
     pub has_only_declared_variables: bool,
     /// A `subPath` that a ConfigMap or Secret lacks is an empty directory, and the container does not wait for it.
     pub mounts_missing_keys: bool,
+    /// A `VOLUME` of an image covers that part of a volume of the pod, as with containerd.
+    pub mounts_image_volumes: bool,
     /// `fsGroup` changes all files at each mount, unless the pod has the policy `OnRootMismatch`.
     pub applies_group_always: bool,
     /// Only root may write to a new volume or host path.
@@ -111,6 +116,7 @@ impl Profile {
                 waits_for_stuck_pods: true,
                 has_fixed_claim_templates: true,
                 keeps_places: true,
+                hides_unstarted_pods: true,
             },
         }
     }
@@ -128,6 +134,7 @@ impl Profile {
                 keeps_shared_memory: false,
                 has_only_declared_variables: false,
                 mounts_missing_keys: false,
+                mounts_image_volumes: false,
                 applies_group_always: false,
                 has_root_owned_volumes: false,
                 keeps_empty_dirs: false,
@@ -148,6 +155,7 @@ impl Profile {
                 keeps_shared_memory: true,
                 has_only_declared_variables: true,
                 mounts_missing_keys: true,
+                mounts_image_volumes: true,
                 applies_group_always: true,
                 has_root_owned_volumes: true,
                 keeps_empty_dirs: true,

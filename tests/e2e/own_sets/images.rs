@@ -118,6 +118,35 @@ fn the_volumes_and_the_stop_signal_of_an_image_apply_and_its_container_never_run
 }
 
 #[test]
+#[ignore = "needs root, user namespaces and python3"]
+fn with_the_profile_kubernetes_a_volume_of_an_image_covers_its_part_of_a_claim() {
+    const POD: &str = "      containers:
+      - name: main
+        image: app:1
+        command: [sh, -c, 'trap exit TERM; while :; do sleep 0.1; done']
+        securityContext: {readOnlyRootFilesystem: true}
+        volumeMounts: [{name: data, mountPath: /data}]
+  volumeClaimTemplates:
+  - {metadata: {name: data}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 16Mi}}}}";
+    as_user_and_root(&[&SMALL_WITHOUT_HOLDS[..], &["--profile=kubernetes"]].concat(), |cluster| {
+        let layer = json!({"programs": ["/bin/sh", "/bin/sleep"], "files": {"/data/below/seed": ""}});
+        let config = json!({"Volumes": {"/data": {}, "/data/below": {}}});
+        make_image(cluster, "app.tar", &json!({"name": "app:1", "config": config, "layers": [layer]}));
+        ok(cluster, "image load app.tar");
+        apply(cluster, &set("db", 1, POD));
+        cluster.wait_ready(&["db-0"]);
+        assert_eq!(
+            sh(cluster, "db-0", "cd /data; true > kept; true > below/lost; echo below/*"),
+            "below/lost below/seed"
+        );
+        replace(cluster, "db-0");
+        assert_eq!(sh(cluster, "db-0", "cd /data; echo * below/*"), "below kept below/seed");
+        let events = cluster.ok(&["events", "--for", "pod/db-0"]);
+        assert!(events.contains("files below /data/below in pod db-0 end with container main"), "{events}");
+    });
+}
+
+#[test]
 #[ignore = "needs root and python3"]
 fn a_container_that_fails_names_the_wrong_owners_of_its_image() {
     needs::root();

@@ -140,6 +140,10 @@ pub(crate) async fn start(
             return Err(failed(failure));
         }
     };
+    for dir in run.sandbox.iter().flat_map(|sandbox| &sandbox.covering_dirs) {
+        let notice = PodNotice::VolumeCovered { container: name.clone(), path: dir.display().to_string().into() };
+        context.send_input(Input::Noticed { uid: pod.uid, notice }).await;
+    }
     let started = match shim {
         Ok(shim) => context.runtime.start_under(shim, &run).await,
         Err(error) => Err(error),

@@ -246,6 +246,9 @@ pub(crate) fn run_spec(
             if let Some(image) = &image {
                 (sandbox.layers, sandbox.stop_signal) = (layers.unwrap_or_default(), image.stop_signal);
                 sandbox.image_volumes = image.volumes.iter().map(PathBuf::from).collect();
+                if context.settings.mounts_image_volumes {
+                    sandbox.covering_dirs = covering_dirs(&sandbox);
+                }
             } else {
                 sandbox.hidden = context.hidden.paths().map_err(io)?;
             }
@@ -277,6 +280,17 @@ pub(crate) fn run_spec(
         RunSpec { argv, env, withheld_env: withheld, cwd, sandbox, stdio, privileges, limits, waits_for_grace },
         resolved,
     ))
+}
+
+/// The volumes of the image that lie strictly within a writable volume of the pod.
+fn covering_dirs(sandbox: &Sandbox) -> Vec<PathBuf> {
+    let is_within_volume = |dir: &&PathBuf| {
+        let above = sandbox.volumes.iter().filter(|volume| dir.starts_with(&volume.target));
+        above.max_by_key(|volume| &volume.target).is_some_and(|volume| {
+            volume.target != **dir && !volume.is_read_only && !volume.is_of_machine && volume.propagation.is_none()
+        })
+    };
+    sandbox.image_volumes.iter().filter(is_within_volume).cloned().collect()
 }
 
 /// Whether a container gets all rights of root on the machine.

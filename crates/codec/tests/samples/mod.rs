@@ -505,6 +505,7 @@ fn level_five_events() -> Vec<Event> {
         }),
         noticed(PodNotice::GraceExceeded { container: "web".into(), grace_ms: 30_000 }),
         noticed(PodNotice::ModeChanged { path: "/data/pg".into(), before: 0o700, after: 0o2770 }),
+        noticed(PodNotice::VolumeCovered { container: "web".into(), path: "/data/pg".into() }),
     ]
 }
 
@@ -515,6 +516,7 @@ const fn rules() -> domain::profile::Rules {
         waits_for_stuck_pods: true,
         has_fixed_claim_templates: true,
         keeps_places: true,
+        hides_unstarted_pods: true,
     }
 }
 

@@ -11,7 +11,7 @@ use rustix::mount::MountFlags;
 
 use super::build::{escape, make_dirs, mount_overlay};
 use super::root::{Host, Plan, Step, resolve, resolve_file};
-use super::{RootKind, Sandbox, below};
+use super::{RootKind, Sandbox, SandboxVolume, below};
 
 /// Mounts the root, with the container's changes in `changes`. Returns the plan for the mounts below it. No other process sees the
 /// root yet, so paths whose links are resolved stay inside of it.
@@ -40,6 +40,14 @@ pub(super) fn assemble(sandbox: &Sandbox, changes: &Path, root: &Path) -> io::Re
     for volume in &mut volumes {
         volume.target =
             if volume.is_file { write(&volume.target, "")? } else { resolve(&image, &nothing, &volume.target) };
+    }
+    for (number, path) in sandbox.covering_dirs.iter().enumerate() {
+        // The volume above it is mounted first, so its files need a second place outside of the root.
+        let (source, target) = (changes.join(format!("covering-{number}")), resolve(&image, &nothing, path));
+        make_dirs(&below(root, &target), 0o755)?;
+        make_dirs(&source, 0o755)?;
+        rustix::mount::mount_bind(below(root, &target), &source)?;
+        volumes.push(SandboxVolume { source, target, ..SandboxVolume::default() });
     }
     volumes.sort_by(|a, b| a.target.cmp(&b.target));
     sandbox.files.iter().try_for_each(|(path, content)| write(path, content).map(drop))?;

@@ -130,6 +130,9 @@ pub struct Sandbox {
     /// Directories of its image that stay writable in a read-only root.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub image_volumes: Vec<PathBuf>,
+    /// Directories of its image that are mounted over a part of one of `volumes`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub covering_dirs: Vec<PathBuf>,
     /// Settings of its IPC namespace: paths below `/proc/sys`, and their values.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub sysctls: BTreeMap<String, String>,
@@ -160,6 +163,7 @@ impl Sandbox {
             processes_of: None,
             memory_of: None,
             image_volumes: Vec::new(),
+            covering_dirs: Vec::new(),
             sysctls: BTreeMap::new(),
             fuse_volumes: Vec::new(),
             catches_syncs: false,

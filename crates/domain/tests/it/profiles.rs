@@ -1,11 +1,15 @@
 //! The rules of the profile `kubernetes`, each beside the behaviour without them.
 
+use std::sync::Arc;
+
 use crate::story::objects::{bounds, workload};
-use crate::story::{Story, key, node_name, set, template};
+use crate::story::{Story, key, labels, node_name, set, template};
 use domain::command::PodReport;
+use domain::names::{Found, Names, Wanted};
 use domain::notice::{NOTICES_MAX, PodNotice};
+use domain::object::{ContainerStatus, PodStatus};
 use domain::profile::Profile;
-use domain::spec::{Labels, PodManagement, SetSpec};
+use domain::spec::{Container, Labels, PodManagement, ServiceSpec, SetSpec};
 use domain::{Command, Event};
 
 const HOUR_MS: u64 = 3_600_000;
@@ -149,4 +153,32 @@ fn a_pod_has_each_notice_once_and_a_limited_number() {
         let events = story.log.iter().filter(|event| matches!(event, Event::PodNoticed { .. })).count();
         assert_eq!(events, NOTICES_MAX.min(count as usize));
     }
+}
+
+#[test]
+fn a_pod_gets_its_name_only_after_a_container_has_started() {
+    let mut story = cluster(Profile::Quick);
+    let spec = ServiceSpec { selector: labels(&[("app", "web")]), publish_not_ready: true, ..ServiceSpec::default() };
+    let (labels, annotations) = (Labels::new(), Labels::new());
+    story.ask(Command::ApplyService { service: key("web"), labels, annotations, spec, address: None });
+    let mut spec = set(1);
+    let init = Container { name: "init".into(), ..spec.template.containers[0].clone() };
+    Arc::make_mut(&mut spec.template).init_containers = vec![init];
+    story.apply("web", spec);
+    let (mut names, mut seen) = (Names::default(), domain::State::default());
+    let mut is_named = |story: &Story| {
+        names.follow(&seen, story.draft.state());
+        seen = story.draft.state().clone();
+        matches!(names.find("web-0.web.default.svc", Wanted::Address), Found::Addresses(_))
+    };
+    assert!(is_named(&story));
+
+    story.ask(Command::SetRules { rules: Profile::Kubernetes.rules() });
+    assert!(!is_named(&story));
+
+    story.cut.insert(node_name(&story.node_of("web-0")));
+    let init = ContainerStatus { name: "init".into(), is_running: true, ..ContainerStatus::default() };
+    let status = PodStatus { init_containers: vec![init], ..PodStatus::default() };
+    story.report("web-0", PodReport { status, ..PodReport::default() });
+    assert!(is_named(&story));
 }

@@ -41,7 +41,7 @@ fn of_stops(trace: &Trace) -> Vec<String> {
     let during_run = trace.batches().filter(|(at_ms, _)| trace.facts.began_ms <= *at_ms);
     for event in during_run.flat_map(|(_, batch)| &batch.events) {
         let Event::PodNoticed { pod, notice, .. } = event else { continue };
-        if matches!(notice, PodNotice::ModeChanged { .. }) {
+        if !notice.is_kill() {
             continue;
         }
         match all.iter_mut().find(|(known, _)| *known == notice) {

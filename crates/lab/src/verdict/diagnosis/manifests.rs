@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use domain::id::Key;
+use domain::notice::PodNotice;
 use domain::{ObjectKind, StoredKind};
 use serde_json::Value;
 use trace::facts::Trace;
@@ -25,6 +26,8 @@ pub(super) enum Storage {
 pub(super) struct Manifests {
     pod: Value,
     container: String,
+    /// The directories in which the container's image covers a volume.
+    covered: Vec<PathBuf>,
     /// Those of its namespace.
     config_maps: Vec<Value>,
     custom: Vec<Value>,
@@ -62,9 +65,17 @@ impl Manifests {
             let own = keys.filter(|(_, key)| key.namespace.as_str() == namespace);
             own.filter_map(|(kind, key)| renderer.object(&state, kind, &key)).collect()
         };
+        let key = Key::new(namespace, name);
+        let covered = state.pods.get(&key)?.notices.iter().filter_map(|notice| match notice {
+            PodNotice::VolumeCovered { container: own, path } if own.as_str() == container => {
+                Some(path.as_str().into())
+            }
+            _ => None,
+        });
         Some(Self {
-            pod: renderer.object(&state, ObjectKind::Pod, &Key::new(namespace, name))?,
+            pod: renderer.object(&state, ObjectKind::Pod, &key)?,
             container: container.clone(),
+            covered: covered.collect(),
             config_maps: all(|kind| kind.as_str() == "ConfigMap"),
             custom: all(|kind| matches!(kind, ObjectKind::Stored(StoredKind::Custom(_)))),
         })
@@ -119,6 +130,16 @@ impl Manifests {
             Some(dir) => {
                 let covering = mounts.iter().filter(|mount| dir.starts_with(text(&mount["mountPath"])));
                 mounts = Vec::from_iter(covering.max_by_key(|mount| text(&mount["mountPath"]).len()).copied());
+                let is_innermost = |path: &&PathBuf| {
+                    dir.starts_with(path) && mounts.iter().all(|mount| path.starts_with(text(&mount["mountPath"])))
+                };
+                if let Some(path) = self.covered.iter().find(is_innermost) {
+                    let (dir, path) = (dir.display(), path.display());
+                    let words = format!(
+                        "the data directory {dir} is in the image's own VOLUME {path}, which covers the mount above it"
+                    );
+                    return Some(Storage::NoVolume(words));
+                }
                 format!("the data directory {}", dir.display())
             }
             None => format!("the data of container {}", self.container),
@@ -149,6 +170,7 @@ mod tests {
         Manifests {
             pod: parse(&format!("spec: {{containers: [{{name: db, {container}}}], volumes: {volumes}}}")),
             container: "db".to_owned(),
+            covered: vec!["/data/own".into()],
             config_maps: vec![map("unused", "sync_binlog=0"), map("conf", file)],
             custom: Vec::new(),
         }
@@ -172,6 +194,11 @@ mod tests {
         for (container, dir, expected) in [
             (mounts, "/data/db", ""),
             (mounts, "/data/tmp/db", "the data directory /data/tmp/db is in the emptyDir tmp"),
+            (
+                mounts,
+                "/data/own/db",
+                "the data directory /data/own/db is in the image's own VOLUME /data/own, which covers the mount above it",
+            ),
             (mounts, "/database", "the data directory /database is in no volume"),
             (mounts, "/cluster/volumes/1", ""),
             ("volumeMounts: [{name: tmp, mountPath: /tmp}]", "", "the data of container db is at best in an emptyDir"),

@@ -151,7 +151,7 @@ impl Symptoms {
 const fn remedy(killer: Killer) -> &'static str {
     match killer {
         Killer::LivenessProbe => {
-            "a higher failureThreshold or timeoutSeconds, or a startupProbe for a slow start, usually prevents this"
+            "if the probe can succeed at all, a higher failureThreshold or timeoutSeconds, or a startupProbe for a slow start, usually prevents this"
         }
         Killer::StartupProbe => "a higher failureThreshold usually prevents this",
         Killer::Memory => "a higher resources.limits.memory usually prevents this",

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use consistency::{Entry, Function, Kind, Verdict};
 use domain::Event;
-use domain::notice::PodNotice;
 use faults::FaultKind;
 use trace::facts::{LoadHistory, Process, Trace, seconds};
 use trace::kept::Run;
@@ -108,13 +107,16 @@ impl Symptoms {
         let mut cut_off =
             facts.faults.iter().filter(|fault| is_cut(&fault.kind)).flat_map(|fault| touched_pods(fault, facts));
         let absent = || facts.recovery.iter().flat_map(|recovery| &recovery.absent);
-        let explains = |pod: &str| {
+        // The writes that are missing after a failover were lost by then.
+        let explains = |pod: &str, at_ms: u64| {
             failures.contains(&FailureKind::Unexpected)
                 || failures.contains(&FailureKind::NoRecovery) && absent().any(|absent| absent.pod == pod)
-                || has_lost_writes && losers.contains(short(pod))
+                || has_lost_writes
+                    && losers.contains(short(pod))
+                    && successor.is_none_or(|first| at_ms <= first.ended_ms)
         };
         let kill = |(process, at_ms): (&Process, u64)| {
-            let killer = Killer::of(trace, process).filter(|_| explains(&process.pod))?;
+            let killer = Killer::of(trace, process).filter(|_| explains(&process.pod, at_ms))?;
             let (container, pod) = (&process.container, short(&process.pod));
             Some((killer, format!("container {container} of {pod} {} at {}", killer.words(), trace.time(at_ms))))
         };
@@ -173,7 +175,7 @@ fn end_of(trace: &Trace, process: &Process, deleted: &BTreeMap<u64, u64>) -> Opt
     }
     let is_its_kill = |event: &Event| {
         matches!(event, Event::PodNoticed { uid, notice, .. }
-            if uid.0 == process.uid && !matches!(notice, PodNotice::ModeChanged { .. }))
+            if uid.0 == process.uid && notice.is_kill())
     };
     let was_killed = has_fault || trace.batches().any(|(_, batch)| batch.events.iter().any(is_its_kill));
     // A failed probe stops a container as a deletion does.
