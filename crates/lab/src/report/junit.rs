@@ -155,10 +155,10 @@ pub(super) fn to_xml(suites: &[Suite], change: &dyn Fn(&str) -> String) -> Strin
     format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {counts}>\n{suites}</testsuites>\n")
 }
 
-/// XML has no way to write most control characters.
+/// XML has no way to write most control characters, and reads a plain line end or tab in an attribute as a space.
 fn escape(text: &str) -> String {
     let is_forbidden = |one: char| (one.is_control() && !"\n\t".contains(one)) || "\u{fffe}\u{ffff}".contains(one);
-    super::html::escape(&text.replace(is_forbidden, "\u{fffd}")).replace('\n', "&#10;")
+    super::html::escape(&text.replace(is_forbidden, "\u{fffd}")).replace('\n', "&#10;").replace('\t', "&#9;")
 }
 
 #[cfg(test)]
@@ -187,8 +187,11 @@ mod tests {
 
     #[test]
     fn the_text_of_a_user_stays_text() {
-        let xml = to_xml(&[Suite::not_started("a<b", &CliError::refused("\"x\" & ]]>\u{1b}[2J\n"))], &str::to_owned);
+        let xml = to_xml(&[Suite::not_started("a<b", &CliError::refused("\"x\" & ]]>\u{1b}[2J\n\t"))], &str::to_owned);
         assert!(xml.contains(r#"<testsuite name="a&lt;b" tests="1" failures="0" errors="1""#), "{xml}");
-        assert!(xml.contains("type=\"notStarted\" message=\"&quot;x&quot; &amp; ]]&gt;\u{fffd}[2J&#10;\""), "{xml}");
+        assert!(
+            xml.contains("type=\"notStarted\" message=\"&quot;x&quot; &amp; ]]&gt;\u{fffd}[2J&#10;&#9;\""),
+            "{xml}"
+        );
     }
 }

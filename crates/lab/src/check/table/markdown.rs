@@ -44,7 +44,8 @@ fn escape(text: &str) -> String {
     let marker = list_marker(line);
     let mut escaped = String::new();
     for (index, char) in line.char_indices() {
-        if "\\`*_[]<>|&#~!@$".contains(char) || marker == Some(index) || line[index..].starts_with("://") {
+        let makes_link = line[index..].starts_with("://") || (char == '.' && line[..index].ends_with("www"));
+        if "\\`*_[]<>|&#~!@$".contains(char) || marker == Some(index) || makes_link {
             escaped.push('\\');
         }
         escaped.push(char);
@@ -68,6 +69,7 @@ mod tests {
     fn a_text_begins_no_list_and_no_link() {
         for (text, expected) in [
             ("https://a.example/b_c", r"https\://a.example/b\_c"),
+            ("www.a.example/b_c", r"www\.a.example/b\_c"),
             ("- a", r"\- a"),
             ("+\ta", r"\+ a"),
             ("---", r"\---"),
