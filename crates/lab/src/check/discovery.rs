@@ -41,9 +41,6 @@ pub(super) const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// How long a ready pod may take to accept a login, and to know its role.
 const HANDSHAKE_WITHIN: Duration = Duration::from_secs(60);
 
-/// The longest wait for a liveness probe.
-const LIVENESS_MS_MAX: u64 = 300_000;
-
 /// A conclusion about an installation.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Found {
@@ -76,7 +73,7 @@ pub(super) struct Target {
     pub(super) has_networks: bool,
     pub(super) entrance: Option<Entrance>,
     /// The time by which a liveness probe that is not known to work would have ended its container.
-    pub(super) liveness_deadline_ms: Option<u64>,
+    pub(super) liveness_deadline: Option<liveness::Deadline>,
     pub(super) found: Vec<Found>,
     /// Only in the first installation.
     pub(super) values: Values,
@@ -192,15 +189,14 @@ impl Discovery<'_> {
         }
         if self.first.is_none() {
             target.values = Values::of(&objects, self.release.manifests())?;
-            let deadline_ms = Box::pin(liveness::deadline_ms(self.installed, &state, &target)).await;
-            let latest_ms = duration::now_ms() + LIVENESS_MS_MAX;
-            if deadline_ms > Some(latest_ms) {
-                let limit = duration::format_ms(LIVENESS_MS_MAX);
+            target.liveness_deadline = Box::pin(liveness::deadline(self.installed, &state, &target)).await;
+            let latest_ms = duration::now_ms() + liveness::WAIT_MS_MAX;
+            if target.liveness_deadline.is_some_and(|deadline| deadline.at_ms > latest_ms) {
+                let limit = duration::format_ms(liveness::WAIT_MS_MAX);
                 target
                     .notes
                     .push(format!("a liveness probe would need over {limit} to fail, so it is not known to work"));
             }
-            target.liveness_deadline_ms = deadline_ms.map(|deadline_ms| deadline_ms.min(latest_ms));
         }
         target.note_other_data();
         self.show(&target.found[shown..]).await;

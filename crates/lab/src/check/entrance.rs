@@ -1,6 +1,6 @@
 //! Finds the entrance through which an application writes, by trying the Services of a release.
 //!
-//! A broken Service becomes the entrance in three cases. Its name promises the primary, and it selects a replica. Or it has the
+//! A broken Service becomes the entrance in three cases. Its name promises the primary, and it selects another pod. Or it has the
 //! database's port and leads to no pod with that port, unless another Service is for writes or its name is that of replicas. Or
 //! it is a candidate with the port of the database, of Sentinel or of a proxy and takes no write, unless another Service for
 //! writes works or it rejects the login.

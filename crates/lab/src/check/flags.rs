@@ -44,7 +44,7 @@ pub struct Check {
     /// Number of clusters that try events in parallel [default: two for each processor, at most 4, as far as the memory allows].
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=32))]
     pub(super) jobs: Option<u8>,
-    /// How long the pods may take to become ready, and Helm may wait for a hook [default: 5m at the installation, and 1m without progress after an event].
+    /// How long the pods may take to become ready, and Helm may wait for a hook [default: 5m at the installation, 2m for a set of plain manifests, and 1m without progress after an event].
     #[arg(long = "timeout", value_name = "TIME", value_parser = duration::parse_ms)]
     pub(super) timeout_ms: Option<u64>,
     /// The longest pause or partition. It ends earlier when other pods have taken over.

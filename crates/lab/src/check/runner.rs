@@ -49,6 +49,7 @@ struct Common<'a> {
     /// It is held while a run is written, because a worse run of another cluster may replace it.
     keeping: Mutex<()>,
     is_interrupted: AtomicBool,
+    has_warned_of_overload: AtomicBool,
     jobs: usize,
     /// The available memory before the first installation.
     available_kib: Option<u64>,
@@ -78,6 +79,7 @@ pub(super) fn run_events(job: &Job<'_>, table: &mut Table) -> Result<Target, Cli
         schedule: Mutex::new(schedule),
         keeping: Mutex::default(),
         is_interrupted: AtomicBool::new(false),
+        has_warned_of_overload: AtomicBool::new(false),
         jobs: schedule::wanted_jobs(job.args.jobs),
         available_kib: schedule::available_kib(),
     };
@@ -113,6 +115,14 @@ impl Common<'_> {
 
     fn is_interrupted(&self) -> bool {
         self.is_interrupted.load(Ordering::Relaxed)
+    }
+
+    async fn warn_of_overload(&self) {
+        if let Some(warning) = schedule::overload()
+            && !self.has_warned_of_overload.swap(true, Ordering::Relaxed)
+        {
+            progress(format!("warning: {warning}")).await;
+        }
     }
 
     /// Installs releases and tries events on them, as long as any is left.
@@ -282,8 +292,9 @@ impl Installing<'_> {
             common.schedule().give_up(MUST_PASS_QUIETLY);
             return Ok(());
         }
-        if let Some(deadline_ms) = target.liveness_deadline_ms.filter(|deadline_ms| now_ms() < *deadline_ms) {
-            let wait_ms = deadline_ms.saturating_sub(now_ms());
+        let has_restarts = run.facts.processes.iter().any(|process| process.attempt > Some(0));
+        let wait_ms = target.liveness_deadline.map_or(0, |deadline| deadline.wait_ms(now_ms(), has_restarts));
+        if wait_ms > 0 {
             progress(format!(
                 "waiting {} to see whether the liveness probes succeed",
                 duration::format_ms(wait_ms.next_multiple_of(1_000))
@@ -334,6 +345,7 @@ impl Installing<'_> {
             self.runs.insert(Event::NoFault, (schedule.add(row), run));
         }
         progress(line).await;
+        self.common.warn_of_overload().await;
     }
 
     /// Returns whether the installation is fit for another event.
@@ -349,6 +361,7 @@ impl Installing<'_> {
         let (row, run) = episode(stage, builder, event, None).await?;
         self.present = None;
         progress(format!("  {}: {}", row.title, row.summary())).await;
+        self.common.warn_of_overload().await;
         let is_fit = matches!(row.status(), Status::PASSED | Status::NotTried);
         let mut schedule = self.common.schedule();
         let number = schedule.add(row);

@@ -13,6 +13,8 @@ use crate::verdict::{Case, Cases, Status};
 const JOBS_MAX_DEFAULT: usize = 4;
 /// A cluster mostly waits.
 const JOBS_PER_PROCESSOR: usize = 2;
+/// With so many waiting threads for each processor, probes and writes time out by themselves.
+const LOAD_PER_PROCESSOR_MAX: f64 = 10.0;
 
 /// The next work of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +59,22 @@ pub(super) fn available_kib() -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix("MemAvailable:")?.split_whitespace().next()?.parse().ok())
 }
 
+/// A warning, if the machine is too busy for true times.
+pub(super) fn overload() -> Option<String> {
+    let processors = std::thread::available_parallelism().ok()?.get();
+    overload_in_words(&std::fs::read_to_string("/proc/loadavg").ok()?, processors)
+}
+
+fn overload_in_words(load_averages: &str, processors: usize) -> Option<String> {
+    let load: f64 = load_averages.split_whitespace().next()?.parse().ok()?;
+    (load > LOAD_PER_PROCESSOR_MAX * processors as f64).then(|| {
+        format!(
+            "the machine is overloaded (load {load:.0}, processors: {processors}), which can lengthen outages and fail \
+             recoveries; fewer --jobs may help"
+        )
+    })
+}
+
 /// How many clusters fit, from the available memory before and after the first. Each further one gets room to double.
 pub(super) fn jobs_that_fit(before_kib: u64, after_kib: u64) -> usize {
     let further = after_kib.checked_div(before_kib.saturating_sub(after_kib) * 2).unwrap_or(u64::MAX);
@@ -78,10 +96,8 @@ impl Schedule {
                 None => self.pending.push_back(event),
             }
         }
-        if jobs > 1 {
-            // Otherwise one slow event may run alone in the end.
-            self.pending.make_contiguous().sort_by_key(|event| !event.is_slow());
-        }
+        // A drain leaves two pods on one node, which would change the next event. A slow event should not run alone in the end.
+        self.pending.make_contiguous().sort_by_key(|event| (*event == Event::Drain, jobs > 1 && !event.is_slow()));
         (self.target, self.jobs) = (Some(target), jobs);
     }
 
@@ -202,6 +218,20 @@ mod tests {
         schedule.give_up("no");
         assert_eq!([0, 0].map(|job| schedule.next_installation(job)), [Some(Former), None]);
         assert_eq!(schedule.rows.len(), 1);
+    }
+
+    #[test]
+    fn no_event_meets_the_pods_that_a_drain_has_moved() {
+        for jobs in [1, 4] {
+            let mut schedule = opened(&[Event::Drain, Event::PausePrimary, Event::PartitionPrimary], jobs);
+            assert_eq!(std::iter::from_fn(|| schedule.next_event()).last(), Some(Event::Drain));
+        }
+    }
+
+    #[test]
+    fn only_a_very_high_load_gives_a_warning() {
+        assert_eq!(overload_in_words("19.50 99.00 99.00 1/200 300", 2), None);
+        assert!(overload_in_words("53.10 1.00 1.00 1/200 300", 2).unwrap().contains("load 53, processors: 2"));
     }
 
     #[test]

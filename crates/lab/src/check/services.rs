@@ -23,7 +23,7 @@ const FOR_WRITES: [&str; 7] = ["leader", "master", "primary", "readwrite", "rw",
 /// The likeliest comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
-    /// Its name promises the primary, but it selects a replica.
+    /// Its name promises the primary, but it selects another pod.
     Astray,
     Proxy,
     Sentinel,
@@ -53,12 +53,25 @@ pub(super) struct Candidate {
     pub(super) pods: Vec<String>,
     /// Whether its number or its name says that it is for the database.
     pub(super) is_declared: bool,
+    /// Whether its name promises the primary.
+    pub(super) is_for_writes: bool,
+}
+
+impl Candidate {
+    /// A Service that is named for the primary comes before Sentinel: it is there for applications that cannot ask Sentinel, and
+    /// it breaks more easily.
+    fn rank(&self) -> (Kind, bool) {
+        match self.kind {
+            Kind::Primary | Kind::Dead if self.is_for_writes => (Kind::Sentinel, false),
+            kind => (kind, true),
+        }
+    }
 }
 
 impl Kind {
     pub(super) const fn words(self) -> &'static str {
         match self {
-            Self::Astray => "its name promises the primary, but it selects a replica",
+            Self::Astray => "its name promises the primary, but it selects another pod",
             Self::Proxy => "a proxy of the release",
             Self::Sentinel => "Sentinel, which is asked for the primary",
             Self::Primary => "it selects the primary",
@@ -92,7 +105,7 @@ pub(super) fn candidates(objects: &Objects, target: &Target) -> Vec<Candidate> {
         all.retain(|candidate| candidate.kind != Kind::Dead);
     }
     all.sort_by_key(|candidate| {
-        (candidate.kind, !candidate.is_declared, Reverse(candidate.pods.len()), candidate.service.len())
+        (candidate.rank(), !candidate.is_declared, Reverse(candidate.pods.len()), candidate.service.len())
     });
     all
 }
@@ -179,6 +192,7 @@ impl Ranking<'_> {
             port: inner.filter(|_| is_headless).unwrap_or(outer),
             pods: pods.iter().map(|pod| name(pod).to_owned()).collect(),
             is_declared: is_declared || is_sentinel || has_number(&PROXY_PORTS),
+            is_for_writes: is_for_writes(service),
         })
     }
 
@@ -250,7 +264,14 @@ mod tests {
             (
                 "redis",
                 &[primary, sentinel, proxy],
-                "Proxy front:6379, Proxy front:2, Sentinel watch:26379, Primary rw:80",
+                "Proxy front:6379, Proxy front:2, Primary rw:80, Sentinel watch:26379",
+            ),
+            ("redis", &[sentinel, own[0]], "Sentinel watch:26379, Primary zero:6379"),
+            ("redis", &[sentinel, dead], "Sentinel watch:26379, Dead typo:6379"),
+            (
+                "redis",
+                &[sentinel, "db-master selector: {app: none}, ports: [{port: 6379}]"],
+                "Dead db-master:6379, Sentinel watch:26379",
             ),
             ("redis", &[headless, dead], "Dead typo:6379, Headless all:6379"),
             ("redis", &[primary, dead], "Primary rw:80"),

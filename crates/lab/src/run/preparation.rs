@@ -131,7 +131,9 @@ impl Preparation<'_> {
         for (namespace, name) in sets {
             wait_ready(client, namespace, name, within_ms).await.map_err(|mut error| {
                 let within = duration::format_ms(within_ms);
-                error.details.push(format!("the run has waited {within}; `ready` in the scenario changes that"));
+                error.details.push(format!(
+                    "the run has waited {within}; `ready` in a scenario, or --timeout of a check, changes that"
+                ));
                 error
             })?;
         }

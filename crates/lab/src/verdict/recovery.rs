@@ -37,7 +37,7 @@ pub(crate) fn judge(recovery: &Recovery, patience_ms: u64) -> Verdict {
             Verdict::undecided(&format!("{} waits for the cluster ({})", short(&pod.pod), pod.status))
         }
         (Some(pod), _) => Verdict::undecided(&format!(
-            "{} is still {} after {}; a longer `ready` gives it more time",
+            "{} is still {} after {}; `ready` in a scenario, or --timeout of a check, gives it more time",
             short(&pod.pod),
             if pod.absence == Absence::Behind { "catching up" } else { "starting" },
             seconds(*took_ms)
