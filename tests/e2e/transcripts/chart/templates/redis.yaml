@@ -19,7 +19,7 @@ spec:
       containers:
       - name: redis
         image: db:{{ .Values.image.tag }}
-        command: [sh, -c, 'exec redis-server --dir /data --requirepass "$PASSWORD" {{ with .Values.extraConfig }}--{{ . }}{{ end }}']
+        command: [sh, -c, 'exec redis-server --dir /data --requirepass "$PASSWORD" {{ join " " .Values.extraFlags }}']
         env:
         - name: PASSWORD
           valueFrom:
