@@ -5,9 +5,9 @@ use crate::heartbeats::{FallbackHeartbeat, HeartbeatAges, SharedHeartbeats};
 use crate::io::{Output, Reply};
 use crate::leader::{Call, Leader, Waiter};
 use crate::lease::Timing;
-use domain::Command;
 use domain::id::NodeName;
 use domain::object::{Pod, Stall};
+use domain::{Command, ObjectKind};
 use mutants::{Mutant, is_on};
 
 impl Control {
@@ -106,10 +106,13 @@ impl Control {
     /// Ends the patience with the node for which a command takes an exit, so that the exits work in every profile as soon as a lease
     /// is over.
     pub(super) fn expire_lease_for(&mut self, command: &Command) {
-        if let Command::RemoveNode { node } | Command::ConfirmRestart { node, .. } = command
-            && self.state.rules.silence_patience_ms > 0
-        {
-            self.expire_leases(Some(node));
+        let node = match command {
+            Command::RemoveNode { node } | Command::ConfirmRestart { node, .. } => node.clone(),
+            Command::Delete { kind: ObjectKind::Node, object, .. } => object.name.shared().into(),
+            _ => return,
+        };
+        if self.state.rules.silence_patience_ms > 0 {
+            self.expire_leases(Some(&node));
         }
     }
 

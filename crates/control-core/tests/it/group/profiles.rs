@@ -2,9 +2,10 @@
 
 use super::world::{World, apply_set, request};
 use control_core::TICK_MS;
+use domain::extra::Propagation;
 use domain::id::{Key, NodeName};
 use domain::profile::{Profile, Rules};
-use domain::{Command, EventLevel};
+use domain::{Command, EventLevel, ObjectKind};
 
 /// Three servers, and their leader. The node `n1` has a pod, and is silent from now on.
 fn with_silent_node(level: EventLevel) -> (World, u64) {
@@ -39,6 +40,13 @@ fn no_exit_waits_for_that() {
     let (node, pod) = (NodeName::new("n1"), Key::new("default", "web-0"));
     for exit in [
         Command::RemoveNode { node: node.clone() },
+        Command::Delete {
+            kind: ObjectKind::Node,
+            object: Key::new("", "n1"),
+            propagation: Propagation::Background,
+            grace_ms: None,
+            force: false,
+        },
         Command::ConfirmRestart { node, ended_boot: "boot-1".into(), new_boot: "boot-2".into() },
         Command::DeletePod { pod: pod.clone(), grace_ms: Some(0), force: true, uid: None },
     ] {
