@@ -62,7 +62,7 @@ const PRINTED_BY: &[(&str, &str, &[&str])] = &[
     ("lab/src/commands/share/secrecy.rs", "", UNCHECKED),
     ("lab/src/experiment.rs", "--history", &["experiment judge"]),
     ("lab/src/report/", "", RUNNERS),
-    ("lab/src/run/installation.rs", "--timeout of a check", &["check"]),
+    ("lab/src/", "--timeout of a check", &["check"]),
     ("lab/src/run/needs.rs", "--from servers", &["fault partition"]),
     ("lab/src/run/own_cluster.rs", "read -r", UNCHECKED),
     ("lab/src/run/process_group.rs", "read -r", UNCHECKED),
