@@ -7,9 +7,8 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal};
-
 use crate::harness::{Cluster, SHORT_LEASE};
+use crate::local::kill_launcher;
 use crate::needs;
 use crate::procs;
 use crate::volumes::assert_nothing_left;
@@ -197,13 +196,8 @@ fn networks_of_nodes_outlive_their_launcher_and_go_with_the_cluster() {
     cluster.wait_ready(&pods);
     let (id, uid, pid) = (id_of(&cluster), cluster.uid("web-0"), cluster.process_of("web-0"));
     let data_dir = PathBuf::from(cluster.data_dir());
-    let kill = |pid: i32| {
-        let _ = rustix::process::kill_process(Pid::from_raw(pid).expect("a pid"), Signal::KILL);
-    };
     cluster.ok(&["fault", "partition", &cluster.node_of("web-1"), "--from", &cluster.node_of("web-2")]);
-    let launcher = cluster.description()["launcher"]["pid"].as_i64().and_then(|pid| i32::try_from(pid).ok());
-    kill(launcher.expect("the launcher is written down"));
-    cluster.wait("the launcher is gone", || cluster.run(&["fault", "list"]).code != Some(0));
+    kill_launcher(&cluster);
     let other = cluster.run(&["up", "--detach", "--network=host", "--data-dir", &cluster.data_dir()]);
     assert!(other.stderr.contains("still run with --network=netns"), "{other:#?}");
     cluster.up_again();

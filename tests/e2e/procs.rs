@@ -6,11 +6,12 @@ use std::path::Path;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-/// Whether a process runs: it is there, and is more than the remains that nobody has collected yet.
+/// Whether a process runs. A zombie does not, unless it has other threads: they still hold its files and locks.
 pub(crate) fn is_running(pid: i32) -> bool {
     let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else { return false };
     let state = stat.rsplit_once(") ").and_then(|(_, rest)| rest.chars().next());
-    !matches!(state, None | Some('Z' | 'X'))
+    let threads = || fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
+    !matches!(state, None | Some('Z' | 'X')) || 1 < threads()
 }
 
 /// Every running process whose command line or environment names something below a directory.

@@ -30,11 +30,24 @@ pub struct Stat {
     group: i32,
     session: i32,
     state: char,
+    threads: u32,
 }
 
 impl Stat {
     fn read(pid: i32) -> Option<Self> {
-        Self::parse(pid, &fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
+        let mut stat = Self::parse(pid, &fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)?;
+        if stat.state == 'Z' && stat.is_alive() {
+            stat.state = Self::state_of_other_thread(pid).unwrap_or(stat.state);
+        }
+        Some(stat)
+    }
+
+    /// Only a thread that has outlived the main thread shows whether the process is paused.
+    fn state_of_other_thread(pid: i32) -> Option<char> {
+        let threads = fs::read_dir(format!("/proc/{pid}/task")).ok()?.flatten();
+        let stats =
+            threads.filter_map(|thread| Self::parse(pid, &fs::read_to_string(thread.path().join("stat")).ok()?));
+        stats.map(|stat| stat.state).find(|state| *state != 'Z')
     }
 
     /// The command name (field 2) may contain spaces and parentheses, so counting starts after the last one.
@@ -43,13 +56,16 @@ impl Stat {
         let state = fields.next()?.chars().next()?;
         let parent = fields.next()?.parse().ok()?;
         let (group, session) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
-        let start_time = fields.nth(15)?.parse().ok()?;
-        Some(Self { process: Identity { pid, start_time }, parent, group, session, state })
+        let threads = fields.nth(13)?.parse().ok()?;
+        let start_time = fields.nth(1)?.parse().ok()?;
+        Some(Self { process: Identity { pid, start_time }, parent, group, session, state, threads })
     }
 
     /// Whether it runs or is paused. One that only waits to be reaped has ended.
+    ///
+    /// The kernel shows a zombie as soon as the main thread has ended, although other threads still hold the files and locks.
     pub const fn is_alive(&self) -> bool {
-        !matches!(self.state, 'Z' | 'X' | 'x')
+        1 < self.threads || !matches!(self.state, 'Z' | 'X' | 'x')
     }
 
     pub const fn is_paused(&self) -> bool {
@@ -266,6 +282,14 @@ mod tests {
         assert_eq!((stat.process, stat.parent), (Identity { pid: 12, start_time: 4242 }, 7));
         assert!(!stat.leads_only_a_group());
         assert!(stat.is_alive() && !stat.is_paused());
+    }
+
+    #[test]
+    fn a_process_is_alive_until_its_last_thread_has_ended() {
+        for (state, threads, is_alive) in [('S', 1, true), ('Z', 2, true), ('Z', 1, false), ('X', 0, false)] {
+            let line = format!("12 (a) {state} 7 12 12 0 -1 4194304 1 0 0 0 1 2 3 4 20 0 {threads} 0 4242 9 9 9");
+            assert_eq!(Stat::parse(12, &line).unwrap().is_alive(), is_alive, "{line}");
+        }
     }
 
     #[test]

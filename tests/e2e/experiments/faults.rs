@@ -6,7 +6,7 @@ use time_limit::{ChildInTime as _, CommandInTime as _};
 
 use super::*;
 use crate::harness::{Follower, SMALL, SMALL_WITHOUT_HOLDS};
-use crate::procs;
+use crate::local::kill_launcher;
 
 fn faults(cluster: &Cluster) -> Vec<Value> {
     serde_json::from_str(&ok(cluster, "fault list -o json")).expect("it is a list")
@@ -196,9 +196,7 @@ fn a_throttled_pod_has_no_free_process_and_goes_on_after_the_death_of_its_launch
     cluster.wait("the command stands still", || found.is_some_and(is_stopped));
 
     let first = cluster.process_of("ledger-0");
-    let launcher = cluster.description()["launcher"]["pid"].to_string();
-    assert!(Command::new("sh").args(["-c", "kill -KILL $0", &launcher]).status_in_time().unwrap().success());
-    cluster.wait("the launcher is gone", || !procs::is_running(launcher.parse().unwrap()));
+    kill_launcher(&cluster);
     // The launcher may have died in the moment in which the pod runs.
     assert!(Command::new("sh").args(["-c", "kill -STOP $0", &first.to_string()]).status_in_time().unwrap().success());
     cluster.up_again();

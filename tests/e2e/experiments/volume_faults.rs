@@ -1,11 +1,10 @@
 //! Full and failing volumes, and damaged files.
 
 use std::path::Path;
-use std::process::Command;
-use time_limit::CommandInTime as _;
 
 use super::*;
 use crate::harness::SMALL;
+use crate::local::kill_launcher;
 use crate::procs;
 use crate::volumes::{assert_has_images, assert_nothing_left};
 
@@ -44,9 +43,7 @@ fn a_full_volume_can_be_read_and_takes_no_more_data_until_the_fault_ends() {
     cluster.wait("its volume is full, too", is_full);
     assert_eq!(active_faults(&cluster), ["volume data of pod/web-0 is full"]);
 
-    let launcher = cluster.description()["launcher"]["pid"].to_string();
-    assert!(Command::new("sh").args(["-c", "kill -KILL $0", &launcher]).status_in_time().unwrap().success());
-    cluster.wait("the launcher has ended", || !procs::is_running(launcher.parse().unwrap()));
+    kill_launcher(&cluster);
     cluster.up_again();
     cluster.wait("the next launcher has ended the fault", || in_volume(&cluster, "web-0", GROW).code == Some(0));
 }

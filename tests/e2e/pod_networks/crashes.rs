@@ -20,8 +20,7 @@ fn kill(cluster: &Cluster, verbs: &[&str]) {
         assert!(!found.is_empty(), "no {verb} runs");
         for pid in found {
             kill_process(Pid::from_raw(pid).expect("a pid"), Signal::KILL).expect("it can be killed");
-            let threads = || fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
-            cluster.wait("it has ended", || !procs::is_running(pid) && threads() <= 1);
+            cluster.wait("it has ended", || !procs::is_running(pid));
         }
     }
 }

@@ -198,6 +198,23 @@ async fn who_is_asked_ends_as_a_process_would_and_at_once() {
 
 #[tokio::test]
 #[ignore = "needs root, user namespaces and python3"]
+async fn a_process_whose_main_thread_has_ended_can_be_paused_and_killed() {
+    let script = "import ctypes, threading, time
+threading.Thread(target=time.sleep, args=[600]).start()
+ctypes.CDLL(None).pthread_exit(None)";
+    for sandboxed in all_kinds().await {
+        let handle = sandboxed.start(0, &sandboxed.spec(&["/usr/bin/python3", "-IS", "-c", script])).await;
+        let stat = || fs::read_to_string(format!("/proc/{}/stat", handle.container.pid)).unwrap();
+        until("the main thread to end", || stat().contains(") Z ")).await;
+        assert!(handle.container.signal(Signal::STOP).unwrap(), "{:?}", sandboxed.kind);
+        until("the pause", || handle.container.is_paused()).await;
+        assert!(handle.container.signal(Signal::KILL).unwrap());
+        until("the shim to end", || !handle.shim.is_alive()).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs root, user namespaces and python3"]
 async fn a_process_in_sigwait_gets_the_signal_and_its_grace_period() {
     let script = "import signal, sys
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
