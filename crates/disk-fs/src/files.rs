@@ -4,6 +4,7 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
 
 use disk_model::{Change, Operation, PAGE_BYTES, SECTOR_BYTES, Verb, WriteMode};
@@ -36,6 +37,7 @@ impl State {
     pub(crate) fn allocate(&mut self, inode: &Arc<Inode>, range: Range<u64>, flags: FallocateFlags) -> io::Result<()> {
         if !flags.contains(FallocateFlags::PUNCH_HOLE) {
             self.check_room(inode, &range)?;
+            inode.is_preallocated.store(true, Ordering::Relaxed);
         }
         let apply = || Ok(rustix::fs::fallocate(&inode.file, flags, range.start, range.end - range.start)?);
         if !FallocateFlags::KEEP_SIZE.contains(flags) {
@@ -106,8 +108,12 @@ impl State {
     }
 }
 
-/// Whether a range lies within the file, and outside of its holes and preallocated blocks.
+/// Whether a range is known to have been written before.
 fn has_data(inode: &Inode, range: &Range<u64>) -> io::Result<bool> {
+    // Preallocated blocks look like data once their pages are in the cache.
+    if inode.is_preallocated.load(Ordering::Relaxed) {
+        return Ok(false);
+    }
     match rustix::fs::seek(&inode.file, SeekFrom::Hole(range.start)) {
         Err(Errno::NXIO) => Ok(false),
         hole => Ok(range.end <= hole?),

@@ -8,7 +8,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use disk_model::FileId;
 use fuser::INodeNo;
@@ -26,11 +26,13 @@ pub(crate) struct Inode {
     pub(crate) file: File,
     /// The number of its links in the undo log, which programs must not see.
     pub(crate) hidden_links: AtomicU64,
+    /// Whether it got blocks from `fallocate`. This is forgotten when the idle file is closed.
+    pub(crate) is_preallocated: AtomicBool,
 }
 
 impl Inode {
     fn new(id: FileId, file: File) -> Arc<Self> {
-        Arc::new(Self { id, file, hidden_links: AtomicU64::new(0) })
+        Arc::new(Self { id, file, hidden_links: AtomicU64::new(0), is_preallocated: AtomicBool::new(false) })
     }
 
     /// The number of links that programs see.

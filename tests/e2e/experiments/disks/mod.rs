@@ -96,6 +96,25 @@ fn without_a_fault_seeded_operations_have_the_results_of_a_plain_directory() {
 }
 
 #[test]
+#[ignore = "needs root, /dev/fuse, uidmap and python3"]
+fn a_synced_write_into_preallocated_blocks_commits_an_earlier_rename() {
+    let script = "import os
+file = os.open('/fuse/new', os.O_RDWR | os.O_CREAT)
+os.posix_fallocate(file, 0, 65536)
+os.fsync(file)
+os.pwrite(file, b'header ', 0)
+os.fdatasync(file)
+os.rename('/fuse/new', '/fuse/segment')
+os.pwrite(file, b'record', 4096)
+os.fdatasync(file)";
+    with_pod(&SMALL_WITHOUT_HOLDS, &["fuse"], |cluster| {
+        cluster.ok(&["exec", "web-0", "--", needs::PYTHON, "-c", script]);
+        lose_power(cluster);
+        assert_eq!(shell(cluster, "tr -d '\\0' < segment"), "header record");
+    });
+}
+
+#[test]
 #[ignore = "needs root, /dev/fuse and uidmap"]
 fn a_power_loss_keeps_the_data_of_each_kind_of_sync_and_drops_the_rest() {
     with_pod(&SMALL_WITHOUT_HOLDS, &["fuse"], |cluster| {
