@@ -236,6 +236,17 @@ fn the_application_does_not_go_around_a_proxy_that_takes_no_write() {
 
 #[test]
 #[ignore = "needs redis-server and user namespaces"]
+fn sentinel_does_not_replace_a_service_for_the_primary_that_has_no_endpoint() {
+    let sentinel = "echo sentinel monitor db $(hostname -i) 6379 1 > /data/sentinel.conf; \
+                    redis-server /data/sentinel.conf --sentinel --protected-mode no";
+    let services = service("watch", "selector: {app: db}, ports: [{port: 26379}]")
+        + &service("db-master", "ports: [{port: 6379}]");
+    let said = failure_of(redis("db", 1, &format!("{sentinel} & {SERVER}"), "") + &services, " --nodes 1");
+    assert!(said.contains("no write of the application through db-master:6379 succeeds"), "{said}");
+}
+
+#[test]
+#[ignore = "needs redis-server and user namespaces"]
 fn an_entrance_that_also_leads_to_replicas_has_not_settled() {
     let line = format!(r#"[ $(hostname) = db-0 ] || set -- --replicaof db-0.db 6379; {SERVER} "$@""#);
     let writes = service("db-master", "selector: {app: db}, ports: [{port: 6379}]");

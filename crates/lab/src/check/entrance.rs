@@ -3,7 +3,7 @@
 //! A broken Service becomes the entrance in three cases. Its name promises the primary, and it selects another pod. Or it has the
 //! database's port and leads to no pod with that port, unless another Service is for writes or its name is that of replicas. Or
 //! it is a candidate with the port of the database, of Sentinel or of a proxy and takes no write, unless another Service for
-//! writes works or it rejects the login.
+//! writes works or it rejects the login. Sentinel does not replace a Service that is named for the primary.
 //!
 //! The values with which entrances were tried stay in the data, so reads ignore the 10,000 numbers from 1,000,000,000 on.
 
@@ -167,10 +167,13 @@ impl<'a> Trial<'a> {
         let starting = self.discovery.installed.start_application(self.load, self.probe, POD_WITHIN_MS);
         let application = starting.await.map_err(|error| error.message)?;
         // An application would use a broken one rather than go around it, so the release fails by it.
-        let mut broken = None;
+        let mut broken: Option<Candidate> = None;
         for candidate in candidates {
             if broken.is_some() && candidate.kind >= Kind::Dead {
                 break;
+            }
+            if candidate.kind == Kind::Sentinel && broken.as_ref().is_some_and(|broken| broken.is_for_writes) {
+                continue;
             }
             let is_suspect = matches!(candidate.kind, Kind::Astray | Kind::Dead);
             match self.try_candidate(&application, &candidate, target).await {

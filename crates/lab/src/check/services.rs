@@ -62,7 +62,7 @@ impl Candidate {
     /// it breaks more easily.
     fn rank(&self) -> (Kind, bool) {
         match self.kind {
-            Kind::Primary | Kind::Dead if self.is_for_writes => (Kind::Sentinel, false),
+            Kind::Primary | Kind::Members | Kind::Dead if self.is_for_writes => (Kind::Sentinel, false),
             kind => (kind, true),
         }
     }
@@ -273,6 +273,7 @@ mod tests {
                 &[sentinel, "db-master selector: {app: none}, ports: [{port: 6379}]"],
                 "Dead db-master:6379, Sentinel watch:26379",
             ),
+            ("redis", &[sentinel, "db-master ports: [{port: 6379}]"], "Members db-master:6379, Sentinel watch:26379"),
             ("redis", &[headless, dead], "Dead typo:6379, Headless all:6379"),
             ("redis", &[primary, dead], "Primary rw:80"),
             ("redis", &["db-secondary selector: {app: none}, ports: [{port: 6379}]"], ""),
