@@ -2,6 +2,7 @@
 # Prints the path of the program of a release (docs/reference/compatibility.md), by default of the latest one:
 #
 #     HOLDFAST_RELEASED=$(tests/released.sh)
+#     HOLDFAST_RELEASED_FB7D8BB3=$(tests/released.sh fb7d8bb3)
 #     HOLDFAST_RELEASED_7922C12=$(tests/released.sh 7922c12)
 #     HOLDFAST_RELEASED_02F4C64=$(tests/released.sh 02f4c64)
 #     HOLDFAST_RELEASED_74D3860=$(tests/released.sh 74d3860)
@@ -11,7 +12,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-release=${1:-fb7d8bb3}
+release=${1:-0d91da64}
 cache=$(realpath -m "${CARGO_TARGET_DIR:-target}")/released
 program=$cache/$release/holdfast
 if [ ! -x "$program" ]; then

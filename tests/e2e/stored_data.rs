@@ -4,6 +4,7 @@ mod level_four;
 mod level_three;
 mod level_two;
 mod of_02f4c64;
+mod of_0d91da64;
 mod of_7922c12;
 mod of_fb7d8bb3;
 mod templates;

@@ -25,6 +25,11 @@ fn latest_release() -> PathBuf {
     released_program("HOLDFAST_RELEASED")
 }
 
+/// The program of commit fb7d8bb3, which knows event level 4.
+fn fifth_release() -> PathBuf {
+    released_program("HOLDFAST_RELEASED_FB7D8BB3")
+}
+
 /// The program of commit 7922c12, which knows event level 4.
 fn fourth_release() -> PathBuf {
     released_program("HOLDFAST_RELEASED_7922C12")
@@ -58,6 +63,12 @@ fn install(program: &Path, place: &Path) {
 #[ignore = "needs HOLDFAST_RELEASED"]
 fn a_cluster_of_the_latest_release_is_stopped_and_started_by_this_program() {
     stop_and_start(&latest_release(), deployments_are_served);
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_FB7D8BB3"]
+fn a_cluster_of_the_fifth_release_is_stopped_and_started_by_this_program() {
+    stop_and_start(&fifth_release(), deployments_are_served);
 }
 
 #[test]
@@ -128,7 +139,13 @@ fn stop_and_start(released: &Path, check_old_servers: impl Fn(&Cluster)) {
 #[test]
 #[ignore = "needs HOLDFAST_RELEASED and kubectl"]
 fn a_running_cluster_of_the_latest_release_is_upgraded_under_its_pods() {
-    upgrade_process_by_process(&latest_release(), |cluster| assert_eq!(event_level(cluster, "s1"), 4));
+    upgrade_process_by_process(&latest_release(), |cluster| assert_eq!(event_level(cluster, "s1"), 5));
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_FB7D8BB3 and kubectl"]
+fn a_running_cluster_of_the_fifth_release_is_upgraded_under_its_pods() {
+    upgrade_process_by_process(&fifth_release(), |cluster| assert_eq!(event_level(cluster, "s1"), 4));
 }
 
 #[test]
@@ -221,6 +238,12 @@ fn workloads_of_the_latest_release_keep_their_pods_in_an_upgrade() {
 }
 
 #[test]
+#[ignore = "needs HOLDFAST_RELEASED_FB7D8BB3 and kubectl"]
+fn workloads_of_the_fifth_release_keep_their_pods_in_an_upgrade() {
+    upgrade_with_workloads(&fifth_release());
+}
+
+#[test]
 #[ignore = "needs HOLDFAST_RELEASED_7922C12 and kubectl"]
 fn workloads_of_the_fourth_release_keep_their_pods_in_an_upgrade() {
     upgrade_with_workloads(&fourth_release());
@@ -267,6 +290,12 @@ fn upgrade_with_workloads(released: &Path) {
 #[ignore = "needs HOLDFAST_RELEASED"]
 fn tokens_and_bare_pods_of_the_latest_release_outlast_an_upgrade() {
     upgrade_with_tokens_and_a_bare_pod(&latest_release());
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_FB7D8BB3"]
+fn tokens_and_bare_pods_of_the_fifth_release_outlast_an_upgrade() {
+    upgrade_with_tokens_and_a_bare_pod(&fifth_release());
 }
 
 #[test]
@@ -323,9 +352,19 @@ fn upgrade_with_tokens_and_a_bare_pod(released: &Path) {
 #[test]
 #[ignore = "needs HOLDFAST_RELEASED, root and /dev/fuse"]
 fn a_fuse_volume_of_the_latest_release_stays_mounted_in_an_upgrade() {
+    upgrade_with_a_fuse_volume(&latest_release());
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_FB7D8BB3, root and /dev/fuse"]
+fn a_fuse_volume_of_the_fifth_release_stays_mounted_in_an_upgrade() {
+    upgrade_with_a_fuse_volume(&fifth_release());
+}
+
+fn upgrade_with_a_fuse_volume(released: &Path) {
     let mut cluster = Cluster::prepared(&[&SMALL_WITHOUT_HOLDS[..], &["--storage-class=fuse"]].concat());
     let program = Path::new(&cluster.data_dir()).with_file_name("holdfast");
-    install(&latest_release(), &program);
+    install(released, &program);
     cluster.use_program(&program);
     cluster.up_again();
     cluster.apply(&cluster.file("store.yaml", include_str!("../../released/fb7d8bb3/unsynced.yaml")));
@@ -410,6 +449,12 @@ fn the_first_release_refuses_data_of_a_higher_event_level_and_loses_nothing() {
 #[ignore = "needs HOLDFAST_RELEASED"]
 fn the_command_line_of_the_latest_release_works_with_a_cluster_of_this_program() {
     use_command_line(&latest_release());
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_FB7D8BB3"]
+fn the_command_line_of_the_fifth_release_works_with_a_cluster_of_this_program() {
+    use_command_line(&fifth_release());
 }
 
 #[test]

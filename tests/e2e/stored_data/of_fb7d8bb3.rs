@@ -13,7 +13,7 @@ use crate::harness::Cluster;
 use crate::needs;
 use crate::other_kinds::{ok, run};
 
-const LOSS: &str = "acknowledged writes are lost";
+pub(super) const LOSS: &str = "acknowledged writes are lost";
 
 /// The flags that `make-checks.sh` gives to each check.
 const CHECK: &str = "check --pull=false --nodes=1 --recipe=recipe.yaml --accept-file=accepted.txt";
@@ -23,7 +23,7 @@ fn fixture() -> PathBuf {
 }
 
 #[track_caller]
-fn read(directory: &Path, name: &str) -> String {
+pub(super) fn read(directory: &Path, name: &str) -> String {
     fs::read_to_string(directory.join(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
@@ -44,11 +44,11 @@ fn place_with_check(name: &str) -> Cluster {
 }
 
 /// A JSON result without its measurements and its texts for people. Their fields and types remain.
-fn json_form(key: &str, value: &Value) -> Value {
+pub(super) fn json_form(key: &str, value: &Value) -> Value {
     match (key, value) {
         (_, Value::Number(_)) => json!(0),
-        ("headline" | "title" | "sentence" | "value" | "source", Value::String(_)) => json!(""),
-        ("notes", Value::Array(notes)) if notes.iter().all(Value::is_string) => json!([]),
+        ("headline" | "title" | "sentence" | "value" | "source" | "before" | "after", Value::String(_)) => json!(""),
+        ("notes" | "causes", Value::Array(notes)) if notes.iter().all(Value::is_string) => json!([]),
         // More settings may be detected.
         ("found", Value::Array(all)) => {
             all.iter().map(|one| (one["subject"].as_str().expect("a subject"), json_form("", one))).collect()

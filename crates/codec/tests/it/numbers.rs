@@ -5,7 +5,7 @@ use domain::EventLevel;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The last level whose numbers stand in `golden/numbers.txt`. It gets no more events and fields.
-const CLOSED: u32 = 4;
+const CLOSED: u32 = 5;
 
 /// What agents and servers send each other, and what an agent stores. Each side skips fields that it does not know.
 const OF_AGENTS: [&str; 16] = [

@@ -15,12 +15,13 @@ use crate::args::Cli;
 const PROGRAM: &str = "holdfast";
 
 /// Each release with the folder of its files, the oldest first.
-const RELEASES: [(&str, &str); 5] = [
+const RELEASES: [(&str, &str); 6] = [
     ("2180a53", "."),
     ("74d3860", "74d3860"),
     ("02f4c64", "02f4c64"),
     ("7922c12", "7922c12"),
     ("fb7d8bb3", "fb7d8bb3"),
+    ("0d91da64", "0d91da64"),
 ];
 
 const ADVICE: &str = "Scripts of users need what the released programs accept (docs/reference/compatibility.md).
