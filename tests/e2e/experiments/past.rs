@@ -88,6 +88,30 @@ fn without_a_cluster_the_past_is_that_of_the_last_run() {
 }
 
 #[test]
+fn the_past_has_a_secret_without_its_values() {
+    let cluster = Cluster::up_with(&crate::harness::SMALL);
+    let secret =
+        "{apiVersion: v1, kind: Secret, metadata: {name: db, annotations: {copy: QZXQZX}}, stringData: {word: QZXQZX}}";
+    cluster.apply(&cluster.file("db.yaml", secret));
+    let at = cluster.revision();
+    let run = format!("--run {}", cluster.data_dir());
+    let mut lines = vec![format!("{run} get secret db -o yaml"), format!("{run} describe secrets")];
+    let assert_hidden = |lines: &[String]| {
+        for line in lines {
+            let said = ok(&cluster, line);
+            assert!(said.contains("db") && !said.contains("QZX") && !said.contains("UVpY"), "{line}: {said}");
+        }
+    };
+    assert_hidden(&lines);
+    ok(&cluster, "delete secret db");
+    let verbs = ["get secret db -o yaml", "get secrets -A -o json", "describe secret db"];
+    lines = verbs.map(|verb| format!("{verb} --at {at}")).into();
+    lines.extend(["events -o json".to_owned(), format!("experiment changes {at}.. -o json")]);
+    assert_hidden(&lines);
+    assert!(ok(&cluster, &format!("describe secret db --at {at}")).contains("word: ‹hidden›"));
+}
+
+#[test]
 fn many_seeds_of_a_scenario_end_with_a_verdict() {
     let place = Cluster::prepared(&[]);
     place.file("small.yaml", "{cluster: {servers: 1, nodes: 1}, steps: [{do: get nodes}]}");

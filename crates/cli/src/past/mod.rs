@@ -1,5 +1,6 @@
 //! Lets verbs read the past of a local cluster or of a kept run.
 
+pub(crate) mod secrets;
 pub(crate) mod view;
 
 use std::path::{Path, PathBuf};

@@ -56,6 +56,7 @@ impl View {
             batches.push(Arc::new(AppliedBatch::new((**batch).clone(), &state, 0)));
             since_ms = at_ms;
         }
+        super::secrets::hide_values(&mut state);
         duration::show_past(state.at_ms + position.at_ms.saturating_sub(since_ms));
         let (near, far) = tokio::io::duplex(BUFFER_BYTES);
         // If it fails, so do the calls.

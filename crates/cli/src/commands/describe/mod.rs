@@ -6,6 +6,7 @@ mod pod;
 use api::convert::LAST_APPLIED;
 use api::manifest::Object;
 use api::{status_column, v1};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use clap::Args;
 use client::{Client, ClusterAddress, Resource, objects, past_events, whole_history};
 use console::duration;
@@ -16,6 +17,7 @@ use crate::any_object::{self, AnyObject, Pages};
 use crate::kinds::Kind;
 use crate::object_events::ObjectEvents;
 use crate::output::columns;
+use crate::past::secrets::HIDDEN;
 use crate::past::view::{At, View};
 use crate::targets::Targets;
 
@@ -155,7 +157,9 @@ fn show_config_map(config: &v1::ConfigMap) {
 fn show_secret(secret: &v1::Secret) {
     field("Type", &secret.r#type);
     field("Immutable", secret.immutable.to_string());
-    section("Data:", secret.data.iter().map(|(key, text)| format!("{key}: {} bytes", decoded_len(text))));
+    let hidden = BASE64_STANDARD.encode(HIDDEN);
+    let size = |text: &String| if *text == hidden { HIDDEN.to_owned() } else { format!("{} bytes", decoded_len(text)) };
+    section("Data:", secret.data.iter().map(|(key, text)| format!("{key}: {}", size(text))));
 }
 
 /// How many bytes a text in base64 encodes.
