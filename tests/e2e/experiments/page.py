@@ -127,6 +127,16 @@ def pods():
     shows("#answer.bad", "<b>bold</b>")
 
 
+def replaced():
+    """The test replaces the cluster when the page has shown it."""
+    print("shown", flush=True)
+    shows("#problem", "The cluster was replaced")
+    shows("#time", "not running")
+    assert is_absent(".card, .pod")
+    go_back_to("the former cluster", f"{CARD} .pod")
+    assert is_absent(f"{CARD} button"), "the past has no buttons"
+
+
 def start_driver():
     """The driver ends if the port that it chose is in use at one of its two addresses, which happens beside other tests."""
     for _ in range(5):
@@ -145,7 +155,7 @@ try:
     call("/url", {"url": ADDRESS})
     shows("#servers", "leader, term")
     shows(f"{CARD} .pod.ready", "ledger-1")
-    {"heal": heal, "exits": exits, "pods": pods}[STORY]()
+    {"heal": heal, "exits": exits, "pods": pods, "replaced": replaced}[STORY]()
     call("", method="DELETE")
 finally:
     os.killpg(driver.pid, signal.SIGKILL)

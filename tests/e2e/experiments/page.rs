@@ -120,6 +120,33 @@ fn the_page_names_the_successor_of_a_former_copy_that_has_another_name() {
 }
 
 #[test]
+fn the_page_shows_that_its_cluster_is_gone_and_spares_the_next_one() {
+    let cluster = Cluster::up_with(&SMALL);
+    let page = Page::start(&cluster, &["page"]);
+    let wait_for = |word: &str| {
+        cluster.wait(word, || page.newest_frame()["absence"].as_str().is_some_and(|text| text.contains(word)));
+        assert_eq!(page.newest_frame()["nodes"], json!([]));
+    };
+    let inject = |line: &str| page.ask("POST", &page.socket, &format!("{}fault", page.key), line);
+    ok(&cluster, "down");
+    wait_for("started again");
+    cluster.up_again();
+    cluster.wait("the page continues", || page.newest_frame()["nodes"][0][0] == "n1");
+    assert_eq!(inject("fault kill s1").0, "200");
+    assert_eq!(inject("fault restart s1").0, "200", "a cluster without servers has not stopped");
+
+    ok(&cluster, "down --purge");
+    wait_for("removed");
+    cluster.up_again();
+    let (status, reason) = inject("fault partition n1");
+    assert!(status == "400" && reason.contains("replaced"), "{reason}");
+    assert_eq!(page.exit(&json!({"exit": "removeNode", "name": "n1"})), "400");
+    wait_for("replaced");
+    assert_eq!(ok(&cluster, "fault list"), "");
+    ok(&cluster, "get node n1");
+}
+
+#[test]
 fn the_page_takes_no_request_without_its_key_or_for_another_host() {
     let cluster = Cluster::up_with(&SMALL);
     let page = Page::start(&cluster, &["page"]);

@@ -1,8 +1,9 @@
 //! The live page in a real browser.
 
-use std::process::Command;
+use std::io::Read as _;
+use std::process::{Command, Stdio};
 
-use time_limit::CommandInTime as _;
+use time_limit::{ChildInTime as _, CommandInTime as _};
 
 use crate::experiments::apply_ledger;
 use crate::harness::{Cluster, Follower, SHORT_LEASE, Said};
@@ -17,9 +18,8 @@ spec:
   containers: [{name: main, image: busybox, command: [sleep, '1000'], readinessProbe: {exec: {command: ['false']}}}]
 ";
 
-/// Applies the example `ledger`, and plays a story of `page.py`.
-#[track_caller]
-fn browse(cluster: &Cluster, story: &str) {
+/// Applies the example `ledger`. Returns its page, and the command that plays a story of `page.py` on it.
+fn prepare(cluster: &Cluster, story: &str) -> (Follower, Command) {
     needs::python();
     needs::program("chromedriver");
     apply_ledger(cluster);
@@ -30,6 +30,12 @@ fn browse(cluster: &Cluster, story: &str) {
         .args(["-c", include_str!("../page.py"), &address, story, &node])
         .env("HOME", cluster.working_dir())
         .env("TMPDIR", cluster.working_dir());
+    (page, browser)
+}
+
+#[track_caller]
+fn browse(cluster: &Cluster, story: &str) {
+    let (_page, mut browser) = prepare(cluster, story);
     let said = Said::from(browser.output_in_time().expect("Python starts"));
     assert_eq!(said.code, Some(0), "{said:#?}");
 }
@@ -54,4 +60,16 @@ fn the_page_draws_a_cut_between_pods_and_marks_a_pod_that_is_not_ready() {
     let cluster = Cluster::up_with(&["--servers=1", "--agents=2", "--network=pods"]);
     cluster.apply(&cluster.file("unready.yaml", UNREADY));
     browse(&cluster, "pods");
+}
+
+#[test]
+#[ignore = "needs python3, chromium and chromedriver"]
+fn the_page_of_a_replaced_cluster_says_so_and_has_no_buttons() {
+    let cluster = Cluster::up_with(&crate::harness::SMALL_WITHOUT_HOLDS);
+    let (_page, mut browser) = prepare(&cluster, "replaced");
+    let mut browser = browser.stdout(Stdio::piped()).spawn().unwrap();
+    browser.stdout.as_mut().unwrap().read_exact(&mut [0; "shown\n".len()]).unwrap();
+    cluster.ok(&["down", "--purge"]);
+    cluster.up_again();
+    assert!(browser.wait_in_time().unwrap().success());
 }

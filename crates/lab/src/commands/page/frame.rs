@@ -50,6 +50,8 @@ pub(super) struct Shown {
     pub(super) events: VecDeque<Event>,
     /// Why the objects may be outdated.
     pub(super) problem: Option<String>,
+    /// Why the cluster does not run. The other fields are empty then.
+    pub(super) absence: Option<&'static str>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

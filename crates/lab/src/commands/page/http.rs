@@ -3,13 +3,13 @@
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cli::commands::fault::{Injector, draw_seed};
-use client::{Client, ClusterAddress};
+use client::Client;
 use console::error::CliError;
 use faults::FaultLine;
 use http_body_util::{BodyExt as _, Full, Limited};
@@ -24,6 +24,7 @@ use tokio::task::JoinSet;
 
 use super::exit::Exit;
 use super::film::Film;
+use super::subject::Subject;
 
 /// Further connections wait until another one is closed.
 const CONNECTIONS_MAX: usize = 64;
@@ -39,10 +40,9 @@ const TEXT: &str = "text/plain; charset=utf-8";
 pub(super) struct Site {
     pub(super) host: SocketAddr,
     pub(super) key: String,
-    pub(super) film: Arc<Film>,
-    /// That of the local cluster that gets the faults.
-    pub(super) dir: Option<PathBuf>,
-    pub(super) is_live: bool,
+    pub(super) film: Film,
+    /// `None` for the page of a kept run.
+    pub(super) subject: Option<Subject>,
 }
 
 pub(super) async fn serve(listener: TcpListener, site: Arc<Site>) {
@@ -109,10 +109,9 @@ impl Site {
             (&Method::GET, "frame") => {
                 let frame =
                     self.film.show(request.uri().query().and_then(|query| query.parse().ok()).unwrap_or(u64::MAX));
-                (
-                    "application/json",
-                    format!(r#"{{"isLive":{},"takesFaults":{},{frame}}}"#, self.is_live, self.dir.is_some()),
-                )
+                let is_live = self.subject.is_some();
+                let takes_faults = self.subject.as_ref().and_then(Subject::dir).is_some();
+                ("application/json", format!(r#"{{"isLive":{is_live},"takesFaults":{takes_faults},{frame}}}"#))
             }
             (&Method::POST, "fault") => match self.inject(request.into_body()).await {
                 Ok(text) => (TEXT, text),
@@ -129,23 +128,33 @@ impl Site {
 
     /// The body is a command line that begins with `fault`.
     async fn inject(&self, body: Incoming) -> Result<String, CliError> {
-        let dir = self.dir.as_deref().ok_or_else(|| CliError::refused("faults need a running local cluster"))?;
         let words = String::from_utf8_lossy(&read_body(body).await?).split_whitespace().map(str::to_owned).collect();
         let line = FaultLine::of_words(words)?;
         let namespace = line.namespace.as_deref().unwrap_or("default");
         if line.injection.repetition().every.is_some() {
             return Err(CliError::usage("--every works only in a terminal and in a scenario"));
         }
+        let (dir, _) = self.target().await?;
         let injected = Injector { dir, namespace, by: "the page" }.inject(&line.injection, draw_seed()?).await?;
         Ok([injected.resolved, injected.messages].concat().join("; "))
     }
 
-    /// The body is an [`Exit`] as JSON. The page of any other cluster than a local one only reads.
+    /// The body is an [`Exit`] as JSON.
     async fn take_exit(&self, body: Incoming) -> Result<String, CliError> {
-        let dir = self.dir.clone().ok_or_else(|| CliError::refused("the page changes only a running local cluster"))?;
         let exit: Exit = serde_json::from_slice(&read_body(body).await?)
             .map_err(|error| CliError::usage(format!("invalid exit: {error}")))?;
-        exit.take(&Client::new(&ClusterAddress::Directory(dir))).await
+        let (_, client) = self.target().await?;
+        exit.take(client).await
+    }
+
+    /// The cluster for a button, if it is still the one that the page shows. The page of any other than a local one only reads.
+    async fn target(&self) -> Result<(&Path, &Client), CliError> {
+        let local = self.subject.as_ref().and_then(|subject| Some((subject, subject.dir()?)));
+        let (subject, dir) = local.ok_or_else(|| CliError::refused("the page changes only a running local cluster"))?;
+        match subject.absence().await? {
+            Some(absence) => Err(CliError::refused(format!("Nothing was done. {}", absence.sentence()))),
+            None => Ok((dir, &subject.client)),
+        }
     }
 }
 

@@ -6,21 +6,22 @@ mod former;
 mod frame;
 mod http;
 mod sampling;
+mod subject;
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use cli::local::local_dir;
 use cli::past;
-use client::{Client, ClusterAddress, objects};
+use client::ClusterAddress;
 use console::error::CliError;
 use console::{print, terminal};
 use tokio::net::TcpListener;
 
 use self::film::Film;
 use self::http::Site;
+use self::subject::Subject;
 
 #[derive(Debug, Args)]
 pub struct Page {
@@ -30,14 +31,12 @@ pub struct Page {
 }
 
 pub(crate) async fn run(address: &ClusterAddress, past: Option<&PathBuf>, args: &Page) -> Result<(), CliError> {
-    let (film, client) = (Arc::new(Film::default()), Client::new(address));
-    let dir = local_dir(address).ok().filter(|_| past.is_none()).map(ToOwned::to_owned);
+    let film = Film::default();
+    let mut subject = None;
     if let Some(past) = past {
         frame::of_past(&past::read(past)?).into_iter().for_each(|frame| film.add(frame));
     } else {
-        // A server without a leader answers this, too.
-        objects::status(&client, true, client::ANSWER_MS_MAX).await?;
-        match dir.as_deref().map(past::read) {
+        match subject.insert(Subject::open(address).await?).dir().map(past::read) {
             Some(Ok(trace)) => frame::of_past(&trace).into_iter().for_each(|frame| film.add(frame)),
             Some(Err(error)) => {
                 print::note(format!("warning: the page begins now, because the past cannot be read: {error}"))
@@ -48,19 +47,19 @@ pub(crate) async fn run(address: &ClusterAddress, past: Option<&PathBuf>, args: 
     let failed = |error| CliError::refused(format!("listening on port {} of 127.0.0.1: {error}", args.port));
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.map_err(failed)?;
     let host = listener.local_addr().map_err(failed)?;
-    let site = Site {
-        host,
-        key: client::new_request_id()?,
-        film: Arc::clone(&film),
-        dir: dir.clone(),
-        is_live: past.is_none(),
-    };
+    let site = Arc::new(Site { host, key: client::new_request_id()?, film, subject });
     print::line(format!("http://{host}/{}/", site.key));
     print::note("open this address in a browser; Ctrl-C ends the page, and leaves the faults as they are");
+    let following = async {
+        match &site.subject {
+            Some(subject) => Box::pin(sampling::follow(subject, &site.film)).await,
+            None => std::future::pending().await,
+        }
+    };
     tokio::select! {
         _ = terminal::wait_for_signal() => {}
-        () = http::serve(listener, Arc::new(site)) => {}
-        () = Box::pin(sampling::follow(&client, dir.as_deref(), &film)), if past.is_none() => {}
+        () = http::serve(listener, Arc::clone(&site)) => {}
+        () = following => {}
     }
     Ok(())
 }

@@ -222,7 +222,7 @@ function draw(frame) {
     element('li', '', element('span', 'faint', String(revision)), element('b', '', type), element('span', '', object),
       element('span', 'message', message))));
   const twice = [...new Set(frame.formerCopies.map(shortName))];
-  const notes = [
+  const notes = frame.absence ? [frame.absence] : [
     frame.problem,
     !leader && 'There is no leader.',
     twice.length > 0 && `${twice.length === 1 ? twice[0] : `${twice.length} pods`} may run twice.`,
@@ -237,14 +237,17 @@ async function refresh() {
     const { isLive, takesFaults, first, last, number, frame } = await (await fetch(`frame?${chosen ?? ''}`)).json();
     if (request !== requests || !frame) return;
     const isPresent = isLive && chosen === null;
-    canInject = takesFaults && isPresent;
+    canInject = takesFaults && isPresent && !frame.absence;
     Object.assign(byId('slider'), { min: first, max: last, value: number });
-    byId('time').textContent = isPresent ? 'live' : frame.time;
+    byId('time').textContent = isPresent ? (frame.absence ? 'not running' : 'live') : frame.time;
     byId('now').hidden = !isLive;
     byId('now').disabled = isPresent;
     byId('form').hidden = !canInject;
+    byId('cluster').hidden = Boolean(frame.absence);
     draw(frame);
   } catch (error) {
+    byId('cluster').hidden = true;
+    byId('time').textContent = '';
     byId('problem').textContent = `The page is out of date; is "holdfast experiment page" still running? (${error.message})`;
   }
 }

@@ -1,7 +1,7 @@
 //! Looks at a running cluster a few times a second. Objects are read beside leaders and faults, because reading them takes long
 //! when there is no leader.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::path::Path;
 use std::time::Duration;
 
@@ -20,6 +20,7 @@ use trace::spans::Overlap;
 use super::film::Film;
 use super::former;
 use super::frame::{Frame, Shown};
+use super::subject::Subject;
 
 const PAUSE: Duration = Duration::from_millis(250);
 /// After this time, the page says that its objects may be outdated.
@@ -41,9 +42,20 @@ const WATCHED: [ObjectKind; 11] = [
     ObjectKind::Token,
 ];
 
-/// Never ends. `dir` is that of a local cluster.
-pub(super) async fn follow(client: &Client, dir: Option<&Path>, film: &Film) {
+/// Never ends.
+pub(super) async fn follow(subject: &Subject, film: &Film) {
+    let client = &subject.client;
     let shown = RefCell::new(None::<Shown>);
+    let absence = Cell::new(None);
+    let looking = async {
+        loop {
+            // A description that cannot be read is reported with the servers.
+            if let Ok(found) = subject.absence().await {
+                absence.set(found);
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    };
     let reading = async {
         let (mut objects, mut revision) = (Shown::default(), None);
         loop {
@@ -59,15 +71,21 @@ pub(super) async fn follow(client: &Client, dir: Option<&Path>, film: &Film) {
         loop {
             let objects = shown.borrow().clone();
             if let Some(mut shown) = objects {
-                if let Err(error) = read_servers(client, dir, &mut shown, &mut ongoing).await {
+                if absence.get().is_none()
+                    && let Err(error) = read_servers(client, subject.dir(), &mut shown, &mut ongoing).await
+                {
                     shown.problem = Some(error.to_string());
+                }
+                // The launcher of another cluster may have answered just now.
+                if let Some(absence) = subject.absence_of_directory().ok().flatten().or(absence.get()) {
+                    shown = Shown { absence: Some(absence.sentence()), ..Shown::default() };
                 }
                 film.add(Frame { time: api::time::format_ms(duration::now_ms()), shown });
             }
             tokio::time::sleep(PAUSE).await;
         }
     };
-    tokio::join!(reading, filming);
+    tokio::join!(looking, reading, filming);
 }
 
 /// The overlaps that have not ended. Finding them takes the whole log, so they are cached until a container starts or ends.
