@@ -2,6 +2,7 @@
 //! steps, in their output, and in messages.
 
 mod config_files;
+mod containers;
 mod helm;
 pub(super) mod markup;
 mod names;
@@ -22,14 +23,14 @@ use consistency::CUT;
 use local_cluster::shell_word;
 
 pub(crate) use self::helm::{PART_PREFIX, settings as helm_settings, strings_in};
-pub(crate) use self::passwords::hide_passwords;
+pub(crate) use self::passwords::{hide_passwords, is_password_name};
 use self::patterns::Patterns;
 pub(crate) use self::private_keys::{PRIVATE_KEY, private_keys_in};
 use self::spelling::Plain;
 use self::values::assigned;
 pub(crate) use self::values::{
-    RunSecrets, all_steps, config_values, credentials_among, passwords_in_arguments, values_in_log, values_in_manifest,
-    values_in_state,
+    RunSecrets, all_steps, config_values, credentials_among, names_secret, passwords_in_arguments, values_in_log,
+    values_in_manifest, values_in_state,
 };
 use crate::scenario::Step;
 use crate::verdict::evaluation::Finding;

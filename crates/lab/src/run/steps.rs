@@ -11,9 +11,10 @@ use console::error::CliError;
 use console::{duration, print};
 use faults::{Fault, Injection};
 use local_cluster::Control;
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, block_in_place};
 use tokio::time::Instant;
 use trace::facts::StepDone;
+use trace::logs::newest_state;
 use trace::source::Source;
 
 use super::containers::Containers;
@@ -22,6 +23,8 @@ use super::installation;
 use super::observations::Observations;
 use super::operator::Waiter;
 use super::recovery::Watcher;
+use crate::report::output;
+use crate::report::secrets::{credentials_among, names_secret, values_in_state};
 use crate::scenario::archive::Archive;
 use crate::scenario::command::StepCommand;
 use crate::scenario::step::SETUP;
@@ -325,6 +328,10 @@ impl Steps {
 
     /// Carries out a step that is no fault, as often as it may be tried. Only the output of the last try is shown.
     async fn run_command(&self, mut step: Step) -> Result<(), CliError> {
+        if step.has_verb("get") && names_secret(&step) {
+            // The watch of the run may not have received the newest Secrets yet.
+            output::learn(credentials_among(values_in_state(&*block_in_place(|| newest_state(&self.dir))?)));
+        }
         let is_deletion = step.has_verb("delete") || step.has_verb("uninstall");
         let (at_ms, mut began, mut command) = (duration::now_ms(), Instant::now(), step.command);
         loop {

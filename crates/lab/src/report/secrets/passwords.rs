@@ -10,15 +10,21 @@ use super::{HIDDEN, KEYWORDS, Secrets, VALUE_BYTES_MIN};
 const PASSWORD_ENDINGS: [&str; 9] =
     ["pass", "password", "passwd", "passphrase", "pwd", "pw", "token", "masterauth", "primaryauth"];
 /// So does one with another credential, without its `_` and `-`. `secretKey` is not among them: it often names a key of a Secret.
-const CREDENTIAL_ENDINGS: [&str; 3] = ["apikey", "clientsecret", "secretaccesskey"];
+const CREDENTIAL_ENDINGS: [&str; 4] = ["apikey", "clientsecret", "secretaccesskey", "cliauth"];
 /// These names say that there is no password.
 const NEGATIONS: [&str; 2] = ["nopass", "no-password"];
 const REDIS_SETTINGS: [&str; 4] = ["requirepass", "masterauth", "primaryauth", "sentinel-pass"];
+/// The short flags of clients that have a password in the next word, each with the beginnings of the clients' names.
+const SHORT_FLAGS: [(&str, &[&str]); 2] = [("-a", &["redis-", "valkey-", "keydb-"]), ("-p", &["mongo", "cqlsh"])];
+/// These clients take `-pPASSWORD`.
+const MYSQL_CLIENTS: [&str; 2] = ["mysql", "mariadb"];
+/// These clients take `USER:PASSWORD` after `-u` or `--user`.
+const LOGIN_CLIENTS: [&str; 2] = ["curl", "etcdctl"];
 const QUOTES: [char; 2] = ['"', '\''];
 /// The length of the SHA-256 of a password in a rule of Redis.
 const HASH_CHARS: usize = 64;
 
-pub(super) fn is_password_name(name: &str) -> bool {
+pub(crate) fn is_password_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let joined = name.replace(['_', '-'], "");
     if CREDENTIAL_ENDINGS.iter().any(|ending| joined.ends_with(ending)) {
@@ -120,22 +126,70 @@ pub(super) fn passwords_in_connection_string(text: &str) -> Vec<String> {
 
 /// The passwords in the words of a command, including its script after `-c`.
 pub(super) fn passwords_in_command(words: &[String]) -> Vec<String> {
+    let takes_script = |flag: &str| {
+        flag.strip_prefix('-').is_some_and(|rest| rest.contains('c') && rest.chars().all(char::is_alphabetic))
+    };
     let mut found = passwords_of_arguments(words);
     for (index, word) in words.iter().enumerate() {
-        let is_script = index > 0 && ["-c", "-ec", "-lc"].contains(&words[index - 1].as_str());
-        let parts = if is_script { shlex::split(word).unwrap_or_default() } else { vec![word.clone()] };
-        let arguments = parts.split_inclusive(|part| part.ends_with(';') || ["&&", "||", "|"].contains(&part.as_str()));
-        found.extend(arguments.flat_map(passwords_of_arguments).map(|word| word.trim_end_matches(';').to_owned()));
-        for part in &parts {
-            let part = if is_script { part.trim_end_matches(';') } else { part };
-            found.extend(in_urls(part).map(str::to_owned));
-            match part.split_once('=').filter(|(name, _)| is_password_name(name) && !name.contains([' ', '?'])) {
-                Some((_, value)) => found.push(value.to_owned()),
-                None => found.extend(passwords_in_connection_string(part)),
-            }
+        let is_script = index > 0 && takes_script(&words[index - 1]);
+        found.extend(if is_script { passwords_in_script(word) } else { passwords_in_word(word) });
+    }
+    found.retain(|word| is_literal_word(word));
+    found
+}
+
+/// The passwords in lines for a shell.
+pub(super) fn passwords_in_script(script: &str) -> Vec<String> {
+    let mut found = passwords_in_sql(script);
+    for line in script.replace("\\\n", " ").lines() {
+        // A quoted text may go on in the next line.
+        let words = shlex::split(line).unwrap_or_else(|| line.split_whitespace().map(str::to_owned).collect());
+        for command in words.split_inclusive(|word| word.ends_with(';') || ["&&", "||", "|"].contains(&word.as_str())) {
+            let command: Vec<String> = command.iter().map(|word| word.trim_end_matches(';').to_owned()).collect();
+            found.extend(passwords_in_command(&command));
         }
     }
     found.retain(|word| is_literal_word(word));
+    found
+}
+
+fn passwords_in_word(word: &str) -> Vec<String> {
+    let mut found = passwords_in_sql(word);
+    found.extend(in_urls(word).map(str::to_owned));
+    match word.split_once('=').filter(|(name, _)| is_password_name(name) && !name.contains([' ', '?'])) {
+        Some((_, value)) => found.push(value.to_owned()),
+        None => found.extend(passwords_in_connection_string(word)),
+    }
+    found
+}
+
+/// The passwords in statements that create or change a user.
+fn passwords_in_sql(text: &str) -> Vec<String> {
+    let lower = text.to_ascii_lowercase();
+    let starts = [" password '", " identified by '"].into_iter().flat_map(|start| lower.match_indices(start));
+    let of_users =
+        starts.filter(|(at, _)| [" user ", " role ", "grant "].iter().any(|word| lower[..*at].contains(word)));
+    of_users.filter_map(|(at, start)| Some(text[at + start.len()..].split_once('\'')?.0.to_owned())).collect()
+}
+
+/// The passwords after the short flags of well-known clients. In other programs, these flags have other meanings.
+fn passwords_of_clients<'a>(words: &[&'a str]) -> Vec<&'a str> {
+    let arguments_of = |clients: &[&str]| {
+        let is_client = |word: &&str| {
+            let name = word.rsplit('/').next().unwrap_or_default();
+            clients.iter().any(|client| name.starts_with(client))
+        };
+        words.iter().position(is_client).map_or(&[][..], |at| &words[at..])
+    };
+    let mut found = Vec::new();
+    for (flag, clients) in SHORT_FLAGS {
+        found.extend(arguments_of(clients).windows(2).filter(|pair| pair[0] == flag).map(|pair| pair[1]));
+    }
+    found.extend(arguments_of(&MYSQL_CLIENTS).iter().filter_map(|word| word.strip_prefix("-p")));
+    for pair in arguments_of(&LOGIN_CLIENTS).windows(2) {
+        let login = if ["-u", "--user"].contains(&pair[0]) { Some(pair[1]) } else { pair[1].strip_prefix("--user=") };
+        found.extend(login.and_then(|login| Some(login.split_once(':')?.1)));
+    }
     found
 }
 
@@ -152,7 +206,7 @@ fn passwords_of_arguments(words: &[String]) -> Vec<String> {
     let is_value = |value: &str| !["-", "<", ">", "2>"].iter().any(|start| value.starts_with(start));
     let after_name = words.windows(2).filter(|pair| is_name(pair[0]) && is_value(pair[1])).map(|pair| pair[1]);
     let of_rule = if has("setuser") { acl_passwords(&words) } else { Vec::new() };
-    after_name.chain(of_rule).map(str::to_owned).collect()
+    after_name.chain(of_rule).chain(passwords_of_clients(&words)).map(str::to_owned).collect()
 }
 
 /// Whether a word of a command can be a password, and is no path, variable or template.

@@ -17,11 +17,12 @@ use trace::kept::{NamedFiles, Run, SecretValue};
 use trace::spans::short;
 
 use super::config_files::passwords_in_config;
+use super::containers::{self, COMMAND_KEY};
 use super::helm;
 use super::names::{OpenTexts, is_name};
 use super::passwords::{
     is_password_name, is_placeholder, is_searchable, leaves, passwords_in, passwords_in_command,
-    passwords_in_connection_string, passwords_in_setting, passwords_in_urls, redis_passwords,
+    passwords_in_connection_string, passwords_in_script, passwords_in_setting, passwords_in_urls, redis_passwords,
 };
 use super::private_keys::{PRIVATE_KEY, private_keys_in};
 use super::urls::tokens_in_urls;
@@ -75,6 +76,7 @@ impl RunSecrets {
             };
             found.key != PRIVATE_KEY || !stored.iter().chain(&further).any(has_it)
         });
+        of_files.extend(passwords_of_programs(&trace, scenario, &manifests, &open));
         let (mut readable, mut values): (BTreeSet<_>, BTreeSet<_>) =
             stored.into_iter().partition(|value| open.have_name(value));
         for list in [&mut further, &mut of_charts] {
@@ -148,6 +150,31 @@ fn secrets_in_files(run: &Run, trace: &Trace, documents: &[&Value], open: &OpenT
     values
 }
 
+/// The passwords of containers, and those in the commands of loads. A plain word that is also a name stays, because a new value for
+/// `postgres` would also rename an image.
+fn passwords_of_programs(
+    trace: &Trace,
+    scenario: &Scenario,
+    manifests: &[&Value],
+    open: &OpenTexts<'_>,
+) -> Vec<SecretValue> {
+    let mut values = containers::passwords_in_log(trace);
+    values.extend(manifests.iter().copied().flat_map(containers::passwords_in_document));
+    for load in &scenario.loads {
+        let passwords = load.commands().into_iter().flat_map(|(_, line)| passwords_in_script(&line));
+        values.extend(passwords.map(|text| SecretValue {
+            secret: format!("of the load {}", load.name),
+            key: COMMAND_KEY.to_owned(),
+            bytes: text.into(),
+        }));
+    }
+    values.retain(|value| {
+        let word = String::from_utf8_lossy(&value.bytes);
+        !(helm::is_plain_word(&word) && open.have_in_names(&word))
+    });
+    values
+}
+
 pub(crate) fn all_steps(scenario: &Scenario) -> impl Iterator<Item = &Step> {
     scenario.setup.iter().chain(&scenario.steps).chain(&scenario.actions)
 }
@@ -158,7 +185,7 @@ pub(super) fn flags(words: &[String]) -> impl Iterator<Item = (&str, &str)> {
     apart.chain(words.iter().filter_map(|word| word.split_once('=')))
 }
 
-pub(super) fn names_secret(step: &Step) -> bool {
+pub(crate) fn names_secret(step: &Step) -> bool {
     step.words
         .iter()
         .any(|word| Resource::of_word(word.split('/').next().unwrap_or_default()) == Some(Resource::Secret))
@@ -182,9 +209,13 @@ pub(crate) fn values_in_log(trace: &Trace) -> BTreeSet<SecretValue> {
     values_in_specs(versions(trace, ConfigKind::Secret))
 }
 
+/// The values of the Secrets, and the passwords of containers. Only the end of a run shows whether a plain word is also a name.
 pub(crate) fn values_in_state(state: &State) -> Vec<SecretValue> {
     let secrets = state.configs.iter().filter(|((kind, _), _)| *kind == ConfigKind::Secret);
-    Vec::from_iter(values_in_specs(secrets.map(|((_, key), config)| (key, &*config.spec))))
+    let mut values = containers::passwords_in_state(state);
+    values.retain(|value| !helm::is_plain_word(&String::from_utf8_lossy(&value.bytes)));
+    values.extend(values_in_specs(secrets.map(|((_, key), config)| (key, &*config.spec))));
+    values
 }
 
 fn values_in_specs<'a>(secrets: impl Iterator<Item = (&'a Key, &'a ConfigSpec)>) -> BTreeSet<SecretValue> {
@@ -354,7 +385,7 @@ fn passwords_for_container(step: &Step, manifests: &[&Value]) -> Vec<SecretValue
         word.chars().all(char::is_lowercase) && manifests.iter().any(|manifest| manifest.to_string().contains(word))
     };
     let found = passwords_in_command(&step.words[start..]);
-    found.iter().filter(|word| !is_open(word)).map(|password| value_of_step(step, "command", password)).collect()
+    found.iter().filter(|word| !is_open(word)).map(|password| value_of_step(step, COMMAND_KEY, password)).collect()
 }
 
 /// Only the passwords of Redis: the word after `password` in a script could be any word of the scenario.

@@ -1,0 +1,121 @@
+//! Finds the passwords in the variables and commands of containers.
+
+use std::collections::BTreeMap;
+
+use domain::spec::Template;
+use domain::{Event, State};
+use serde_json::Value;
+use trace::facts::Trace;
+use trace::kept::SecretValue;
+
+use super::passwords::{
+    is_password_name, passwords_in, passwords_in_command, passwords_in_script, passwords_in_setting,
+};
+
+/// For `--public`, the passwords in commands have this key. That of a variable is its name.
+pub(super) const COMMAND_KEY: &str = "command";
+
+/// The passwords of all containers, probes and hooks within a document, at any depth, so also in a custom object.
+pub(super) fn passwords_in_document(document: &Value) -> Vec<SecretValue> {
+    let fields = match document {
+        Value::Object(fields) => fields,
+        Value::Array(items) => return items.iter().flat_map(passwords_in_document).collect(),
+        _ => return Vec::new(),
+    };
+    let secret = format!("of the container {}", document["name"].as_str().unwrap_or_default());
+    let value = |key: &str, text: String| SecretValue {
+        secret: secret.trim_end().to_owned(),
+        key: key.to_owned(),
+        bytes: text.into(),
+    };
+    let list = |field: &str| document[field].as_array().into_iter().flatten();
+    let words: Vec<String> = list("command").chain(list("args")).filter_map(text_of).collect();
+    let mut found: Vec<_> = passwords_in_command(&words).into_iter().map(|text| value(COMMAND_KEY, text)).collect();
+    for variable in list("env") {
+        if let Some((name, text)) = variable["name"].as_str().zip(text_of(&variable["value"])) {
+            found.extend(passwords_in_variable(name, &text).into_iter().map(|text| value(name, text)));
+        }
+    }
+    found.extend(fields.values().flat_map(passwords_in_document));
+    found
+}
+
+fn text_of(value: &Value) -> Option<String> {
+    value.as_str().map(str::to_owned).or_else(|| value.as_number().map(ToString::to_string))
+}
+
+fn passwords_in_variable(name: &str, value: &str) -> Vec<String> {
+    if is_password_name(name) {
+        // A switch such as ALLOW_EMPTY_PASSWORD may have any case.
+        let is_switch = ["true", "false"].iter().any(|word| value.eq_ignore_ascii_case(word));
+        return if is_switch { Vec::new() } else { passwords_in_setting(name, value) };
+    }
+    if serde_json::from_str::<Value>(value).is_ok_and(|json| json.is_object()) {
+        return passwords_in(value);
+    }
+    // It may be a URL, a connection string, or further arguments.
+    passwords_in_script(value)
+}
+
+/// The passwords of the pods and workloads of a state, which a chart or an operator may have made.
+pub(super) fn passwords_in_state(state: &State) -> Vec<SecretValue> {
+    passwords_in_templates(templates_of(state))
+}
+
+/// The passwords of each version of each pod and workload.
+pub(super) fn passwords_in_log(trace: &Trace) -> Vec<SecretValue> {
+    let later = trace.events().filter_map(|(_, event)| match event {
+        Event::SetCreated { spec, .. } | Event::SetUpdated { spec, .. } => Some(&*spec.template),
+        Event::WorkloadApplied { spec, .. } => Some(&*spec.template),
+        Event::BarePodCreated { template, .. } => Some(&**template),
+        _ => None,
+    });
+    passwords_in_templates(templates_of(&trace.log.start).chain(later))
+}
+
+fn templates_of(state: &State) -> impl Iterator<Item = &Template> {
+    let workloads = state.maps().workloads.iter().flat_map(|(_, workloads)| workloads.values());
+    let of_workloads = workloads.map(|workload| &*workload.spec.template);
+    let of_sets = state.sets.values().map(|set| &*set.spec.template);
+    state.pods.values().map(|pod| &*pod.template).chain(of_sets).chain(of_workloads)
+}
+
+fn passwords_in_templates<'a>(templates: impl Iterator<Item = &'a Template>) -> Vec<SecretValue> {
+    // The pods of a workload share their template.
+    let distinct: BTreeMap<_, _> = templates.map(|template| (std::ptr::from_ref(template), template)).collect();
+    let documents = distinct.into_values().map(|template| serde_json::json!(api::convert::template_to_wire(template)));
+    documents.flat_map(|document| passwords_in_document(&document)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_container_has_passwords_in_its_variables_and_commands() {
+        for (container, expected) in [
+            ("env: [{name: POSTGRES_PASSWORD, value: 'open sesame'}, {name: USER, value: anna}]", "open sesame"),
+            ("env: [{name: REDISCLI_AUTH, value: 123456}]", "123456"),
+            ("env: [{name: URL, value: 'db://ann:sesame@db/shop'}]", "sesame"),
+            ("env: [{name: JAVA_OPTS, value: -Xmx1g -Ddb.password=sesame}]", "sesame"),
+            ("env: [{name: REDIS_ARGS, value: --requirepass sesame --port 6379}]", "sesame"),
+            (r#"env: [{name: CONFIG, value: '{"db": {"password": "sesame"}}'}]"#, "sesame"),
+            ("command: [redis-server, --requirepass], args: [sesame]", "sesame"),
+            ("args: [--db-password=sesame]", "sesame"),
+            ("command: [bash, -euc], args: [\"echo it's\\nPGPASSWORD=sesame psql\"]", "sesame"),
+            ("readinessProbe: {exec: {command: [redis-cli, -a, sesame, ping]}}", "sesame"),
+            ("lifecycle: {preStop: {exec: {command: [sh, -c, 'mysqladmin -uroot -psesame shutdown']}}}", "sesame"),
+            ("command: [/bin/curl, -u, 'ann:sesame', db]", "sesame"),
+            ("command: [psql, -c, \"alter user ann password 'sesame'\"]", "sesame"),
+            ("command: [sh, -c, 'redis-cli ping; ls -a data; mkdir -parents']", ""),
+            ("args: [--password, $(WORD), --password-file=/etc/word, 'db://ann:$(WORD)@db']", ""),
+            ("env: [{name: ALLOW_EMPTY_PASSWORD, value: 'True'}, {name: DB_PASSWORD, value: $(WORD)}]", ""),
+            ("env: [{name: GREETING, value: the password comes later}]", ""),
+        ] {
+            let document = api::manifest::parse_value("", &format!("spec: {{containers: [{{{container}}}]}}")).unwrap();
+            let mut found: Vec<_> = passwords_in_document(&document).into_iter().map(|value| value.bytes).collect();
+            found.dedup();
+            assert_eq!(String::from_utf8(found.join(&b'|')).unwrap(), expected, "{container}");
+        }
+    }
+}
