@@ -13,12 +13,12 @@ env:
   ETCDCTL_ENDPOINTS: null
   ETCDCTL_HEX: null
   ETCDCTL_PASSWORD: null
-  ETCDCTL_USER: null
+  ETCDCTL_USER: '$(DB_USER):$(DB_PASSWORD)'
   ETCDCTL_WRITE_OUT: null
 denied: 'authentication failed|user name is empty|permission denied'
-add: [etcdctl, '--endpoints=$(POD_IP):$(PORT)', '--user=$(DB_USER):$(DB_PASSWORD)', --command-timeout=2s, put, 'holdfast/$(VALUE)', '$(VALUE)']
-read: [etcdctl, '--endpoints=$(POD_IP):$(PORT)', '--user=$(DB_USER):$(DB_PASSWORD)', get, --consistency=s, --print-value-only, --prefix, holdfast/]
-primary: [etcdctl, '--endpoints=$(POD_IP):$(PORT)', '--user=$(DB_USER):$(DB_PASSWORD)', endpoint, status]
+add: [etcdctl, '--endpoints=$(POD_IP):$(PORT)', --command-timeout=2s, put, 'holdfast/$(VALUE)', '$(VALUE)']
+read: [etcdctl, '--endpoints=$(POD_IP):$(PORT)', get, --consistency=s, --print-value-only, --prefix, holdfast/]
+primary: [etcdctl, '--endpoints=$(POD_IP):$(PORT)', endpoint, status]
 # The columns "is leader" and "is learner".
 primaryPrints: ', true, false, '
 # It waits for a socket that does not exist.

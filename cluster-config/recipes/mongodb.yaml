@@ -6,8 +6,9 @@ logins:
 denied: 'Authentication failed|requires authentication|not authorized'
 # Requests and responses have descriptors of their own, because mongosh prints warnings.
 run: |
-  HOME=/tmp exec mongosh --quiet --norc ${DB_PASSWORD:+--username "$DB_USER" --password "$DB_PASSWORD"} \
+  HOME=/tmp exec mongosh --quiet --norc \
     "mongodb://$POD_IP:$PORT/holdfast?directConnection=true&retryWrites=false&readPreference=nearest&authSource=admin" --eval '
+    if (process.env.DB_PASSWORD) db.getSiblingDB("admin").auth(process.env.DB_USER, process.env.DB_PASSWORD);
     const fs = require("fs"), buffer = Buffer.alloc(4096);
     for (let length; (length = fs.readSync(4, buffer)) > 0;) {
       const request = JSON.parse(buffer.toString("utf8", 0, length));

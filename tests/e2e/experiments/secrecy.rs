@@ -95,7 +95,7 @@ impl Ending {
 /// These end before the first fault.
 pub(super) const EARLY_ENDINGS: [Ending; 6] = [
     Ending::new(CHECK, "", 3, "‹hidden›").with(HAS_INVALID_SECRET),
-    Ending::new(CHECK, "--timeout 8s", 3, "saw ‹hidden›").with(("true']", "false']")),
+    Ending::new(CHECK, "--timeout 20s", 3, "saw ‹hidden›").with(("true']", "false']")),
     Ending::new(CHECK, "--recipe recipe.yaml --password QZXQZX-wrong", 2, "saw ‹hidden›"),
     Ending::new(SEARCH, "", 2, "‹hidden›").with(HAS_INVALID_SECRET),
     Ending::new(SEARCH, "", 3, "saw ‹hidden›").with(HAS_FAILING_SETUP),
@@ -174,9 +174,29 @@ fn a_search_or_a_run_that_ends_early_shows_no_secret() {
 fn a_step_prints_no_secret_that_only_the_cluster_has() {
     let cluster = Cluster::up();
     ok(&cluster, "create secret generic login --from-literal=password=QZXQZX-word");
-    cluster.file("mine.yaml", "{steps: [{at: 1s, do: get secret login -o yaml, prints: UVpYUVpY}], rest: 0s}");
+    cluster.file("mine.yaml", "{steps: [{do: get secret login -o yaml, prints: UVpYUVpY}], rest: 0s}");
     let said = cluster.run(&["experiment", "run", "mine.yaml"]);
     assert!(said.code == Some(0) && said.stdout.contains("password: ‹hidden›"), "{said:#?}");
+}
+
+#[test]
+fn the_password_of_a_container_is_not_published_and_that_of_a_load_is_in_no_command_line() {
+    let place = Cluster::prepared(&[]);
+    let manifests = MANIFESTS.replace("env: [", "env: [{name: DB_ROOT_PASSWORD, value: QZXQZX-root}, ");
+    place.file("db.yaml", &manifests.replace("echo $WORD;", "echo $DB_ROOT_PASSWORD;"));
+    // The quotes keep the pattern itself from matching.
+    let search = r#"read: '! grep -qs QZX""QZX /proc/$$/cmdline && test "$DB_PASSWORD" = "$WORD" && "#;
+    let recipe = RECIPE.lines().map(|line| match line.starts_with("read: ") {
+        true => format!("{search}cat $HOLDFAST_MOUNT_DATA/values'"),
+        false => line.to_owned(),
+    });
+    place.file("recipe.yaml", &recipe.collect::<Vec<_>>().join("\n"));
+    let step = "{do: \"exec db-0 -- sh -c 'echo $DB_ROOT_PASSWORD; test -s $HOLDFAST_MOUNT_DATA/values'\", retry: 60s}";
+    place.file("mine.yaml", &format!("{SCENARIO}steps: [{step}]"));
+    let said = alone(&place, "experiment run mine.yaml");
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    assert_unmarked(&format!("{said:?}"), "the terminal");
+    assert_nothing_published_is_marked(&place);
 }
 
 fn write_files(place: &Cluster, files: &[(&str, &str)]) {

@@ -21,7 +21,7 @@ use trace::spans::is_of_user;
 
 use super::enter;
 use super::objects::Objects;
-use crate::scenario::words::Words;
+use crate::scenario::words::{Words, expand};
 
 /// A command that prints more has failed.
 pub(super) const OUTPUT_BYTES_MAX: usize = 16 << 20;
@@ -202,16 +202,27 @@ impl Container {
     }
 
     /// Waits while the container is paused. After an error, the command has certainly not run.
+    ///
+    /// The variables go into the environment, because every user of the machine can read a command line. A list of arguments and
+    /// the values of `env` may name them, and the address of the pod, as in `$(POD_IP)`.
     pub(super) async fn start(
         &self,
-        argv: Vec<String>,
+        command: &Words,
+        variables: &[(&str, String)],
         env: &EnvChanges,
         has_stdin: bool,
     ) -> anyhow::Result<(Running, ExecStreams)> {
         let verb = self.entrance().await?;
-        let spec = ExecSpec { argv, has_stdin, has_terminal: false, terminal_size: None };
+        let mut named = variables.to_vec();
+        named.extend(self.address.clone().map(|address| ("POD_IP", address)));
+        let mut env = env.clone();
+        for value in env.values_mut().flatten() {
+            *value = expand(value, &named);
+        }
+        env.extend(variables.iter().map(|(name, value)| ((*name).to_owned(), Some(value.clone()))));
+        let spec = ExecSpec { argv: command.argv(&named), has_stdin, has_terminal: false, terminal_size: None };
         let started =
-            exec_session::start_through(&self.way_in.runtime, &verb, &self.dir, self.processes.container, &spec, env)
+            exec_session::start_through(&self.way_in.runtime, &verb, &self.dir, self.processes.container, &spec, &env)
                 .await;
         Ok(started.map(|(process, streams)| (Running(Some(process)), streams))?)
     }
@@ -242,19 +253,10 @@ impl Container {
         limit: Duration,
     ) -> anyhow::Result<Output> {
         let running = async {
-            let (process, streams) = self.start(self.argv(command, variables), env, false).await?;
+            let (process, streams) = self.start(command, variables, env, false).await?;
             Ok(process.output(streams).await?)
         };
         tokio::time::timeout(limit, running).await.context("the command does not end")?
-    }
-
-    /// The arguments of a command with these variables. A list also gets `$(POD_IP)`, which a shell has anyway.
-    pub(super) fn argv(&self, command: &Words, variables: &[(&str, String)]) -> Vec<String> {
-        let mut variables = variables.to_vec();
-        if let (Words::List(_), Some(address)) = (command, &self.address) {
-            variables.push(("POD_IP", address.clone()));
-        }
-        command.argv(&variables)
     }
 }
 

@@ -11,6 +11,7 @@ mod ending;
 pub mod enter;
 mod events;
 mod explanation;
+mod helm_values;
 pub(crate) mod inputs;
 mod installation;
 pub(crate) mod installed;

@@ -1,5 +1,7 @@
 //! Steps that run `kubectl` or `helm` on the cluster of the scenario.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Stdio;
 
@@ -8,6 +10,7 @@ use console::print;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::Command;
 
+use super::helm_values;
 use super::process_group::ProcessGroup;
 use crate::scenario::confinement::{Confinement, reads_chart};
 
@@ -26,7 +29,15 @@ pub(crate) async fn run(
         Some(confinement) => confined(&words[0], &confinement.home)?,
         None => Command::new(&words[0]),
     };
-    command.args(&words[1..]);
+    let mut private = None;
+    if words[0] == "helm" {
+        let made =
+            tempfile::Builder::new().prefix("holdfast-values-").permissions(Permissions::from_mode(0o700)).tempdir();
+        let dir = private.insert(made.context("creating a directory for Helm's values")?);
+        command.args(helm_values::without_texts(&words[1..], dir.path())?);
+    } else {
+        command.args(&words[1..]);
+    }
     // The schema of a chart can refer to any file or URL.
     if confinement.is_some() && reads_chart(words) {
         command.arg("--skip-schema-validation");

@@ -19,6 +19,7 @@ use super::words::Words;
 const FILE_MIB_MAX: u64 = 1;
 const SETTINGS_MAX: usize = 16;
 const VALUE: &str = "VALUE";
+pub(crate) const PASSWORD_VARIABLE: &str = "DB_PASSWORD";
 
 const EXAMPLES: &settings::Examples = &[
     ("", "{port: 6379, run: ./client}"),
@@ -59,7 +60,7 @@ pub(crate) struct Recipe {
     pub(crate) logins: Vec<LoginRule>,
     /// Matches the error of a rejected login.
     pub(crate) denied: Option<Pattern>,
-    /// Applies to all commands.
+    /// Applies to all commands. A value may name their variables, as in `$(DB_PASSWORD)`.
     #[serde(default)]
     pub(crate) env: EnvChanges,
     pub(crate) add: Option<Words>,
@@ -144,7 +145,8 @@ impl Recipe {
 
     /// Whether its writes go to `POD_IP`, so that they can go elsewhere.
     pub(crate) fn takes_address(&self) -> bool {
-        self.add.iter().chain(&self.run).flat_map(Words::texts).any(|text| text.contains("POD_IP"))
+        let texts = self.add.iter().chain(&self.run).flat_map(Words::texts);
+        texts.chain(self.env.values().flatten()).any(|text| text.contains("POD_IP"))
     }
 
     /// The error has the field, and the reason.
@@ -155,6 +157,15 @@ impl Recipe {
         for (field, command) in [("read", &self.read), ("run", &self.run), ("primary", &self.primary)] {
             if command.as_ref().is_some_and(|command| expansion::needs(command, VALUE)) {
                 return Err((field, format!("only `add` gets ${VALUE}")));
+            }
+        }
+        let commands = [("add", &self.add), ("read", &self.read), ("run", &self.run), ("primary", &self.primary)];
+        let commands = commands.into_iter().filter_map(|(field, command)| Some((field, command.as_ref()?)));
+        let password = format!("$({PASSWORD_VARIABLE})");
+        for (field, command) in commands.chain(self.settings.iter().map(|setting| ("settings", &setting.read))) {
+            if matches!(command, Words::List(words) if words.iter().any(|word| word.contains(&password))) {
+                let cure = format!("pass it in a variable of the client, as in `env: {{NAME: {password}}}`");
+                return Err((field, format!("every user of the machine could read {password} in a list: {cure}")));
             }
         }
         // The runtime finds the processes of a container by its own variables.
@@ -241,6 +252,7 @@ mod tests {
             ("run: p, primaryPrints: x", "needs `primary`"),
             ("run: p, denied: '('", "line 1: denied: "),
             ("run: p, write: w", "write"),
+            ("run: [p, '--password=$(DB_PASSWORD)']", "run: every user of the machine could read"),
             ("run: p, env: {'A_*': null}", "env: invalid name"),
             ("run: p, env: {HOLDFAST_A: b}", "env: invalid name"),
         ] {

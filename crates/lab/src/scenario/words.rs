@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use local_cluster::shell_word;
 use serde::de::value::SeqAccessDeserializer;
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -21,20 +20,17 @@ impl Words {
         }
     }
 
-    /// The arguments of a command. A text is a line for `sh`, which gets the variables. In a list, each `$(NAME)` is replaced.
+    /// The arguments of a command. A text is a line for `sh`, which needs the variables in its environment. In a list, each `$(NAME)` is replaced.
     pub(crate) fn argv(&self, variables: &[(&str, String)]) -> Vec<String> {
         match self {
-            Self::Text(line) => {
-                let export = |(name, value): &(&str, String)| format!("export {name}={}; ", shell_word(value.as_ref()));
-                let exports: String = variables.iter().map(export).collect();
-                vec!["sh".to_owned(), "-c".to_owned(), exports + line]
-            }
+            Self::Text(line) => vec!["sh".to_owned(), "-c".to_owned(), line.clone()],
             Self::List(words) => words.iter().map(|word| expand(word, variables)).collect(),
         }
     }
 }
 
-fn expand(word: &str, variables: &[(&str, String)]) -> String {
+/// Replaces each `$(NAME)` of these variables.
+pub(crate) fn expand(word: &str, variables: &[(&str, String)]) -> String {
     let mut pieces = word.split("$(");
     let mut expanded = pieces.next().unwrap_or_default().to_owned();
     for piece in pieces {
@@ -81,7 +77,6 @@ mod tests {
         let variables = [("A", "$(B) it's".to_owned()), ("B", String::new())];
         let list = Words::List(vec!["$(A):$(B):$(C):$(".to_owned()]);
         assert_eq!(list.argv(&variables), ["$(B) it's::$(C):$("]);
-        let argv = Words::Text(r#"printf %s "$A:$B""#.to_owned()).argv(&variables);
-        assert_eq!(std::process::Command::new(&argv[0]).args(&argv[1..]).output().unwrap().stdout, b"$(B) it's:");
+        assert_eq!(Words::Text("echo $A".to_owned()).argv(&variables), ["sh", "-c", "echo $A"]);
     }
 }

@@ -157,7 +157,7 @@ impl<'a> Adapter<'a> {
         if command.texts().iter().any(|text| text.contains(PADDING_VARIABLE)) {
             variables.push((PADDING_VARIABLE, request.padding.clone()));
         }
-        Ok(match self.container.start(self.container.argv(command, &variables), self.env, false).await {
+        Ok(match self.container.start(command, &variables, self.env, false).await {
             Ok((process, streams)) => of_output(self.load.model, &process.output(streams).await?, fails_with),
             Err(error) => Answer::Failed(format!("{error:#}")),
         })
@@ -166,9 +166,7 @@ impl<'a> Adapter<'a> {
     /// Starts the lasting program of the load.
     async fn start(&self) -> anyhow::Result<Program> {
         let (process, streams) = match (&self.load.way, self.settings) {
-            (Way::Program(words), _) => {
-                self.container.start(self.container.argv(words, &self.load.variables), self.env, true).await?
-            }
+            (Way::Program(words), _) => self.container.start(words, &self.load.variables, self.env, true).await?,
             (_, settings) => {
                 let settings = settings.expect("invariant: the other long-running programs are ready-made clients");
                 let line = serde_json::to_string(&database::settings_in(self.container, settings)?)? + "\n";

@@ -20,11 +20,10 @@ use crate::scenario::database::SecretKey;
 use crate::scenario::entrance::Address;
 use crate::scenario::model_load::{ModelLoad, Way};
 use crate::scenario::pods::Pods;
-use crate::scenario::recipe::{Recipe, RecipeUse};
+use crate::scenario::recipe::{PASSWORD_VARIABLE, Recipe, RecipeUse};
 
 /// How long a program may take to start and to ask its server.
 pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(30);
-const PASSWORD_VARIABLE: &str = "DB_PASSWORD";
 static NO_CHANGES: EnvChanges = EnvChanges::new();
 
 #[derive(Clone, Debug)]
