@@ -1,6 +1,9 @@
-# The image catalogue: which command of the node takes the place of an image that is not loaded. A node that pulls
-# uses only the entries for holdfast/*.
+# The image catalogue: which command of the node takes the place of an image that is not loaded. By default, only holdfast/* and
+# the images of `builtIn` have one. With --host-programs, every entry counts for all that it matches. A node that pulls uses only the
+# entries for holdfast/*.
 #
+# builtIn      published images: their `names`, and regular expressions for their `tags` and for `variants`, the endings that a tag
+#              may have. No tag means `latest`. A reference with a digest is never built in.
 # match        patterns, `*` for anything; tried against the reference as written (docker.io/library/nginx:1.27) and without
 #              its tag, digest, and `docker.io/` or `library/` (nginx). The first entry that matches is taken.
 # entrypoints  words by which manifests call the image's own program: `command: [redis-server, --appendonly, "yes"]` is
@@ -25,6 +28,16 @@
 # ${PORT_<n>} the port n, or n + 8000 where ports below 1024 are not permitted.
 images:
   - match: [nginx, nginx-slim, "*/nginx", "*/nginx-slim", "*/nginx-unprivileged"]
+    builtIn:
+      - names: [nginx]
+        tags:
+          - latest|stable|mainline|perl|otel|alpine(3\.\d\d)?|buster|bullseye|bookworm|trixie|1
+          - 1\.(8|[12][02468]|30)(\.[0-4])?
+          - 1\.(7|9|1[13579])(\.(\d|1[0-5]))?
+          - 1\.(2[13579]|31)(\.\d)?
+        variants: (-alpine(3\.\d\d)?|-buster|-bullseye|-bookworm|-trixie)?(-slim|-perl|-otel)?
+      - names: [nginx-slim, registry.k8s.io/nginx-slim, k8s.gcr.io/nginx-slim, gcr.io/google_containers/nginx-slim]
+        tags: [latest, '0\.([1-9]|1\d|2[0-7])']
     entrypoints: [nginx, nginx-debug, /docker-entrypoint.sh]
     defaultArgs: [-g, "daemon off;"]
     run:
@@ -88,12 +101,19 @@ images:
         args: ["${ARGS}"]
 
   - match: [httpd, "*/httpd"]
+    builtIn:
+      - names: [httpd]
+        tags: [latest, 'alpine(3\.\d\d)?|buster|bullseye|bookworm|trixie', '2', '2\.[24](\.[1-6]\d)?']
+        variants: -alpine(3\.\d\d)?|-buster|-bullseye|-bookworm|-trixie
     entrypoints: [httpd-foreground]
     run:
       - builtin: httpd
         args: [--root, "${ROOT}/usr/local/apache2/htdocs"]
 
-  - match: [pause, "*/pause"]
+  - match: [holdfast/pause, pause, "*/pause"]
+    builtIn:
+      - names: [pause, registry.k8s.io/pause, k8s.gcr.io/pause, gcr.io/google_containers/pause]
+        tags: [latest, '[12]\.0', '3\.(\d|10)', '3\.(4|10)\.1']
     entrypoints: [/pause]
     run:
       - builtin: pause
@@ -128,6 +148,10 @@ images:
 
   # Images that are a userland rather than a program: what the manifest says runs on the host.
   - match: [busybox, alpine, debian, ubuntu, fedora, bash, python, node, ruby, perl, "*/busybox", "*/alpine", "*/debian", "*/ubuntu", "*/ubi*"]
+    builtIn:
+      - names: [busybox, registry.k8s.io/busybox, k8s.gcr.io/busybox, gcr.io/google_containers/busybox]
+        tags: [latest|stable|unstable|glibc|musl|uclibc, '1', '1\.(2[1-9]|3[0-8])(\.[0-4])?']
+        variants: -glibc|-musl|-uclibc
     run:
       - hostCommand: true
         args: [sh]

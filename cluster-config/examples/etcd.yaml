@@ -1,3 +1,4 @@
+# Needs `holdfast up --host-programs`, and etcd on this machine.
 # Three members of etcd that find each other by their names, and keep their data whatever happens to their pods.
 # Names are there before their pods are ready: the members are ready only once they have found each other.
 apiVersion: v1

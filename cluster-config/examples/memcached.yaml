@@ -1,3 +1,4 @@
+# Needs `holdfast up --host-programs`, and memcached on this machine.
 # Three memcached that start all at once and keep nothing: a pod without a volume still has its name, whatever happens to it.
 apiVersion: v1
 kind: Service

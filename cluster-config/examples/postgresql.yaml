@@ -1,3 +1,4 @@
+# Needs `holdfast up --host-programs`, and PostgreSQL on this machine.
 # A PostgreSQL that is written to, and two standbys that begin as copies of it and stream from it by its name.
 apiVersion: v1
 kind: Service

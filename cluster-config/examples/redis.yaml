@@ -1,3 +1,4 @@
+# Needs `holdfast up --host-programs`, and Redis on this machine.
 # A Redis that is written to, and two replicas that follow it by its name: after every move they find it again.
 apiVersion: v1
 kind: Service

@@ -1,3 +1,4 @@
+# Needs `holdfast up --host-programs`, and ZooKeeper on this machine.
 # An ensemble of three ZooKeepers that vote under the numbers of their pods, and find each other by their names.
 # Names are there before their pods are ready: the members are ready only once they have found each other.
 apiVersion: v1

@@ -235,7 +235,7 @@ fn an_unknown_image_is_told_and_can_be_corrected() {
     let spec = |image: &str| format!("      containers:\n      - name: main\n        image: {image}");
     let cluster = cluster_with("tool", &spec("quay.io/acme/tool:1"));
     cluster.wait("the status says so", || cluster.ok(&["get", "pod", "tool-0"]).contains("ImageNotFound"));
-    let message = "image quay.io/acme/tool:1 is neither loaded (holdfast image pull NAME, holdfast image load FILE)";
+    let message = "image quay.io/acme/tool:1 is neither loaded nor built in";
     assert!(cluster.ok(&["describe", "pod", "tool-0"]).contains(message));
     let logs = cluster.run(&["logs", "tool-0"]);
     assert!(logs.code == Some(1) && logs.stderr.contains("has not started: ImageNotFound"), "{logs:#?}");

@@ -1,4 +1,4 @@
-//! A pod without an image sees the home of the cluster's owner, but neither credentials nor other clusters. All files are made up.
+//! A pod without an image sees the machine's programs and the directories of `--show`, and nobody's files. All files are made up.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, chown};
@@ -13,36 +13,22 @@ use crate::needs;
 use crate::users::STRANGER;
 
 const MARKER: &str = "made-up-credential";
-const CREDENTIALS: [&str; 11] = [
-    ".kube/config",
-    ".ssh/id_ed25519",
-    ".gnupg/private-keys-v1.d/key",
-    ".docker/config.json",
-    ".aws/credentials",
-    ".config/gcloud/credentials.db",
-    ".netrc",
-    "work/kubeconfig",
-    "work/token",
-    "work/cloud.json",
-    "images/pulled/layers/private/file",
-];
 
-/// A home directory with credentials, a note and two programs.
-struct Home(tempfile::TempDir);
+/// A directory with a program, and a home that has credentials and a program.
+struct Files(tempfile::TempDir);
 
-impl Home {
+impl Files {
     fn new() -> Self {
-        // Each pod has its own `/tmp`.
-        let home = Self(tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a temporary directory"));
-        for path in CREDENTIALS {
-            home.write(path, MARKER);
+        // No sandbox would show `/tmp`, whatever else it shows.
+        let files = Self(tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a temporary directory"));
+        for path in ["home/.kube/config", "home/project/.env"] {
+            files.write(path, MARKER);
         }
-        home.write("work/note", "visible\n");
-        for path in [".local/bin/greet", ".docker/bin/wave"] {
-            home.write(path, "#!/bin/sh\necho hello\n");
-            fs::set_permissions(home.path(path), Permissions::from_mode(0o755)).expect("the file is ours");
+        for path in ["bin/greet", "home/.local/bin/wave"] {
+            files.write(path, "#!/bin/sh\necho hello\n");
+            fs::set_permissions(files.path(path), Permissions::from_mode(0o755)).expect("the file is ours");
         }
-        home
+        files
     }
 
     fn path(&self, below: &str) -> PathBuf {
@@ -50,28 +36,31 @@ impl Home {
     }
 
     fn write(&self, below: &str, text: &str) {
-        fs::create_dir_all(self.path(below).parent().expect("it is in the home")).expect("the home is ours");
-        fs::write(self.path(below), text).expect("the home is ours");
+        fs::create_dir_all(self.path(below).parent().expect("it has a parent")).expect("the directory is ours");
+        fs::write(self.path(below), text).expect("the directory is ours");
     }
 
-    /// Starts a cluster as the user of this home, after a line of the shell in a mount namespace of its own if there is one.
-    fn up(&self, cluster: &Cluster, mounting: Option<&str>) {
+    /// Starts a cluster as the user of the home, after a line of the shell in a mount namespace of its own if there is one.
+    fn up(&self, cluster: &Cluster, shown: &[&str], mounting: Option<&str>) {
         let mut command = Command::new(if mounting.is_some() { "unshare" } else { PRESENT });
         if let Some(line) = mounting {
             command.args(["-m", "sh", "-ec", &format!("{line}\nexec \"$0\" \"$@\""), PRESENT]);
         }
         command.args(["up", "--detach", "--runtime=sandbox", "--data-dir", &cluster.data_dir()]).args(SMALL);
-        let programs = format!("{0}/.local/bin:{0}/.docker/bin", self.0.path().display());
+        command.args(shown.iter().map(|dir| format!("--show={}", self.path(dir).display())));
+        let programs = format!("{0}/bin:{0}/home/.local/bin", self.0.path().display());
         command.env("PATH", format!("{programs}:{}", std::env::var("PATH").expect("there is a PATH")));
-        command.env("HOME", self.0.path()).env("KUBECONFIG", self.path("work/kubeconfig"));
-        command.env("GOOGLE_APPLICATION_CREDENTIALS", self.path("work/cloud.json"));
-        command.env("HOLDFAST_IMAGE_STORE", self.path("images"));
-        let authority = access::Authority::generate().expect("there is randomness");
-        let grant = access::Grant { role: access::Role::Admin, name: MARKER.to_owned(), number: 1, expires_at_s: 0 };
-        self.write("work/token", &grant.sign(&authority.fingerprint(), authority.token_key()));
-        command.env("HOLDFAST_TOKEN_FILE", self.path("work/token"));
+        command.env("HOME", self.path("home")).env("FILES", self.0.path());
+        command.env("HOLDFAST_IMAGE_STORE", cluster.working_dir().join("images"));
         let said = Said::from(command.current_dir(cluster.working_dir()).output_in_time().expect("it starts"));
         assert_eq!(said.code, Some(0), "this test needs root or user namespaces: {said:#?}");
+    }
+
+    /// The output of the programs that a pod finds, and the files with credentials that it can read.
+    fn seen_by(&self, cluster: &Cluster, pod: &str) -> String {
+        let dir = self.0.path().display();
+        let script = format!("exec 2>/dev/null; greet; wave; grep -rlE '{MARKER}|PRIVATE KEY|hf1[.]' '{dir}'; true");
+        cluster.ok(&["exec", pod, "--", "sh", "-c", &script])
     }
 }
 
@@ -101,67 +90,77 @@ fn start_pod(cluster: &Cluster, name: &str, mut spec: serde_json::Value) {
     cluster.wait_ready(&[name]);
 }
 
-/// Checks that a pod finds the note and the programs of the home, and no credential.
-#[track_caller]
-fn assert_sees_no_credentials(cluster: &Cluster, pod: &str) {
-    let script = format!("cd; cat work/note; greet; wave; grep -rlE '{MARKER}|PRIVATE KEY|hf1[.]' . 2>&1; true");
-    assert_eq!(cluster.ok(&["exec", pod, "--", "sh", "-c", &script]), "visible\nhello\nhello\n", "{pod}");
-}
-
 #[test]
 #[ignore = "needs root or user namespaces"]
-fn a_pod_runs_the_programs_of_a_home_and_sees_neither_credentials_nor_other_clusters() {
-    let home = Home::new();
+fn a_pod_sees_no_home_and_no_other_cluster_even_in_a_directory_that_is_shown() {
+    let files = Files::new();
     let cluster = Cluster::prepared(&[]);
-    home.up(&cluster, None);
-    let other = Other::up(&cluster, &home.path("work/other"));
-    assert!(home.path("work/other/kubeconfig").exists());
+    files.up(&cluster, &[], None);
     start_pod(&cluster, "first", json!({"containers": [{}]}));
-    assert_sees_no_credentials(&cluster, "first");
-    for path in [".azure/tokens.json", ".kube/later", ".git-credentials"] {
-        home.write(path, MARKER);
-    }
-    assert_sees_no_credentials(&cluster, "first");
+    assert_eq!(files.seen_by(&cluster, "first"), "");
+    let script = "find /home /root /srv /var -type f 2>/dev/null; true";
+    assert_eq!(cluster.ok(&["exec", "first", "--", "sh", "-c", script]), "");
+
+    cluster.ok(&["down"]);
+    files.up(&cluster, &["", "home/.local/bin"], None);
+    let other = Other::up(&cluster, &files.path("other"));
+    assert!(files.path("other/kubeconfig").exists());
+    start_pod(&cluster, "second", json!({"containers": [{}]}));
+    files.write("home/later", MARKER);
+    assert_eq!(files.seen_by(&cluster, "second"), "hello\nhello\n");
 
     // The other cluster stays hidden after it has stopped. A pod may use the hidden paths for its own files.
     cluster.ok(&["down", "--data-dir", &other.1]);
     cluster.ok(&["create", "secret", "generic", "own", "--from-literal=config=mine"]);
-    let mounts = json!([{"name": "own", "mountPath": home.path(".kube/config"), "subPath": "config"}]);
-    let spec = json!({"containers": [{"workingDir": home.path(".ssh"), "volumeMounts": mounts}],
+    let mounts = json!([{"name": "own", "mountPath": files.path("home/.kube/config"), "subPath": "config"}]);
+    let spec = json!({"containers": [{"workingDir": files.path("home/project"), "volumeMounts": mounts}],
         "volumes": [{"name": "own", "secret": {"secretName": "own"}}]});
-    start_pod(&cluster, "second", spec);
-    let script = "mkdir ~/.aws && ls -A . ~/.aws | grep -c id_; cat ~/.kube/config";
-    assert_eq!(cluster.ok(&["exec", "second", "--", "sh", "-c", script]), "0\nmine");
-    assert_sees_no_credentials(&cluster, "second");
+    start_pod(&cluster, "third", spec);
+    assert_eq!(cluster.ok(&["exec", "third", "--", "sh", "-c", "mkdir ~/.aws && ls -A; cat ~/.kube/config"]), "mine");
+    assert_eq!(files.seen_by(&cluster, "third"), "hello\nhello\n");
 }
 
 #[test]
 #[ignore = "needs root"]
-fn credentials_are_hidden_in_a_home_that_cannot_carry_an_overlay() {
+fn a_pod_of_root_sees_no_private_file_of_etc() {
     needs::root();
-    let home = Home::new();
+    let files = Files::new();
+    let cluster = Cluster::prepared(&[]);
+    let mounting = "mkdir -p upper/app work; echo public > upper/app/settings; (umask 077; echo private | tee upper/key > upper/app/key)
+        mount -t overlay -o lowerdir=/etc,upperdir=upper,workdir=work etc /etc";
+    files.up(&cluster, &[], Some(mounting));
+    start_pod(&cluster, "first", json!({"containers": [{}]}));
+    let script = "cat /etc/app/* /etc/key /etc/shadow 2>/dev/null; find /etc -type f ! -perm -o=r";
+    assert_eq!(cluster.ok(&["exec", "first", "--", "sh", "-c", script]), "public\n");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_home_is_hidden_in_a_directory_that_cannot_carry_an_overlay() {
+    needs::root();
+    let files = Files::new();
     let cluster = Cluster::prepared(&[]);
     // The kernel stacks no third overlay.
-    let mounting = "mkdir base empty one; mount -t tmpfs tmpfs base; mount -t tmpfs tmpfs empty; cp -a \"$HOME\"/. base
-        mount -t overlay -o lowerdir=base:empty one one; mount -t overlay -o lowerdir=one:empty two \"$HOME\"";
-    home.up(&cluster, Some(mounting));
+    let mounting =
+        "mkdir base empty one; mount -t tmpfs tmpfs base; mount -t tmpfs tmpfs empty; cp -a \"$FILES\"/. base
+        mount -t overlay -o lowerdir=base:empty one one; mount -t overlay -o lowerdir=one:empty two \"$FILES\"";
+    files.up(&cluster, &[""], Some(mounting));
     start_pod(&cluster, "first", json!({"containers": [{}]}));
-    assert_ne!(
-        cluster.run(&["exec", "first", "--", "sh", "-c", "touch ~/new"]).code,
-        Some(0),
-        "the home has an overlay"
-    );
-    assert_sees_no_credentials(&cluster, "first");
+    let touched = cluster.run(&["exec", "first", "--", "touch", &files.path("new").display().to_string()]);
+    assert_ne!(touched.code, Some(0), "the directory has an overlay");
+    assert_eq!(files.seen_by(&cluster, "first"), "hello\n");
 }
 
 #[test]
 #[ignore = "needs root"]
 fn a_directory_with_hidden_files_keeps_its_owner() {
     needs::root();
-    let home = Home::new();
-    chown(home.path("work"), Some(STRANGER), Some(STRANGER)).unwrap();
-    let cluster = Cluster::prepared(&[]);
-    home.up(&cluster, None);
-    start_pod(&cluster, "first", json!({"containers": [{}]}));
-    assert_eq!(cluster.ok(&["exec", "first", "--", "sh", "-c", "stat -c %u ~/work"]), format!("{STRANGER}\n"));
+    let files = Files::new();
+    files.write("work/other/key", "");
+    chown(files.path("work"), Some(STRANGER), Some(STRANGER)).unwrap();
+    let hide = format!("--agent-argument=--hide={}", files.path("work/other").display());
+    let show = format!("--show={}", files.path("").display());
+    let cluster = crate::sandbox::sandboxes_with(&[SMALL[0], SMALL[1], &hide, &show]);
+    start_pod(&cluster, "first", json!({"containers": [{"workingDir": files.path("work")}]}));
+    assert_eq!(cluster.ok(&["exec", "first", "--", "sh", "-c", "stat -c %u .; ls"]), format!("{STRANGER}\n"));
 }

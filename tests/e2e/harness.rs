@@ -246,6 +246,8 @@ impl Cluster {
         command.args(arguments).env("HOLDFAST_CLUSTER", self.data_dir()).env("NO_COLOR", "1");
         command.env("HOLDFAST_IMAGE_STORE", self.dir.path().join("images"));
         command.env("HOLDFAST_REGISTRIES", "127.0.0.1,localhost");
+        // Tests have few images, and run programs of the machine under the names of others.
+        command.env(local_cluster::HOST_PROGRAMS_VARIABLE, "true");
         command.current_dir(self.dir.path()).stdin(Stdio::null());
         if let Some(user) = self.user {
             command.uid(user).gid(user);

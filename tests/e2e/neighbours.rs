@@ -1,5 +1,6 @@
 //! A cluster in the checkout of a project, beside git, Helm, manifests and other clusters.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
@@ -31,6 +32,37 @@ fn a_directory_with_files_of_the_user_is_not_hidden_from_git() {
     fs::write(cluster.path("notes"), "").unwrap();
     cluster.up_again();
     assert!(!cluster.path(".gitignore").exists());
+}
+
+#[test]
+fn up_and_purge_leave_a_directory_with_the_data_of_others_as_it_is() {
+    let cluster = Cluster::up_with(&["--servers=1", "--agents=1"]);
+    cluster.ok(&["backup", "save", "saved.backup"]);
+    cluster.ok(&["down"]);
+    for dir in ["restored", "above/s1"] {
+        cluster.ok(&["backup", "restore", "saved.backup", "--data-dir", dir]);
+    }
+    let top = cluster.working_dir();
+    for file in ["keys/authority.pem", "notes/n2/todo", "pictures/used-images/one", ".holdfast/n2/todo"] {
+        fs::create_dir_all(top.join(file).parent().unwrap()).and_then(|()| fs::write(top.join(file), "mine")).unwrap();
+    }
+    let names =
+        |dir: &str| BTreeSet::from_iter(fs::read_dir(top.join(dir)).unwrap().map(|entry| entry.unwrap().path()));
+    for dir in ["restored", "above", ".holdfast/s1", ".holdfast/n1", "keys", "notes", "pictures"] {
+        let before = names(dir);
+        assert!(cluster.refused(&["up", "--detach", "--data-dir", dir]).contains("choose another"), "{dir}");
+        assert!(cluster.refused(&["down", "--purge", "--data-dir", dir]).contains("no cluster found"), "{dir}");
+        assert_eq!(names(dir), before);
+    }
+    assert!(cluster.refused(&["up", "--detach", "--nodes=2"]).contains("n2 does not belong to a cluster"));
+
+    // An earlier release started a cluster among the files of a server.
+    for path in names("restored") {
+        fs::rename(&path, cluster.path("").join(path.file_name().unwrap())).unwrap();
+    }
+    cluster.ok(&["down", "--purge"]);
+    assert!(cluster.path("authority.pem").exists() && !cluster.path("cluster.json").exists());
+    fs::remove_dir_all(cluster.data_dir()).unwrap();
 }
 
 #[test]

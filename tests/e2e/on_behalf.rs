@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::path::Path;
 use std::sync::mpsc;
 use std::thread;
 
@@ -183,7 +184,8 @@ fn the_way_to_the_api_for_pods_in_the_network_of_the_machine_needs_a_token() {
 #[test]
 #[ignore = "needs user namespaces"]
 fn a_pod_with_its_own_network_needs_a_token_on_every_way_to_a_server() {
-    let cluster = pod_networks::started(Cluster::prepared(&SMALL));
+    let show = format!("--show={}", Path::new(PRESENT).with_file_name("").display());
+    let cluster = pod_networks::started(Cluster::prepared(&[SMALL[0], SMALL[1], &show]));
     let [_, node_port] = apply_service_to_server(&cluster);
     assert_needs_token(&cluster, &token(&cluster), &node_port);
     apply_pod(&cluster, &json!([{"name": "main", "image": "pause"}]));

@@ -75,10 +75,14 @@ pub struct AgentConfig {
     pub ceph: Option<PathBuf>,
     /// Directories that pods cannot see, besides those of the agent and of its local cluster.
     pub hidden: Vec<PathBuf>,
+    /// Directories that pods without an image see, besides those with the programs of the machine.
+    pub shown: Vec<PathBuf>,
     /// The image catalogue. `None`: the one that comes with the program.
     pub images: Option<PathBuf>,
-    /// Whether a stand-in runs for every image that is neither loaded nor in the catalogue.
+    /// Whether a stand-in runs for every image that is neither loaded nor built in.
     pub has_stand_in: bool,
+    /// Whether programs of the machine run in place of images that are neither loaded nor built in.
+    pub has_host_programs: bool,
     /// `Some`: images that are not loaded are pulled, and no program of the machine takes their place.
     pub pull: Option<PullOptions>,
     /// The program with the subcommands `shim`, `container-init` and `workload`. `None`: this program.
@@ -147,8 +151,10 @@ impl AgentConfig {
             storage_root,
             ceph: None,
             hidden: Vec::new(),
+            shown: Vec::new(),
             images: None,
             has_stand_in: false,
+            has_host_programs: false,
             pull: None,
             exe: None,
             runtime: RuntimeChoice::default(),
@@ -258,6 +264,9 @@ pub enum AgentError {
     /// The data directory cannot be used.
     #[error("preparing {}", path.display())]
     Directory { path: PathBuf, source: io::Error },
+    /// A directory cannot be shown to pods.
+    #[error("--show {}", path.display())]
+    Show { path: PathBuf, source: io::Error },
     /// The machine's boot id or resources cannot be read.
     #[error("looking at the machine")]
     Machine { source: io::Error },

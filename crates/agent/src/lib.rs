@@ -28,7 +28,7 @@ pub use network::ports;
 pub use network::service_proxy::ServiceProxy;
 pub use node::run;
 pub use pods::cleanup::{remains_of_node, remove_cgroups_of_node};
-pub use pods::hidden::OWNER_TOKEN_FILE_VARIABLE;
+pub use pods::machine_view::dir_to_show;
 pub use pods::milestones::is_restarting;
 pub use pods::{environment, fake_clock, image, used_images};
 pub use pull::{PullOptions, child as pull_child};

@@ -120,14 +120,13 @@ fn run_boxed<'a>(
         let membership = Membership::new(&config, Some(saved));
         let (servers, api_feature, _serving_api) = serve_api(&config, &mut context, &membership)?;
         let (dns_feature, _serving_names) = serve_names(&config, &mut context, known, servers)?;
+        let wanted = |is_on: bool| if is_on { "on" } else { domain::feature::NOT_WANTED }.to_owned();
         features.extend([
             (api_access::FEATURE, api_feature.to_owned()),
             ("feature/volumes-cephfs", ceph_feature),
             ("feature/dns", dns_feature),
-            (
-                domain::images::STAND_IN_FEATURE,
-                if context.catalogue.has_stand_in() { "on" } else { domain::feature::NOT_WANTED }.to_owned(),
-            ),
+            (domain::images::STAND_IN_FEATURE, wanted(context.catalogue.has_stand_in())),
+            (crate::image::HOST_PROGRAMS_FEATURE, wanted(config.has_host_programs)),
             ("feature/service-addresses", config.service_proxy.describe(config.network.is_some())),
         ]);
         features.extend(abilities::of_profile(config.profile, &context));

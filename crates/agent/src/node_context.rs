@@ -20,8 +20,8 @@ use crate::csi::CsiVolumes;
 use crate::layout;
 use crate::network::names;
 use crate::network::pod_names::PodNames;
-use crate::pods::hidden::Hidden;
 use crate::pods::image::Catalogue;
+use crate::pods::machine_view::{MachineView, dir_to_show};
 use crate::pods::tokens::Signer;
 use crate::pods::user_dirs::UserDirs;
 use crate::pull::Pulls;
@@ -32,8 +32,8 @@ pub(crate) struct NodeContext {
     /// The name of the node.
     pub(crate) node: String,
     pub(crate) data_dir: PathBuf,
-    /// The paths of the machine that sandboxes do not show.
-    pub(crate) hidden: Hidden,
+    /// The paths of the machine that sandboxes without an image show.
+    pub(crate) view: Arc<MachineView>,
     /// The `holdfast` program, which has hidden subcommands for shims and containers.
     pub(crate) exe: PathBuf,
     /// PATH and HOME in the environment of the agent.
@@ -88,6 +88,7 @@ impl NodeContext {
             Some(path) => Catalogue::load(path)?,
             None => Catalogue::builtin(),
         };
+        let catalogue = catalogue.with_host_programs(config.has_host_programs);
         let storage_root = std::path::absolute(&config.storage_root).map_err(runtime)?;
         // Without the name of a cluster, only the directory distinguishes nodes.
         let mark = match config.cluster.as_str() {
@@ -99,6 +100,11 @@ impl NodeContext {
         for dir in config.hidden.iter().chain(&config.ceph) {
             hidden.push(std::path::absolute(dir).map_err(runtime)?);
         }
+        let shown = config
+            .shown
+            .iter()
+            .map(|dir| dir_to_show(dir).map_err(|source| AgentError::Show { path: dir.clone(), source }));
+        let shown = shown.collect::<Result<_, _>>()?;
         let is_confined = config.confinement.is_some();
         let images = if is_confined { confinement::store(&storage_root) } else { Store::of_user() };
         // An agent that is started by hand serves other people than its user, who must not get their logins.
@@ -116,7 +122,7 @@ impl NodeContext {
         Ok(Self {
             node: config.node.clone(),
             data_dir,
-            hidden: Hidden::new(hidden),
+            view: Arc::new(MachineView::new(shown, hidden)),
             user_dirs: UserDirs::of_self(),
             catalogue: if config.has_stand_in { catalogue.with_stand_in() } else { catalogue },
             images,

@@ -28,7 +28,7 @@ pub(super) async fn run(args: &Rollout) -> Result<Report, CliError> {
     let local = Local::start(&args.common).await?;
     let mut rows = Rows::new("rollout", &["WHAT", "PODS", "IN ALL S", "P50 MS/POD", "P99 MS/POD", "MAX MS/POD"]);
     rows.push(measure(&local, args.replicas, "start, one after another", "pause", "PodBound").await?);
-    rows.push(measure(&local, args.replicas, "rolling update", "pause:2", "PodDeletionRequested").await?);
+    rows.push(measure(&local, args.replicas, "rolling update", "pause:3.9", "PodDeletionRequested").await?);
     let costs = local.costs().await?;
     local.end().await?;
     Ok(Report::new("rollout", machine).with(rows).with(costs))

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use agent::image::Catalogue;
+use agent::image::{Catalogue, WAYS_ON};
 use api::manifest::Object;
 use client::{Client, ClusterAddress, Resource, objects};
 use console::print;
@@ -31,6 +31,7 @@ impl LocalImages {
     pub(crate) fn of(dir: &Path) -> Option<Self> {
         let file = ClusterFile::read(&Layout::open(dir).ok()?).ok()?.filter(|file| file.pull.is_none())?;
         let catalogue = file.images.map_or_else(|| Some(Catalogue::builtin()), |path| Catalogue::load(&path).ok())?;
+        let catalogue = catalogue.with_host_programs(file.has_host_programs);
         Some(Self { dir: dir.to_owned(), catalogue, store: Store::of_user() })
     }
 
@@ -52,32 +53,32 @@ impl server::LocalImages for LocalImages {
             .info
             .get(&"feature/sandbox".into())
             .is_some_and(|said| matches!(Feature::parse(said.as_str()), Feature::NotWanted));
-        self.catalogue.uses_host(image, !container.command.is_empty(), node.has_feature(STAND_IN_FEATURE))
+        let is_stand_in = node.has_feature(STAND_IN_FEATURE) && !self.catalogue.knows(image);
+        self.catalogue.uses_host(image, !container.command.is_empty())
+            && !is_stand_in
             && !(is_plain && self.catalogue.knows(image))
             && self.is_missing(image)
             && !self.has_run(image)
     }
 }
 
-/// Prints a note for each image that containers will wait for. The images of another cluster, or of another user, are not known here.
-pub fn warn<'a>(address: &'a ClusterAddress, given: &'a [Manifest]) -> BoxFuture<'a, ()> {
+/// Prints a note for each image that containers will wait for, and returns these. The images of another cluster, or of another user, are
+/// not known here.
+pub fn warn<'a>(address: &'a ClusterAddress, given: &'a [Manifest]) -> BoxFuture<'a, BTreeSet<&'a str>> {
     Box::pin(async move {
-        let Some(local) = local_dir(address).ok().and_then(LocalImages::of) else { return };
-        let has_nothing_else = |&(image, has_command): &(&str, bool)| {
-            local.has_run(image) || !has_command && !local.catalogue.knows(image)
-        };
+        let Some(local) = local_dir(address).ok().and_then(LocalImages::of) else { return BTreeSet::new() };
+        let has_nothing_else =
+            |&(image, has_command): &(&str, bool)| local.has_run(image) || !local.catalogue.covers(image, has_command);
         let awaited = given.iter().flat_map(Manifest::images).filter(has_nothing_else).map(|(image, _)| image);
         let missing: BTreeSet<&str> = awaited.filter(|image| local.is_missing(image)).collect();
         if missing.is_empty() || has_stand_in(&Client::new(address)).await {
-            return;
+            return BTreeSet::new();
         }
+        for image in &missing {
+            print::note(format!("image {image} is not loaded: its containers wait for it"));
+        }
+        print::note(WAYS_ON);
         missing
-            .iter()
-            .for_each(|image| print::note(format!("image {image} is not loaded: its containers wait for it")));
-        print::note(
-            "get an image with `holdfast image pull IMAGE` or `docker save IMAGE | holdfast image load -`, or start the cluster with \
-             `holdfast up --pull` or `holdfast up --stand-in`",
-        );
     })
 }
 

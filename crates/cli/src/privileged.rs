@@ -34,10 +34,5 @@ impl PrivilegedFlag {
 }
 
 fn variable() -> Result<Option<bool>, CliError> {
-    match &*std::env::var_os(VARIABLE).unwrap_or_default().to_string_lossy() {
-        "" => Ok(None),
-        "true" => Ok(Some(true)),
-        "false" => Ok(Some(false)),
-        other => Err(CliError::usage(format!("invalid value {other:?} for {VARIABLE}: expected true or false"))),
-    }
+    local_cluster::boolean_variable(VARIABLE).map_err(|refused| CliError::usage(refused.message))
 }

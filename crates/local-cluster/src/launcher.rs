@@ -450,6 +450,8 @@ impl Launcher {
         if SERVERS_MAX <= self.parts.file.servers.len() {
             return Err(Refused::new(format!("a local cluster has at most {SERVERS_MAX} servers")).into());
         }
+        let next = ProcessName::Server(self.parts.file.highest_server() + 1);
+        crate::neighbours::check_vacant(&self.parts.layout.process_dir(next))?;
         let port = HeldPort::take(ANY_PORT).context("finding a free port")?;
         let address = port.address();
         let id = self.parts.file.add_server(address);

@@ -171,20 +171,45 @@ impl Layout {
     pub(crate) fn contents(&self, file: &ClusterFile) -> Vec<PathBuf> {
         let removed_servers = (1..=file.last_server).map(ProcessName::Server);
         let processes = file.names().into_iter().chain(removed_servers).map(|name| self.process_dir(name));
-        let locks = [Self::lock_below(&self.root), self.root.join(journal::LOCK_FILE)];
+        // An earlier release started clusters in the directory of a server or an agent, which has files of these names, too.
+        let shared = [self.root.join(journal::LOCK_FILE), self.authority()];
+        let shared = self.other_owner().is_none().then_some(shared).into_iter().flatten();
         let used_images = agent::layout::used_images_dir(&self.root);
-        let files =
-            [self.network(), used_images, self.root.join(SOCKET), self.authority(), self.aside(), self.cluster_file()];
+        let files = [self.network(), used_images, self.root.join(SOCKET), self.aside(), self.cluster_file()];
         let ignore_file = crate::neighbours::own_ignore_file(&self.root);
         let kubeconfig = kubeconfig::is_only_ours(self).then(|| self.kubeconfig());
         self.shared_directories()
             .into_iter()
             .chain(processes)
             .chain(kubeconfig)
-            .chain(locks)
+            .chain(shared)
+            .chain([Self::lock_below(&self.root)])
             .chain(ignore_file)
             .chain(files)
             .collect()
+    }
+
+    /// The program whose data is directly in this directory, in words for a message.
+    pub(crate) fn other_owner(&self) -> Option<&'static str> {
+        if self.root.join(server_store::OWNER_FILE).is_file() && self.root.join("journal").is_dir() {
+            return Some("a server");
+        }
+        (agent::layout::ledger_dir(&self.root).is_dir() && agent::layout::pods_dir(&self.root).is_dir())
+            .then_some("an agent")
+    }
+
+    /// The entries of the directory that a new cluster would take for its own, and remove with its data.
+    pub(crate) fn claimed_entries(&self) -> Vec<PathBuf> {
+        let mut entries = crate::neighbours::entries(&self.root);
+        let mut names = vec![agent::layout::used_images_dir(&self.root)];
+        // A start that has failed early leaves these, and its lock.
+        if !Self::lock_below(&self.root).exists() {
+            names.extend([self.authority(), self.root.join(journal::LOCK_FILE), self.aside()]);
+        }
+        let is_of_process =
+            |path: &Path| path.file_name().and_then(|name| name.to_str()?.parse::<ProcessName>().ok()).is_some();
+        entries.retain(|path| names.contains(path) || is_of_process(path));
+        entries
     }
 
     /// The directories that belong to no single process.
@@ -262,6 +287,12 @@ pub struct ClusterFile {
     /// `Some`: the agents pull images.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pull: Option<agent::PullOptions>,
+    /// Whether programs of the machine run in place of images, unless the agents pull. They did before this field existed.
+    #[serde(default = "always")]
+    pub has_host_programs: bool,
+    /// The directories that pods without an image see, besides those with the programs of the machine.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) shown: Vec<PathBuf>,
     /// The zones that the nodes get in turn.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) zones: Vec<String>,
@@ -300,6 +331,10 @@ pub struct ClusterFile {
     pub processes: BTreeMap<ProcessName, Identity>,
 }
 
+const fn always() -> bool {
+    true
+}
+
 impl ClusterFile {
     /// A cluster without servers and nodes.
     pub fn new(layout: &Layout) -> anyhow::Result<Self> {
@@ -321,6 +356,8 @@ impl ClusterFile {
             images: None,
             ceph: None,
             pull: None,
+            has_host_programs: false,
+            shown: Vec::new(),
             zones: Vec::new(),
             client_node: None,
             profile: Profile::default(),
@@ -385,6 +422,8 @@ impl ClusterFile {
         (file.images, file.ceph, file.network) = (self.images.clone(), self.ceph.clone(), self.network);
         (file.pull, file.zones, file.client_node) = (self.pull.clone(), self.zones.clone(), self.client_node);
         (file.profile, file.adds_lost_and_found) = (self.profile, self.adds_lost_and_found);
+        file.has_host_programs = self.has_host_programs;
+        file.shown.clone_from(&self.shown);
         (file.pod_networks, file.is_network_auto) = (self.pod_networks, self.is_network_auto);
         for &name in self.nodes.keys() {
             file.add_node(name)?;

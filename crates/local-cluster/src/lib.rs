@@ -55,7 +55,7 @@ pub use launcher::power_loss::can_lose_power;
 pub use layout::{ClusterFile, Layout, NodeRecord};
 pub use network::restore_bridge;
 pub use network_choice::NetworkChoice;
-pub use node_options::{CLIENT_NODE_KEY, NodeOptions};
+pub use node_options::{CLIENT_NODE_KEY, HOST_PROGRAMS_VARIABLE, NodeOptions, boolean_variable};
 pub use recovery::Recovery;
 pub use running::{RunningCluster, running_clusters};
 pub use stop::{Stopped, down};

@@ -6,6 +6,7 @@ use std::{fs, io};
 
 use faults::ProcessName;
 
+use crate::Refused;
 use crate::layout::Layout;
 
 /// The directories of a node and of a volume into which pods write.
@@ -22,6 +23,26 @@ pub(crate) fn hide_from_git(root: &Path) -> io::Result<()> {
 /// The file of [`hide_from_git`], unless the user has changed it.
 pub(crate) fn own_ignore_file(root: &Path) -> Option<PathBuf> {
     Some(root.join(IGNORE_FILE)).filter(|path| fs::read_to_string(path).is_ok_and(|text| text == IGNORE_TEXT))
+}
+
+/// Refuses a path that a cluster is about to take, if it has files. It may be a mount point for the data of one process.
+pub(crate) fn check_vacant(path: &Path) -> Result<(), Refused> {
+    if !has_files(path) {
+        return Ok(());
+    }
+    Err(Refused::new(format!("{} does not belong to a cluster, and one would take it for its own", path.display()))
+        .hint("move it away, or choose another directory: holdfast up --data-dir DIR"))
+}
+
+/// A directory that cannot be read may have some.
+fn has_files(path: &Path) -> bool {
+    let is_file = |entry: &fs::DirEntry| {
+        entry.file_name() != "lost+found" && (entry.path().is_symlink() || has_files(&entry.path()))
+    };
+    match fs::read_dir(path) {
+        Ok(mut entries) => entries.any(|entry| entry.as_ref().map_or(true, is_file)),
+        Err(error) => error.kind() != io::ErrorKind::NotFound,
+    }
 }
 
 /// Whether a directory is what its owner could not remove of a cluster: it has only the content of volumes and pods, and nothing that

@@ -1,6 +1,7 @@
 //! The profile, and the options about images, addresses and zones, that a cluster remembers for its nodes.
 
 use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 
 use agent::PullOptions;
 use domain::affinity::{HOSTNAME, ZONE};
@@ -12,6 +13,8 @@ use crate::layout::ClusterFile;
 
 /// The label and the taint of the node that is kept for the clients of loads.
 pub const CLIENT_NODE_KEY: &str = "holdfast.dev/clients";
+/// The variable that stands for `--host-programs` where no image is pulled.
+pub const HOST_PROGRAMS_VARIABLE: &str = "HOLDFAST_HOST_PROGRAMS";
 /// The flags of agents with which no pulled image could run.
 const WITHOUT_IMAGES: [&str; 2] = ["--stand-in", "--runtime=process"];
 
@@ -20,6 +23,10 @@ const WITHOUT_IMAGES: [&str; 2] = ["--stand-in", "--runtime=process"];
 pub struct NodeOptions {
     /// Whether the nodes pull images.
     pub pulls: Option<bool>,
+    /// Whether programs of the machine run in place of images. By default, [`HOST_PROGRAMS_VARIABLE`] decides if it is set.
+    pub has_host_programs: Option<bool>,
+    /// The directories that pods without an image see, besides those with the programs of the machine.
+    pub shown: Option<Vec<PathBuf>>,
     /// How they reach registries.
     pub registries: PullOptions,
     /// Whether pods, nodes and services have addresses outside of 127.0.0.0/8. By default, this changes when `pulls` does.
@@ -43,12 +50,21 @@ impl NodeOptions {
             return Err(Refused::new("--registry-mirror and --insecure-registry are for a cluster that pulls")
                 .hint("give --pull=true"));
         }
-        if pulls
-            && let Some(flag) = WITHOUT_IMAGES.iter().find(|flag| agent_arguments.iter().any(|given| given == **flag))
-        {
+        let of_agents = WITHOUT_IMAGES.into_iter().find(|flag| agent_arguments.iter().any(|given| given == *flag));
+        let host_programs = (self.has_host_programs == Some(true)).then_some("--host-programs");
+        if pulls && let Some(flag) = of_agents.or(host_programs) {
             let hint = if has_pulled { "leave it out, or add --pull=false" } else { "leave one of the two out" };
             return Err(Refused::new(format!("{flag} cannot be used in a cluster with --pull")).hint(hint));
         }
+        let by_variable = if pulls { None } else { boolean_variable(HOST_PROGRAMS_VARIABLE)? };
+        file.has_host_programs = self.has_host_programs.or(by_variable).unwrap_or(file.has_host_programs);
+        let check = |dir: &PathBuf| {
+            agent::dir_to_show(dir).map_err(|error| {
+                Refused::new(format!("--show {}: {error}", dir.display()))
+                    .hint("name other directories, or none with --show=")
+            })
+        };
+        file.shown = self.shown.as_ref().unwrap_or(&file.shown).iter().map(check).collect::<Result<_, _>>()?;
         let former = file.pull.take().filter(|_| !has_registries);
         file.pull = pulls.then(|| former.unwrap_or_else(|| self.registries.clone()));
         if !self.zones.is_empty() {
@@ -70,12 +86,33 @@ impl NodeOptions {
         let profile = self.profile.map(|profile| format!("--profile={}", profile.name()));
         let lost_and_found = self.adds_lost_and_found.map(|adds| format!("--lost-and-found={adds}"));
         let client_node = self.client_node.map(|node| format!("--client-node={node}"));
-        [pull, addresses, profile, lost_and_found, client_node]
+        let host_programs = self.has_host_programs.map(|has| format!("--host-programs={has}"));
+        // The empty value tells an empty list from none.
+        let shown = self.shown.iter().flat_map(|dirs| dirs.iter().map(PathBuf::as_path).chain([Path::new("")]));
+        let shown: Vec<_> = shown.map(show_flag).collect();
+        [pull, host_programs, addresses, profile, lost_and_found, client_node]
             .into_iter()
             .flatten()
             .chain(zones)
             .chain(registry_flags(&self.registries))
             .map(Into::into)
+            .chain(shown)
+    }
+}
+
+fn show_flag(dir: &Path) -> OsString {
+    let mut flag = OsString::from("--show=");
+    flag.push(dir);
+    flag
+}
+
+/// The value of a variable that stands for a flag. `None` if it is not set, or empty.
+pub fn boolean_variable(name: &str) -> Result<Option<bool>, Refused> {
+    match &*std::env::var_os(name).unwrap_or_default().to_string_lossy() {
+        "" => Ok(None),
+        "true" => Ok(Some(true)),
+        "false" => Ok(Some(false)),
+        other => Err(Refused::new(format!("invalid value {other:?} for {name}: expected true or false"))),
     }
 }
 
@@ -86,7 +123,8 @@ pub(crate) fn agent_arguments(file: &ClusterFile, node: ProcessName) -> impl Ite
     let label = zone.map(|zone| format!("--label={ZONE}={zone}"));
     let lost_and_found = file.adds_lost_and_found.then(|| "--lost-and-found".to_owned());
     let for_clients = (file.client_node == Some(node)).then(client_node_flags).into_iter().flatten();
-    pull.chain(label).chain(lost_and_found).chain(for_clients).map(Into::into).chain(profile_flag(file))
+    let shown = file.shown.iter().map(|dir| show_flag(dir));
+    pull.chain(label).chain(lost_and_found).chain(for_clients).map(Into::into).chain(profile_flag(file)).chain(shown)
 }
 
 /// The node shares the hostname label of the first one. A domain of its own would stay empty, and then a spread constraint would

@@ -215,9 +215,6 @@ pub(crate) fn command(executable: &Path, arguments: &[OsString], log: &Path) -> 
     command.env_remove(NODE_DIR_VARIABLE).env_remove(NODE_MARK_VARIABLE).env_remove(CONTAINER_DIR_VARIABLE);
     // The user may have a token for another cluster.
     command.env_remove("HOLDFAST_TOKEN").env_remove("HOLDFAST_TOKEN_FILE");
-    if let Some(file) = std::env::var_os("HOLDFAST_TOKEN_FILE") {
-        command.env(agent::OWNER_TOKEN_FILE_VARIABLE, file);
-    }
     // These options are for a server or an agent that the user starts by hand.
     for (name, _) in std::env::vars_os() {
         if OPTION_VARIABLES.iter().any(|(_, prefix)| name.as_encoded_bytes().starts_with(prefix.as_bytes())) {

@@ -26,7 +26,7 @@ use crate::held_port::HeldPort;
 use crate::launcher::{Launcher, Parts};
 use crate::layout::{ANY_PORT, ClusterFile, Layout};
 use crate::network_choice::{self, NetworkChoice};
-use crate::node_options::NodeOptions;
+use crate::node_options::{HOST_PROGRAMS_VARIABLE, NodeOptions, boolean_variable};
 use crate::{Refused, data_loss, neighbours, network, new_cluster, process, recovery, shell_word, stop};
 
 /// How many servers a new cluster has.
@@ -460,6 +460,7 @@ async fn stop_starting(layout: &Layout, mut launcher: tokio::process::Child) -> 
 /// Opens the data directory, which is made if it does not exist, and takes the lock of its launcher.
 fn open(options: &UpOptions) -> anyhow::Result<(Layout, DirLock)> {
     let data_dir = &options.data_dir;
+    boolean_variable(HOST_PROGRAMS_VARIABLE)?;
     check_directory(data_dir, options.new_cluster)?;
     if options.moved && !data_dir.join(api::cluster_file::NAME).exists() {
         return Err(Refused::new(format!("no cluster found in {}: --moved is for a copy", data_dir.display())).into());
@@ -568,7 +569,7 @@ async fn prepare(
         Some(file) => file,
         None => ClusterFile::new(layout)?,
     };
-    choose_size(&mut file, options, is_new)?;
+    choose_size(layout, &mut file, options, is_new)?;
     check_open_files(&file)?;
     if is_new {
         let root = layout.root().to_owned();
@@ -616,6 +617,16 @@ fn check_free(layout: &Layout) -> anyhow::Result<()> {
             .hint(format!("holdfast down --purge --data-dir {}", shell_word(layout.root())))
             .into());
     }
+    if let Some(owner) = layout.other_owner() {
+        let root = shell_word(layout.root());
+        return Err(Refused::new(format!("{root} has the data of {owner}, and is not the directory of a local cluster"))
+            .hint(format!(
+                "choose another --data-dir. A backup that is restored here runs with `holdfast server --listen HOST:PORT --data-dir {root}`; \
+                 for a local cluster, restore it into the directory of a stopped one"
+            ))
+            .into());
+    }
+    layout.claimed_entries().iter().try_for_each(|path| neighbours::check_vacant(path))?;
     for directory in layout.shared_directories() {
         // A directory that does not exist is free.
         let Ok(mut entries) = fs::read_dir(&directory) else { continue };
@@ -670,7 +681,7 @@ fn check_open_files(file: &ClusterFile) -> Result<(), Refused> {
     }
 }
 
-fn choose_size(file: &mut ClusterFile, options: &UpOptions, is_new: bool) -> anyhow::Result<()> {
+fn choose_size(layout: &Layout, file: &mut ClusterFile, options: &UpOptions, is_new: bool) -> anyhow::Result<()> {
     let (old_servers, old_agents) = (file.server_count(), file.nodes.len() as u64);
     let servers = options.servers.unwrap_or(if is_new { SERVERS_DEFAULT } else { old_servers });
     let agents = options.agents.unwrap_or(if is_new { AGENTS_DEFAULT } else { old_agents });
@@ -693,6 +704,7 @@ fn choose_size(file: &mut ClusterFile, options: &UpOptions, is_new: bool) -> any
     }
     let present: BTreeSet<ProcessName> = file.nodes.keys().copied().collect();
     for name in (1..=agents).map(ProcessName::Node).filter(|name| !present.contains(name)) {
+        neighbours::check_vacant(&layout.process_dir(name))?;
         file.add_node(name)?;
     }
     Ok(())

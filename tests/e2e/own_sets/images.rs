@@ -1,9 +1,11 @@
 //! Images from archives, and stand-ins for those that are missing.
 
+use local_cluster::HOST_PROGRAMS_VARIABLE;
 use serde_json::json;
+use time_limit::CommandInTime as _;
 
 use super::*;
-use crate::harness::{SMALL, SMALL_WITHOUT_HOLDS};
+use crate::harness::{SMALL, SMALL_WITHOUT_HOLDS, Said};
 
 fn shell_image(name: &str, is_oci: bool) -> serde_json::Value {
     let start = "#!/bin/sh\ntrap 'echo asked > /srv/data/end; exit' INT\necho \"$@ $GREETING $PWD\"\nwhile :; do sleep 0.1; done\n";
@@ -193,4 +195,77 @@ fn a_stand_in_runs_for_any_other_image() {
     let (uid, file) =
         (cluster.uid("db-0"), cluster.volume_of("data-db-0").expect("it has a volume").join("stand-in.log"));
     cluster.wait("it writes to its volume", || std::fs::read_to_string(&file).is_ok_and(|text| text.starts_with(&uid)));
+}
+
+/// Runs the program without the variable that the harness sets.
+fn by_default(cluster: &Cluster, line: &str) -> Said {
+    let mut command = cluster.command(&line.split(' ').collect::<Vec<_>>());
+    command.env_remove(HOST_PROGRAMS_VARIABLE).output_in_time().expect("the binary starts").into()
+}
+
+#[test]
+fn a_wait_for_a_missing_image_fails_with_the_ways_on_and_up_remembers_host_programs() {
+    let cluster = Cluster::prepared(&[]);
+    let spec = |image: &str| json!({"containers": [{"name": "main", "image": image, "command": ["sleep", "1000"]}]});
+    let workload = |kind: &str, name: &str, image: &str| {
+        let labels = json!({"app": name});
+        let spec = json!({"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": spec(image)}});
+        json!({"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name}, "spec": spec})
+    };
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "one"}, "spec": spec("busybox:broken")});
+    for (name, object) in [
+        ("db", workload("StatefulSet", "db", "redis:3.2.12")),
+        ("web", workload("Deployment", "web", "nginx:1.161")),
+        ("mended", workload("Deployment", "web", "nginx:1.16")),
+        ("one", pod),
+    ] {
+        cluster.file(&format!("{name}.json"), &object.to_string());
+    }
+    for (line, image) in [
+        ("up --detach --servers=1 --nodes=1 -f db.json", "redis:3.2.12"),
+        ("apply --wait --timeout=1h -f web.json", "nginx:1.161"),
+        ("up -f one.json", "busybox:broken"),
+    ] {
+        let said = by_default(&cluster, line);
+        let error = said.stderr.lines().find(|line| line.starts_with("error:")).unwrap_or_default();
+        let parts = [image, "--pull", "image load", "--stand-in", "--host-programs"];
+        assert!(said.code == Some(1) && parts.iter().all(|part| error.contains(part)), "{said:#?}");
+    }
+    let said = by_default(&cluster, "apply --wait -f mended.json");
+    assert_eq!(said.code, Some(0), "the pods of other images do not count: {said:#?}");
+
+    let is_on = || cluster.field("node", "n1", "/status/nodeInfo/features/host-programs") == Some(json!("on"));
+    for (line, expected) in [("--host-programs", true), ("-f db.json", true), ("--host-programs=false", false)] {
+        cluster.ok(&["down"]);
+        let said = by_default(&cluster, &format!("up --detach {line}"));
+        assert!(said.code == Some(0) && is_on() == expected, "{line}: {said:#?}");
+    }
+    // An earlier release did not write the field.
+    cluster.ok(&["down"]);
+    let mut description = cluster.description();
+    description.as_object_mut().unwrap().remove("has_host_programs").unwrap();
+    std::fs::write(cluster.path("cluster.json"), description.to_string()).unwrap();
+    assert!(by_default(&cluster, "up --detach").code == Some(0) && is_on());
+}
+
+#[test]
+fn a_scenario_runs_host_programs_only_with_the_field_or_with_needs() {
+    let place = Cluster::prepared(&[]);
+    place.file("db.yaml", &set("db", 1, "      containers: [{name: main, image: 'db:1', command: [sleep, '1000']}]"));
+    for (field, needs, runs) in [
+        ("", "", false),
+        (", host-programs: true", "", true),
+        ("", "sh: dash", true),
+        (", host-programs: false", "sh: dash", false),
+    ] {
+        let text = format!(
+            "cluster: {{servers: 1, nodes: 1{field}}}\nneeds: {{{needs}}}\napply: [db.yaml]\nsteps: []\nrest: 0s"
+        );
+        place.file("mine.yaml", &text);
+        let mut command = place.command(&["experiment", "run", "mine.yaml"]);
+        command.env_remove(HOST_PROGRAMS_VARIABLE).env_remove("HOLDFAST_CLUSTER").env("TMPDIR", place.working_dir());
+        let said = Said::from(command.output_in_time().unwrap());
+        assert_eq!(said.stderr.contains("is neither loaded nor built in"), !runs, "{text}: {said:#?}");
+        assert_eq!(said.code == Some(0), runs, "{text}: {said:#?}");
+    }
 }

@@ -270,6 +270,7 @@ fn former_exit(pod_dir: &Path, name: &str, attempt: u32) -> Option<(PathBuf, Exi
 
 /// Why an attempt has ended: the reason of the runtime, or else `found`, and then the container's own termination message.
 fn exit_message(dir: &Path, status: &ExitStatus, found: Option<String>) -> String {
+    const COMMAND_NOT_FOUND: i32 = 127;
     let text = |read: std::io::Result<String>| read_or_none(dir, read.map(Some)).filter(|text| !text.is_empty());
     let of_log = || {
         let is_wanted = status.code != 0 && record_of(dir)?.falls_back_to_log;
@@ -277,7 +278,9 @@ fn exit_message(dir: &Path, status: &ExitStatus, found: Option<String>) -> Strin
     };
     let own = text(termination::message(dir)).or_else(of_log);
     let misfit = || record_of(dir).map(|record| record.misfit).filter(|misfit| status.code != 0 && !misfit.is_empty());
-    status.message.clone().or(found).or_else(misfit).into_iter().chain(own).collect::<Vec<_>>().join(": ")
+    let cause = status.message.clone().or(found);
+    let misfit = misfit().filter(|_| cause.is_none() || status.code == COMMAND_NOT_FOUND);
+    [cause, misfit, own].into_iter().flatten().collect::<Vec<_>>().join(": ")
 }
 
 /// The content of a file without which the container can be adopted, too.

@@ -6,13 +6,24 @@ use std::fs;
 use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use api::manifest::settings;
-use domain::images::THIS_HOST;
+use domain::images::{BUILT_IN_PREFIX, THIS_HOST};
+use regex_lite::Regex;
 use serde::Deserialize;
 use thiserror::Error;
 
 use crate::network::ports;
+use crate::pods::machine_view::MachineView;
+
+/// The reason of a container whose image is missing, on a node that pulls none.
+pub const NOT_FOUND: &str = "ImageNotFound";
+/// The entry of a node that says whether programs of its machine run in place of any image.
+pub(crate) const HOST_PROGRAMS_FEATURE: &str = "feature/host-programs";
+/// The ways to start a container whose image is missing.
+pub const WAYS_ON: &str = "get it with `holdfast image pull NAME` or `holdfast image load FILE`, or start the cluster with \
+    `holdfast up --pull`, `holdfast up --stand-in` (a dummy runs) or `holdfast up --host-programs` (programs of the machine run)";
 
 /// The default catalogue.
 const DEFAULT_CATALOGUE: &str = include_str!("../../../../cluster-config/images.yaml");
@@ -30,15 +41,31 @@ pub struct Catalogue {
     entries: Vec<Entry>,
     /// Patterns of the images for which a stand-in runs, if no entry has a program for them.
     stand_ins: Vec<String>,
+    /// Whether entries and commands count for any image. Otherwise only built-in images run.
+    has_host_programs: bool,
 }
 
 #[derive(Clone, Debug)]
 struct Entry {
     patterns: Vec<String>,
+    built_in: Vec<BuiltIn>,
     entrypoints: Vec<String>,
     default_args: Vec<String>,
     working_dir: String,
     candidates: Vec<Candidate>,
+}
+
+/// Published images for which an entry runs by default.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct BuiltIn {
+    /// Repositories, without `docker.io/` and `library/`.
+    names: Vec<String>,
+    /// Regular expressions, each for a whole tag.
+    tags: Vec<String>,
+    /// A regular expression for an ending that each of these tags may have.
+    #[serde(default)]
+    variants: String,
 }
 
 #[derive(Clone, Debug)]
@@ -66,6 +93,7 @@ const EXAMPLES: &settings::Examples = &[
     ("", "images: [{match: [redis], run: [{host: redis-server}]}]"),
     ("images", "[{match: [redis], run: [{host: redis-server}]}]"),
     ("images.*.match", "[redis]"),
+    ("images.*.builtIn", "[{names: [redis], tags: [latest, '7']}]"),
     ("images.*.entrypoints", "[docker-entrypoint.sh]"),
     ("images.*.defaultArgs", "[redis.conf]"),
     ("images.*.workingDir", "/data"),
@@ -84,36 +112,37 @@ pub enum CatalogueError {
     Candidate { pattern: String },
     #[error("image catalogue: a file name of {pattern:?} is not a plain name: {name:?}")]
     FileName { pattern: String, name: String },
+    #[error("image catalogue: the tags of {pattern:?} are no regular expressions: {reason}")]
+    Tags { pattern: String, reason: String },
 }
 
 /// The error for an image without a command on this host.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ImageNotFound {
-    #[error(
-        "image {image} is neither loaded (holdfast image pull NAME, holdfast image load FILE) nor in this node's image catalogue; \
-         start the cluster with `holdfast up --pull` or `holdfast up --stand-in`, or give the container a command, which runs on the host"
-    )]
+    #[error("image {image} is neither loaded nor built in: {WAYS_ON}")]
     Unknown { image: String },
-    #[error("image {image} needs {} on this node", needs.join(" or "))]
+    #[error("image {image} needs {} on this node, in a directory that pods see (holdfast up --show DIR)", needs.join(" or "))]
     ProgramMissing { image: String, needs: Vec<String> },
 }
 
 /// The data that the command depends on, besides the image.
 #[derive(Clone, Debug)]
-pub struct ImageContext {
+pub(crate) struct ImageContext {
     /// The `holdfast` program, which has workloads of its own.
-    pub exe: PathBuf,
+    pub(crate) exe: PathBuf,
     /// A directory of this container, for generated files.
-    pub run_dir: PathBuf,
+    pub(crate) run_dir: PathBuf,
     /// The pod's root: mount paths are mirrored below it.
-    pub root: PathBuf,
-    pub pod_ip: IpAddr,
+    pub(crate) root: PathBuf,
+    pub(crate) pod_ip: IpAddr,
     /// Whether the pod has all addresses and ports of its network to itself.
-    pub has_own_network: bool,
+    pub(crate) has_own_network: bool,
     /// The mount paths of the container's volumes.
-    pub mounts: Vec<String>,
+    pub(crate) mounts: Vec<String>,
     /// The search path for programs of the host, in the form of PATH.
-    pub path: String,
+    pub(crate) path: String,
+    /// `None` without a sandbox.
+    pub(crate) view: Option<Arc<MachineView>>,
 }
 
 /// The command that runs for an image.
@@ -128,7 +157,7 @@ pub struct Resolved {
     pub files: Vec<(PathBuf, String)>,
     /// Whether a stand-in runs in place of the container's program. Its arguments are still missing.
     pub is_stand_in: bool,
-    /// Why the files of its image may make it fail; usually empty.
+    /// Why the files that it sees may make it fail; usually empty.
     pub misfit: String,
 }
 
@@ -168,7 +197,7 @@ impl Catalogue {
         let file: CatalogueFile =
             settings::parse_with_examples(text, EXAMPLES).map_err(|reason| CatalogueError::Parse { reason })?;
         let entries = file.images.into_iter().map(Entry::try_from).collect::<Result<_, _>>()?;
-        Ok(Self { entries, stand_ins: file.stand_in })
+        Ok(Self { entries, stand_ins: file.stand_in, has_host_programs: false })
     }
 
     /// The same, with a stand-in for every other image.
@@ -176,26 +205,42 @@ impl Catalogue {
         Self { stand_ins: vec!["*".to_owned()], ..self }
     }
 
+    /// Chooses whether programs of the machine run in place of images that are not built in.
+    pub fn with_host_programs(self, has_host_programs: bool) -> Self {
+        Self { has_host_programs, ..self }
+    }
+
     pub const fn has_stand_in(&self) -> bool {
         !self.stand_ins.is_empty()
     }
 
-    /// Whether an entry or a stand-in matches an image.
-    pub fn knows(&self, image: &str) -> bool {
-        self.entries.iter().any(|entry| matches(&entry.patterns, image)) || matches(&self.stand_ins, image)
+    fn entry(&self, image: &str) -> Option<&Entry> {
+        self.entries
+            .iter()
+            .find(|entry| entry.is_built_in(image) || self.has_host_programs && matches(&entry.patterns, image))
     }
 
-    /// Whether a program of this host may run for an image. `has_stand_in`: a stand-in runs for every image without an entry.
-    pub fn uses_host(&self, image: &str, has_command: bool, has_stand_in: bool) -> bool {
+    /// Whether an entry or a stand-in matches an image.
+    pub fn knows(&self, image: &str) -> bool {
+        self.entry(image).is_some() || matches(&self.stand_ins, image)
+    }
+
+    /// Whether anything runs for an image that is not loaded.
+    pub fn covers(&self, image: &str, has_command: bool) -> bool {
+        self.knows(image) || has_command && self.has_host_programs
+    }
+
+    /// Whether a program of this host may run for an image.
+    pub fn uses_host(&self, image: &str, has_command: bool) -> bool {
         let is_of_host = |candidate: &Candidate| !matches!(candidate.kind, Kind::Builtin(_));
-        match self.entries.iter().find(|entry| matches(&entry.patterns, image)) {
+        match self.entry(image) {
             Some(entry) => has_command || entry.candidates.iter().any(is_of_host),
-            None => has_command && !has_stand_in && !matches(&self.stand_ins, image),
+            None => has_command && self.has_host_programs && !matches(&self.stand_ins, image),
         }
     }
 
     /// Finds the command for `image` with the container's `command` and `args`, which are empty if they are not set.
-    pub fn resolve(
+    pub(crate) fn resolve(
         &self,
         image: &str,
         command: &[String],
@@ -204,14 +249,14 @@ impl Catalogue {
     ) -> Result<Resolved, ImageNotFound> {
         let own: Vec<String> = command.iter().chain(args).cloned().collect();
         let stand_in = || matches(&self.stand_ins, image).then(|| Resolved::builtin(STAND_IN, context));
-        let Some(entry) = self.entries.iter().find(|entry| matches(&entry.patterns, image)) else {
+        let Some(entry) = self.entry(image) else {
             if let Some(stand_in) = stand_in() {
                 return Ok(stand_in);
             }
-            if command.is_empty() {
+            if command.is_empty() || !self.has_host_programs {
                 return Err(ImageNotFound::Unknown { image: image.to_owned() });
             }
-            return Ok(on_host(&own));
+            return Ok(on_host(&own, context));
         };
         let resolved = entry.resolve(&own, !command.is_empty(), context).or_else(stand_in).ok_or_else(|| {
             ImageNotFound::ProgramMissing {
@@ -228,7 +273,28 @@ fn matches(patterns: &[String], image: &str) -> bool {
     patterns.iter().any(|pattern| glob(pattern, image) || glob(pattern, repository(image)))
 }
 
+impl BuiltIn {
+    fn pattern(&self) -> Result<Regex, regex_lite::Error> {
+        Regex::new(&format!("^(?:{})(?:{})?$", self.tags.join("|"), self.variants))
+    }
+
+    /// A digest names one exact image, so it matches no tag.
+    fn has(&self, image: &str) -> bool {
+        let last = image.rsplit('/').next().unwrap_or(image);
+        let tag = last.split_once(':').map_or("latest", |(_, tag)| tag);
+        !image.contains('@')
+            && self.names.iter().any(|name| name == repository(image))
+            && self.pattern().is_ok_and(|tags| tags.is_match(tag))
+    }
+}
+
 impl Entry {
+    fn is_built_in(&self, image: &str) -> bool {
+        let is_workload =
+            image.starts_with(BUILT_IN_PREFIX) && self.patterns.iter().any(|name| name == repository(image));
+        is_workload || self.built_in.iter().any(|published| published.has(image))
+    }
+
     /// Finds the command for the words in a container's spec: its `command`, if it has one, and its `args`. `None` if
     /// this host has no program for them.
     fn resolve(&self, own: &[String], has_command: bool, context: &ImageContext) -> Option<Resolved> {
@@ -237,15 +303,15 @@ impl Entry {
         let args = &own[entrypoints..];
         let calls_entrypoint = 0 < entrypoints;
         // The entrypoint of an image also runs other programs, unless `command` replaces it.
-        let is_program = |word: &String| find_program(word, &context.path).is_some();
+        let is_program = |word: &String| context.find_program(word).is_some();
         let names_program = !self.entrypoints.is_empty() && args.first().is_some_and(is_program);
         if names_program || (has_command && !calls_entrypoint) {
-            return Some(on_host(args));
+            return Some(on_host(args, context));
         }
         let candidate = self.candidates.iter().find(|candidate| candidate.is_usable(args, context))?;
         let is_lost = !candidate.takes_args() && args != self.default_args && (calls_entrypoint || !args.is_empty());
         if is_lost && calls_entrypoint {
-            return Some(on_host(own));
+            return Some(on_host(own, context));
         }
         let mut resolved = candidate.resolve(args, context);
         if is_lost {
@@ -269,7 +335,7 @@ impl Candidate {
 
     fn is_usable(&self, args: &[String], context: &ImageContext) -> bool {
         let is_there = match &self.kind {
-            Kind::Host(program) => find_program(program, &context.path).is_some(),
+            Kind::Host(program) => context.find_program(program).is_some(),
             Kind::Builtin(_) => true,
             Kind::HostCommand => !args.is_empty() || !self.args.is_empty(),
         };
@@ -280,7 +346,7 @@ impl Candidate {
     fn resolve(&self, args: &[String], context: &ImageContext) -> Resolved {
         let (program, description) = match &self.kind {
             Kind::Host(program) => {
-                let path = find_program(program, &context.path).unwrap_or_else(|| program.into());
+                let path = context.find_program(program).unwrap_or_else(|| program.into());
                 let description = format!("{} of {THIS_HOST}", path.display());
                 (vec![path.display().to_string()], description)
             }
@@ -288,8 +354,8 @@ impl Candidate {
                 let program = [context.exe.display().to_string(), "workload".to_owned(), name.clone()];
                 (program.to_vec(), builtin_name(name))
             }
-            Kind::HostCommand if args.is_empty() => return on_host(&self.args),
-            Kind::HostCommand => return on_host(args),
+            Kind::HostCommand if args.is_empty() => return on_host(&self.args, context),
+            Kind::HostCommand => return on_host(args, context),
         };
         let filled = self.args.iter().flat_map(|arg| match arg.as_str() {
             OWN_ARGS => args.to_vec(),
@@ -313,8 +379,13 @@ impl Candidate {
     }
 }
 
-fn on_host(argv: &[String]) -> Resolved {
-    Resolved { argv: argv.to_vec(), description: format!("its command on {THIS_HOST}"), ..Resolved::default() }
+fn on_host(argv: &[String], context: &ImageContext) -> Resolved {
+    let unseen = argv.first().filter(|program| context.find_program(program).is_none());
+    let unseen = unseen.and_then(|program| programs(program, &context.path).next());
+    let misfit =
+        unseen.map(|path| format!("pods do not see {}: holdfast up --show DIR adds a directory", path.display()));
+    let description = format!("its command on {THIS_HOST}");
+    Resolved { argv: argv.to_vec(), description, misfit: misfit.unwrap_or_default(), ..Resolved::default() }
 }
 
 /// The mount paths of volumes that match the patterns.
@@ -383,14 +454,20 @@ fn address_text(ip: IpAddr) -> String {
     }
 }
 
-fn find_program(program: &str, path: &str) -> Option<PathBuf> {
-    let is_program = |path: &PathBuf| path.is_file() && rustix::fs::access(path, rustix::fs::Access::EXEC_OK).is_ok();
-    if program.contains('/') {
-        return Some(PathBuf::from(program)).filter(is_program);
+impl ImageContext {
+    /// The first program of this name that the container sees.
+    fn find_program(&self, program: &str) -> Option<PathBuf> {
+        programs(program, &self.path).find(|path| self.view.as_ref().is_none_or(|view| view.shows(path)))
     }
+}
+
+/// The programs of the host with this name or path.
+fn programs<'a>(program: &'a str, path: &'a str) -> impl Iterator<Item = PathBuf> + 'a {
+    let is_program = |path: &PathBuf| path.is_file() && rustix::fs::access(path, rustix::fs::Access::EXEC_OK).is_ok();
     // Server programs are often in directories that are not in the PATH of a user.
     let dirs = path.split(':').filter(|dir| !dir.is_empty()).chain(["/usr/sbin", "/usr/local/sbin", "/sbin"]);
-    dirs.map(|dir| Path::new(dir).join(program)).find(is_program)
+    let dirs = if program.contains('/') { vec![""] } else { dirs.collect() };
+    dirs.into_iter().map(move |dir| Path::new(dir).join(program)).filter(is_program)
 }
 
 #[derive(Debug, Deserialize)]
@@ -406,6 +483,8 @@ struct CatalogueFile {
 struct EntryFile {
     #[serde(rename = "match")]
     patterns: Vec<String>,
+    #[serde(default)]
+    built_in: Vec<BuiltIn>,
     #[serde(default)]
     entrypoints: Vec<String>,
     #[serde(default)]
@@ -437,6 +516,11 @@ impl TryFrom<EntryFile> for Entry {
 
     fn try_from(file: EntryFile) -> Result<Self, CatalogueError> {
         let pattern = || file.patterns.join(", ");
+        for published in &file.built_in {
+            published
+                .pattern()
+                .map_err(|error| CatalogueError::Tags { pattern: pattern(), reason: error.to_string() })?;
+        }
         let mut candidates = Vec::new();
         for run in file.run {
             let kind = match (run.host, run.builtin, run.host_command) {
@@ -451,8 +535,8 @@ impl TryFrom<EntryFile> for Entry {
             let CandidateFile { when_mounted, unless_mounted, args, files, .. } = run;
             candidates.push(Candidate { kind, when_mounted, unless_mounted, args, files });
         }
-        let EntryFile { patterns, entrypoints, default_args, working_dir, .. } = file;
-        Ok(Self { patterns, entrypoints, default_args, working_dir, candidates })
+        let EntryFile { patterns, built_in, entrypoints, default_args, working_dir, .. } = file;
+        Ok(Self { patterns, built_in, entrypoints, default_args, working_dir, candidates })
     }
 }
 
@@ -471,7 +555,12 @@ mod tests {
             pod_ip: "127.64.0.3".parse().unwrap(),
             mounts: Vec::new(),
             path: dir.display().to_string(),
+            view: None,
         }
+    }
+
+    fn with_programs() -> Catalogue {
+        Catalogue::builtin().with_host_programs(true)
     }
 
     fn words(words: &[&str]) -> Vec<String> {
@@ -492,7 +581,8 @@ mod tests {
         let catalogue = Catalogue::parse(
             "images: [{match: [web], run: [{host: our-httpd, args: ['${PORT_8081}', '${ARGS}']}, {builtin: httpd}]}]",
         )
-        .unwrap();
+        .unwrap()
+        .with_host_programs(true);
         let args = words(&["-v"]);
         let before = catalogue.resolve("web:1", &[], &args, &context(dir.path())).unwrap();
         assert_eq!(before.argv, ["/opt/holdfast", "workload", "httpd"]);
@@ -548,11 +638,11 @@ mod tests {
         fs::write(&program, "").unwrap();
         fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
         let command = words(&["redis-server", "/etc/redis.conf", "--appendonly", "yes"]);
-        let resolved = Catalogue::builtin().resolve("redis:7", &command, &[], &context(dir.path())).unwrap();
+        let resolved = with_programs().resolve("redis:7", &command, &[], &context(dir.path())).unwrap();
         assert_eq!(resolved.argv[1..4], command[1..], "a config file is redis' first argument");
         assert_eq!(resolved.working_dir, "/data");
         let resolve = |command: &[&str], args: &[&str]| {
-            Catalogue::builtin().resolve("redis:7", &words(command), &words(args), &context(dir.path())).unwrap()
+            with_programs().resolve("redis:7", &words(command), &words(args), &context(dir.path())).unwrap()
         };
         let scripted = resolve(&["docker-entrypoint.sh", "redis-server", "--appendonly", "yes"], &[]);
         assert_eq!(scripted.argv[1..3], ["--appendonly", "yes"]);
@@ -564,7 +654,7 @@ mod tests {
     #[test]
     fn commands_run_on_the_host_and_unknown_images_without_one_do_not_run() {
         let dir = tempfile::tempdir().unwrap();
-        let (catalogue, context) = (Catalogue::builtin(), context(dir.path()));
+        let (catalogue, context) = (with_programs(), context(dir.path()));
         let sleep = words(&["sleep", "9"]);
         for image in ["busybox:1.36", "quay.io/acme/tool", "nginx"] {
             assert_eq!(catalogue.resolve(image, &sleep, &[], &context).unwrap().argv, sleep);
@@ -573,9 +663,11 @@ mod tests {
         assert_eq!(catalogue.resolve("alpine", &[], &[], &context).unwrap().argv, ["sh"]);
         let unknown = catalogue.resolve("quay.io/acme/tool", &[], &sleep, &context).unwrap_err();
         assert!(unknown.to_string().contains("holdfast image load"));
-        let parsed = Catalogue::parse("images: [{match: [x], run: [{host: no-such-program}]}]").unwrap();
+        let parsed = Catalogue::parse("images: [{match: [x], run: [{host: no-such-program}]}]")
+            .unwrap()
+            .with_host_programs(true);
         let missing = parsed.resolve("x", &[], &[], &context).unwrap_err();
-        assert_eq!(missing.to_string(), "image x needs no-such-program on this node");
+        assert!(missing.to_string().starts_with("image x needs no-such-program on this node"), "{missing}");
     }
 
     #[test]
@@ -584,7 +676,7 @@ mod tests {
         let text = "images: [{match: [x], entrypoints: [x], run: [{builtin: httpd, args: ['${ARGS}', y]}]}, \
                     {match: [z], entrypoints: [z], defaultArgs: [-a, -b], run: [{builtin: pause}]}, \
                     {match: [w], entrypoints: [w], defaultArgs: [-a], run: [{builtin: pause}]}]";
-        let (catalogue, context) = (Catalogue::parse(text).unwrap(), context(dir.path()));
+        let (catalogue, context) = (Catalogue::parse(text).unwrap().with_host_programs(true), context(dir.path()));
         let resolve =
             |image: &str| catalogue.resolve(image, &words(&[image, "-a"]), &words(&["-b"]), &context).unwrap();
         assert_eq!(resolve("x").argv, ["/opt/holdfast", "workload", "httpd", "-a", "-b", "y"]);
@@ -593,10 +685,55 @@ mod tests {
     }
 
     #[test]
+    fn by_default_only_published_tags_of_built_in_images_run() {
+        const BUILT_IN: &str = "nginx nginx:latest nginx:1 nginx:1.16 nginx:1.9.1 nginx:1.14.2 nginx:1.25-alpine nginx:alpine \
+            nginx:stable-alpine3.20-slim docker.io/library/nginx:1.27.3-bookworm registry.k8s.io/nginx-slim:0.24 \
+            k8s.gcr.io/nginx-slim:0.8 busybox busybox:1 busybox:1.28 busybox:1.36.1-musl httpd:2.4 httpd:2.4.62-alpine pause \
+            registry.k8s.io/pause:3.9 holdfast/httpd holdfast/writer:2 holdfast/pause";
+        const OTHERS: &str = "nginx:1.161 nginx:1.91 nginx:1.16.99 nginx:broken nginx:no-such-tag nginx:1.16-broken nginx:2 nginx: \
+            nginx@sha256:0a nginx:1.16@sha256:0a bitnami/nginx example.com/nginx:1.16 localhost:5000/nginx nginx-slim:9 \
+            busybox:2 httpd:3 pause:broken redis:3.2.12 redis alpine python:3 holdfast/redis holdfast/none quay.io/acme/tool";
+        let dir = tempfile::tempdir().unwrap();
+        let (catalogue, context) = (Catalogue::builtin(), context(dir.path()));
+        let stand_ins = catalogue.clone().with_stand_in();
+        let sleep = words(&["sleep", "9"]);
+        for (images, is_built_in) in [(BUILT_IN, true), (OTHERS, false)] {
+            for image in images.split_whitespace() {
+                for command in [&sleep[..], &[]] {
+                    assert_eq!(catalogue.resolve(image, command, &[], &context).is_ok(), is_built_in, "{image}");
+                    assert_eq!(catalogue.covers(image, !command.is_empty()), is_built_in, "{image}");
+                    assert_eq!(stand_ins.resolve(image, command, &[], &context).unwrap().is_stand_in, !is_built_in);
+                }
+                assert_eq!(with_programs().resolve(image, &sleep, &[], &context).unwrap().argv, sleep);
+            }
+        }
+    }
+
+    #[test]
+    fn a_program_that_the_sandbox_does_not_show_is_named_and_not_chosen() {
+        let dir = tempfile::tempdir().unwrap();
+        let program = dir.path().join("our-httpd");
+        fs::write(&program, "").unwrap();
+        fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
+        let text = "images: [{match: [web], run: [{host: our-httpd}, {builtin: httpd}]}]";
+        let catalogue = Catalogue::parse(text).unwrap().with_host_programs(true);
+        for is_shown in [false, true] {
+            let dirs = vec![fs::canonicalize(dir.path()).unwrap()];
+            let view = if is_shown { MachineView::new(dirs, Vec::new()) } else { MachineView::new(Vec::new(), dirs) };
+            let context = ImageContext { view: Some(Arc::new(view)), ..context(dir.path()) };
+            let chosen = catalogue.resolve("web", &[], &[], &context).unwrap();
+            assert_eq!(Path::new(&chosen.argv[0]) == program, is_shown);
+            let named = catalogue.resolve("web", &words(&["our-httpd"]), &[], &context).unwrap();
+            assert_eq!(named.misfit.contains("--show"), !is_shown);
+        }
+    }
+
+    #[test]
     fn nothing_is_no_command() {
         let dir = tempfile::tempdir().unwrap();
-        let catalogue =
-            Catalogue::parse("images: [{match: [x], run: [{hostCommand: true}, {builtin: pause}]}]").unwrap();
+        let catalogue = Catalogue::parse("images: [{match: [x], run: [{hostCommand: true}, {builtin: pause}]}]")
+            .unwrap()
+            .with_host_programs(true);
         assert_eq!(catalogue.resolve("x", &[], &[], &context(dir.path())).unwrap().argv[1..], ["workload", "pause"]);
     }
 

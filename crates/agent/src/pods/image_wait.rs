@@ -19,8 +19,6 @@ use super::stored_images;
 use crate::node_context::NodeContext;
 use crate::pull::{Pull, PullState};
 
-/// The reason of a container whose image is missing, on a node that pulls none.
-pub(super) const REASON_NO_IMAGE: &str = "ImageNotFound";
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
 /// The least time between two reports of progress. Each enters the log.
 const PROGRESS_PAUSE: Duration = Duration::from_secs(5);

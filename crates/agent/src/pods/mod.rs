@@ -8,13 +8,13 @@ pub(crate) mod containers;
 mod csi_mounts;
 pub mod environment;
 pub mod fake_clock;
-pub(crate) mod hidden;
 mod host_path;
 pub mod image;
 mod image_wait;
 pub(crate) mod kept_fields;
 pub(crate) mod kept_volumes;
 mod local_volume;
+pub(crate) mod machine_view;
 pub(crate) mod milestones;
 mod mounts;
 mod privileges;
@@ -55,7 +55,7 @@ use self::clean_failures::CleanFailures;
 use self::containers::Container;
 use self::csi_mounts::{CsiMounts, Urgency};
 use self::environment::mirrored;
-use self::image_wait::{ImageWaits, REASON_NO_IMAGE};
+use self::image_wait::ImageWaits;
 use self::mounts::Mounts;
 use self::run_spec::{failure, first_process};
 use crate::csi::Publication;
@@ -626,7 +626,7 @@ impl PodTask {
             }
             Err(input) => {
                 let lacks_image =
-                    matches!(&input, Input::StartFailed { failure, .. } if failure.reason.as_str() == REASON_NO_IMAGE);
+                    matches!(&input, Input::StartFailed { failure, .. } if failure.reason.as_str() == image::NOT_FOUND);
                 self.context.send_input(input).await;
                 if let Some(spec) = pod.template.every_container().find(|spec| lacks_image && spec.name == name) {
                     self.image_waits.await_load(&self.context, self.uid, spec);

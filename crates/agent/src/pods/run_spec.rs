@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use agent_core::{FIRST_PROCESS, Failure, REASON_CONFIG};
 use container_runtime::cgroups::{Limits, PIDS_MAX};
@@ -130,6 +131,7 @@ fn program(
         has_own_network: context.network.is_some(),
         mounts: container.mounts.iter().map(|mount| mount.path.to_string()).collect(),
         path: variables.env.get("PATH").cloned().unwrap_or_default(),
+        view: is_sandboxed.then(|| Arc::clone(&context.view)),
     };
     let mut resolved = match image {
         _ if container.name.as_str() == FIRST_PROCESS => Resolved::builtin("pause", &image_context),
@@ -250,7 +252,8 @@ pub(crate) fn run_spec(
                     sandbox.covering_dirs = covering_dirs(&sandbox);
                 }
             } else {
-                sandbox.hidden = context.hidden.paths().map_err(io)?;
+                sandbox.shown.clone_from(&context.view.added);
+                sandbox.hidden = context.view.hidden().map_err(io)?;
             }
             (cwd, Some(sandbox))
         }

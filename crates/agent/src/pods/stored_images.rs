@@ -8,7 +8,7 @@ use domain::images::BUILT_IN_PREFIX;
 use domain::spec::Container;
 use images::{Image, Owners};
 
-use super::image_wait::REASON_NO_IMAGE;
+use super::image::NOT_FOUND;
 use super::run_spec::failure;
 use super::used_images;
 use crate::node_context::NodeContext;
@@ -58,7 +58,7 @@ pub(super) fn pulled(context: &NodeContext, name: &str) -> io::Result<Option<Ima
 
 /// It names the store, because `sudo` or a variable may give `image load` another one.
 pub(super) fn no_image(context: &NodeContext, message: &str) -> Failure {
-    failure(REASON_NO_IMAGE, format!("{message}; this node has its images in {}", context.images.dir().display()))
+    failure(NOT_FOUND, format!("{message}; this node has its images in {}", context.images.dir().display()))
 }
 
 /// Why the programs of an image may find files with wrong owners; empty if they do not.

@@ -47,16 +47,26 @@ impl UserDirs {
     }
 }
 
-/// The home directory of a user of this machine.
-pub(crate) fn home_of(user: u32) -> Option<PathBuf> {
-    home_in(&fs::read_to_string(USERS_FILE).ok()?, user).map(PathBuf::from)
+/// The home directories of this process's user, of root and of all people. Other accounts have their programs there.
+pub(crate) fn homes() -> Vec<PathBuf> {
+    const FIRST_PERSON: u32 = 1_000;
+    let users = fs::read_to_string(USERS_FILE).unwrap_or_default();
+    let own = rustix::process::geteuid().as_raw();
+    let homes = accounts(&users).filter(|&(user, _)| user == 0 || user == own || user >= FIRST_PERSON);
+    homes.map(|(_, home)| home.into()).chain(std::env::var_os("HOME").map(PathBuf::from)).collect()
+}
+
+/// The users in the text of `/etc/passwd`, each with its home directory.
+fn accounts(users: &str) -> impl Iterator<Item = (u32, &str)> {
+    users.lines().filter_map(|line| {
+        let mut fields = line.split(':');
+        Some((fields.nth(2)?.parse().ok()?, fields.nth(2).filter(|home| home.starts_with('/'))?))
+    })
 }
 
 /// The home directory of a user in the text of `/etc/passwd`.
 fn home_in(users: &str, user: u32) -> Option<&str> {
-    let is_user = |line: &&str| line.split(':').nth(2).is_some_and(|number| number.parse::<u32>() == Ok(user));
-    let line = users.lines().find(is_user)?;
-    line.split(':').nth(5).filter(|home| home.starts_with('/'))
+    accounts(users).find(|&(number, _)| number == user).map(|(_, home)| home)
 }
 
 #[cfg(test)]

@@ -174,6 +174,7 @@ impl World {
         config.boot_id = Some(boot.to_owned());
         config.exe = Some(env!("CARGO_BIN_EXE_agent-test-shim").into());
         config.heartbeat_ms = 100;
+        config.has_host_programs = true;
         // The tests read the files of these pods from outside, so there are no sandboxes.
         config.runtime = agent::RuntimeChoice::Process;
         let (stop, stopped) = oneshot::channel::<()>();

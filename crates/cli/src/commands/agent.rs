@@ -1,6 +1,6 @@
 //! `agent`: runs the agent of one node until a signal ends it. It writes its log to stderr, and prints nothing else.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use access::{Role, Token};
@@ -9,6 +9,7 @@ use clap::{Args, ValueEnum};
 use console::duration;
 use console::error::CliError;
 use futures_util::future::LocalBoxFuture;
+use local_cluster::{ClusterFile, HOST_PROGRAMS_VARIABLE, Layout, boolean_variable};
 use pod_network::node::NodeNetwork;
 use rustix::process::Signal;
 use tokio::signal::unix::SignalKind;
@@ -64,12 +65,19 @@ pub struct Agent {
     /// repeated.
     #[arg(long = "hide", value_name = "DIR", conflicts_with = "simulated")]
     hidden: Vec<PathBuf>,
+    /// Directory that pods without an image see, besides the machine's programs; can be repeated.
+    #[arg(long = "show", value_name = "DIR", conflicts_with = "simulated")]
+    shown: Vec<PathBuf>,
     /// Image catalogue [default: built in].
     #[arg(long, value_name = "FILE")]
     images: Option<PathBuf>,
-    /// Run a stand-in for every image that is neither loaded nor in the catalogue.
+    /// Run a stand-in for every image that is neither loaded nor built in.
     #[arg(long)]
     stand_in: bool,
+    /// Run programs of this machine in place of images that are not loaded, whatever their tags say.
+    /// HOLDFAST_HOST_PROGRAMS=true does the same.
+    #[arg(long, conflicts_with = "pull")]
+    host_programs: bool,
     /// Pull images from their registries; never run a host program in place of an image.
     #[arg(long, conflicts_with_all = ["stand_in", "simulated"])]
     pull: bool,
@@ -174,6 +182,7 @@ impl Agent {
         config.confinement = self.confined.then(|| Confinement { registries: self.allow_registry.clone() });
         config.ceph.clone_from(&self.ceph);
         config.hidden.clone_from(&self.hidden);
+        config.shown.clone_from(&self.shown);
         config.runtime = self.runtime.into();
         config.profile = self.profile.into();
         config.adds_lost_and_found = self.lost_and_found;
@@ -192,6 +201,19 @@ impl Agent {
 }
 
 impl Agent {
+    /// The agent of a local cluster follows the cluster's description, because its launcher may be of a release without the flag.
+    fn has_host_programs(&self, data_dir: &Path) -> anyhow::Result<bool> {
+        if self.host_programs || self.pull {
+            return Ok(self.host_programs);
+        }
+        let layout =
+            agent::layout::cluster_dir(data_dir).filter(|dir| dir.is_absolute()).map(Layout::open).transpose()?;
+        Ok(match layout.as_ref().map(ClusterFile::read).transpose()?.flatten() {
+            Some(file) => file.has_host_programs,
+            None => boolean_variable(HOST_PROGRAMS_VARIABLE)? == Some(true),
+        })
+    }
+
     /// Adds the token that this process was given, or the file with that of the node.
     fn with_token(&self, mut config: agent::AgentConfig) -> Result<agent::AgentConfig, CliError> {
         let has_own = agent::has_token(&config);
@@ -303,6 +325,7 @@ pub fn run(args: &Agent) -> LocalBoxFuture<'_, Result<(), CliError>> {
             None => {
                 let mut config = args.with_token(args.config())?;
                 config.allows_privileged = args.privileged.consent_of_agent()?;
+                config.has_host_programs = args.has_host_programs(&config.data_dir)?;
                 let _monitoring =
                     agent::Monitor::start(&mut config, args.metrics.as_deref()).await.map_err(anyhow::Error::new)?;
                 let joined = tokio::select! {

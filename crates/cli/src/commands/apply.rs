@@ -10,6 +10,7 @@ use console::{duration, print};
 use futures_util::future::BoxFuture;
 
 use crate::any_object::{self, AnyObject};
+use crate::commands::missing_images::MissingImages;
 use crate::commands::pulls::Pulls;
 use crate::commands::readiness::Waiting;
 use crate::deployments::Deployment;
@@ -88,17 +89,21 @@ pub(crate) async fn run(
     }
     let report = if args.server_side { Report::ServerSide } else { Report::Changes };
     apply_entries(client, given, &options, report).await?;
-    local_images::warn(address, &manifests.objects).await;
+    let missing_images = MissingImages::of_manifests(client, address, &manifests.objects).await;
     if args.wait && !is_dry {
         Box::pin(stuck_claims::warn(client, &manifests.objects)).await;
         let sets = sets_among(given);
-        let mut waiting = Waiting::new(client, &sets);
-        for (namespace, name) in &sets {
-            waiting.until_ready(namespace, name, args.timeout).await?;
-        }
-        for deployment in deployments_among(client, given) {
-            follow_rollout(&deployment, args.timeout).await?;
-        }
+        let ready = async {
+            let mut waiting = Waiting::new(client, &sets);
+            for (namespace, name) in &sets {
+                waiting.until_ready(namespace, name, args.timeout).await?;
+            }
+            for deployment in deployments_among(client, given) {
+                follow_rollout(&deployment, args.timeout).await?;
+            }
+            Ok(())
+        };
+        missing_images.guard(ready).await?;
     }
     served.check_skipped()
 }

@@ -72,6 +72,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn an_example_that_needs_a_flag_says_so_in_its_first_line() {
+        let catalogue = agent::image::Catalogue::builtin();
+        for name in Name::value_variants() {
+            let mut images = name.manifest().lines().filter_map(|line| line.trim().strip_prefix("image: "));
+            let has_flag = name.manifest().lines().next().is_some_and(|first| first.contains("--host-programs"));
+            assert_eq!(has_flag, images.any(|image| !catalogue.knows(image)), "{name:?}");
+        }
+    }
+
+    #[test]
     fn the_program_contains_every_example_of_the_repository() {
         let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../cluster-config/examples");
         let files = std::fs::read_dir(directory).expect("the repository has examples").map(|entry| {

@@ -27,6 +27,7 @@ pub(crate) mod label;
 pub mod launcher;
 pub(crate) mod logs;
 pub mod member;
+pub mod missing_images;
 pub mod network_daemon;
 pub(crate) mod patch;
 pub(crate) mod port_forward;

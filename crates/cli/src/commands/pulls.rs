@@ -16,7 +16,7 @@ use super::why;
 
 const READ_PAUSE: Duration = Duration::from_millis(200);
 /// How long the agent of a new pod may take to say whether it pulls.
-const FIRST_REPORT_WITHIN: Duration = Duration::from_secs(30);
+pub(super) const FIRST_REPORT_WITHIN: Duration = Duration::from_secs(30);
 const RUNNING: [&str; 3] = [PULLING, CREATING, PULLED];
 const FAILED: [&str; 5] = [agent::confinement::REASON, PULL_FAILED, PULL_BACK_OFF, INVALID_NAME, NEVER_PULLED];
 
@@ -87,7 +87,7 @@ fn is_held(status: &v1::PodStatus) -> bool {
 }
 
 /// Whether a pod has a node, which has tried to start none of its containers.
-fn is_unreported(pod: &v1::Pod) -> bool {
+pub(super) fn is_unreported(pod: &v1::Pod) -> bool {
     let is_tried = |container: &v1::ContainerStatus| {
         let waiting = container.state.as_ref().and_then(|state| state.waiting.as_ref());
         waiting.is_none_or(|waiting| !["", domain::object::INITIALIZING].contains(&waiting.reason.as_str()))

@@ -27,6 +27,7 @@ use local_cluster::{ClusterFile, Layout, NetworkChoice, Request, Response, Runni
 pub use self::default_class::StorageClass;
 use crate::commands::agent::Runtime;
 use crate::commands::apply::{Report, apply_all};
+use crate::commands::missing_images::MissingImages;
 use crate::commands::readiness::Waiting;
 use crate::commands::up::node_flags::NodeFlags;
 use crate::commands::up::replacement::replace_lost_servers;
@@ -68,7 +69,7 @@ pub struct Up {
     /// Directory with the configuration and the key of a Ceph cluster, for volumes on CephFS [default: as at the last start].
     #[arg(long, value_name = "DIR")]
     ceph: Option<PathBuf>,
-    /// Run a stand-in for every image that is neither loaded nor in the catalogue.
+    /// Run a stand-in for every image that is neither loaded nor built in.
     #[arg(long)]
     stand_in: bool,
     #[command(flatten)]
@@ -389,7 +390,8 @@ async fn apply_manifests(
     given: &[Manifest],
 ) -> Result<Vec<(String, String)>, CliError> {
     let sets = apply_all(client, given, &ApplyOptions::default(), Report::Changes).await?;
-    crate::local_images::warn(&ClusterAddress::Directory(data_dir.to_owned()), given).await;
+    let address = ClusterAddress::Directory(data_dir.to_owned());
+    let missing_images = MissingImages::of_manifests(client, &address, given).await;
     if !sets.is_empty() {
         let (_, all) = objects::list(client, Resource::StatefulSet, "", "").await?;
         let is_given = |set: &Object| sets.iter().any(|(space, name)| space == set.namespace() && name == set.name());
@@ -400,12 +402,15 @@ async fn apply_manifests(
         }
     }
     Box::pin(crate::stuck_claims::warn(client, given)).await;
-    let mut waiting = Waiting::new(client, &sets);
-    for (namespace, name) in &sets {
-        waiting.until_ready(namespace, name, SETS_READY_MS_MAX).await?;
-        print::note(format!("statefulset/{name} is ready"));
-    }
-    crate::commands::apply::wait_for_deployments(client, given, SETS_READY_MS_MAX).await?;
+    let ready = async {
+        let mut waiting = Waiting::new(client, &sets);
+        for (namespace, name) in &sets {
+            waiting.until_ready(namespace, name, SETS_READY_MS_MAX).await?;
+            print::note(format!("statefulset/{name} is ready"));
+        }
+        crate::commands::apply::wait_for_deployments(client, given, SETS_READY_MS_MAX).await
+    };
+    missing_images.guard(ready).await?;
     Ok(sets)
 }
 

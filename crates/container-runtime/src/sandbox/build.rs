@@ -203,7 +203,9 @@ impl Builder<'_> {
             if is_over_host || *own != Own::Absent {
                 make_own(&in_upper, own, Some(self.opaque_attribute()))?;
             }
-            self.keep_owner(own_path, &in_upper).doing(doing)?;
+            if is_over_host && matches!(own, Own::Merged { .. }) {
+                self.keep_owner(own_path, &in_upper).doing(doing)?;
+            }
         }
         let lower = if is_over_host {
             path
@@ -403,7 +405,7 @@ pub(super) fn make_read_only(mounted: &Path) -> io::Result<()> {
 fn make_own(path: &Path, own: &Own, opaque_attribute: Option<&str>) -> Result<(), SandboxError> {
     let doing = || format!("making {}", path.display());
     match own {
-        Own::Merged { mode } => make_dirs(path, *mode).doing(doing),
+        Own::Merged { mode } | Own::Shown { mode } => make_dirs(path, *mode).doing(doing),
         Own::Private { mode } => {
             make_dirs(path, *mode).doing(doing)?;
             match opaque_attribute {
@@ -411,6 +413,8 @@ fn make_own(path: &Path, own: &Own, opaque_attribute: Option<&str>) -> Result<()
                 None => Ok(()),
             }
         }
+        // A step of the plan makes it.
+        Own::ShownLink => Ok(()),
         // Without an overlay, the plan has left it out.
         Own::Absent if opaque_attribute.is_none() => Ok(()),
         // The device 0:0 is a whiteout, by which an overlay hides a name.

@@ -18,6 +18,7 @@ mod beneath;
 mod build;
 mod image_root;
 mod kernel_files;
+mod machine;
 mod propagation;
 mod root;
 mod settings;
@@ -34,6 +35,7 @@ use crate::processes::Identity;
 
 pub use build::CAPABILITIES;
 pub(crate) use build::{build, drop_capabilities};
+pub use machine::SHOWN;
 pub use propagation::{Propagation, SHARED_DIR_NAME};
 
 /// The program that a container finds under this name is the one that built its sandbox.
@@ -54,7 +56,7 @@ pub const ENTERING_NAMESPACES: &str = "entering namespaces";
 /// How the root is put together; the best way comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum RootKind {
-    /// The host's root below an overlay, which stores changes on disk.
+    /// The host's directories below overlays, which store changes on disk.
     Overlay,
     /// The same, but changes are kept in memory, for disks that do not support overlays.
     OverlayInMemory,
@@ -104,6 +106,9 @@ pub struct Sandbox {
     pub volumes: Vec<SandboxVolume>,
     /// Directories that it may write into, besides those that every sandbox has.
     pub writable: Vec<PathBuf>,
+    /// Directories of the host that the container sees, besides [`SHOWN`]. They may lie in one that is hidden.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shown: Vec<PathBuf>,
     /// Files and directories of the host that the container does not see, even if they are made after its start.
     pub hidden: Vec<PathBuf>,
     /// Whether only volumes can be written.
@@ -154,6 +159,7 @@ impl Sandbox {
             shared_files: BTreeMap::new(),
             volumes: Vec::new(),
             writable: Vec::new(),
+            shown: Vec::new(),
             hidden: Vec::new(),
             is_root_read_only: false,
             layers: Vec::new(),

@@ -1,8 +1,8 @@
 //! The plan of a sandbox's root directory: the directories of the host in it, and those of the container's own.
 //! `build.rs` executes the plan.
 //!
-//! A user namespace may not lay an overlay over a directory with mounts below it, which the host's root always has, so
-//! there each of the host's top directories gets an overlay of its own. Where overlays are refused altogether, the
+//! The root is empty, and each directory that it shows of the host gets an overlay. A user namespace may not lay one over a
+//! directory with mounts below it, so there such a directory is taken apart. Where overlays are refused altogether, the
 //! host's directories are bound read-only, and those with something of the container's own in them are taken apart.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -12,7 +12,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Component, Path, PathBuf};
 
-use super::{RUN_DIR, RootKind, SHARED_DIR_NAME, Sandbox, SandboxVolume};
+use super::{RUN_DIR, RootKind, SHARED_DIR_NAME, Sandbox, SandboxVolume, machine};
 use crate::mounts::MountPoint;
 
 /// More mounts than this are a mistake, not a sandbox.
@@ -21,8 +21,9 @@ const STEPS_MAX: usize = 4_096;
 const LINKS_MAX: usize = 40;
 /// A directory with mounts below it is taken apart down to here, and bound read-only as it is below.
 const SPLIT_DEPTH_MAX: usize = 2;
-/// Directories of the host that every sandbox has instead as its own, at first empty.
-const OWN_DIRS: [(&str, u32); 9] = [
+/// The directories that every sandbox has as its own, at first empty.
+const OWN_DIRS: [(&str, u32); 10] = [
+    ("/", 0o755),
     ("/tmp", 0o1777),
     ("/var/tmp", 0o1777),
     ("/run", 0o755),
@@ -31,10 +32,11 @@ const OWN_DIRS: [(&str, u32); 9] = [
     ("/sys", 0o755),
     ("/mnt", 0o755),
     ("/media", 0o755),
-    ("/lost+found", 0o700),
+    ("/home", 0o755),
 ];
 /// Directories that programs expect to be able to write into.
-const STATE_DIRS: [&str; 5] = ["/etc", "/var/cache", "/var/lib", "/var/log", "/var/spool"];
+const STATE_DIRS: [&str; 7] =
+    ["/etc", "/var/cache", "/var/lib", "/var/lib/nginx", "/var/log", "/var/log/nginx", "/var/spool"];
 /// Mounted there is nothing that a container could want.
 const PSEUDO_FILE_SYSTEMS: [&str; 16] = [
     "autofs",
@@ -71,6 +73,12 @@ pub(super) enum Own {
     },
     /// Nothing, in place of a file or a directory of the host.
     Absent,
+    /// A directory of the host, in one that shows nothing else of it.
+    Shown {
+        mode: u32,
+    },
+    /// A link of the host, in such a directory.
+    ShownLink,
 }
 
 /// One step of putting the root together. Paths are those in the sandbox.
@@ -141,15 +149,19 @@ impl Host {
 
 /// Plans the root of a sandbox.
 pub(super) fn plan(host: &Host, sandbox: &Sandbox) -> io::Result<Plan> {
-    let OwnPaths { own, hidden, volumes, shared_files } = own_paths(host, sandbox);
+    let OwnPaths { own, shown, hidden, volumes, shared_files } = own_paths(host, sandbox)?;
     let mut planner = Planner { host, own: &own, steps: Vec::new() };
-    match sandbox.kind.root {
-        RootKind::Overlay | RootKind::OverlayInMemory if sandbox.kind.has_user_namespace => {
-            planner.push(Step::Overlay { path: "/".into(), is_over_host: false })?;
-            planner.split(Path::new("/"), 0, true)?;
+    let has_overlays = sandbox.kind.root != RootKind::Bind;
+    if has_overlays {
+        planner.push(Step::Overlay { path: "/".into(), is_over_host: false })?;
+    }
+    for path in shown {
+        planner.add_parents(&path)?;
+        match fs::read_link(host.at(&path)) {
+            Ok(target) => planner.push(Step::Link { path, target })?,
+            Err(_) if has_overlays && !sandbox.kind.has_user_namespace => planner.whole(&path)?,
+            Err(_) => planner.place(path, 1, has_overlays)?,
         }
-        RootKind::Overlay | RootKind::OverlayInMemory => planner.whole()?,
-        RootKind::Bind => planner.split(Path::new("/"), 0, false)?,
     }
     let steps = planner.steps;
     Ok(Plan { steps, own, hidden, volumes, shared_files })
@@ -157,27 +169,45 @@ pub(super) fn plan(host: &Host, sandbox: &Sandbox) -> io::Result<Plan> {
 
 struct OwnPaths {
     own: BTreeMap<PathBuf, Own>,
+    /// Parents first.
+    shown: Vec<PathBuf>,
     hidden: Vec<PathBuf>,
     volumes: Vec<SandboxVolume>,
     shared_files: BTreeMap<PathBuf, PathBuf>,
 }
 
-fn own_paths(host: &Host, sandbox: &Sandbox) -> OwnPaths {
+fn own_paths(host: &Host, sandbox: &Sandbox) -> io::Result<OwnPaths> {
     let mut own: BTreeMap<PathBuf, Own> = BTreeMap::new();
     for (path, mode) in OWN_DIRS {
         own.insert(path.into(), Own::Private { mode });
     }
-    let hidden = hide(host, &mut own, &sandbox.hidden);
-    let merged = |path: &Path| match host.mode(path) {
-        Some(mode) if host.can_list(path) => Own::Merged { mode },
-        Some(mode) => Own::Private { mode },
-        None => Own::Merged { mode: 0o755 },
-    };
+    add_parents(host, &mut own, Path::new("/var/tmp"));
+    let mut shown = Vec::new();
+    let mut hidden = Vec::new();
+    for (path, visibility) in visibilities(host, sandbox)? {
+        match visibility {
+            Visibility::Shown if is_private(&own, &path) => {
+                add_parents(host, &mut own, &path);
+                let mode = host.mode(&path).filter(|_| !host.at(&path).is_symlink());
+                own.insert(path.clone(), mode.map_or(Own::ShownLink, |mode| Own::Shown { mode }));
+                shown.push(path);
+            }
+            Visibility::Hidden if !is_private(&own, &path) => {
+                add_parents(host, &mut own, &path);
+                // A parent that cannot be listed has become private.
+                if !is_private(&own, &path) {
+                    own.insert(path.clone(), Own::Absent);
+                    hidden.push(path);
+                }
+            }
+            Visibility::Shown | Visibility::Hidden => {}
+        }
+    }
     let state_dirs = STATE_DIRS.iter().map(Path::new).filter(|path| host.mode(path).is_some());
     let wanted = sandbox.writable.iter().map(PathBuf::as_path).chain(state_dirs).chain([Path::new(RUN_DIR)]);
     for path in wanted {
         let path = resolve(host, &own, path);
-        let kind = merged(&path);
+        let kind = own_dir(host, &own, &path);
         add(host, &mut own, &path, kind);
     }
     let mut volumes = sandbox.volumes.clone();
@@ -187,7 +217,7 @@ fn own_paths(host: &Host, sandbox: &Sandbox) -> OwnPaths {
             Own::File { content: String::new() }
         } else {
             volume.target = resolve(host, &own, &volume.target);
-            merged(&volume.target)
+            own_dir(host, &own, &volume.target)
         };
         add(host, &mut own, &volume.target, kind);
     }
@@ -202,30 +232,44 @@ fn own_paths(host: &Host, sandbox: &Sandbox) -> OwnPaths {
         add(host, &mut own, &path, Own::File { content: String::new() });
         shared_files.insert(path, source.clone());
     }
-    OwnPaths { own, hidden, volumes, shared_files }
+    Ok(OwnPaths { own, shown, hidden, volumes, shared_files })
 }
 
-/// Leaves paths of the host out of the root. Returns those that no other directory hides already.
-fn hide(host: &Host, own: &mut BTreeMap<PathBuf, Own>, paths: &[PathBuf]) -> Vec<PathBuf> {
-    // A missing path is hidden at its first missing part, so that no directories appear on the way to it.
-    let first_missing = |path: PathBuf| {
-        let is_missing = |path: &&Path| fs::symlink_metadata(host.at(path)).is_err();
-        path.ancestors().take_while(is_missing).last().unwrap_or(&path).to_owned()
-    };
-    let mut hidden: Vec<PathBuf> = paths.iter().map(|path| first_missing(resolve(host, own, path))).collect();
-    // Parents first: a directory above something of the container's own shows the host's files.
-    hidden.sort();
-    hidden.retain(|path| {
-        // Nothing can appear below a file, such as `/dev/null/config`.
-        let parent = path.parent().filter(|parent| host.mode(parent).is_some());
-        if parent.is_none() || is_private(own, path) {
-            return false;
+#[derive(Clone, Copy)]
+enum Visibility {
+    Shown,
+    Hidden,
+}
+
+/// The paths of the host that are shown or hidden, parents first, and with no link above them.
+fn visibilities(host: &Host, sandbox: &Sandbox) -> io::Result<BTreeMap<PathBuf, Visibility>> {
+    let nothing = BTreeMap::new();
+    let show = |all: &mut BTreeMap<PathBuf, Visibility>, dir: &Path| {
+        let Followed { path, links } = follow(host, &nothing, dir);
+        if host.mode(&path).is_some() && path != Path::new("/") {
+            all.extend(links.into_iter().chain([path]).map(|path| (path, Visibility::Shown)));
         }
-        add_parents(host, own, path);
-        // A parent that cannot be listed has become private.
-        !is_private(own, path) && own.insert(path.clone(), Own::Absent).is_none()
-    });
-    hidden
+    };
+    let hide = |all: &mut BTreeMap<PathBuf, Visibility>, path: &Path| {
+        let path = resolve(host, &nothing, path);
+        // A missing path is hidden at its first missing part, so that no directories appear on the way to it.
+        let is_missing = |path: &&Path| fs::symlink_metadata(host.at(path)).is_err();
+        let path = path.ancestors().take_while(is_missing).last().unwrap_or(&path);
+        // Nothing can appear below a file, such as `/dev/null/config`.
+        if path.parent().is_some_and(|parent| host.mode(parent).is_some()) {
+            all.insert(path.to_owned(), Visibility::Hidden);
+        }
+    };
+    let mut all = BTreeMap::new();
+    for link in machine::LINKS.map(Path::new).into_iter().filter(|link| host.at(link).is_symlink()) {
+        all.insert(link.to_owned(), Visibility::Shown);
+    }
+    // Of two entries for one path, the later one counts.
+    machine::SHOWN.iter().for_each(|dir| show(&mut all, Path::new(dir)));
+    machine::private_paths(&host.root)?.iter().for_each(|path| hide(&mut all, path));
+    sandbox.shown.iter().for_each(|dir| show(&mut all, dir));
+    sandbox.hidden.iter().for_each(|path| hide(&mut all, path));
+    Ok(all)
 }
 
 /// A link of the host in the file's place is replaced, not followed.
@@ -234,8 +278,23 @@ pub(super) fn resolve_file(host: &Host, own: &BTreeMap<PathBuf, Own>, path: &Pat
     path.file_name().map_or_else(|| parent.clone(), |name| parent.join(name))
 }
 
+/// Whether nothing of the host is seen at a path. The nearest directory above it decides.
 fn is_private(own: &BTreeMap<PathBuf, Own>, path: &Path) -> bool {
-    path.ancestors().any(|above| matches!(own.get(above), Some(Own::Private { .. } | Own::Absent)))
+    let decision = path.ancestors().find_map(|above| match own.get(above)? {
+        Own::Private { .. } | Own::Absent => Some(true),
+        Own::Shown { .. } | Own::ShownLink => Some(false),
+        Own::Merged { .. } | Own::File { .. } => None,
+    });
+    decision.unwrap_or(false)
+}
+
+/// A directory of the container's own, with the files that it may see of the host's.
+fn own_dir(host: &Host, own: &BTreeMap<PathBuf, Own>, path: &Path) -> Own {
+    match host.mode(path).filter(|_| !is_private(own, path)) {
+        Some(mode) if host.can_list(path) => Own::Merged { mode },
+        Some(mode) => Own::Private { mode },
+        None => Own::Merged { mode: 0o755 },
+    }
 }
 
 /// Adds a file or directory of the container's own, and its parent directories. Existing entries stay.
@@ -248,9 +307,7 @@ fn add(host: &Host, own: &mut BTreeMap<PathBuf, Own>, path: &Path, kind: Own) {
 
 fn add_parents(host: &Host, own: &mut BTreeMap<PathBuf, Own>, path: &Path) {
     for above in path.ancestors().skip(1).filter(|above| *above != Path::new("/")) {
-        let mode = host.mode(above).filter(|_| !is_private(own, above)).unwrap_or(0o755);
-        let is_listable = host.mode(above).is_none() || host.can_list(above);
-        let kind = if is_listable { Own::Merged { mode } } else { Own::Private { mode } };
+        let kind = own_dir(host, own, above);
         insert(own, above, kind);
     }
 }
@@ -267,10 +324,20 @@ fn insert(own: &mut BTreeMap<PathBuf, Own>, path: &Path, kind: Own) {
 
 /// Where a path leads once the host's symbolic links are followed as far as the sandbox will have them.
 pub(super) fn resolve(host: &Host, own: &BTreeMap<PathBuf, Own>, path: &Path) -> PathBuf {
+    follow(host, own, path).path
+}
+
+/// The end of a path, and the links on the way to it.
+struct Followed {
+    path: PathBuf,
+    links: Vec<PathBuf>,
+}
+
+fn follow(host: &Host, own: &BTreeMap<PathBuf, Own>, path: &Path) -> Followed {
     let parts = |path: &Path| path.components().map(|part| part.as_os_str().to_owned()).collect::<VecDeque<OsString>>();
     let mut todo = parts(path);
     let mut resolved = PathBuf::from("/");
-    let mut links = 0;
+    let mut links = Vec::new();
     while let Some(part) = todo.pop_front() {
         match Path::new(&part).components().next() {
             Some(Component::Normal(name)) => resolved.push(name),
@@ -288,10 +355,10 @@ pub(super) fn resolve(host: &Host, own: &BTreeMap<PathBuf, Own>, path: &Path) ->
             continue;
         }
         if let Ok(target) = fs::read_link(host.at(&resolved)) {
-            links += 1;
+            links.push(resolved.clone());
             resolved.pop();
             // The link is dropped, and not kept: the kernel would follow it out of the root.
-            if LINKS_MAX < links {
+            if links.len() > LINKS_MAX {
                 continue;
             }
             for part in parts(&target).into_iter().rev() {
@@ -299,7 +366,7 @@ pub(super) fn resolve(host: &Host, own: &BTreeMap<PathBuf, Own>, path: &Path) ->
             }
         }
     }
-    resolved
+    Followed { path: resolved, links }
 }
 
 struct Planner<'a> {
@@ -317,12 +384,21 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// One overlay over the whole root. It does not show the mounts below it, so each of them gets an overlay of its
-    /// own.
-    fn whole(&mut self) -> io::Result<()> {
-        self.push(Step::Overlay { path: "/".into(), is_over_host: true })?;
+    /// The directories above a path. Without overlays, they are made only here.
+    fn add_parents(&mut self, path: &Path) -> io::Result<()> {
+        for (above, own) in self.own.iter().filter(|(above, _)| path.starts_with(above) && above.parent().is_some()) {
+            if let Own::Merged { mode } | Own::Private { mode } = *own {
+                self.push(Step::Dir { path: above.clone(), mode })?;
+            }
+        }
+        Ok(())
+    }
+
+    /// One overlay over a whole directory. It does not show the mounts below it, so each of them gets an overlay of its own.
+    fn whole(&mut self, dir: &Path) -> io::Result<()> {
+        self.push(Step::Overlay { path: dir.to_owned(), is_over_host: true })?;
         let host = self.host;
-        for mount in host.mounts.iter().filter(|mount| mount.path != Path::new("/")) {
+        for mount in host.mounts.iter().filter(|mount| mount.path != dir && mount.path.starts_with(dir)) {
             let is_wanted = !PSEUDO_FILE_SYSTEMS.contains(&mount.file_system.as_str());
             let is_shared = mount.path.iter().any(|part| part == SHARED_DIR_NAME);
             if !is_wanted || is_shared || is_private(self.own, &mount.path) {
@@ -357,9 +433,7 @@ impl Planner<'_> {
             }
             if kind.is_dir() {
                 self.place(path, depth + 1, has_overlays)?;
-            } else if kind.is_file() && depth != 0 {
-                // Files directly in the root are not needed, and `df` would show each of them as a mount of the host's
-                // disk.
+            } else if kind.is_file() {
                 self.push(Step::Bind { path, is_dir: false })?;
             } else if kind.is_symlink() && !self.own.contains_key(&path) {
                 let target = fs::read_link(entry.path())?;
@@ -370,7 +444,8 @@ impl Planner<'_> {
     }
 
     fn place(&mut self, path: PathBuf, depth: usize, has_overlays: bool) -> io::Result<()> {
-        let has_own = self.own.keys().any(|own| own.starts_with(&path));
+        let has_own =
+            self.own.iter().any(|(own_path, own)| own_path.starts_with(&path) && !matches!(own, Own::Shown { .. }));
         let has_mounts = self.host.has_mounts_below(&path);
         if has_overlays && !has_mounts {
             return self.push(Step::Overlay { path, is_over_host: true });
@@ -392,11 +467,16 @@ mod tests {
     use super::*;
 
     fn host(dir: &Path, mounts: &[&str]) -> Host {
-        for below in ["usr/bin", "usr/share/doc", "etc", "home/me/work", "tmp/secret", "var/tmp", "data/n1"] {
-            fs::create_dir_all(dir.join(below)).unwrap();
+        for below in ["usr/bin", "usr/share/doc", "etc", "home/me/work", "tmp/secret", "var/tmp", "opt/n1"] {
+            for path in Path::new(below).ancestors().map(|path| dir.join(path)) {
+                fs::create_dir_all(&path).unwrap();
+                fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+            }
         }
-        fs::write(dir.join("etc/hosts"), "").unwrap();
-        fs::write(dir.join("etc/passwd"), "").unwrap();
+        for (path, mode) in [("etc/hosts", 0o644), ("etc/passwd", 0o644), ("etc/shadow", 0o640)] {
+            fs::write(dir.join(path), "").unwrap();
+            fs::set_permissions(dir.join(path), fs::Permissions::from_mode(mode)).unwrap();
+        }
         symlink("usr/bin", dir.join("bin")).unwrap();
         symlink("/run", dir.join("var/run")).unwrap();
         let mount = |path: &&str| MountPoint { path: path.into(), file_system: "ext4".to_owned() };
@@ -412,7 +492,7 @@ mod tests {
         Sandbox {
             files: BTreeMap::from([("/etc/hosts".into(), "127.0.0.1 localhost\n".to_owned())]),
             volumes: vec![volume("/var/run/db"), volume("/usr/share/nginx/html")],
-            hidden: vec!["/data/n1".into(), "/tmp/secret".into()],
+            hidden: vec!["/opt/n1".into(), "/tmp/secret".into()],
             ..Sandbox::new(SandboxKind { has_user_namespace, root }, "web-0".to_owned())
         }
     }
@@ -426,37 +506,64 @@ mod tests {
     }
 
     #[test]
-    fn root_gets_one_overlay_and_one_for_each_mount_that_counts() {
+    fn root_gets_an_overlay_for_each_directory_that_is_shown_and_each_mount_in_it() {
         let dir = tempfile::tempdir().unwrap();
-        let host = host(dir.path(), &["/", "/home", "/tmp/secret"]);
+        let host = host(dir.path(), &["/", "/home", "/tmp/secret", "/usr/share/doc"]);
         let plan = plan(&host, &sandbox(false, RootKind::Overlay)).unwrap();
-        assert_eq!(overlays(&plan), ["/", "/home"]);
-        assert_eq!(plan.own[Path::new("/data/n1")], Own::Absent);
+        assert_eq!(overlays(&plan), ["/", "/etc", "/opt", "/usr", "/usr/share/doc"]);
+        assert_eq!(plan.steps[0], Step::Overlay { path: "/".into(), is_over_host: false });
+        assert_eq!(plan.own[Path::new("/opt/n1")], Own::Absent);
         assert!(matches!(plan.own[Path::new("/usr/share/nginx/html")], Own::Merged { .. }));
         assert!(!plan.own.contains_key(Path::new("/tmp/secret")));
     }
 
     #[test]
-    fn a_hidden_directory_hides_all_that_is_below() {
+    fn the_nearest_directory_that_is_shown_or_hidden_decides() {
         let dir = tempfile::tempdir().unwrap();
         let host = host(dir.path(), &["/"]);
-        let hidden = vec!["/data/n1".into(), "/data".into()];
-        let plan = plan(&host, &Sandbox { hidden, ..sandbox(false, RootKind::Overlay) }).unwrap();
-        assert_eq!(plan.own[Path::new("/data")], Own::Absent);
-        assert!(!plan.own.contains_key(Path::new("/data/n1")));
+        for below in ["opt/anna/bin", "opt/locked", "srv/tools", "etc/ssl/private"] {
+            fs::create_dir_all(dir.path().join(below)).unwrap();
+        }
+        for below in ["opt/locked", "etc/ssl/private"] {
+            fs::set_permissions(dir.path().join(below), fs::Permissions::from_mode(0o710)).unwrap();
+        }
+        symlink("/srv/tools", dir.path().join("home/me/tools")).unwrap();
+        let shown = ["/opt/anna/bin", "/home/me/tools", "/home/me/work"].map(PathBuf::from).into();
+        let hidden = ["/opt/anna", "/home/me/work/.holdfast"].map(PathBuf::from).into();
+        let plan = plan(&host, &Sandbox { shown, hidden, ..sandbox(false, RootKind::Overlay) }).unwrap();
+        for (path, is_shown) in [
+            ("/usr/bin/sh", true),
+            ("/etc/passwd", true),
+            ("/etc/shadow", false),
+            ("/etc/ssl/private/key", false),
+            ("/usr/src/app/.env", false),
+            ("/opt/locked/.env", false),
+            ("/opt/anna/.env", false),
+            ("/opt/anna/bin/tool", true),
+            ("/home/me/.env", false),
+            ("/home/me/tools", true),
+            ("/home/me/work/note", true),
+            ("/home/me/work/.holdfast/kubeconfig", false),
+            ("/srv/tools/tool", true),
+            ("/srv/data", false),
+            ("/var/lib/postgresql", false),
+            ("/run/secrets", false),
+        ] {
+            assert_eq!(!is_private(&plan.own, Path::new(path)), is_shown, "{path}");
+        }
     }
 
     #[test]
     fn a_hidden_path_shows_nothing_of_the_host_if_it_is_missing_or_a_link_or_in_use() {
         let dir = tempfile::tempdir().unwrap();
         let host = host(dir.path(), &["/"]);
-        symlink("work", dir.path().join("home/me/.kube")).unwrap();
-        let hidden = ["/home/me/.kube", "/home/me/.config/gcloud", "/etc/passwd/key", "/usr/share", "/etc/hosts", "/"];
+        symlink("/opt/n1", dir.path().join("home/me/.kube")).unwrap();
+        let hidden = ["/home/me/.kube", "/opt/missing/data", "/etc/passwd/key", "/usr/share", "/etc/hosts", "/"];
         let sandbox = Sandbox { hidden: hidden.map(PathBuf::from).into(), ..sandbox(false, RootKind::Overlay) };
         let plan = plan(&host, &sandbox).unwrap();
         let own = |path: &str| plan.own.get(Path::new(path));
-        assert_eq!([own("/home/me/work"), own("/home/me/.config")], [Some(&Own::Absent); 2]);
-        assert_eq!([own("/home/me/.config/gcloud"), own("/etc/passwd"), own("/")], [None; 3]);
+        assert_eq!([own("/opt/n1"), own("/opt/missing")], [Some(&Own::Absent); 2]);
+        assert_eq!([own("/opt/missing/data"), own("/etc/passwd")], [None; 2]);
         assert!(matches!(own("/usr/share"), Some(Own::Private { .. })), "a volume is mounted below it");
         assert!(matches!(own("/etc/hosts"), Some(Own::File { content }) if !content.is_empty()));
     }
@@ -464,14 +571,12 @@ mod tests {
     #[test]
     fn a_user_gets_an_overlay_for_each_directory_without_mounts() {
         let dir = tempfile::tempdir().unwrap();
-        let host = host(dir.path(), &["/", "/home/me/work", "/tmp"]);
+        let host = host(dir.path(), &["/", "/usr/share/doc", "/tmp"]);
         let plan = plan(&host, &sandbox(true, RootKind::Overlay)).unwrap();
-        assert_eq!(overlays(&plan), ["/", "/data", "/etc", "/home/me/work", "/usr", "/var"]);
+        assert_eq!(overlays(&plan), ["/", "/etc", "/opt", "/usr/bin", "/usr/share/doc"]);
         assert!(plan.steps.contains(&Step::Link { path: "/bin".into(), target: "usr/bin".into() }));
-        assert!(
-            plan.steps
-                .contains(&Step::Dir { path: "/home/me".into(), mode: host.mode(Path::new("/home/me")).unwrap() })
-        );
+        let mode = host.mode(Path::new("/usr/share")).unwrap();
+        assert!(plan.steps.contains(&Step::Dir { path: "/usr/share".into(), mode }));
     }
 
     #[test]
@@ -479,12 +584,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let host = host(dir.path(), &["/"]);
         let plan = plan(&host, &sandbox(true, RootKind::Bind)).unwrap();
-        let has = |step: Step| plan.steps.contains(&step);
-        let bind = |path: &str, is_dir| Step::Bind { path: path.into(), is_dir };
-        assert!(has(bind("/usr/bin", true)) && has(bind("/usr/share/doc", true)) && has(bind("/etc/passwd", false)));
-        assert!(has(bind("/home", true)));
-        assert!(!has(bind("/etc/hosts", false)), "it has hosts of its own");
-        assert!(!plan.steps.iter().any(|step| matches!(step, Step::Bind { path, .. } if path.starts_with("/data/n1"))));
+        let bound: Vec<_> = plan
+            .steps
+            .iter()
+            .filter_map(|step| if let Step::Bind { path, .. } = step { path.to_str() } else { None })
+            .collect();
+        assert_eq!(bound, ["/etc/passwd", "/usr/bin", "/usr/share/doc"]);
     }
 
     #[test]

@@ -137,6 +137,9 @@ async fn a_container_has_a_world_of_its_own_and_cannot_change_the_hosts() {
         check sh -c 'echo nothing > /dev/null'
         check [ "$(ls /proc | grep -c '^[0-9]')" -le 4 ]
         check grep -q root /etc/passwd
+        check [ ! -e /etc/shadow ]
+        check [ -z "$(ls -A /home /root /srv /var/lib/dpkg 2>/dev/null | grep -v :)" ]
+        check [ "$(stat -c %a /tmp /var/tmp | uniq)" = 1777 ]
         check sh -c '! mount -t tmpfs tmpfs /tmp 2>/dev/null'
         check sh -c '! ls /proc/1/root/../../.holdfast-outside 2>/dev/null'
         check [ -z "$(ls -A /lost+found /mnt /media 2>/dev/null | grep -v :)" ]
@@ -160,8 +163,7 @@ async fn a_container_has_a_world_of_its_own_and_cannot_change_the_hosts() {
 #[ignore = "needs root and user namespaces"]
 async fn hidden_paths_are_absent_even_if_they_are_made_after_the_start() {
     for sandboxed in all_kinds().await {
-        // Each sandbox has its own `/tmp`.
-        let home = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+        let home = tempfile::tempdir().unwrap();
         let write = |path: &str| {
             fs::create_dir_all(home.path().join(path).parent().unwrap()).unwrap();
             fs::write(home.path().join(path), "").unwrap();
@@ -171,6 +173,7 @@ async fn hidden_paths_are_absent_even_if_they_are_made_after_the_start() {
         }
         let mut spec = sandboxed.spec(&["sh", "-c", "echo ready; exec sleep 600"]);
         let hidden = ["dir", "file", "shown/key", "shown/later", "missing/later"];
+        spec.sandbox.as_mut().unwrap().shown.push(home.path().to_owned());
         spec.sandbox.as_mut().unwrap().hidden.extend(hidden.map(|path| home.path().join(path)));
         let handle = sandboxed.start(0, &spec).await;
         until("the start", || output(&handle) == "ready\n").await;

@@ -206,9 +206,17 @@ pub(super) struct ClusterFlags {
     /// Default storage class [default: fuse where it works, otherwise standard].
     #[arg(long, value_name = "CLASS", value_enum)]
     pub(super) storage_class: Option<cli::commands::up::StorageClass>,
-    /// With `false`, host programs run in place of images that are not loaded.
-    #[arg(long, value_name = "true|false", default_value_t = true, action = clap::ArgAction::Set, require_equals = true)]
+    /// With `false`, only images that are loaded or built in run.
+    #[arg(long, value_name = "true|false", default_value_t = true, action = clap::ArgAction::Set, require_equals = true,
+        default_value_if("host_programs", "true", "false"))]
     pub(super) pull: bool,
+    /// Pull nothing, and run programs of this machine in place of images that are not loaded. With --pull=false,
+    /// HOLDFAST_HOST_PROGRAMS=true does the same.
+    #[arg(long)]
+    pub(super) host_programs: bool,
+    /// Directory that pods without an image see, besides the machine's programs; can be repeated.
+    #[arg(long, value_name = "DIR")]
+    pub(super) show: Vec<String>,
     #[command(flatten)]
     pub(super) registries: RegistryFlags,
 }

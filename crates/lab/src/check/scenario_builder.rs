@@ -5,7 +5,7 @@ use std::path::Path;
 
 use console::error::CliError;
 use faults::ProcessName;
-use local_cluster::shell_word;
+use local_cluster::{HOST_PROGRAMS_VARIABLE, boolean_variable, shell_word};
 use serde_json::{Value, json};
 use trace::source::{Source, dir_of};
 
@@ -83,6 +83,13 @@ fn installation(job: &Job<'_>, release: &Stages, dir: &Path, later: &[PlannedSte
     if !job.protocols.is_empty() && job.args.database.entrance != Some(NamedEntrance::None) {
         cluster["nodes"] = (flags.nodes + 1).into();
         cluster["client-node"] = ProcessName::Node(flags.nodes + 1).to_string().into();
+    }
+    // The start of the cluster refuses an invalid value.
+    if flags.host_programs || !flags.pull && matches!(boolean_variable(HOST_PROGRAMS_VARIABLE), Ok(Some(true))) {
+        cluster["host-programs"] = true.into();
+    }
+    if !flags.show.is_empty() {
+        cluster["show"] = flags.show.iter().map(|shown| seen_from(dir, shown)).collect();
     }
     if flags.lost_and_found {
         cluster["lost-and-found"] = true.into();

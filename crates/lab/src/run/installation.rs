@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cli::commands::missing_images::MissingImages;
 use cli::commands::pulls::until_all_pulled;
 use console::duration;
 use console::error::CliError;
@@ -27,6 +28,10 @@ const RESTARTS_MAX: u64 = 4;
 
 /// Pulls do not count towards `within_ms`. The Secrets of the cluster are hidden from now on, also if the wait is interrupted.
 pub(super) async fn wait_until_settled(steps: &Steps, within_ms: u64) -> Result<(), CliError> {
+    MissingImages::of_cluster(&steps.client).guard(until_settled(steps, within_ms)).await
+}
+
+async fn until_settled(steps: &Steps, within_ms: u64) -> Result<(), CliError> {
     let mut deadline = Instant::now().checked_add(Duration::from_millis(within_ms));
     let mut reported = Instant::now();
     let mut settling = Settling::default();

@@ -75,6 +75,9 @@ impl OwnCluster {
             allows_privileged: self.allows_privileged,
             ..given.up.options(&self.dir)
         };
+        if !scenario.needs.is_empty() && !given.pulls() {
+            options.nodes.has_host_programs.get_or_insert(true);
+        }
         if let Some(confinement) = confinement {
             options = confinement.restrict(options);
         }

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use cli::commands::apply::{Report, apply_all, wait_for_deployments};
 use cli::commands::fault::accounts::check_exists;
+use cli::commands::missing_images::MissingImages;
 use cli::commands::pulls::until_all_pulled;
 use cli::commands::readiness::wait_ready;
 use cli::commands::up::SETS_READY_MS_MAX;
-use cli::local_images;
 use cli::manifests::Manifest;
 use client::ClusterAddress;
 use client::objects::ApplyOptions;
@@ -99,7 +99,8 @@ impl Preparation<'_> {
     /// Custom objects come last, because their definitions must be there, and their webhooks must answer.
     async fn apply(&self) -> Result<(), CliError> {
         let (built_in, custom) = self.experiment.applied.built_in_and_custom();
-        local_images::warn(&ClusterAddress::Directory(self.experiment.dir.clone()), built_in).await;
+        let address = ClusterAddress::Directory(self.experiment.dir.clone());
+        let missing_images = MissingImages::of_manifests(&self.steps.client, &address, built_in).await;
         let sets = self.apply_all(built_in).await?;
         let state = block_in_place(|| newest_state(&self.experiment.dir))?;
         check_drivers(&state, &sets).map_err(|error| self.experiment.in_file(error))?;
@@ -107,9 +108,9 @@ impl Preparation<'_> {
         let early = self.apply_all(custom).await;
         if !built_in.iter().any(Manifest::is_of_webhooks) {
             early?;
-            return self.wait_until_ready(&sets, built_in).await;
+            return missing_images.guard(self.wait_until_ready(&sets, built_in)).await;
         }
-        self.wait_until_ready(&sets, built_in).await?;
+        missing_images.guard(self.wait_until_ready(&sets, built_in)).await?;
         let began = Instant::now();
         let mut applied = early;
         while applied.is_err() && began.elapsed() < WEBHOOK_WITHIN {

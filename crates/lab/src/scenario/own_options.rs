@@ -18,6 +18,9 @@ use super::command::reason;
 /// Options of `up` that a run sets itself, or has another field for.
 const RESERVED: [&str; 5] = ["agents", "data-dir", "detach", "filename", "new-cluster"];
 
+/// Unlike other flags, this one can be on without being given: by its variable, or by `needs`.
+const NO_HOST_PROGRAMS: &str = "--host-programs=false";
+
 /// The field `cluster` of a scenario.
 #[derive(Debug, Parser)]
 #[command(no_binary_name = true, disable_help_flag = true)]
@@ -50,9 +53,10 @@ impl OwnOptions {
             let value = fill(value.clone());
             for value in value.as_array().map_or(std::slice::from_ref(&value), Vec::as_slice) {
                 words.extend(match value {
+                    Value::Bool(false) if name == "host-programs" => Some(NO_HOST_PROGRAMS.to_owned()),
                     Value::Null | Value::Bool(false) => None,
                     Value::Bool(true) => Some(format!("--{name}")),
-                    Value::String(file) if name == "images" || name == "ceph" => {
+                    Value::String(file) if ["images", "ceph", "show"].contains(&name.as_str()) => {
                         Some(format!("--{name}={}", dir.join(file).display()))
                     }
                     Value::String(text) => Some(format!("--{name}={text}")),
@@ -62,7 +66,12 @@ impl OwnOptions {
         }
         let catalogue = given.get("images").and_then(|file| fill(file.clone()).as_str().map(str::to_owned));
         let others = given.into_keys().filter(|name| !["servers", "nodes"].contains(&name.as_str())).collect();
-        let flags = words.iter().filter_map(|word| word[2..].split('=').next()).map(str::to_owned).collect();
+        let flags = words
+            .iter()
+            .filter(|word| *word != NO_HOST_PROGRAMS)
+            .filter_map(|word| word[2..].split('=').next())
+            .map(str::to_owned)
+            .collect();
         Ok(Self { others, flags, catalogue, ..Self::try_parse_from(words).map_err(|error| explain(&error))? })
     }
 

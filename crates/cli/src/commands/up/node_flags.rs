@@ -1,5 +1,8 @@
 //! The flags of `up` about the profile, images, addresses and zones. The launcher has them, too, and the cluster remembers them.
 
+use std::ffi::OsString;
+use std::path::PathBuf;
+
 use clap::{Args, ValueEnum};
 use faults::ProcessName;
 use local_cluster::NodeOptions;
@@ -19,6 +22,14 @@ pub(crate) struct NodeFlags {
     /// or false].
     #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pull: Option<bool>,
+    /// Run programs of this machine in place of images that are not loaded, whatever their tags say.
+    /// HOLDFAST_HOST_PROGRAMS=true does the same [default: as at the last start, or false].
+    #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    host_programs: Option<bool>,
+    /// Directory that pods without an image see, besides the machine's programs; can be repeated. An empty value names none
+    /// [default: as at the last start, or none].
+    #[arg(long, value_name = "DIR")]
+    show: Vec<OsString>,
     #[command(flatten)]
     registries: RegistryFlags,
     /// Addresses of pods, nodes and services [default: as at the last start; private with a new --pull, loopback without].
@@ -44,8 +55,11 @@ enum PodAddresses {
 
 impl NodeFlags {
     pub(crate) fn options(&self) -> NodeOptions {
+        let shown = self.show.iter().filter(|dir| !dir.is_empty()).map(PathBuf::from);
         NodeOptions {
             pulls: self.pull,
+            has_host_programs: self.host_programs,
+            shown: (!self.show.is_empty()).then(|| shown.collect()),
             registries: self.registries.options(),
             has_private_addresses: self.pod_addresses.map(|kind| kind == PodAddresses::Private),
             zones: self.zones.clone(),
@@ -56,11 +70,13 @@ impl NodeFlags {
     }
 
     /// Each flag, and whether it is given.
-    pub(super) const fn given(&self) -> [(&'static str, bool); 7] {
+    pub(super) const fn given(&self) -> [(&'static str, bool); 9] {
         [
             ("--profile", self.profile.is_some()),
             ("--lost-and-found", self.lost_and_found.is_some()),
             ("--pull", self.pull.is_some()),
+            ("--host-programs", self.host_programs.is_some()),
+            ("--show", !self.show.is_empty()),
             ("the flags for registries", self.registries.are_given()),
             ("--pod-addresses", self.pod_addresses.is_some()),
             ("--zones", !self.zones.is_empty()),

@@ -71,8 +71,7 @@ fn sandboxes(node: &str, state: &str) -> String {
             "pods run in sandboxes, and files that they write outside their volumes take up memory".to_owned()
         }
         Sandboxes::On(RootKind::Bind) => {
-            "pods run in sandboxes with mostly read-only directories, because this machine allows no overlay file systems; \
-             they see credentials that you make after their start"
+            "pods run in sandboxes with mostly read-only directories, because this machine allows no overlay file systems"
                 .to_owned()
         }
         Sandboxes::NotWanted => without("as --runtime=process says"),

@@ -12,7 +12,8 @@ pub(super) enum Rule {
 /// The review looks at the values of `pull`, `runtime` and `network`.
 const ALLOWED_OF_UP: &str = "servers, nodes, pull, registry-mirror, insecure-registry, pod-addresses, zones, client-node, runtime, network, history, storage-class, profile, lost-and-found";
 const REFUSED_OF_UP: &[(&str, &str)] = &[
-    ("images, stand-in", "chooses programs of this machine in place of images"),
+    ("images, stand-in, host-programs", "chooses programs of this machine in place of images"),
+    ("show", "shows files of this machine to pods"),
     ("ceph, moved", "uses a Ceph cluster of yours"),
     ("allow-privileged", "gives pods all rights of root"),
     ("server-argument, agent-argument", "can set any option of the cluster's processes"),
