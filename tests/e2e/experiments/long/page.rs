@@ -65,7 +65,7 @@ fn the_page_draws_a_cut_between_pods_and_marks_a_pod_that_is_not_ready() {
 #[test]
 #[ignore = "needs python3, chromium and chromedriver"]
 fn the_page_of_a_replaced_cluster_says_so_and_has_no_buttons() {
-    let cluster = Cluster::up_with(&crate::harness::SMALL_WITHOUT_HOLDS);
+    let cluster = Cluster::up_with(&["--servers=1", crate::harness::LONG_LEASE]);
     let (_page, mut browser) = prepare(&cluster, "replaced");
     let mut browser = browser.stdout(Stdio::piped()).spawn().unwrap();
     browser.stdout.as_mut().unwrap().read_exact(&mut [0; "shown\n".len()]).unwrap();

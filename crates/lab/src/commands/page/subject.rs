@@ -6,6 +6,7 @@ use client::{Client, ClusterAddress, objects};
 use console::error::CliError;
 use local_cluster::{ClusterFile, Control, Layout};
 
+/// How long a button waits for servers that a fault has stopped.
 const STATUS_MS_MAX: u64 = 1_000;
 
 /// The reason why the cluster of the page does not run.
@@ -58,11 +59,13 @@ impl Subject {
 
     /// `None` while it runs, even if faults have stopped all its servers.
     pub(super) async fn absence(&self) -> Result<Option<Absence>, CliError> {
-        let status = objects::status(&Client::new(&self.address), true, STATUS_MS_MAX).await;
         let has_launcher = match self.dir() {
             Some(dir) => Control::connect(dir).await.is_ok(),
             None => false,
         };
+        // A client gives refusing servers some time to start, before it says that none runs.
+        let within_ms = if has_launcher { STATUS_MS_MAX } else { client::ANSWER_MS_MAX };
+        let status = objects::status(&Client::new(&self.address), true, within_ms).await;
         // This comes last, because the calls above may take a while.
         if let Some(absence) = self.absence_of_directory()? {
             return Ok(Some(absence));
