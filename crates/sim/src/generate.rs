@@ -193,6 +193,8 @@ fn setup(seed: u64) -> Setup {
             failure_permille: permille(failure),
             write_ms: (500, 4_000),
         },
+        lease_ms: None,
+        lease_grace_ms: None,
         drift_ppm_max,
         skew_ms_max,
         snapshot_entries: chance.between(20..=300),

@@ -38,6 +38,10 @@ pub struct Setup {
     pub network: Network,
     /// The behaviour of pods.
     pub pods: Pods,
+    /// The `--lease` of the servers, if they get one.
+    pub lease_ms: Option<u64>,
+    /// The `--grace` of the servers, if they get one.
+    pub lease_grace_ms: Option<u64>,
     /// How far clocks may run off, in millionths.
     pub drift_ppm_max: u64,
     /// How far the clocks that people read may be off.
@@ -101,6 +105,8 @@ impl Setup {
                 failure_permille: 0,
                 write_ms: (500, 2_000),
             },
+            lease_ms: None,
+            lease_grace_ms: None,
             drift_ppm_max: 0,
             skew_ms_max: 0,
             snapshot_entries: 200,

@@ -3,6 +3,7 @@
 
 mod hunt;
 mod lookout;
+mod options;
 mod played;
 mod player;
 mod proof;

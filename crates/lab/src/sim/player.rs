@@ -45,7 +45,7 @@ impl Script {
     pub(super) fn play(&self, seed: u64) -> Played {
         let file = &self.plan.scenario;
         let clients = clients_of(&file.loads).count() as u64 + 1;
-        let setup = Setup { servers: file.servers, nodes: file.nodes, clients, ..Setup::plain(seed) };
+        let setup = Setup { seed, clients, ..self.setup.clone() };
         let mut player = Player {
             stage: Stage::new(setup, BEGIN_MS),
             plan: Arc::clone(&self.plan),
@@ -112,7 +112,7 @@ impl Player {
             self.plan = Arc::new(Plan::new(&script.source, &self.picked).map_err(Failed::Step)?);
         }
         let plan = Arc::clone(&self.plan);
-        self.wait_for(&[Mode::SteadyBefore]).map_err(|failed| match failed {
+        self.wait_for(&[Mode::SteadyBefore], plan.scenario.ready_ms).map_err(|failed| match failed {
             Failed::Step(reason) | Failed::TimedOut(reason, _) => {
                 Failed::Step(format!("the cluster is not steady, so no step was executed: {reason}"))
             }
@@ -145,17 +145,18 @@ impl Player {
         // The confirmation of a restart comes some seconds after its command, which waits for it on a real cluster.
         let done_ms = self.stage.scenario.steps.iter().map(|step| step.at_ms).fold(self.stage.now_ms, u64::max);
         self.advance(done_ms + plan.scenario.rest_ms)?;
-        match self.wait_for(&[Mode::SteadyAfter, Mode::End]) {
+        match self.wait_for(&[Mode::SteadyAfter, Mode::End], None) {
             // A condition that stays false is reported with the other expectations.
             Err(Failed::Step(_) | Failed::TimedOut(..)) => Ok(()),
             outcome => outcome,
         }
     }
 
-    fn wait_for(&mut self, modes: &[Mode]) -> Result<(), Failed> {
+    fn wait_for(&mut self, modes: &[Mode], least_ms: Option<u64>) -> Result<(), Failed> {
         let plan = Arc::clone(&self.plan);
         plan.scenario.expectations.iter().filter_map(|one| one.awaited_in(modes)).try_for_each(|asked| {
-            let until_ms = self.stage.now_ms + asked.awaited.timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT).min(TIME_MS_MAX);
+            let within_ms = asked.awaited.timeout_ms.max(least_ms).unwrap_or(TIMEOUT_MS_DEFAULT);
+            let until_ms = self.stage.now_ms + within_ms.min(TIME_MS_MAX);
             self.wait(&asked.awaited.condition, until_ms, None, true)
         })
     }
@@ -566,6 +567,22 @@ expect: [{end: elections = 3}]
             let missed = (*name == "careless-force")
                 .then(|| expectations.iter().position(|one| one.place.ends_with("expect[1]")).unwrap());
             assert_eq!(played.failure_key(), missed.map(FailureKey::Expectation), "{name}");
+        }
+    }
+
+    #[test]
+    fn the_lease_and_the_profile_of_the_cluster_decide_when_a_hold_begins() {
+        for (option, seconds) in [
+            ("nodes: 3", 1..4),
+            ("server-argument: [--lease=10s, --grace, 3s]", 12..15),
+            ("profile: kubernetes", 40..60),
+        ] {
+            let steps =
+                "[{do: fault partition node of pod/web-0}, {do: wait --for=condition=Held pod/web-0 --timeout 2m}]";
+            let played = play(&format!("{{cluster: {{{option}}}, sets: {{web: 1}}, steps: {steps}, rest: 0s}}"));
+            assert_eq!(played.failure_key(), None, "{option}");
+            let took_ms = played.file.unwrap().1.facts.steps[1].took_ms;
+            assert!(seconds.contains(&(took_ms / 1_000)), "{option}: {took_ms}");
         }
     }
 

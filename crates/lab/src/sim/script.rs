@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use api::convert::{REPLICAS_MAX, budget_from_wire, set_from_wire};
+use api::convert::{REPLICAS_MAX, budget_from_wire, set_from_wire, template_to_wire};
 use api::manifest::Object;
 use api::name::check_set_name;
 use cli::commands::delete::{Cascade, Delete};
@@ -16,25 +16,52 @@ use cli::targets::{Selection, Targets};
 use cli::verb::Verb;
 use client::Resource;
 use console::error::CliError;
-use console::print;
+use domain::spec::{ClaimTemplate, SetSpec};
 use faults::{FaultKind, Injection, ProcessName, Selector};
 use local_cluster::{AGENTS_MAX, Request, SERVERS_MAX};
-use sim::scenario::Operation;
+use sim::scenario::{Operation, Setup};
 use trace::source::Source;
 
+use super::options;
 use crate::scenario::command::StepCommand;
 use crate::scenario::condition::{Awaited, Condition, Objects};
 use crate::scenario::expectation::Claim;
-use crate::scenario::{self, Inventory, Scenario};
+use crate::scenario::{self, Inventory, Scenario, Step};
 
 /// No time in a scenario may be longer.
 pub(super) const TIME_MS_MAX: u64 = 24 * 3_600_000;
 pub(super) const NAMESPACE: &str = "default";
+/// Only programs use the objects of these kinds, and simulated pods run none.
+const FOR_PROGRAMS: [&str; 9] = [
+    "ClusterRole",
+    "ClusterRoleBinding",
+    "ConfigMap",
+    "Endpoints",
+    "Role",
+    "RoleBinding",
+    "Secret",
+    "Service",
+    "ServiceAccount",
+];
+/// The class whose volumes behave as the simulated ones do.
+const CLASS: &str = "standard";
+/// The flags that would change the effect or the exit code of a command, each with its verb.
+const MISSING_FLAGS: [(&str, &str); 7] = [
+    ("scale", "--current-replicas"),
+    ("drain", "--grace-period"),
+    ("drain", "--disable-eviction"),
+    ("drain", "--eviction-timeout"),
+    ("delete", "--ignore-not-found"),
+    ("status", "--check"),
+    ("status", "--fail-on-two-copies"),
+];
 
 /// A scenario whose steps the simulator can carry out.
 #[derive(Debug)]
 pub(super) struct Script {
     pub(super) source: Source,
+    /// Its cluster, without the seed and the clients.
+    pub(super) setup: Setup,
     /// The operations that make its sets and its budgets.
     pub(super) objects: Vec<Operation>,
     /// The steps before `pick` is resolved.
@@ -76,9 +103,7 @@ impl Script {
                 ));
             }
         }
-        for option in file.own_cluster.iter().flat_map(|own| &own.others) {
-            print::note(format!("warning: cluster: {option} has no effect in the simulator"));
-        }
+        let setup = options::setup_of(file).map_err(|reason| CliError::in_file(&source.path, reason))?;
         let manifests = scenario::manifests::read(&source, file)?;
         let objects = objects(file, &manifests).map_err(|reason| CliError::in_file(&source.path, reason))?;
         let servers = (1..=file.servers).map(ProcessName::Server);
@@ -89,7 +114,7 @@ impl Script {
         };
         manifests.iter().for_each(|given| inventory.note_manifest(given));
         inventory.check(file).map_err(|reason| CliError::in_file(&source.path, reason))?;
-        Ok(Self { source, objects, plan: Arc::new(plan) })
+        Ok(Self { source, setup, objects, plan: Arc::new(plan) })
     }
 
     /// The seeds of the file.
@@ -129,6 +154,9 @@ impl Plan {
         {
             return Err(format!("{}: the simulator has no `prints`, `retry` or `timeout`", step.place));
         }
+        if let Some(step) = scenario.steps.iter().find(|step| step.hits.is_some()) {
+            return Err(format!("{}: the simulator has no `hits`", step.place));
+        }
         if let Some(step) = scenario.steps.iter().find(|step| step.when.iter().any(|when| when.condition().is_none())) {
             return Err(format!("{}: when: the simulator waits only for conditions", step.place));
         }
@@ -140,7 +168,8 @@ impl Plan {
             return Err("rest: the simulator runs for 24 hours at most".to_owned());
         }
         let actions = scenario.steps.iter().map(|step| {
-            let action = action(&step.command).map_err(|reason| format!("{}: do: {reason}", step.place))?;
+            let action = check_flags(step).and_then(|()| action(&step.command));
+            let action = action.map_err(|reason| format!("{}: do: {reason}", step.place))?;
             if TIME_MS_MAX < step.at_ms.unwrap_or(0).max(step.after_ms) {
                 return Err(format!("{}: at: the simulator runs for 24 hours at most", step.place));
             }
@@ -150,7 +179,7 @@ impl Plan {
     }
 }
 
-/// The operations for `sets` and `apply`. Simulated pods need no services, config maps and secrets.
+/// The operations for `sets` and `apply`.
 fn objects(file: &Scenario, manifests: &[Manifest]) -> Result<Vec<Operation>, String> {
     let mut operations = Vec::new();
     for (set, replicas) in &file.sets {
@@ -160,34 +189,62 @@ fn objects(file: &Scenario, manifests: &[Manifest]) -> Result<Vec<Operation>, St
         }
         operations.push(Operation::Apply { set: set.clone(), replicas: *replicas, flavor: 0 });
     }
-    for given in manifests {
-        let Some(object) = given.object().filter(|object| !matches!(object, Object::Endpoints(_))) else {
-            let (kind, name) = (given.kind(), given.name());
-            print::note(format!(
-                "warning: apply: {kind} {name:?} is skipped: the simulator takes only sets and disruption budgets"
-            ));
-            continue;
-        };
-        let refusal =
-            |reason: &dyn std::fmt::Display| format!("apply: {} {:?}: {reason}", object.kind().kind, object.name());
+    for given in manifests.iter().filter(|given| !FOR_PROGRAMS.iter().any(|kind| given.kind() == *kind)) {
+        let refusal = |reason: &dyn std::fmt::Display| format!("apply: {} {:?}: {reason}", given.kind(), given.name());
+        let unsupported = || refusal(&"the simulator takes only sets and disruption budgets");
+        let object = given.object().ok_or_else(unsupported)?;
         if !["", NAMESPACE].contains(&object.namespace()) {
             return Err(refusal(&"the simulator has only the namespace \"default\""));
         }
         let name = object.name().to_owned();
         operations.push(match object {
-            Object::StatefulSet(set) => Operation::ApplyLike {
-                set: name,
-                spec: Arc::new(set_from_wire(set).map_err(|error| refusal(&error))?.spec),
-            },
+            Object::StatefulSet(set) => {
+                let spec = set_from_wire(set).map_err(|error| refusal(&error))?.spec;
+                if let Some(part) = missing_part(&spec) {
+                    return Err(refusal(&format!("the simulator has no {part}")));
+                }
+                Operation::ApplyLike { set: name, spec: Arc::new(spec) }
+            }
             Object::PodDisruptionBudget(budget) => Operation::ApplyNamedBudget {
                 budget: name,
                 spec: budget_from_wire(budget).map_err(|error| refusal(&error))?.spec,
             },
-            Object::Service(_) | Object::ConfigMap(_) | Object::Secret(_) => continue,
-            _ => return Err(refusal(&"the simulator takes only sets and disruption budgets")),
+            _ => return Err(unsupported()),
         });
     }
     Ok(operations)
+}
+
+/// A part of a set that decides where or when its pods run, and that a simulated set lacks.
+fn missing_part(spec: &SetSpec) -> Option<&'static str> {
+    let template = &spec.template;
+    let pod = serde_json::json!(template_to_wire(template).spec);
+    let is_given = |field: &str| pod[field].as_array().is_some_and(|items| !items.is_empty());
+    let has_class = |claim: &ClaimTemplate| claim.spec.class.as_ref().is_some_and(|class| class.as_str() != CLASS);
+    let parts = [
+        ("nodeName", !template.node_name.as_str().is_empty()),
+        ("nodeSelector", !template.node_selector.is_empty()),
+        ("nodeAffinity", !template.node_affinity.is_empty()),
+        ("such podAffinity or podAntiAffinity", !template.pod_affinity.is_empty()),
+        ("topologySpreadConstraints", is_given("topologySpreadConstraints")),
+        ("schedulingGates", is_given("schedulingGates")),
+        ("readinessGates", !template.readiness_gates.is_empty()),
+        ("finalizers of pods", !template.finalizers.is_empty()),
+        ("claims outside of volumeClaimTemplates", !template.volumes.is_empty() || !template.ephemeral.is_empty()),
+        ("other storage class than standard", spec.claim_templates.iter().any(has_class)),
+    ];
+    parts.into_iter().find_map(|(name, is_given)| is_given.then_some(name))
+}
+
+fn check_flags(step: &Step) -> Result<(), String> {
+    if step.words == ["why"] {
+        return Err("the simulator has no `why` without an object, whose exit code depends on the state".to_owned());
+    }
+    let has = |flag: &str| step.words.iter().any(|word| word.split('=').next() == Some(flag));
+    match MISSING_FLAGS.iter().find(|(verb, flag)| has(verb) && has(flag)) {
+        Some((verb, flag)) => Err(format!("the simulator has no `{verb} {flag}`")),
+        None => Ok(()),
+    }
 }
 
 fn action(command: &StepCommand) -> Result<(Action, Option<Awaited>), String> {
@@ -226,9 +283,6 @@ fn action(command: &StepCommand) -> Result<(Action, Option<Awaited>), String> {
         Verb::Rollout(verb) => rollout(verb),
         Verb::Cordon(args) => operate(each_node(&args.nodes, |node| Operation::Cordon { node })?),
         Verb::Uncordon(args) => operate(each_node(&args.nodes, |node| Operation::Uncordon { node })?),
-        Verb::Drain(args) if args.eviction_timeout.is_some() => {
-            Err("the simulator has no --eviction-timeout: use --timeout".to_owned())
-        }
         Verb::Drain(args) => Ok((Action::Drain { node: node(&args.node)?, timeout_ms: args.timeout }, None)),
         Verb::Delete(args) => deletions(args),
         Verb::Member(Member::Add { .. }) => operate(vec![Operation::AddServer]),
@@ -326,7 +380,11 @@ fn deletions(args: &Delete) -> Result<(Action, Option<Awaited>), String> {
     let Targets::Objects(objects) = Targets::parse(&args.targets).map_err(|error| error.to_string())? else {
         return Err("the simulator deletes only objects that are named".to_owned());
     };
-    let orphan = matches!(args.cascade, Cascade::Orphan);
+    let orphan = match args.cascade {
+        Cascade::Background => false,
+        Cascade::Orphan => true,
+        Cascade::Foreground => return Err("the simulator has no `delete --cascade=foreground`".to_owned()),
+    };
     let grace_ms = match (args.force, args.now, args.grace_period) {
         (true, ..) => Some(0),
         (_, true, _) => Some(1_000),
@@ -372,6 +430,10 @@ pub(super) mod tests {
         let table = [
             ("scale sts/shop --replicas=1", "there is no statefulset \"shop\": the sets are web"),
             ("exec web-0 -- true", "unsupported command: the simulator has no programs"),
+            ("scale sts/web --replicas=1 --current-replicas=3", "no `scale --current-replicas`"),
+            ("drain n1 --disable-eviction", "no `drain --disable-eviction`"),
+            ("delete sts web --cascade foreground", "no `delete --cascade=foreground`"),
+            ("status --check", "no `status --check`"),
             ("cordon s1", "invalid node \"s1\""),
             ("cordon n4", "there is no node \"n4\": the nodes are n1, n2, n3"),
             ("delete service web", "the simulator has no service"),
@@ -403,10 +465,36 @@ pub(super) mod tests {
             ("{steps: [], expect: [{never: wait --for=condition=Held pod/a-0}]}", "expect[0]: there is no pod"),
             ("steps: [{when: starts a, do: fault clear}]", "only for conditions"),
             ("steps: [{when: recovers, do: fault clear}]", "only for conditions"),
+            ("{steps: [], cluster: {zones: [a, b]}}", "cluster: zones: the simulator has only"),
+            ("{steps: [], cluster: {storage-class: fuse}}", "cluster: storage-class: "),
+            ("{steps: [], cluster: {agent-argument: --heartbeat=5s}}", "cluster: agent-argument: "),
+            ("{steps: [], cluster: {server-argument: --tick=1s}}", "only --lease and --grace"),
+            ("{steps: [], cluster: {server-argument: --lease=1s}}", "two heartbeat intervals"),
+            ("{steps: [], apply: ['example:contrast']}", "apply: Deployment "),
             ("steps: [{at: 25h, do: fault clear}]", "24 hours at most"),
         ] {
             let error = script(text).unwrap_err();
             assert!(error.contains(expected), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_set_is_refused_if_its_pods_would_run_elsewhere_or_later() {
+        for (field, expected) in [
+            ("nodeSelector: {disk: ssd}", "no nodeSelector"),
+            ("volumes: [{name: data, persistentVolumeClaim: {claimName: shared}}]", "no claims outside"),
+            (
+                "topologySpreadConstraints: [{maxSkew: 1, topologyKey: zone, whenUnsatisfiable: DoNotSchedule}]",
+                "no topo",
+            ),
+        ] {
+            let pod = format!(
+                "{{metadata: {{labels: {{a: b}}}}, spec: {{containers: [{{name: a, image: busybox}}], {field}}}}}"
+            );
+            let spec = format!("{{selector: {{matchLabels: {{a: b}}}}, template: {pod}}}");
+            let set = format!("{{apiVersion: apps/v1, kind: StatefulSet, metadata: {{name: db}}, spec: {spec}}}");
+            let error = script(&format!("{{steps: [], apply: [{set}]}}")).unwrap_err();
+            assert!(error.contains(expected), "{field}: {error}");
         }
     }
 

@@ -12,8 +12,8 @@ use super::script::check_sort;
 
 /// The default grace of an agent for its pods.
 const SHUTDOWN_GRACE_MS: u64 = agent::SHUTDOWN_GRACE_MS_DEFAULT;
-/// How long after the restart of a node it is confirmed. By then, a node that is cut off counts as unreachable; a node
-/// that is not has reported its new boot.
+/// How long after the restart of a node it is confirmed, beside a lease that the scenario sets. By then, a node that is cut off counts
+/// as unreachable; a node that is not has reported its new boot.
 const CONFIRM_AFTER_MS: u64 = 5_000;
 
 #[derive(Clone, Debug)]
@@ -111,7 +111,9 @@ impl Stage {
     fn restart(&mut self, target: ProcessName, new_boot: bool) {
         self.put(self.now_ms, Action::Restart { target: process(target), new_boot });
         if let (ProcessName::Node(node), true) = (target, new_boot) {
-            self.operate(self.now_ms + CONFIRM_AFTER_MS, Operation::ConfirmRestart { node });
+            let Setup { lease_ms, lease_grace_ms, .. } = self.scenario.setup;
+            let after_ms = CONFIRM_AFTER_MS + lease_ms.unwrap_or(0) + lease_grace_ms.unwrap_or(0);
+            self.operate(self.now_ms + after_ms, Operation::ConfirmRestart { node });
         }
     }
 

@@ -255,14 +255,17 @@ impl Server {
         let options = Options { segment_bytes_max: setup.segment_bytes };
         let founders = server_store::founders(&self.disks, &owner, options.clone(), self.given_founders(setup))?;
         let (store, recovered) = ServerStore::open(&self.disks, owner, options)?;
+        let usual = Config::new(number, founders.into_keys().collect(), CLUSTER.into(), seed);
         let config = Config {
             snapshot_entries: setup.snapshot_entries,
+            lease_ms: setup.lease_ms.unwrap_or(usual.lease_ms),
+            grace_ms: setup.lease_grace_ms.unwrap_or(usual.grace_ms),
             keep_entries: KEEP_ENTRIES,
             event_level: self.event_level,
             rules: setup.profile.rules(),
             migration: super::migration::of_set,
             first_term,
-            ..Config::new(number, founders.into_keys().collect(), CLUSTER.into(), seed)
+            ..usual
         };
         let control = Control::recover(config, recovered).map_err(|error| Trouble::Refusal(chain(&error)))?;
         let shown = Arc::new(control.state().clone());
