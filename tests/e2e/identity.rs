@@ -366,6 +366,33 @@ fn on_the_same_machine_the_owner_needs_no_token() {
     assert_eq!(server.run(&[], &["get", "nodes"]).code, Some(0));
 }
 
+/// The kernel gives the number of this user to every user that it cannot name.
+fn cluster_that_cannot_tell_who_calls() -> crate::harness::Cluster {
+    needs::root();
+    let cluster = crate::harness::Cluster::prepared(&crate::harness::SMALL).of_ordinary_user();
+    let cluster = cluster.of_user(access::same_machine::OVERFLOW_USER);
+    cluster.up_again();
+    cluster
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_server_that_cannot_tell_who_calls_demands_the_token_that_its_owner_sends() {
+    let cluster = cluster_that_cannot_tell_who_calls();
+    let address = cluster.address("s1").parse().expect("it is an address");
+    assert_eq!(refusal_of(OWN, address).as_deref(), Some(api::reason::NO_TOKEN));
+    let file = cluster.path("owner-token");
+    let mode = std::os::unix::fs::MetadataExt::mode(&std::fs::metadata(&file).expect("it is written"));
+    assert_eq!(mode & 0o777, 0o600);
+    for line in
+        ["get nodes", "fault delay leader 1ms --for 1s", "token rotate", "token rotate --finish --force", "get nodes"]
+    {
+        cluster.ok(&line.split(' ').collect::<Vec<_>>());
+    }
+    cluster.ok(&["down", "--purge"]);
+    assert!(!file.exists());
+}
+
 #[test]
 #[ignore = "needs root and IPv6"]
 fn a_server_on_all_addresses_knows_its_owner_over_ipv4_and_ipv6() {

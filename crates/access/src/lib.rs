@@ -2,6 +2,7 @@
 //!
 //! On the machine of a local cluster, the kernel says which user has opened a connection ([`same_machine`]). All other
 //! callers send a token ([`token`]) over TLS ([`authority`], [`dial`]). [`rights`] is the one table of calls and callers.
+//! If the kernel does not say it, the owner sends a token, too ([`owner_token`]).
 //! [`liveness`] ends the connections between them that have fallen silent.
 
 pub mod account_token;
@@ -12,6 +13,7 @@ pub mod coalescing;
 pub mod dial;
 pub mod frames;
 pub mod liveness;
+pub mod owner_token;
 pub mod private_file;
 pub mod rights;
 pub mod same_machine;

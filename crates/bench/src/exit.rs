@@ -82,7 +82,7 @@ async fn fail_with_leader(local: &Local, is_killed: bool) -> Result<Duration, Cl
     let members = objects::status(local.client(), false, 2_000).await?.members;
     // The events come from a server that goes on.
     let others = local.client().addresses().zip(&members).filter(|(_, member)| member.name != leader.to_string());
-    let client = Client::of_servers(others.map(|(address, _)| address.to_owned()).collect())?;
+    let client = Client::of_owner(&local.data_dir, others.map(|(address, _)| address.to_owned()).collect())?;
     let mut pods = Events::start(&client, &["Pod"]).await?;
     let failed_at = Instant::now();
     local.fault(&partition(node)).await?;

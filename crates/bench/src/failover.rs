@@ -103,7 +103,7 @@ pub(super) async fn run(args: &Failover) -> Result<Report, CliError> {
     });
     let mut clients = JoinSet::new();
     for number in 0..args.clients {
-        let client = Client::of_servers(local.client().addresses().map(str::to_owned).collect())?;
+        let client = Client::of_owner(&local.data_dir, local.client().addresses().map(str::to_owned).collect())?;
         clients.spawn(change_on_and_on(client, number, Arc::clone(&load)));
     }
     let calm = stay_calm(&local, &load, args.calm).await?;

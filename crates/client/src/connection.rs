@@ -2,6 +2,7 @@
 //! of the messages that it carries.
 
 use std::future::poll_fn;
+use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
@@ -23,7 +24,7 @@ use crate::error::Error;
 use crate::health_tracker::HealthTracker;
 use crate::own_connection::OwnConnection;
 use crate::recent_revision::RecentRevision;
-use crate::token::caller_for;
+use crate::token::{caller_for, caller_with, token_of_owner};
 
 /// How long a call tries to get an answer.
 pub const ANSWER_MS_MAX: u64 = 10_000;
@@ -263,13 +264,22 @@ impl Client {
         Ok(client)
     }
 
+    /// A client of some servers of the local cluster in this directory, for its owner. It ignores the token of this process.
+    ///
+    /// # Errors
+    /// If an address is not `host:port`, or the [owner's token](token_of_owner) cannot be read.
+    pub fn of_owner(directory: &Path, addresses: Vec<String>) -> Result<Self, Error> {
+        let client = Self::with(caller_with(token_of_owner(directory)?.as_deref())?, Ok(addresses));
+        client.servers()?;
+        Ok(client)
+    }
+
     /// A client of this cluster that calls over TLS with the given token, in place of that of this process.
     ///
     /// # Errors
     /// If the text is not a token, or there is no cluster at the address.
     pub fn with_token(address: &ClusterAddress, token: &str) -> Result<Self, Error> {
-        let dialer = Dialer::new(Some(token)).map_err(|error| Error::Token(error.to_string()))?;
-        Ok(Self::with(Caller { dialer, wants_tls: true }, Ok(address.servers()?)))
+        Ok(Self::with(caller_with(Some(token))?, Ok(address.servers()?)))
     }
 
     /// A client of a server that is reached through this channel, such as one in the same process. It is for calls that need

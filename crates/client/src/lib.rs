@@ -33,7 +33,7 @@ pub use outage::{report_outages, resuming};
 pub use own_connection::OwnConnection;
 pub use resource::Resource;
 pub use set::Set;
-pub use token::{TOKEN_FILE_VARIABLE, TOKEN_VARIABLE, token, use_token_file};
+pub use token::{TOKEN_FILE_VARIABLE, TOKEN_VARIABLE, token, token_of_owner, use_token_file};
 pub use watch::{Watch, past_events, whole_history};
 
 /// Calls a method that only reads, and returns its reply: `read!(client, PodsClient.get(request))`.

@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use access::{Authority, Dialer, Token, authority, text_file};
+use access::{Authority, Dialer, Token, authority, owner_token, same_machine, text_file};
 use messages::cluster_file;
 
 use crate::address::{ClusterAddress, ROOT};
@@ -68,18 +68,41 @@ fn read(path: &Path) -> io::Result<String> {
 /// The caller of a cluster.
 pub(crate) fn caller_for(address: &ClusterAddress) -> Result<Caller, Error> {
     let token = token()?;
-    let dialer = |token: Option<&str>| Dialer::new(token).map_err(|error| Error::Token(error.to_string()));
-    let ClusterAddress::Directory(directory) = address else {
-        return Ok(Caller { dialer: dialer(token.as_deref())?, wants_tls: token.is_some() });
-    };
+    let ClusterAddress::Directory(directory) = address else { return caller_with(token.as_deref()) };
     let token = token.filter(|token| !is_of_other_cluster(token, directory));
-    let dialer = dialer(token.as_deref())?;
+    let of_owner = token_of_owner(directory)?;
+    // If the kernel does not say whose program listens, only the certificate shows that it is a server.
+    if of_owner.is_some() || (token.is_some() && same_machine::check().is_err()) {
+        return caller_with(token.or(of_owner).as_deref());
+    }
+    let dialer = caller_with(token.as_deref())?.dialer;
     // If there is no description, the first call says so.
     let dialer = match fs::metadata(directory.join(cluster_file::NAME)) {
         Ok(description) => dialer.only_listeners(vec![description.uid(), ROOT]),
         Err(_) => dialer,
     };
     Ok(Caller { dialer, wants_tls: false })
+}
+
+/// A caller that sends its token, if it has one, only over TLS.
+pub(crate) fn caller_with(token: Option<&str>) -> Result<Caller, Error> {
+    let dialer = Dialer::new(token).map_err(|error| Error::Token(error.to_string()))?;
+    Ok(Caller { dialer, wants_tls: token.is_some() })
+}
+
+/// The token that the owner of the local cluster in this directory needs, because its servers cannot tell who calls. `None` if they
+/// can, or if this user is not the owner.
+///
+/// # Errors
+/// If the file of the token cannot be read for another reason.
+pub fn token_of_owner(directory: &Path) -> Result<Option<String>, Error> {
+    use io::ErrorKind::{NotADirectory, NotFound, PermissionDenied};
+    let path = directory.join(owner_token::FILE);
+    match read(&path) {
+        Ok(text) => Ok(Some(text.trim().to_owned())),
+        Err(error) if matches!(error.kind(), NotFound | NotADirectory | PermissionDenied) => Ok(None),
+        Err(error) => Err(Error::Token(format!("cannot read a token from {}: {error}", path.display()))),
+    }
 }
 
 /// Whether a token is for another cluster than the local one in this directory, although its caller owns the local one, and so

@@ -1,6 +1,6 @@
-//! Access to a local cluster. Programs of its user need no token: servers ask the kernel whose they are. The processes of the
-//! cluster call through [links](crate::link), and need one. Servers make theirs from the authority, and the launcher makes those
-//! of agents.
+//! Access to a local cluster. Programs of its user need no token: servers ask the kernel whose they are. If it does not
+//! say, they send the [owner's token](owner_token). The processes of the cluster call through [links](crate::link), and need one.
+//! Servers make theirs from the authority, and the launcher makes those of agents.
 
 use std::ffi::OsString;
 use std::fs::{self, Permissions};
@@ -10,7 +10,7 @@ use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as 
 use std::path::{Path, PathBuf};
 
 use access::same_machine::{self, OVERFLOW_USER};
-use access::{Authority, Grant, Role, Token, private_file};
+use access::{Authority, Grant, Role, Token, owner_token, private_file};
 use anyhow::Context as _;
 use faults::ProcessName;
 use rustix::process::geteuid;
@@ -52,9 +52,7 @@ pub(crate) fn let_sudo_user_in(data_dir: &Path) -> io::Result<()> {
 pub(crate) fn is_of_another_user(connection: &TcpStream) -> bool {
     match same_machine::user_at(connection.as_fd()) {
         Ok(Some(user)) => user != ROOT && !trusted_users().contains(&user),
-        Ok(None) => connection.peer_addr().map_or(true, |address| address.ip().is_loopback()),
-        // Then the servers are open to all users.
-        Err(_) => false,
+        Ok(None) | Err(_) => connection.peer_addr().map_or(true, |address| address.ip().is_loopback()),
     }
 }
 
@@ -80,7 +78,6 @@ pub(crate) struct Access {
     file: PathBuf,
     authority: Authority,
     trusted_users: Vec<u32>,
-    is_closed: bool,
 }
 
 impl Access {
@@ -95,12 +92,15 @@ impl Access {
             private_file::save(&path, known.pem.as_str()).with_context(|| format!("writing {}", path.display()))?;
         }
         let authority = Authority::load_or_create(&path).with_context(|| format!("reading {}", path.display()))?;
-        Ok(Self { file: path, authority, trusted_users: trusted_users(), is_closed: same_machine::check().is_ok() })
-    }
-
-    /// Whether callers without a token are refused, unless they are programs of a trusted user.
-    pub(crate) fn is_closed(&self) -> bool {
-        self.is_closed
+        let trusted_users = trusted_users();
+        let token = layout.root().join(owner_token::FILE);
+        // The user who typed `sudo` is the last one, and root can read any file.
+        let written = match (same_machine::check(), trusted_users.last()) {
+            (Err(_), Some(&user)) => owner_token::save(&token, &authority, user),
+            _ => container_runtime::files::remove_file(&token),
+        };
+        written.with_context(|| format!("writing {}", token.display()))?;
+        Ok(Self { file: path, authority, trusted_users })
     }
 
     /// The flags that a server or an agent needs. The token of an agent is written before it starts.
@@ -113,9 +113,7 @@ impl Access {
                 for user in &self.trusted_users {
                     arguments.extend(["--trust-user".into(), user.to_string().into()]);
                 }
-                if self.is_closed {
-                    arguments.push("--require-tokens".into());
-                }
+                arguments.push("--require-tokens".into());
             }
             ProcessName::Node(_) => {
                 let path = layout.token(name);

@@ -22,7 +22,7 @@ from holdfast_client import (
     rpc,
     v1,
 )
-from holdfast_client._location import find_token
+from holdfast_client._location import find_token, locate
 from holdfast_client.testing import LocalCluster
 
 small = pytest.mark.holdfast("--servers=1", "--agents=1")
@@ -164,6 +164,16 @@ def test_a_token_file_may_have_a_byte_order_mark(
     monkeypatch.delenv("HOLDFAST_TOKEN", raising=False)
     monkeypatch.setenv("HOLDFAST_TOKEN_FILE", str(tmp_path / "token"))
     assert find_token(None) == "hf1.a.b.c.d.e.f"
+
+
+@small
+def test_the_token_of_the_owner_is_sent_if_the_cluster_has_one(cluster: LocalCluster) -> None:
+    directory = Path(cluster.data_dir)
+    assert locate(directory, None, None).token is None
+    (directory / "owner-token").write_text(cluster.run("token", "create", "viewer", "--role", "view"))
+    with Client(directory) as client, pytest.raises(HoldfastError) as refused:
+        client.list(v1.Secret)
+    assert refused.value.reason == "Role"
 
 
 @small

@@ -115,7 +115,7 @@ impl Clients {
         let server = place.and_then(|process| process.address).map(|address| address.to_string());
         let work = match (&load.program, server) {
             (None, None) => Work::Count(client),
-            (None, Some(server)) => Work::Count(Client::of_servers(vec![server])?),
+            (None, Some(server)) => Work::Count(Client::of_owner(dir, vec![server])?),
             (Some(words), server) => {
                 let layout = Layout::open(dir).map_err(anyhow::Error::from)?;
                 let log = File::options()
@@ -126,7 +126,7 @@ impl Clients {
                     words: words.iter().map(Into::into).collect(),
                     dir: source.dir().to_owned(),
                     cluster: server.map_or_else(|| layout.root().into(), Into::into),
-                    token: None,
+                    token: client::token_of_owner(dir)?,
                     log: log.map_err(|error| CliError::refused(format!("opening the log of the load: {error}")))?,
                 };
                 if let Some(node @ ProcessName::Node(_)) = place.map(|process| process.name) {

@@ -2,7 +2,7 @@
 
 use super::Guard;
 use crate::engine::forward::Forward;
-use ::access::{Authority, private_file};
+use ::access::{Authority, owner_token, private_file};
 use domain::access::{Access, Role};
 use domain::id::ServerId;
 use domain::{Command, EventLevel};
@@ -84,7 +84,8 @@ impl Guard {
         loop {
             changes.mark_unchanged();
             if let Some(newest) = self.authority().filter(|newest| newest.to_pem() != written) {
-                match private_file::save(path, newest.to_pem()) {
+                let renewed = owner_token::renew(&path.with_file_name(owner_token::FILE), &newest);
+                match private_file::save(path, newest.to_pem()).and(renewed) {
                     Ok(()) => newest.to_pem().clone_into(&mut written),
                     Err(error) => {
                         let error = &error as &dyn std::error::Error;

@@ -406,11 +406,7 @@ impl Guard {
             && let Err(error) = same_machine::check()
         {
             let error = &error as &dyn std::error::Error;
-            tracing::warn!(
-                error,
-                "programs of this machine need a token, too, because the kernel does not say whose they are: `holdfast token create \
-                 NAME` makes one"
-            );
+            tracing::info!(error, "programs of this machine need a token, too");
         }
     }
 }

@@ -89,8 +89,8 @@ pub fn leader(status: &Status) -> BoxFuture<'_, Option<(ProcessName, u64)>> {
         let mut asked = JoinSet::new();
         for process in status.processes.iter().filter(|process| process.state == ProcessState::Running) {
             let (name, Some(address)) = (process.name, process.address) else { continue };
+            let Ok(client) = Client::of_owner(&status.data_dir, vec![address.to_string()]) else { continue };
             asked.spawn(async move {
-                let client = Client::of_servers(vec![address.to_string()]).ok()?;
                 let status = objects::status(&client, true, ANSWER_MS_MAX).await.ok()?;
                 (status.leader == status.answered_by).then_some((name, status.term))
             });

@@ -16,6 +16,7 @@ from .errors import NoCluster
 
 DATA_DIR = ".holdfast"
 DESCRIPTION = "cluster.json"
+OWNER_TOKEN = "owner-token"
 CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----\n?", re.DOTALL)
 
 OPTIONS: list[tuple[str, int | str]] = [
@@ -97,12 +98,23 @@ def locate(cluster: Path | tuple[str, ...], token: str | None, certificate: str 
         raise NoCluster(f"no cluster found in {cluster}: `holdfast up` starts one") from None
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise NoCluster(f"reading {path}: {error!r}") from error
+    of_owner = token_of_owner(cluster)
     try:
         own = CERTIFICATE.findall((cluster / "authority.pem").read_text())[0]
     except (OSError, IndexError):
-        return Location(addresses, token, certificate)
-    # Its owner needs no token, and may have one in the environment for a cluster elsewhere.
-    return Location(addresses, token if token and is_signer(own, token) else None, certificate or own)
+        return Location(addresses, token or of_owner, certificate)
+    # Its owner may have a token in the environment for a cluster elsewhere.
+    return Location(addresses, token if token and is_signer(own, token) else of_owner, certificate or own)
+
+
+def token_of_owner(directory: Path) -> str | None:
+    """The token that the owner of a local cluster needs if its servers cannot tell who calls."""
+    try:
+        return (directory / OWNER_TOKEN).read_text().strip()
+    except (FileNotFoundError, PermissionError):
+        return None
+    except OSError as error:
+        raise NoCluster(f"cannot read a token from {directory / OWNER_TOKEN}: {error.strerror}") from error
 
 
 def is_signer(certificate: str, token: str) -> bool:
