@@ -4,7 +4,7 @@
 
 use crate::check::{Check, startup_ms_max};
 use crate::message::{
-    Exit, Failure, HookKind, LiveContainer, LiveContainerState, Milestones, Output, ProbeKind, ProbeResult,
+    Exit, Failure, Grace, HookKind, LiveContainer, LiveContainerState, Milestones, Output, ProbeKind, ProbeResult,
 };
 use crate::pull::Pull;
 use crate::value_sources::ValueSources;
@@ -195,7 +195,7 @@ impl ContainerRun {
             ..Milestones::default()
         });
         self.startup.is_good = self.milestones.is_startup_done;
-        // A hook that was running when its agent ended has ended with it, so it runs again.
+        // A postStart hook that was running when its agent ended has ended with it, so it runs again.
         let is_hook_over = self.milestones.is_post_start_done || spec.is_none_or(|spec| spec.post_start.is_none());
         self.post_start = if is_hook_over { PostStart::Done } else { PostStart::Wanted };
         // A container that has not started, or whose initial delay is not over, is known not to be ready.
@@ -501,6 +501,9 @@ impl ContainerRun {
             // A former agent has begun to stop it.
             return self.stop(now_ms, uid, Some(spec), grace_ms, out);
         }
+        // If a former agent has begun another stop, its reason is gone. The next stop begins anew.
+        self.milestones.grace = None;
+        self.milestones.is_pre_stop_done = false;
         match (self.post_start, &spec.post_start) {
             (PostStart::Wanted, Some(hook)) => {
                 self.post_start = PostStart::InFlight;
@@ -584,9 +587,11 @@ impl ContainerRun {
             }
             State::Stopping { grace_ms: former_ms, .. } if former_ms <= grace_ms => return,
             State::Running { since_ms } => {
-                if self.due_pre_stop(spec, grace_ms).is_some() {
-                    return self.prepare_stop(now_ms, uid, spec, grace_ms, out);
+                if self.milestones.grace.is_some() || self.due_pre_stop(spec, grace_ms).is_some() {
+                    self.prepare_stop(now_ms, uid, spec, grace_ms, out);
+                    return self.finish_pre_stop(now_ms, uid, out);
                 }
+                self.begin_grace(now_ms.saturating_sub(since_ms), grace_ms);
                 since_ms
             }
             State::Stopping { since_ms, .. } => since_ms,
@@ -600,19 +605,40 @@ impl ContainerRun {
         spec?.pre_stop.as_ref().filter(|_| 0 < grace_ms && !self.milestones.is_pre_stop_done)
     }
 
-    /// Begins the grace and the preStop hook. The signal waits for [`Self::stop`], or for the end of the grace.
+    /// Records the beginning of a grace for the next agent. The attempt has run for `ran_ms` under this agent.
+    fn begin_grace(&mut self, ran_ms: u64, length_ms: u64) {
+        if length_ms > 0 {
+            self.milestones.grace = Some(Grace { begun_after_ms: self.ran_before_ms + ran_ms, length_ms });
+        }
+    }
+
+    /// Begins the grace and the preStop hook, or continues those that a former agent has begun. The signal waits for
+    /// [`Self::stop`], or for the end of the grace.
     pub(crate) fn prepare_stop(
         &mut self,
         now_ms: u64,
         uid: Uid,
         spec: Option<&Container>,
-        grace_ms: u64,
+        mut grace_ms: u64,
         out: &mut Vec<Output>,
     ) {
         if let State::Running { since_ms } = self.state {
-            let hook = self.due_pre_stop(spec, grace_ms);
+            let mut hook = self.due_pre_stop(spec, grace_ms).cloned();
+            let ran_ms = now_ms.saturating_sub(since_ms);
+            if let Some(begun) = self.milestones.grace {
+                let passed_ms = (self.ran_before_ms + ran_ms).saturating_sub(begun.begun_after_ms);
+                // Only a grace of 0 kills the container without a signal.
+                grace_ms = grace_ms.min(begun.length_ms.min(grace_ms).saturating_sub(passed_ms).max(1));
+                // The hook has ended with the former agent, and must not run twice. Only a sleep can be continued.
+                hook = match hook {
+                    Some(Hook::Sleep { ms }) if ms > passed_ms => Some(Hook::Sleep { ms: ms - passed_ms }),
+                    _ => None,
+                };
+            } else {
+                self.begin_grace(ran_ms, grace_ms);
+            }
             self.state = State::PreStop { since_ms, begun_at_ms: now_ms, grace_ms, is_over: hook.is_none() };
-            if let Some(hook) = hook {
+            if let Some(hook) = &hook {
                 // A hook that uses up the grace runs on until its container is killed.
                 self.run_hook(uid, HookKind::PreStop, hook, grace_ms.saturating_add(AFTER_HOOK_MS_MIN), out);
             }

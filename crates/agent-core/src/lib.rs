@@ -35,8 +35,8 @@ pub use limits::{EVICTION_GRACE_MS, MEASURE_EVERY_MS, REASON_DEADLINE, REASON_EV
 pub use local::PLACE_RETRY_MS;
 pub use lookout::{LookoutPlan, NewestTerm};
 pub use message::{
-    CloseCause, Config, Exit, FIRST_PROCESS, Failure, HookKind, Input, LiveContainer, LiveContainerState, LivePod,
-    Milestones, Output, PodFile, ProbeKind, ProbeResult, PullSecret, VolumeContent,
+    CloseCause, Config, Exit, FIRST_PROCESS, Failure, Grace, HookKind, Input, LiveContainer, LiveContainerState,
+    LivePod, Milestones, Output, PodFile, ProbeKind, ProbeResult, PullSecret, VolumeContent,
 };
 pub use mounts::{BLOCK_MS_MIN, is_lasting_block};
 pub use outbox::RESEND_AFTER_MS;

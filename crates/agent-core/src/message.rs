@@ -80,6 +80,8 @@ pub struct Milestones {
     pub is_post_start_done: bool,
     /// The startup probe has succeeded.
     pub is_startup_done: bool,
+    /// The grace period, once the stop has begun. The preStop hook begins with it.
+    pub grace: Option<Grace>,
     /// The preStop hook has ended, or its time was over.
     pub is_pre_stop_done: bool,
     /// The container is being stopped, to be started again.
@@ -87,6 +89,15 @@ pub struct Milestones {
     /// The probe that caused the last restart of the container, or causes it now, with its message. `None` once this probe
     /// has succeeded.
     pub failed_probe: Option<(ProbeKind, String)>,
+}
+
+/// A grace period that has begun.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Grace {
+    /// How long the attempt had run at its beginning. Agents share no clock, but each knows the age of a process.
+    pub begun_after_ms: u64,
+    /// Its length.
+    pub length_ms: u64,
 }
 
 /// The state in which a container was found.

@@ -202,13 +202,26 @@ fn a_post_start_hook_is_repeated_only_if_it_has_not_ended() {
 }
 
 #[test]
-fn a_pre_stop_hook_is_repeated_only_if_it_has_not_ended() {
+fn a_pre_stop_hook_runs_once_and_the_next_agent_gives_the_rest_of_the_grace() {
     let hook = Some(Hook::Exec(vec!["true".to_owned()]));
-    let mut node = Node::running(Container { pre_stop: hook, ..main() });
-    assert_eq!(kinds(&node.assign(2, Some(30_000))), ["preStop hook"]);
-    assert_eq!(kinds(&node.restart(100)), ["preStop hook"]);
-    assert_eq!(kinds(&node.hooked(HookKind::PreStop)), ["stop within 30000"]);
-    assert_eq!(kinds(&node.restart(200)), ["stop within 30000"]);
+    for (pre_stop, first) in [(hook, "preStop hook"), (None, "stop within 30000")] {
+        let mut node = Node::running(Container { pre_stop, ..main() });
+        node.now_ms = 5_000;
+        assert_eq!(kinds(&node.assign(2, Some(30_000))), [first]);
+        assert_eq!(kinds(&node.restart(15_000)), ["stop within 20000"]);
+        assert_eq!(kinds(&node.restart(25_000)), ["stop within 10000"]);
+        assert_eq!(kinds(&node.restart(99_000)), ["stop within 2000"], "the grace is over");
+    }
+}
+
+#[test]
+fn the_next_agent_sleeps_for_the_rest_of_a_pre_stop_hook() {
+    let mut node = Node::running(Container { pre_stop: Some(Hook::Sleep { ms: 10_000 }), ..main() });
+    node.assign(2, Some(30_000));
+    let steps = node.restart(4_000);
+    assert!(matches!(steps[..], [Output::RunHook { hook: Hook::Sleep { ms: 6_000 }, .. }]), "{steps:?}");
+    node.now_ms = 6_000;
+    assert_eq!(kinds(&node.hooked(HookKind::PreStop)), ["stop within 20000"]);
 }
 
 #[test]
@@ -240,7 +253,7 @@ fn the_probe_that_caused_a_restart_is_named_until_it_succeeds() {
     }
     let message = "liveness probe of main fails: it says no";
     assert_eq!(kinds(&node.probed(ProbeKind::Liveness, false)), ["stop within 30000"]);
-    assert_eq!(kinds(&node.restart(2_000)), ["stop within 30000"], "the next agent goes on with it");
+    assert_eq!(kinds(&node.restart(3_000)), ["stop within 29000"], "the next agent goes on with it");
     node.exited(Exit { code: 143, is_out_of_memory: false });
     node.started();
     assert_eq!(node.status.message.as_str(), message);

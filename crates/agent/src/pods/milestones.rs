@@ -6,7 +6,7 @@
 use std::io;
 use std::path::Path;
 
-use agent_core::{Milestones, ProbeKind};
+use agent_core::{Grace, Milestones, ProbeKind};
 use container_runtime::files;
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +18,8 @@ const MILESTONES_FILE: &str = "milestones.json";
 struct MilestonesFile {
     is_post_start_done: bool,
     is_startup_done: bool,
+    /// The age of the attempt at the beginning of its grace period, and the length of that.
+    grace_ms: Option<(u64, u64)>,
     is_pre_stop_done: bool,
     is_restarting: bool,
     failed_probe: Option<(ProbeName, String)>,
@@ -53,11 +55,12 @@ impl From<&Milestones> for MilestonesFile {
             ProbeKind::Liveness => ProbeName::Liveness,
             ProbeKind::Startup => ProbeName::Startup,
         };
-        let Milestones { is_post_start_done, is_startup_done, is_pre_stop_done, is_restarting, failed_probe } =
+        let Milestones { is_post_start_done, is_startup_done, grace, is_pre_stop_done, is_restarting, failed_probe } =
             milestones;
         Self {
             is_post_start_done: *is_post_start_done,
             is_startup_done: *is_startup_done,
+            grace_ms: grace.map(|grace| (grace.begun_after_ms, grace.length_ms)),
             is_pre_stop_done: *is_pre_stop_done,
             is_restarting: *is_restarting,
             failed_probe: failed_probe.as_ref().map(|(kind, message)| (name(kind), message.clone())),
@@ -72,10 +75,17 @@ impl From<MilestonesFile> for Milestones {
             ProbeName::Liveness => ProbeKind::Liveness,
             ProbeName::Startup => ProbeKind::Startup,
         };
-        let MilestonesFile { is_post_start_done, is_startup_done, is_pre_stop_done, is_restarting, failed_probe } =
-            file;
+        let MilestonesFile {
+            is_post_start_done,
+            is_startup_done,
+            grace_ms,
+            is_pre_stop_done,
+            is_restarting,
+            failed_probe,
+        } = file;
         let failed_probe = failed_probe.map(|(name, message)| (kind(name), message));
-        Self { is_post_start_done, is_startup_done, is_pre_stop_done, is_restarting, failed_probe }
+        let grace = grace_ms.map(|(begun_after_ms, length_ms)| Grace { begun_after_ms, length_ms });
+        Self { is_post_start_done, is_startup_done, grace, is_pre_stop_done, is_restarting, failed_probe }
     }
 }
 
@@ -84,12 +94,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_file_of_an_earlier_release_has_no_grace() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join(MILESTONES_FILE), r#"{"is_pre_stop_done":true}"#).unwrap();
+        assert_eq!(read(dir.path()).unwrap(), Some(Milestones { is_pre_stop_done: true, ..Milestones::default() }));
+    }
+
+    #[test]
     fn milestones_come_back_and_damaged_ones_are_none() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(read(dir.path()).unwrap(), None);
         for kind in [ProbeKind::Readiness, ProbeKind::Liveness, ProbeKind::Startup] {
             let failed_probe = Some((kind, "it says \"no\"".to_owned()));
-            let milestones = Milestones { is_startup_done: true, failed_probe, ..Milestones::default() };
+            let grace = Some(Grace { begun_after_ms: 1, length_ms: 2 });
+            let milestones = Milestones { is_startup_done: true, grace, failed_probe, ..Milestones::default() };
             write(dir.path(), &milestones).unwrap();
             assert_eq!(read(dir.path()).unwrap(), Some(milestones));
         }
