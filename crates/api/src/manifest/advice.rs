@@ -67,9 +67,6 @@ pub(super) fn of_pod_spec(spec: &v1::PodSpec, top: &str) -> Vec<(String, String)
                 let sentence = format!("{condition}containers get no capabilities that concern the machine: {names}");
                 add("securityContext.capabilities.add", sentence);
             }
-            if container.ports.iter().any(|port| port.host_port != 0 && port.protocol == "UDP") && !spec.host_network {
-                add("ports", "a `hostPort` for UDP is reserved on the node, and leads nowhere".to_owned());
-            }
         }
     }
     advice
