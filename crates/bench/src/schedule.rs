@@ -97,10 +97,13 @@ pub(super) async fn fill(cluster: &Cluster, workload: &Workload) -> Result<(Dura
     let client = cluster.client();
     let options = ApplyOptions::default();
     apply_all(client, &read_classes(STORAGE_CLASSES), &options, apply::Report::Nothing).await?;
-    let sets: String = (0..workload.sets).map(|number| set(workload, number)).collect();
-    let parsed = manifest::parse("bench.yaml", &sets);
-    let documents =
-        parsed.map_err(|errors| CliError::refused(format!("invalid manifest of the measured set: {errors:?}")))?;
+    let mut documents = Vec::new();
+    for number in 0..workload.sets {
+        let parsed = manifest::parse("bench.yaml", &set(workload, number));
+        documents.extend(
+            parsed.map_err(|errors| CliError::refused(format!("invalid manifest of the measured set: {errors:?}")))?,
+        );
+    }
     let filter = v1::WatchRequest { kinds: vec!["Pod".to_owned()], ..v1::WatchRequest::default() };
     let mut events = Watch::start(client, filter).await?;
     let began_at = Instant::now();

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
-use api::manifest::{self, Document, ManifestError, Object, UntypedDocument};
+use api::manifest::{self, Allowance, Document, ManifestError, Object, UntypedDocument};
 use clap::Args;
 use console::error::CliError;
 use console::print;
@@ -16,8 +16,8 @@ use crate::kustomize;
 /// The storage classes of a new cluster.
 pub const STORAGE_CLASSES: &str = include_str!("../../../cluster-config/storage-classes.yaml");
 
-/// The largest file that is read. It takes about ten times its size in memory.
-const FILE_BYTES_MAX: u64 = 256 << 20;
+/// The largest file that is read.
+pub(crate) const FILE_BYTES_MAX: u64 = 256 << 20;
 
 /// One document of a file.
 #[derive(Debug)]
@@ -151,6 +151,8 @@ pub struct Manifests {
     pub objects: Vec<Manifest>,
     /// A line for each field without effect, and for each that Kubernetes would refuse.
     warnings: Vec<String>,
+    /// Counts the values of all files.
+    pub allowance: Allowance,
 }
 
 impl Sources {
@@ -198,7 +200,7 @@ impl Manifests {
         let (mut all, mut mistakes, mut hint) = (Self::default(), Vec::new(), None);
         for text in texts {
             let (name, text) = text?;
-            let content = manifest::read(&name, &text);
+            let content = manifest::read_within(&name, &text, &mut all.allowance);
             mistakes.extend(content.mistakes.iter().map(ToString::to_string));
             hint = hint.or_else(|| content.mistakes.into_iter().find_map(|mistake| mistake.hint));
             all.warnings.extend(content.warnings.iter().chain(&content.objections).map(ToString::to_string));
@@ -211,6 +213,9 @@ impl Manifests {
                 body,
             }));
             all.objects[first..].sort_by_key(|given| given.place(""));
+            if all.allowance.check().is_err() {
+                break;
+            }
         }
         if !mistakes.is_empty() {
             mistakes.extend(all.objects.iter().flat_map(Manifest::findings));

@@ -102,10 +102,10 @@ type Named = (&'static str, fn() -> String, &'static str);
 
 pub(super) const ALIASED: [Named; 8] = [
     ("aliases in many documents", || format!("---\n{}", book()).repeat(30), "expected one value, not 30"),
-    ("a list as a key", || format!("? [{}]\n: 1", "{a: b},".repeat(400_000)), "330000 scalars"),
+    ("a list as a key", || format!("? [{}]\n: 1", "{a: b},".repeat(400_000)), VALUES),
     ("aliases of a text", book, TEXT),
     ("aliases of maps", || format!("a: &a {}\nb: [{}]", chain(25), "*a,".repeat(40_000)), VALUES),
-    ("aliases of aliases", laughs, "may enclose 100000"),
+    ("aliases of aliases", laughs, VALUES),
     (
         "merges of an alias",
         || format!("a: &a {}\nb: [{}]", map(1_000, |_| 0.into()), "{<<: *a},".repeat(9_000)),
@@ -119,7 +119,7 @@ pub(super) const ALIASED: [Named; 8] = [
     (
         "anchors within anchors",
         || format!("a: {}{}{}", "&a [".repeat(90), "0,".repeat(99_000), "]".repeat(90)),
-        "may enclose",
+        "repeat too much text",
     ),
 ];
 

@@ -1,20 +1,13 @@
-//! The body of a request in YAML. It has the scalars of YAML 1.1, as in Kubernetes, and the [limits](schema::size) of a body in JSON. Mistakes get
+//! The body of a request in YAML. As in Kubernetes, it is converted to JSON first, whose [limits](schema::size) it has. Mistakes get
 //! no guesses, because each guess reads the text again.
 
-use schema::size::{Budget, Excess, ReadError, TEXT_BYTES_MAX, VALUES_MAX};
+use schema::size::{Budget, Excess, ReadError};
 use serde_json::Value;
-use serde_saphyr::budget::BudgetBreach;
-use serde_saphyr::{Error, Options};
 
-use super::node::{self, Place};
+use super::allowance::{Allowance, TooLarge};
+use super::node::Place;
 use super::syntax;
-
-/// How many scalars and brackets a body may have. There is room for a name with each value.
-const EVENTS_MAX: usize = 2 * VALUES_MAX + 10_000;
-/// How many anchors and how many aliases a body may have.
-const ANCHORS_MAX: usize = 50_000;
-/// How many scalars and brackets all anchors may enclose. The parser keeps a copy of each for every anchor around it.
-const ANCHORED_MAX: usize = 100_000;
+use super::yaml::{self, Dialect, Problem, YamlError};
 
 /// Why a body cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -37,65 +30,41 @@ pub enum BodyError {
 /// # Errors
 /// The first limit that it exceeds, or its first mistake. Several documents are refused before any of them is read.
 pub fn parse_body(text: &str, budget: &mut Budget) -> Result<Value, BodyError> {
-    let chunks = syntax::split(text);
-    let [chunk] = &chunks[..] else {
-        let line = 1 + chunks.get(1).map_or(0, |second| second.lines_before);
-        let message = format!("expected one value, not {}", chunks.len());
-        return Err(BodyError::Mistake { place: Place { line, column: 1 }, message });
+    let mut chunks = syntax::split(text);
+    let chunk = match (chunks.next(), chunks.next()) {
+        (Some(only), None) => only,
+        (first, second) => {
+            let line = 1 + second.as_ref().map_or(0, |second| second.lines_before);
+            let message = format!("expected one value, not {}", first.into_iter().chain(second).chain(chunks).count());
+            return Err(BodyError::Mistake { place: Place { line, column: 1 }, message });
+        }
     };
     match budget.read_json(chunk.text.as_bytes(), 0) {
         Ok(value) => return Ok(value),
         Err(ReadError::Excess(excess)) => return Err(excess.into()),
-        Err(ReadError::Syntax(_)) => {}
+        Err(ReadError::Syntax(_)) => *budget = Budget::default(),
     }
-    let read = node::with_enough_stack(|depth_max| {
-        let mut budget = Budget::default();
-        let read = budget.read_yaml(&chunk.text, options(depth_max));
-        budget.excess().map_or_else(|| read.map(|value| Ok((value, budget))), |excess| Ok(Err(excess)))
-    });
-    let (value, counted) = read.map_err(|error| explain(&error, chunk.lines_before))??;
-    *budget = counted;
-    Ok(value)
+    let mut allowance = Allowance::BODY;
+    let node = yaml::read(&chunk.text, Dialect::Kubectl, &mut allowance);
+    let node = node.map_err(|error| explain(error, chunk.lines_before))?;
+    let json = serde_json::to_vec(&node).expect("invariant: every key is a string");
+    drop(node);
+    budget.read_json(&json, 0).map_err(|error| match error {
+        ReadError::Excess(excess) => excess.into(),
+        ReadError::Syntax(message) => BodyError::Mistake { place: Place { line: 1, column: 1 }, message },
+    })
 }
 
-/// The parser's own limits matter only for the values that it keeps: those of anchors, and keys that are lists or maps.
-fn options(depth_max: usize) -> Options {
-    let mut options = node::dialect();
-    options.strict_booleans = false;
-    options.underscored_numbers_as_strings = false;
-    options.budget = serde_saphyr::budget! {
-        max_depth: depth_max,
-        max_nodes: usize::MAX,
-        max_events: EVENTS_MAX,
-        max_total_scalar_bytes: 2 * TEXT_BYTES_MAX,
-        max_anchors: ANCHORS_MAX,
-        max_aliases: ANCHORS_MAX,
-        max_recorded_anchor_events: ANCHORED_MAX,
-        max_recorded_anchor_bytes: TEXT_BYTES_MAX,
-        enforce_alias_anchor_ratio: false,
-    };
-    options
-}
-
-fn explain(error: &Error, lines_before: u64) -> BodyError {
-    let mut place = error.location().map_or(Place { line: 1, column: 1 }, Place::from);
-    place.line += lines_before;
-    let message = match node::cause(error) {
-        _ if node::is_too_deep(error) => return Excess::Depth.into(),
-        Error::Budget { breach: BudgetBreach::Events { .. }, .. } => {
-            format!("a body may have {EVENTS_MAX} scalars and brackets")
+fn explain(error: YamlError, lines_before: u64) -> BodyError {
+    match error.problem {
+        Problem::TooDeep => Excess::Depth.into(),
+        Problem::TooLarge(TooLarge::Values(_)) => Excess::Values.into(),
+        Problem::TooLarge(TooLarge::Text(_)) => Excess::Text.into(),
+        problem @ (Problem::Syntax(_) | Problem::Value(_) | Problem::Copies(_)) => {
+            let place = Place { line: error.place.line + lines_before, ..error.place };
+            BodyError::Mistake { place, message: problem.to_string() }
         }
-        Error::Budget { breach: BudgetBreach::ScalarBytes { .. }, .. } => return Excess::Text.into(),
-        Error::Budget { .. } => format!(
-            "a body may have {ANCHORS_MAX} anchors and as many aliases, and its anchors may enclose {ANCHORED_MAX} scalars \
-             and brackets with {TEXT_BYTES_MAX} bytes"
-        ),
-        cause => match syntax::plain_message(cause) {
-            message if message == syntax::TOO_MANY_BRACKETS => return Excess::Depth.into(),
-            message => format!("invalid YAML: {message}"),
-        },
-    };
-    BodyError::Mistake { place, message }
+    }
 }
 
 #[cfg(test)]
@@ -110,7 +79,7 @@ mod tests {
             "data: {a: 'no', b: 0644, d: ~, e: 1.5, f: -1, g: 99999999999999999999999, h: '5'}",
             "# head\n---\n8080: true\nfalse: 1\n1.5: |\n  text\n---\n# the end\n",
             "---\n{\"a\": \"\u{7f}\"}",
-            "a: &a {x: 1, w: 2}\nb: {w: 3, <<: *a}\nc: {<<: [{x: 4}, *a], z: 5}\nd: {<<: {<<: *a}}\ne: [*a, *a]\nf: {<<: ~}",
+            "a: &a {x: 1, w: 2}\nb: {w: 3, <<: *a}\nc: {<<: [{x: 4}, *a], z: 5}\nd: {<<: {<<: *a}}\ne: [*a, *a]",
             "a: &a {x: 1}\nb: &b {w: 1}\nc: {<<: *a, <<: *b}\nd: {\"<<\": x}\ne:\n  '<<': *a",
             &deep,
         ] {
@@ -133,7 +102,7 @@ mod tests {
         for (text, expected) in [
             ("a: 1\n---\n[".to_owned(), "body:2:1: expected one value, not 2"),
             (String::new(), "body:1:1: expected one value, not 0"),
-            ("#\n---\nb:\n  <<: 1\n".to_owned(), "body:4:3: invalid YAML: "),
+            ("#\n---\nb:\n  <<: 1\n".to_owned(), "body:4:7: `<<` needs a map"),
             ("a: {[b]: c}".to_owned(), "the name of a field"),
             ("a: {<<: 1}".to_owned(), "`<<` needs a map"),
             ("- ".repeat(101), "more than 100 levels"),
@@ -141,7 +110,7 @@ mod tests {
             (format!("a: &a {0}{1}\nb: {0}*a{1}", "[".repeat(60), "]".repeat(60)), "more than 100 levels"),
             (format!("a: &a {long}\nb: [{}]", "*a,".repeat(50)), "more than 4194304 bytes of text"),
             (format!("a: &a [{}]\nb: [{}]", "{},".repeat(200), "*a,".repeat(200)), "more than 160000 values"),
-            (format!("a: {}[{}]{}", "&a [".repeat(20), "1,".repeat(9_000), "]".repeat(20)), "may enclose 100000"),
+            (format!("a: {}[{}]{}", "&a [".repeat(30), "1,".repeat(9_000), "]".repeat(30)), "more than 200000 values"),
         ] {
             let refusal = parse_body(&text, &mut Budget::default()).unwrap_err().to_string();
             assert!(refusal.contains(expected), "{refusal}, not {expected}");

@@ -1,37 +1,117 @@
 //! JSON with the place of each value. YAML takes most JSON, but not a text with the character DEL, for example.
 
+use std::fmt;
 use std::iter::Peekable;
 use std::str::Chars;
 
-use serde::de::{Deserialize, Deserializer};
+use schema::size::Position;
+use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
-use super::node::{Node, Place, Value, ValueVisitor};
+use super::allowance::{Allowance, Size};
+use super::node::{Node, Place, Value};
 
-/// Reads one or several values, as `get --watch -o json` prints them. Returns nothing if the text is not JSON.
-pub(super) fn read(text: &str) -> Option<Vec<Node>> {
+/// Reads one or several values, as `get --watch -o json` prints them. Returns nothing if the text is not JSON, or exceeds the
+/// allowance.
+pub(super) fn read(text: &str, allowance: &mut Allowance) -> Option<Vec<Node>> {
     if !text.trim_start().starts_with(['{', '[']) {
         return None;
     }
-    let values = serde_json::Deserializer::from_str(text).into_iter();
-    let mut nodes = values.map(|value| value.map(|Unplaced(node)| node).ok()).collect::<Option<Vec<_>>>()?;
+    let mut nodes = Vec::new();
+    // The stream only finds the end of each value, because it takes no seed.
+    let mut stream = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
+    let mut start = 0;
+    while let Some(value) = stream.next() {
+        value.ok()?;
+        let mut parser = serde_json::Deserializer::from_str(&text[start..]);
+        nodes.push(Seed { allowance, position: Position::Element }.deserialize(&mut parser).ok()?);
+        start = stream.byte_offset();
+    }
     let mut places = Places { chars: text.chars().peekable(), next: Place { line: 1, column: 1 } };
     nodes.iter_mut().for_each(|node| places.assign(node));
     Some(nodes)
 }
 
-/// A value whose place is not known yet.
-struct Unplaced(Node);
+/// Reads one value, whose place is not known yet.
+struct Seed<'a> {
+    allowance: &'a mut Allowance,
+    position: Position,
+}
 
-impl From<Unplaced> for Node {
-    fn from(unplaced: Unplaced) -> Self {
-        unplaced.0
+impl Seed<'_> {
+    fn part(&mut self, position: Position) -> Seed<'_> {
+        Seed { allowance: self.allowance, position }
+    }
+
+    fn take<E: Error>(&mut self, size: Size) -> Result<(), E> {
+        self.allowance.take(size).map_err(E::custom)
+    }
+
+    fn scalar<E: Error>(mut self, value: Value) -> Result<Node, E> {
+        let node = unplaced(value);
+        self.take(node.size(self.position)).map(|()| node)
     }
 }
 
-impl<'de> Deserialize<'de> for Unplaced {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let value = deserializer.deserialize_any(ValueVisitor::<Self>::new())?;
-        Ok(Self(Node { value, place: Place::default() }))
+fn unplaced(value: Value) -> Node {
+    Node { value, place: Place::default() }
+}
+
+impl<'de> DeserializeSeed<'de> for Seed<'_> {
+    type Value = Node;
+
+    fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<Node, D::Error> {
+        parser.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Seed<'_> {
+    type Value = Node;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a value")
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<Node, E> {
+        self.scalar(Value::Null)
+    }
+
+    fn visit_bool<E: Error>(self, flag: bool) -> Result<Node, E> {
+        self.scalar(Value::Bool(flag))
+    }
+
+    fn visit_i64<E: Error>(self, number: i64) -> Result<Node, E> {
+        self.scalar(Value::Integer(number.into()))
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<Node, E> {
+        self.scalar(Value::Integer(number.into()))
+    }
+
+    fn visit_f64<E: Error>(self, number: f64) -> Result<Node, E> {
+        self.scalar(Value::Float(number))
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Node, E> {
+        self.scalar(Value::Text(text.to_owned()))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut list: A) -> Result<Node, A::Error> {
+        let mut items = Vec::new();
+        while let Some(item) = list.next_element_seed(self.part(Position::Element))? {
+            items.push(item);
+        }
+        items.shrink_to_fit();
+        self.take(Size::VALUE).map(|()| unplaced(Value::List(items)))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Node, A::Error> {
+        let mut entries = Vec::new();
+        while let Some(name) = map.next_key::<String>()? {
+            self.take::<A::Error>(Size::text(&name))?;
+            entries.push((unplaced(Value::Text(name)), map.next_value_seed(self.part(Position::Field))?));
+        }
+        let size = Size::values(self.position.map_values(entries.is_empty()));
+        self.take(size).map(|()| unplaced(Value::Map(entries)))
     }
 }
 
@@ -96,6 +176,10 @@ const fn is_between_values(char: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn read(text: &str) -> Option<Vec<Node>> {
+        super::read(text, &mut Allowance::default())
+    }
 
     /// The places of all values, in the order of the text.
     fn places(node: &Node) -> Vec<(u64, u64)> {

@@ -1,19 +1,12 @@
-//! Warnings about manifests that Holdfast applies and Kubernetes would refuse. The judges are the table of types and the
-//! validation of the Kubernetes API.
-//!
-//! As in Kubernetes, the validation of an object stops at the first value of a wrong type. The Kubernetes API leaves
-//! out a kept value of a wrong type, so that typed clients can read the object. `kubectl apply` still finds the value
-//! in `last-applied-configuration`.
-//!
-//! kubectl reads `y` and `n` without quotes as booleans, and Holdfast never does.
+//! Finds the faults that Kubernetes would refuse in a manifest. The judges are the table of types and the validation of the
+//! Kubernetes API. A value of a wrong type is a mistake here, too; the other faults get a warning.
 
 use schema::validation::{self, Cause};
-use schema::{Message, defaults};
+use schema::{Message, Mismatch, defaults};
 use serde_json::Value;
 
 use super::Object;
 use super::node::Node;
-use super::untyped::UntypedDocument;
 use crate::kinds::Verb;
 use crate::text::{quoted, shown};
 
@@ -35,36 +28,42 @@ impl Objection {
     }
 }
 
-/// The objections to a manifest as kubectl reads it, of which Holdfast has read `object`. There are none if Holdfast refuses it, too.
-pub(super) fn objections(manifest: &Node, object: &Object) -> Vec<Objection> {
-    let Some(message) = type_of(object) else { return Vec::new() };
-    let mut written = without_status(manifest);
-    let objections: Vec<_> = match schema::normalize(&mut written, message) {
-        // As in Kubernetes, the first value of a wrong type ends the check.
-        Err(mismatch) => vec![Objection::new(mismatch.path, &mismatch.message)],
-        Ok(unknown) => {
-            defaults::fill(&mut written);
-            let unknown = unknown.into_iter().map(|path| Objection::new(shown(&path).to_string(), "unknown field"));
-            unknown.chain(validation::check(&written, None).into_iter().map(Objection::of_cause)).collect()
-        }
-    };
-    if objections.is_empty() || !crate::convert::findings(object).is_empty() { Vec::new() } else { objections }
+/// The objections to a manifest, of which Holdfast has read `object`. There are none if the conversions refuse it.
+///
+/// # Errors
+/// The first value of a wrong type. As in Kubernetes, it ends the check.
+pub(super) fn objections(manifest: &Node, object: &Object) -> Result<Vec<Objection>, Mismatch> {
+    let Some(message) = type_of(object) else { return Ok(Vec::new()) };
+    let mut written = without_status(super::value::to_json(manifest, &mut Vec::new()));
+    let objections = schema::normalize(&mut written, message).map(|unknown| {
+        defaults::fill(&mut written);
+        let unknown = unknown.into_iter().map(|path| Objection::new(shown(&path).to_string(), "unknown field"));
+        unknown.chain(validation::check(&written, None).into_iter().map(Objection::of_cause)).collect()
+    });
+    if objections.as_ref().is_ok_and(Vec::is_empty) || crate::convert::findings(object).is_empty() {
+        objections
+    } else {
+        Ok(Vec::new())
+    }
 }
 
-/// The objection to a value of a wrong type that only kubectl would send. A server makes all other checks of such a document.
-pub(super) fn objection_to_untyped(manifest: &Node, document: &UntypedDocument) -> Option<Objection> {
-    let message = Message::find(document.api_version(), document.kind())?;
-    let mismatch = schema::check(&without_status(manifest), message).err()?;
-    schema::check(&document.json, message).is_ok().then(|| Objection::new(mismatch.path, &mismatch.message))
+/// Checks the types of the kept fields of a message, which can hold any JSON.
+///
+/// # Errors
+/// The first value of a wrong type.
+pub fn check_kept_types(object: &Object) -> Result<(), Mismatch> {
+    let Some(message) = type_of(object).filter(|_| crate::kept::has_kept_fields(object)) else { return Ok(()) };
+    // The conversions refuse a kept field that is not JSON.
+    let Ok(json) = serde_json::to_value(object) else { return Ok(()) };
+    schema::normalize(&mut without_status(json), message).map(drop)
 }
 
 /// An apply ignores the status, and that of an exported object has fields that Kubernetes lacks.
-fn without_status(manifest: &Node) -> Value {
-    let mut written = super::value::to_json(manifest, &mut Vec::new());
-    if let Value::Object(fields) = &mut written {
+fn without_status(mut object: Value) -> Value {
+    if let Value::Object(fields) = &mut object {
         fields.remove("status");
     }
-    written
+    object
 }
 
 /// The warnings for a change from `before` to `after` that Kubernetes does not allow. Both objects come from a server.

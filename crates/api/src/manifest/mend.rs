@@ -6,9 +6,11 @@ use std::sync::LazyLock;
 
 use prost::Message as _;
 
-use super::node::{Node, Place};
+use super::allowance::Allowance;
+use super::node::Place;
 use super::reader::Finding;
 use super::syntax::says_something;
+use super::yaml::{self, Dialect};
 
 /// How much text is read to test the guesses for one document. Each test reads the document again.
 const TESTED_BYTES_MAX: usize = 512 << 10;
@@ -32,6 +34,9 @@ impl Tests {
     /// Finds a change of one line after which the document can be read, or at least further than to `failed_at`. The
     /// lines nearest to that place are tried first.
     pub(super) fn find_mend(&mut self, text: &str, failed_at: Place) -> Option<Mend> {
+        if text.len() > self.bytes_left {
+            return None;
+        }
         let lines: Vec<&str> = text.lines().collect();
         let mut suspects = suspects(&lines);
         suspects.sort_by_key(|suspect| (suspect.line_number()).abs_diff(failed_at.line));
@@ -39,9 +44,9 @@ impl Tests {
             for (mended, message) in suspect.guesses() {
                 self.bytes_left = self.bytes_left.checked_sub(text.len())?;
                 let text = replaced(&lines, suspect.index, &mended);
-                let reads_further = match Node::parse(&text) {
+                let reads_further = match yaml::read(&text, Dialect::Kubectl, &mut Allowance::default()) {
                     Ok(_) => true,
-                    Err(error) => error.location().is_some_and(|location| failed_at < Place::from(location)),
+                    Err(error) => error.place > failed_at,
                 };
                 if reads_further {
                     let lead = suspect.line.chars().take_while(|&c| c.is_whitespace() || c == '-');

@@ -5,7 +5,9 @@
 //! Objects of kinds without a message are read as JSON, which a server checks.
 
 mod advice;
+mod allowance;
 mod body;
+mod count;
 mod default;
 mod encoding;
 mod json;
@@ -15,26 +17,31 @@ mod mend;
 mod node;
 mod output;
 mod reader;
+mod scalar;
 pub mod settings;
 mod syntax;
 mod unsupported;
 mod untyped;
 mod value;
+mod yaml;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+pub use allowance::{Allowance, Size, TooLarge};
 pub use body::{BodyError, parse_body};
 pub use encoding::{EncodingError, decode};
 pub use known::is_kind_elsewhere;
-pub use kubernetes::objections_to_change;
+pub use kubernetes::{check_kept_types, objections_to_change};
 pub use messages::object::{KINDS, Kind, Object, Typed};
 pub use node::Place;
 pub use output::{ListWriter, list_to_json, list_to_yaml, to_json, to_yaml};
 pub use unsupported::kept_field_names;
 pub use untyped::UntypedDocument;
-pub use value::{parse_value, parse_values};
+pub use value::{parse_value, parse_values, parse_values_within};
+pub use yaml::Dialect;
 
+use schema::size::{Excess, Position, VALUES_MAX};
 use serde::Deserialize as _;
 
 use node::{Node, Value};
@@ -45,6 +52,8 @@ use crate::v1;
 
 /// Beyond this many, mistakes are not told.
 const ERRORS_MAX: usize = 100;
+/// No valid name or API version is longer. A longer one is not copied for each of the values that it concerns.
+const NAME_BYTES_MAX: usize = 317;
 
 /// An object and where it stands.
 #[derive(Clone, Debug, PartialEq)]
@@ -123,14 +132,19 @@ pub struct Content {
 /// Reads all documents of a file, which may have none.
 #[must_use]
 pub fn read(file_name: &str, text: &str) -> Content {
+    read_within(file_name, text, &mut Allowance::default())
+}
+
+/// Reads all documents of one of several files that share an allowance. It stops where that is exceeded.
+#[must_use]
+pub fn read_within(file_name: &str, text: &str, allowance: &mut Allowance) -> Content {
     let mut all = Found::default();
     let mut objections = Vec::new();
     for chunk in syntax::split(text) {
         let mut found = Found::default();
-        let (nodes, mended) = syntax::read(&chunk.text);
+        let (nodes, mended) = syntax::read(&chunk.text, Dialect::Kubectl, allowance);
         for node in nodes.iter().filter(|node| !node.is_null()) {
-            let for_kubectl = if nodes.len() == 1 { node.parse_as_kubectl(&chunk.text) } else { None };
-            found.read(node, Some(for_kubectl.as_ref().unwrap_or(node)));
+            found.read(node, Origin::Manifest);
         }
         found.findings.extend(mended);
         found.shift(chunk.lines_before);
@@ -138,7 +152,12 @@ pub fn read(file_name: &str, text: &str) -> Content {
         all.findings.extend(found.findings);
         all.untyped.extend(found.untyped);
         all.warnings.extend(found.warnings);
-        objections.extend(found.objections);
+        if objections.len() < ERRORS_MAX {
+            objections.extend(found.objections);
+        }
+        if all.findings.len() >= ERRORS_MAX || allowance.check().is_err() {
+            break;
+        }
     }
     let Found { documents, mut findings, untyped, warnings, .. } = all;
     if !findings.is_empty()
@@ -180,7 +199,7 @@ pub fn parse_json(value: &serde_json::Value) -> Result<Object, Vec<ManifestError
 pub fn read_json(value: &serde_json::Value) -> Result<(Object, Vec<ManifestError>), Vec<ManifestError>> {
     let mut found = Found::default();
     let node = Node::of_json(value);
-    found.read(&node, None);
+    found.read(&node, Origin::Json);
     found.findings.extend(found.untyped.iter().map(UntypedDocument::refusal));
     if found.findings.is_empty() && found.documents.len() != 1 {
         found.note(&node, "", format!("expected one object, not {}", found.documents.len()));
@@ -227,7 +246,7 @@ pub fn warnings(object: &Object) -> Vec<String> {
     // Only the reader knows the message that a kept field belongs to, and so the reason why it has no effect.
     let json = serde_json::to_value(object).expect("invariant: every message can be written as JSON");
     let mut found = Found::default();
-    found.read(&Node::of_json(&json), None);
+    found.read(&Node::of_json(&json), Origin::Json);
     each_once("", found.warnings).into_iter().map(|warning| warning.message).collect()
 }
 
@@ -250,6 +269,15 @@ fn located(file_name: &str, finding: Finding) -> ManifestError {
     ManifestError { file: file_name.to_owned(), line: place.line, column: place.column, path, message, hint }
 }
 
+/// Where an object comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    /// A user has written it, so it is also checked as Kubernetes would.
+    Manifest,
+    /// It is stored already, or a server checks it.
+    Json,
+}
+
 /// The content of a document.
 #[derive(Default)]
 struct Found {
@@ -265,9 +293,11 @@ impl Found {
         self.findings.push(Finding { place: node.place, path: path.to_owned(), message, hint: None });
     }
 
-    /// Reads an object, or a list of objects. `for_kubectl` is the same text as kubectl reads it; without that, objections are not
-    /// looked for.
-    fn read(&mut self, node: &Node, for_kubectl: Option<&Node>) {
+    /// Reads an object, or a list of objects.
+    fn read(&mut self, node: &Node, origin: Origin) {
+        if self.findings.len() >= ERRORS_MAX {
+            return;
+        }
         let Value::Map(entries) = &node.value else {
             let message = format!("an object must be a map with apiVersion and kind, not {}", node.describe());
             return self.note(node, "", message);
@@ -282,14 +312,13 @@ impl Found {
         if let Some(item_kind) = kind.strip_suffix("List")
             && (item_kind.is_empty() || known::all_kinds().any(|known| known == item_kind))
         {
-            return self.read_list(node, for_kubectl, entries, item_kind);
+            return self.read_list(node, origin, entries, item_kind);
+        }
+        if origin == Origin::Manifest && node.size(Position::Element).values > VALUES_MAX {
+            return self.note(node, "", format!("the object has {}", Excess::Values));
         }
         if known::is_foreign(node.text("apiVersion").unwrap_or_default(), kind) {
-            let document = UntypedDocument::of(node);
-            if let Some(objection) = for_kubectl.and_then(|node| kubernetes::objection_to_untyped(node, &document)) {
-                self.objections.push(Finding::at(document.place(&objection.path), objection.sentence));
-            }
-            return self.untyped.push(document);
+            return self.untyped.push(UntypedDocument::of(node));
         }
         let kind = match KINDS.iter().find(|known| known.kind == *kind) {
             Some(known) => *known,
@@ -308,19 +337,27 @@ impl Found {
         let document = self.read_object(node, kind, is_former);
         if let Some(document) = document
             && self.findings.len() == known_mistakes
+            && (origin == Origin::Json || self.check_as_kubernetes(node, &document, is_former))
         {
-            // A former version has had its warning.
-            if let Some(node) = for_kubectl.filter(|_| !is_former) {
-                self.note_objections(node, &document);
-            }
             self.documents.push(document);
         }
     }
 
-    fn note_objections(&mut self, node: &Node, document: &Document) {
-        for objection in kubernetes::objections(node, &document.object) {
-            self.objections.push(Finding::at(document.place(&objection.path), objection.sentence));
+    /// Returns whether all values have the types that Kubernetes demands.
+    fn check_as_kubernetes(&mut self, node: &Node, document: &Document, is_former: bool) -> bool {
+        match kubernetes::objections(node, &document.object) {
+            Err(mismatch) => {
+                self.findings.push(Finding::at(document.place(&mismatch.path), mismatch.to_string()));
+                return false;
+            }
+            // A former version has had its warning.
+            Ok(_) if is_former => {}
+            Ok(objections) => {
+                let located = objections.into_iter().map(|one| Finding::at(document.place(&one.path), one.sentence));
+                self.objections.extend(located.take(ERRORS_MAX));
+            }
         }
+        true
     }
 
     fn note_missing_kind(&mut self, node: &Node, entries: &[(Node, Node)]) {
@@ -354,8 +391,8 @@ impl Found {
     }
 
     /// `item_kind` is empty for a list of any objects.
-    fn read_list(&mut self, node: &Node, for_kubectl: Option<&Node>, entries: &[(Node, Node)], item_kind: &str) {
-        for (key, _) in entries {
+    fn read_list(&mut self, node: &Node, origin: Origin, entries: &[(Node, Node)], item_kind: &str) {
+        for (key, _) in entries.iter().take(ERRORS_MAX) {
             let name = key.as_key();
             if !["apiVersion", "kind", "metadata", "items"].contains(&name.as_str()) {
                 self.note(key, &name, format!("unknown field `{}`", shown(&name)));
@@ -363,15 +400,14 @@ impl Found {
         }
         match node.entry("items") {
             Some((_, Node { value: Value::List(items), .. })) if item_kind.is_empty() => {
-                for (index, item) in items.iter().enumerate() {
-                    self.read(item, for_kubectl.and_then(|list| list.item(index)));
+                for item in items {
+                    self.read(item, origin);
                 }
             }
             Some((_, Node { value: Value::List(items), .. })) => {
-                let version = node.text("apiVersion").unwrap_or_default();
-                let complete = |item: &Node| item.clone().or_text("kind", item_kind).or_text("apiVersion", version);
-                for (index, item) in items.iter().enumerate() {
-                    self.read(&complete(item), for_kubectl.and_then(|list| list.item(index)).map(complete).as_ref());
+                let version = node.text("apiVersion").filter(|text| text.len() <= NAME_BYTES_MAX).unwrap_or_default();
+                for item in items {
+                    self.read(&item.clone().or_text("kind", item_kind).or_text("apiVersion", version), origin);
                 }
             }
             Some((_, items)) if !items.is_null() => {

@@ -25,7 +25,20 @@ impl<'a, T> List<'a, T> {
 /// # Errors
 /// If a value has no form in YAML; objects always have one.
 pub fn to_yaml(value: &impl Serialize) -> Result<String, serde_json::Error> {
-    serde_saphyr::to_string(value).map_err(serde_json::Error::custom)
+    let text = serde_saphyr::to_string(value).map_err(serde_json::Error::custom)?;
+    if !has_block_that_begins_with_a_tab(&text) {
+        return Ok(text);
+    }
+    let options = serde_saphyr::ser_options! { prefer_block_scalars: false };
+    serde_saphyr::to_string_with_options(value, options).map_err(serde_json::Error::custom)
+}
+
+/// kubectl takes such a tab for a part of the indentation, and refuses the file.
+fn has_block_that_begins_with_a_tab(yaml: &str) -> bool {
+    let lines = yaml.lines().filter(|line| !line.is_empty());
+    lines.clone().zip(lines.skip(1)).any(|(line, next)| {
+        line.trim_end_matches(['+', '-']).ends_with(['|', '>']) && next.trim_start_matches(' ').starts_with('\t')
+    })
 }
 
 /// Writes an object (or any answer) as JSON, indented as kubectl does.

@@ -9,12 +9,12 @@ use serde::de::value::{Error, StringDeserializer};
 use serde::de::{DeserializeSeed, Deserializer, Error as _, IntoDeserializer, MapAccess, SeqAccess, Visitor};
 use serde::forward_to_deserialize_any;
 
-use super::ERRORS_MAX;
 use super::default::is_harmless;
 use super::known::{closest, has_field_elsewhere};
 use super::node::{Node, Place, Value};
 use super::unsupported::{Treatment, treatment};
 use super::value::to_json;
+use super::{ERRORS_MAX, NAME_BYTES_MAX};
 use crate::text::shown;
 
 /// The refusal of an object that has a `generateName` and no name.
@@ -98,9 +98,10 @@ impl<'a> Reader<'a> {
     fn note_wrong_type(&self, wanted: &str) {
         let message = format!("{} must be {wanted}, not {}", field_of(&self.path), self.node.describe());
         let hint = match (&self.node.value, wanted) {
-            (Value::Integer(number), "a string") => Some(format!("write it in quotes: \"{number}\"")),
-            (Value::Bool(flag), "a string") => Some(format!("write it in quotes: \"{flag}\"")),
-            (Value::Float(_), "a string") => Some("write it in quotes".to_owned()),
+            (Value::Integer(_) | Value::Float(_), "a string") => Some("write it in quotes".to_owned()),
+            (Value::Bool(_), "a string") => {
+                Some("write it in quotes: without them, yes, no, on, off, y and n are booleans, too".to_owned())
+            }
             (Value::Text(text), "a number") if text.parse::<i64>().is_ok() => {
                 Some(format!("write it without quotes: {text}"))
             }
@@ -176,10 +177,6 @@ impl<'a> Reader<'a> {
         let mut seen = BTreeSet::new();
         let mut distinct = Vec::new();
         for (key, value) in self.entries() {
-            if let Some(message) = key.refuse_as_key() {
-                self.note(key.place, self.path.clone(), message, None);
-                continue;
-            }
             let name = key.as_key();
             let path = child_path(&self.path, &name);
             if seen.insert(name.clone()) {
@@ -209,15 +206,6 @@ pub(super) fn child_path(path: &str, name: &str) -> String {
         (_, true) => format!("{path}[{name:?}]"),
         (true, false) => name.to_owned(),
         (false, false) => format!("{path}.{name}"),
-    }
-}
-
-/// The value of a word that is a flag in YAML 1.1, which Kubernetes reads.
-fn flag_of_word(word: &str) -> Option<bool> {
-    match word.to_lowercase().as_str() {
-        "yes" | "on" => Some(true),
-        "no" | "off" => Some(false),
-        _ => None,
     }
 }
 
@@ -266,15 +254,11 @@ impl<'de> Deserializer<'de> for Reader<'_> {
     }
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        let flag = match &self.node.value {
-            Value::Bool(flag) => Some(*flag),
-            Value::Text(word) => flag_of_word(word),
-            _ => None,
-        };
-        if flag.is_none() {
-            self.note_wrong_type("true or false");
+        if let Value::Bool(flag) = self.node.value {
+            return visitor.visit_bool(flag);
         }
-        visitor.visit_bool(flag.unwrap_or(false))
+        self.note_wrong_type("true or false");
+        visitor.visit_bool(false)
     }
 
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -361,10 +345,15 @@ impl<'de> SeqAccess<'de> for Items<'_> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
+        // The object is refused anyway, and each further element would take the memory of a message.
+        if self.notes.findings.borrow().len() >= ERRORS_MAX {
+            return Ok(None);
+        }
         let Some((index, node)) = self.items.next() else { return Ok(None) };
         let path = format!("{}[{index}]", self.path);
         self.notes.note_place(&path, node.place);
-        let part = node.text("name").filter(|name| !name.is_empty()).map_or_else(|| index.to_string(), str::to_owned);
+        let name = node.text("name").filter(|name| (1..=NAME_BYTES_MAX).contains(&name.len()));
+        let part = name.map_or_else(|| index.to_string(), str::to_owned);
         self.notes.within(part, || seed.deserialize(Reader::new(node, path, self.notes)).map(Some))
     }
 }

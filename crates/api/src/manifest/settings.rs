@@ -6,13 +6,17 @@ use std::io::{self, Read};
 use serde::de::DeserializeOwned;
 use serde_path_to_error::{Segment, Track};
 use serde_saphyr::Error;
+use serde_saphyr::budget::BudgetBreach;
 
 use super::known::closest;
 use super::mend::is_blank_of_web_pages;
-use super::node::{Node, Place, Value, cause};
+use super::node::{Node, Place, Value};
 use super::reader::Finding;
-use super::{decode, syntax};
+use super::{Allowance, Dialect, decode, syntax};
 use crate::text::shown;
+
+/// How much text can come from the aliases of a file. Each word of a command takes about 300 bytes of memory.
+const ALIASED_MIB_MAX: usize = 4;
 
 /// Reads a text in any encoding of manifests.
 ///
@@ -47,11 +51,23 @@ pub fn parse_as<T: DeserializeOwned>(text: &str) -> Result<T, String> {
 /// The first mistake, with its line, its field, and the example for that field or for the nearest one around it.
 pub fn parse_with_examples<T: DeserializeOwned>(text: &str, examples: &Examples) -> Result<T, String> {
     let mut track = Track::new();
-    let options = serde_saphyr::options! { with_snippet: false };
+    let mut options = serde_saphyr::options! { with_snippet: false };
+    // An escape such as \L is shorter than the character that it stands for.
+    options.budget = serde_saphyr::budget! { max_total_scalar_bytes: text.len() * 3 / 2 + (ALIASED_MIB_MAX << 20) };
     let parsed = serde_saphyr::with_deserializer_from_str_with_options(text, options, |yaml| {
         T::deserialize(serde_path_to_error::Deserializer::new(yaml, &mut track))
     });
     parsed.map_err(|error| describe(text, &error, track.path().iter().collect(), examples))
+}
+
+/// Reads a file that [`parse_as`] has accepted again, with the values that kubectl would give to the manifests in it.
+///
+/// # Errors
+/// The first value that kubectl refuses, or the limit that the file exceeds, with the line.
+pub fn parse_as_kubectl(text: &str) -> Result<serde_json::Value, String> {
+    let node = super::yaml::read(text, Dialect::Kubectl, &mut Allowance::default());
+    let node = node.map_err(|error| format!("line {}: {}", error.place.line, error.problem))?;
+    serde_json::to_value(&node).map_err(|error| error.to_string())
 }
 
 /// The line and the cause of an error of the parser, if more is known about them than the parser says.
@@ -124,8 +140,8 @@ fn find_mistake(text: &str, error: &Error) -> Option<(Part, Finding)> {
     let of_syntax = |found| (Part::Syntax, found);
     let found = syntax::damage_by_copying(text).map(of_syntax).or_else(|| reworded(error));
     let found = found.or_else(|| misplaced_blank(text).map(of_syntax)).or_else(|| {
-        syntax::split(text).into_iter().find_map(|chunk| {
-            let (nodes, findings) = syntax::read(&chunk.text);
+        syntax::split(text).find_map(|chunk| {
+            let (nodes, findings) = syntax::read(&chunk.text, Dialect::Kubectl, &mut Allowance::default());
             let line = error.location()?.line().saturating_sub(chunk.lines_before);
             let is_null = matches!(error.without_snippet(), Error::NullIntoString { .. });
             let empty = || {
@@ -141,11 +157,25 @@ fn find_mistake(text: &str, error: &Error) -> Option<(Part, Finding)> {
     found.or_else(|| Some((Part::Value, wrong_value(error)?)))
 }
 
+/// An error without the aliases through which it has occurred.
+fn cause(error: &Error) -> &Error {
+    match error.without_snippet() {
+        Error::AliasError { error, .. } => cause(error),
+        error => error,
+    }
+}
+
 /// The mistakes for which the parser has no advice, or advice for programmers.
 fn reworded(error: &Error) -> Option<(Part, Finding)> {
     let (part, message) = match cause(error) {
         Error::MultipleDocuments { .. } => {
             (Part::Syntax, "another document begins here, and the file can have only one".to_owned())
+        }
+        Error::Budget { breach: BudgetBreach::ScalarBytes { .. }, .. } => {
+            (Part::Syntax, format!("the aliases (*NAME) can expand to more than {ALIASED_MIB_MAX} MiB"))
+        }
+        Error::Budget { breach: BudgetBreach::Nodes { nodes }, .. } => {
+            (Part::Syntax, format!("the file has more than {} values: its aliases may repeat too much text", nodes - 1))
         }
         Error::DuplicateMappingKey { key: Some(key), .. } => (Part::Key, format!("duplicate field `{}`", shown(key))),
         Error::SerdeUnknownField { field, expected, .. } if !field.contains(is_blank_of_web_pages) => {

@@ -1,18 +1,18 @@
 //! The text of a manifest: splits it into documents, reads them as JSON or YAML, and explains the mistakes in documents
 //! that are neither.
 
-use serde_saphyr::Error;
+use std::borrow::Cow;
 
+use super::allowance::Allowance;
 use super::json;
 use super::mend::Tests;
-use super::node::{DEPTH_MAX, Node, Place, is_too_deep};
+use super::node::{Node, Place};
 use super::reader::Finding;
+use super::yaml::{self, Dialect, Problem, YamlError};
 
 /// How many mistakes of syntax are looked for in one document.
 const MENDS_MAX: usize = 16;
 pub(super) const NO_BREAK_SPACE: &str = "the line has a no-break space: YAML takes only ordinary spaces";
-/// The error of the scanner, which is ahead of the parser and has a limit of its own for brackets.
-pub(super) const TOO_MANY_BRACKETS: &str = "recursion limit exceeded";
 
 /// One document of a file.
 #[derive(Debug, PartialEq, Eq)]
@@ -23,38 +23,36 @@ pub(super) struct Chunk {
 }
 
 /// Cuts a file at its `---` and `...` lines.
-pub(super) fn split(text: &str) -> Vec<Chunk> {
-    let mut chunks = Vec::new();
+pub(super) fn split(text: &str) -> impl Iterator<Item = Chunk> {
     let mut chunk = Chunk { lines_before: 0, text: String::new() };
     let mut is_empty = true;
-    for (line, lines_before) in text.split_inclusive('\n').zip(0..) {
+    text.split_inclusive('\n').chain(["..."]).zip(0..).filter_map(move |(line, lines_before)| {
         if !is_empty && !matches!(line.as_bytes(), [b'-', b'-', ..] | [b'.' | 0xef, ..]) {
             chunk.text.push_str(line);
-            continue;
+            return None;
         }
         // Where files were joined, a byte-order mark can stand before any document.
         let line = line.trim_start_matches('\u{feff}');
         let after_marker =
             line.strip_prefix("---").filter(|rest| rest.is_empty() || rest.starts_with(char::is_whitespace));
-        if let Some(rest) = after_marker {
-            chunks.extend((!is_empty).then_some(chunk));
+        let next = if let Some(rest) = after_marker {
             // Blanks in place of the marker keep the columns right.
-            chunk = Chunk { lines_before, text: format!("   {rest}") };
-            is_empty = !says_something(rest);
+            Chunk { lines_before, text: format!("   {rest}") }
         } else if line.trim_end() == "..." {
-            chunks.extend((!is_empty).then_some(chunk));
-            chunk = Chunk { lines_before: lines_before + 1, text: String::new() };
-            is_empty = true;
+            Chunk { lines_before: lines_before + 1, text: String::new() }
         } else if is_empty && line.starts_with('%') {
             // A directive says nothing of its own.
             chunk.text.push('\n');
+            return None;
         } else {
             chunk.text.push_str(line);
             is_empty &= !says_something(line);
-        }
-    }
-    chunks.extend((!is_empty).then_some(chunk));
-    chunks
+            return None;
+        };
+        let was_empty = std::mem::replace(&mut is_empty, !says_something(&next.text));
+        let ended = std::mem::replace(&mut chunk, next);
+        (!was_empty).then_some(ended)
+    })
 }
 
 /// The likely cause of mistakes in a text that was copied from a web page or a chat. Nobody sees some of these characters.
@@ -79,63 +77,44 @@ pub(super) fn says_something(line: &str) -> bool {
 
 /// Reads a document, and corrects its syntax if possible. Each correction is reported as an error. Only JSON can have
 /// several values.
-pub(super) fn read(text: &str) -> (Vec<Node>, Vec<Finding>) {
-    if let Some(nodes) = json::read(text) {
+pub(super) fn read(text: &str, dialect: Dialect, allowance: &mut Allowance) -> (Vec<Node>, Vec<Finding>) {
+    let before = *allowance;
+    if let Some(nodes) = json::read(text, allowance) {
         return (nodes, Vec::new());
     }
-    let mut text = text.to_owned();
+    if let Err(excess) = allowance.check() {
+        return (Vec::new(), vec![Finding::at(Place { line: 1, column: 1 }, Problem::from(excess).to_string())]);
+    }
+    let mut text = Cow::Borrowed(text);
     let mut findings = Vec::new();
     let mut tests = Tests::new();
     loop {
-        let error = match Node::parse(&text) {
+        *allowance = before;
+        let YamlError { place, problem } = match yaml::read(&text, dialect, allowance) {
             Ok(node) => return (vec![node], findings),
             Err(error) => error,
         };
-        let place = error.location().map_or(Place { line: 1, column: 1 }, Place::from);
-        let mend = if findings.len() < MENDS_MAX { tests.find_mend(&text, place) } else { None };
-        if let Some(mend) = mend {
-            findings.push(mend.finding);
-            text = mend.text;
-        } else {
-            findings.push(Finding { place, path: String::new(), message: explain(&error), hint: None });
+        let may_mend = matches!(problem, Problem::Syntax(_)) && findings.len() < MENDS_MAX;
+        let Some(mend) = may_mend.then(|| tests.find_mend(&text, place)).flatten() else {
+            findings.push(Finding::at(place, problem.to_string()));
             return (Vec::new(), findings);
-        }
+        };
+        findings.push(mend.finding);
+        text = mend.text.into();
     }
-}
-
-fn explain(error: &Error) -> String {
-    let too_deep = || format!("values are nested too deeply: at most {DEPTH_MAX} levels are allowed");
-    match error.without_snippet() {
-        _ if is_too_deep(error) => too_deep(),
-        _ if matches!(super::node::cause(error), Error::BinaryNotUtf8 { .. }) => {
-            "the value with !!binary is not UTF-8".to_owned()
-        }
-        Error::Budget { .. } | Error::AliasReplayLimitExceeded { .. } | Error::AliasError { .. } => {
-            "the aliases (*NAME) of the document repeat too much text: write it several times, or in several documents"
-                .to_owned()
-        }
-        error => match plain_message(error) {
-            message if message == TOO_MANY_BRACKETS => too_deep(),
-            message => format!("invalid YAML: {message}"),
-        },
-    }
-}
-
-/// The parser's message, without the place, which we tell ourselves.
-pub(super) fn plain_message(error: &Error) -> String {
-    let text = error.to_string();
-    let line = text.lines().next().unwrap_or_default();
-    let line = line.strip_prefix("error: ").unwrap_or(line);
-    let without_place = match (line.strip_prefix("line "), line.split_once(": ")) {
-        (Some(_), Some((_, message))) => message,
-        _ => line,
-    };
-    without_place.split(" at line ").next().unwrap_or(without_place).to_owned()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn read(text: &str) -> (Vec<Node>, Vec<Finding>) {
+        super::read(text, Dialect::Kubectl, &mut Allowance::default())
+    }
+
+    fn split(text: &str) -> Vec<Chunk> {
+        super::split(text).collect()
+    }
 
     #[test]
     fn documents_keep_their_line_numbers() {

@@ -50,7 +50,7 @@ spec:
       - name: nginx
         image: nginx:1.16
         env:
-        - name: ON
+        - name: DEBUG
           value: \"true\"
         - name: POD_IP
           valueFrom:
@@ -267,7 +267,8 @@ fn mistakes_in_one_field_are_told_with_place_and_intention() {
 #[test]
 fn hints_say_what_to_write() {
     let table = [
-        ("app: web", "app: 5", "write it in quotes: \"5\""),
+        ("app: web", "app: 5", "write it in quotes"),
+        ("app: web", "app: no", "write it in quotes: without them, yes, no, on, off, y and n are booleans, too"),
         ("replicas: 3", "replicas: '3'", "write it without quotes: 3"),
     ];
     for (from, to, hint) in table {
@@ -371,7 +372,7 @@ fn a_prefix_without_a_name_is_refused_for_a_kind_without_a_message_too() {
 
 #[test]
 fn a_deep_definition_is_read() {
-    let deep = format!("{}1{}", "{a: ".repeat(node::DEPTH_MAX - 2), "}".repeat(node::DEPTH_MAX - 2));
+    let deep = format!("{}1{}", "{a: ".repeat(schema::size::DEPTH_MAX - 2), "}".repeat(schema::size::DEPTH_MAX - 2));
     let content =
         read("f", &format!("apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\nspec: {deep}"));
     assert_eq!((content.mistakes, content.untyped.len()), (Vec::new(), 1));
@@ -435,7 +436,11 @@ fn every_field_of_a_set_that_is_not_there_is_kept_or_refused_with_a_reason() {
         {
             let mut set = set.clone();
             set.pointer_mut(place).unwrap()[*field] = serde_json::json!({"some": "value"});
-            let Content { mistakes, warnings, .. } = read("f.yaml", &set.to_string());
+            // As JSON, the value may have any type.
+            let (mistakes, warnings) = match read_json(&set) {
+                Ok((_, warnings)) => (Vec::new(), warnings),
+                Err(mistakes) => (mistakes, Vec::new()),
+            };
             let is_refused =
                 mistakes.iter().any(|error| error.to_string().contains(&format!("`{field}` is not supported here: ")));
             let is_kept = warnings.iter().any(|warning| warning.to_string().contains(field));

@@ -2,9 +2,9 @@
 
 use serde_json::{Map, Number, Value as Json};
 
-use super::node::{Node, Place, Value};
+use super::node::{Node, Place, Value, json_number};
 use super::reader::Finding;
-use super::{ManifestError, errors, syntax};
+use super::{Allowance, Dialect, ERRORS_MAX, ManifestError, errors, syntax};
 use crate::text::shown;
 
 /// Reads one value in YAML or JSON: a patch, or an object that was edited.
@@ -12,7 +12,7 @@ use crate::text::shown;
 /// # Errors
 /// Every mistake, in the order of the text.
 pub fn parse_value(name: &str, text: &str) -> Result<Json, Vec<ManifestError>> {
-    let (mut values, mut findings) = read_values(text);
+    let (mut values, mut findings) = read_values(text, Dialect::Kubectl, &mut Allowance::default());
     if findings.is_empty() && values.len() != 1 {
         let place = values.get(1).map_or(Place { line: 1, column: 1 }, |(_, place, lines_before)| Place {
             line: place.line + lines_before,
@@ -32,21 +32,37 @@ pub fn parse_value(name: &str, text: &str) -> Result<Json, Vec<ManifestError>> {
 /// # Errors
 /// Every mistake, in the order of the text.
 pub fn parse_values(name: &str, text: &str) -> Result<Vec<Json>, Vec<ManifestError>> {
-    let (values, findings) = read_values(text);
+    parse_values_within(name, text, Dialect::Kubectl, &mut Allowance::default())
+}
+
+/// Reads all documents of one of several texts that share an allowance.
+///
+/// # Errors
+/// Every mistake, in the order of the text.
+pub fn parse_values_within(
+    name: &str,
+    text: &str,
+    dialect: Dialect,
+    allowance: &mut Allowance,
+) -> Result<Vec<Json>, Vec<ManifestError>> {
+    let (values, findings) = read_values(text, dialect, allowance);
     let values = values.into_iter().map(|(value, ..)| value).filter(|value| !value.is_null());
     if findings.is_empty() { Ok(values.collect()) } else { Err(errors(name, findings)) }
 }
 
 /// Each value with its place in its document, and the number of lines before that.
-fn read_values(text: &str) -> (Vec<(Json, Place, u64)>, Vec<Finding>) {
+fn read_values(text: &str, dialect: Dialect, allowance: &mut Allowance) -> (Vec<(Json, Place, u64)>, Vec<Finding>) {
     let mut findings = Vec::new();
     let mut values = Vec::new();
     for chunk in syntax::split(text) {
-        let (nodes, mended) = syntax::read(&chunk.text);
+        let (nodes, mended) = syntax::read(&chunk.text, dialect, allowance);
         let mut found = mended;
         values.extend(nodes.iter().map(|node| (to_json(node, &mut found), node.place, chunk.lines_before)));
         found.iter_mut().for_each(|finding| finding.place.line += chunk.lines_before);
         findings.extend(found);
+        if findings.len() >= ERRORS_MAX || allowance.check().is_err() {
+            break;
+        }
     }
     (values, findings)
 }
@@ -56,28 +72,20 @@ pub(super) fn to_json(node: &Node, findings: &mut Vec<Finding>) -> Json {
         Value::Null => Json::Null,
         Value::Bool(flag) => Json::Bool(*flag),
         Value::Text(text) => Json::String(text.clone()),
-        // A number that has no place in JSON is refused with its field, as a text.
-        Value::Integer(number) => {
-            Number::from_i128(*number).map_or_else(|| Json::String(number.to_string()), Json::Number)
-        }
-        Value::Float(number) => Json::from(*number),
+        Value::Integer(number) => Number::from_i128(*number).into(),
+        Value::Float(number) => json_number(*number).into(),
         Value::List(items) => Json::Array(items.iter().map(|item| to_json(item, findings)).collect()),
         Value::Map(entries) => {
             let mut fields = Map::new();
             for (key, value) in entries {
                 let value = to_json(value, findings);
-                findings.extend(key.refuse_as_key().map(|message| mistake(key, message)));
-                if fields.insert(key.as_key(), value).is_some() {
-                    findings.push(mistake(key, format!("duplicate field `{}`", shown(&key.as_key()))));
+                if fields.insert(key.as_key(), value).is_some() && findings.len() < ERRORS_MAX {
+                    findings.push(Finding::at(key.place, format!("duplicate field `{}`", shown(&key.as_key()))));
                 }
             }
             Json::Object(fields)
         }
     }
-}
-
-fn mistake(node: &Node, message: String) -> Finding {
-    Finding { place: node.place, path: String::new(), message, hint: None }
 }
 
 #[cfg(test)]
@@ -89,7 +97,7 @@ mod tests {
     #[test]
     fn a_patch_is_read_as_a_manifest_is() {
         let table = [
-            ("data: {a: no, b: yes, c: 1_000}", json!({"data": {"a": "no", "b": "yes", "c": "1_000"}})),
+            ("data: {a: no, b: yes, c: 1_000}", json!({"data": {"a": false, "b": true, "c": 1000}})),
             ("defaultMode: 0644", json!({"defaultMode": 420})),
             ("- op: remove\n  path: /a\n", json!([{"op": "remove", "path": "/a"}])),
             ("{\"a\": \"\u{7f}\", \"b\": 1.5, \"c\": null}", json!({"a": "\u{7f}", "b": 1.5, "c": null})),

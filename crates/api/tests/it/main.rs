@@ -6,3 +6,4 @@ mod limits;
 mod own_sets;
 mod parsers;
 mod published;
+mod yaml;

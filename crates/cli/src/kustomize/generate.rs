@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use access::digest::{SHA256, digest};
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, anyhow, bail};
+use api::manifest::{Allowance, Size};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Map, Value, json};
@@ -20,9 +21,14 @@ pub(crate) fn generate(
 ) -> anyhow::Result<Value> {
     let read = |path: &Path| read_file(path).with_context(|| format!("cannot read {}", path.display()));
     let mut contents = BTreeMap::new();
-    let mut add = |key: &str, content: Vec<u8>| match contents.insert(key.to_owned(), content) {
-        None => Ok(()),
-        Some(_) => bail!("key {key:?} is given twice"),
+    let mut allowance = Allowance::BODY;
+    let mut add = |key: &str, content: Vec<u8>| {
+        let size = Size { values: 1, text_bytes: key.len() + content.len() };
+        allowance.take(size).map_err(|excess| anyhow!("the data may have 1 MiB, and has {excess}"))?;
+        match contents.insert(key.to_owned(), content) {
+            None => Ok(()),
+            Some(_) => bail!("key {key:?} is given twice"),
+        }
     };
     for file in generator.envs.iter().chain(&generator.env) {
         let text = api::manifest::decode(read(&find(file)?)?).with_context(|| format!("cannot read {file}"))?;

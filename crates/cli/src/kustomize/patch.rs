@@ -6,10 +6,16 @@ use api::selector::Selector;
 use regex_lite::Regex;
 use serde_json::Value;
 
+use super::Totals;
 use super::file::Target;
 use super::resource::{self, Resource};
 
-pub(super) fn apply(mut change: Value, target: Option<&Target>, resources: &mut Vec<Resource>) -> anyhow::Result<()> {
+pub(super) fn apply(
+    mut change: Value,
+    target: Option<&Target>,
+    resources: &mut Vec<Resource>,
+    totals: &mut Totals,
+) -> anyhow::Result<()> {
     let selected = match target {
         Some(target) => select(target, resources)?,
         None => {
@@ -27,9 +33,10 @@ pub(super) fn apply(mut change: Value, target: Option<&Target>, resources: &mut 
         if change["$patch"] == "delete" {
             resources.remove(at);
         } else {
-            let resource = &mut resources[at];
-            patch(&mut resource.object, &change, kind).with_context(|| resource.to_string())?;
-            resource.note_place()?;
+            totals.change(&mut resources[at], |resource| {
+                patch(&mut resource.object, &change, kind).with_context(|| resource.to_string())?;
+                resource.note_place()
+            })?;
         }
     }
     Ok(())

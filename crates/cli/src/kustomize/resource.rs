@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, ensure};
+use api::manifest::Size;
 use serde_json::{Value, json};
 
 /// Kinds of Kubernetes without a namespace.
@@ -23,6 +24,9 @@ pub(super) const CLUSTER_WIDE: [&str; 14] = [
     "Node",
 ];
 
+/// The longest name of an object, a namespace or an image. Each field that refers to one gets a copy.
+pub(super) const NAME_BYTES_MAX: usize = 512;
+
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Place {
     /// `default` if the object names none, and empty for a kind without namespaces.
@@ -40,6 +44,7 @@ impl Place {
             None | Some("") => "default",
             Some(namespace) => namespace,
         };
+        ensure!(name.len().max(namespace.len()) <= NAME_BYTES_MAX, "a name has more than {NAME_BYTES_MAX} bytes");
         Ok(Self { namespace: namespace.to_owned(), name: name.to_owned() })
     }
 }
@@ -77,6 +82,12 @@ impl Resource {
 
     pub(super) fn api_version(&self) -> &str {
         self.object["apiVersion"].as_str().unwrap_or_default()
+    }
+
+    /// The size of the object and of its former places.
+    pub(super) fn size(&self) -> Size {
+        let places = self.former.iter().map(|one| Size::values(2) + Size::text(&one.name) + Size::text(&one.namespace));
+        Size::of_json(&self.object) + places.sum()
     }
 
     /// From the first place to the present one.

@@ -25,7 +25,7 @@ fn built(overlay: &str) -> anyhow::Result<Vec<Value>> {
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, text).unwrap();
     }
-    values("built", &build(&dir.path().join("top"))?)
+    Ok(manifest::parse_values("built", &build(&dir.path().join("top"))?).unwrap())
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn a_reference_follows_the_object_of_its_own_base() {
         std::fs::write(dir.path().join(base).join("kustomization.yaml"), text).unwrap();
     }
     std::fs::write(dir.path().join("kustomization.yaml"), "resources: [a, b]").unwrap();
-    let objects = values("built", &build(dir.path()).unwrap()).unwrap();
+    let objects = manifest::parse_values("built", &build(dir.path()).unwrap()).unwrap();
     assert_eq!([&objects[2]["spec"]["serviceName"], &objects[3]["spec"]["serviceName"]], ["a-db", "b-db"]);
 
     let outsider = "{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: top}, spec: {serviceName: db}}";
@@ -96,7 +96,7 @@ fn a_configuration_names_more_fields_that_follow_a_name() {
     ] {
         std::fs::write(dir.path().join(name), text).unwrap();
     }
-    let objects = values("built", &build(dir.path()).unwrap()).unwrap();
+    let objects = manifest::parse_values("built", &build(dir.path()).unwrap()).unwrap();
     assert_eq!(objects[1]["spec"], json!({"to": [{"name": "a-db"}], "from": {"name": "db"}}));
 }
 
@@ -105,7 +105,7 @@ fn built_beside(objects: &str, kustomization: &str) -> Vec<Value> {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("all.yaml"), objects).unwrap();
     std::fs::write(dir.path().join("kustomization.yaml"), format!("resources: [all.yaml]\n{kustomization}")).unwrap();
-    values("built", &build(dir.path()).unwrap()).unwrap()
+    manifest::parse_values("built", &build(dir.path()).unwrap()).unwrap()
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn bindings_and_autoscalers_follow_the_objects_that_they_name() {
     std::fs::write(dir.path().join("all.yaml"), objects).unwrap();
     std::fs::write(dir.path().join("kustomization.yaml"), "{resources: [all.yaml], namePrefix: a-, namespace: shop}")
         .unwrap();
-    let built = values("built", &build(dir.path()).unwrap()).unwrap();
+    let built = manifest::parse_values("built", &build(dir.path()).unwrap()).unwrap();
     let named = |name: &str| built.iter().find(|object| object["metadata"]["name"] == name).unwrap();
     let account = |name, namespace| json!({"kind": "ServiceAccount", "name": name, "namespace": namespace});
     let subjects = json!([account("a-app", "shop"), {"kind": "User", "name": "app"}, account("default", "shop")]);
@@ -195,4 +195,39 @@ fn bindings_and_autoscalers_follow_the_objects_that_they_name() {
     assert_eq!(named("a-wide")["roleRef"]["name"], "view");
     assert_eq!(named("a-wide")["subjects"][0], account("app", "other"));
     assert_eq!(named("a-scaler")["spec"]["scaleTargetRef"]["name"], "a-web");
+}
+
+/// The results are those of `kubectl kustomize`.
+#[test]
+fn only_a_json_patch_has_the_booleans_of_yaml_1_1() {
+    let object =
+        "{apiVersion: a.b/v1, kind: X, metadata: {name: a}, own: [no, True, 1_000, 0644], map: {a: 1, <<: {a: 2}}}";
+    let patches = "patches:
+- {target: {kind: X}, patch: '[{op: add, path: /json, value: no}]'}
+- {patch: '{apiVersion: a.b/v1, kind: X, metadata: {name: a}, strategic: no}'}";
+    let built = &built_beside(object, patches)[0];
+    let found = json!([built["own"], built["map"], built["json"], built["strategic"]]);
+    assert_eq!(found, json!([["no", true, 1000, 420], {"a": 1}, false, "no"]));
+}
+
+#[test]
+fn a_build_stops_before_it_has_multiplied_its_input() {
+    let dir = tempfile::tempdir().unwrap();
+    let claims = "{}, ".repeat(5_000);
+    let set = format!(
+        "{{kind: X, metadata: {{name: a}}, spec: {{template: {{spec: {{}}}}, volumeClaimTemplates: [{claims}]}}}}"
+    );
+    std::fs::write(dir.path().join("set.yaml"), set).unwrap();
+    let long = "x".repeat(1 << 20);
+    std::fs::write(dir.path().join("long"), &long).unwrap();
+    for (field, limit) in [
+        (format!("commonLabels: {{a: {}}}", &long[..60_000]), "more than 256 MiB"),
+        (format!("namePrefix: {}", &long[..600]), "more than 512 bytes"),
+        (format!("images: [{{name: a, newName: {}}}]", &long[..600]), "more than 512 bytes"),
+        ("secretGenerator: [{name: a, files: [a=long, b=long, c=long, d=long]}]".to_owned(), "more than 4 MiB"),
+    ] {
+        std::fs::write(dir.path().join("kustomization.yaml"), format!("resources: [set.yaml]\n{field}")).unwrap();
+        let error = format!("{:#}", build(dir.path()).unwrap_err());
+        assert!(error.contains(limit), "{error}");
+    }
 }

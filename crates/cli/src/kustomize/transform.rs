@@ -1,11 +1,12 @@
 //! The changes that a kustomization makes to every object: names, labels and images.
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
+use api::manifest::Size;
 use regex_lite::Regex;
 use serde_json::{Map, Value, json};
 
 use super::file::{Image, Labels, Pairs};
-use super::resource::{CLUSTER_WIDE, Place, Resource};
+use super::resource::{CLUSTER_WIDE, NAME_BYTES_MAX, Place, Resource};
 
 /// The fields that name another object: the field around it, the field itself, and the kind of the object.
 const REFERENCES: [(&str, &str, &str); 22] = [
@@ -64,6 +65,7 @@ pub(super) fn add_pairs(value: &mut Value, path: &[&str], pairs: &Pairs) {
 }
 
 pub(super) fn set_namespace(resource: &mut Resource, namespace: &str) -> anyhow::Result<()> {
+    ensure!(namespace.len() <= NAME_BYTES_MAX, "the namespace has more than {NAME_BYTES_MAX} bytes");
     if resource.kind().ends_with("RoleBinding") {
         move_default_account(&mut resource.object, namespace);
     }
@@ -80,6 +82,17 @@ fn move_default_account(binding: &mut Value, namespace: &str) {
     for subject in subjects.filter(|subject| subject["kind"] == "ServiceAccount" && subject["name"] == "default") {
         subject["namespace"] = json!(namespace);
     }
+}
+
+/// How much [`add_labels`] adds at most. One object can have thousands of places for labels.
+pub(super) fn growth_by_labels(resource: &mut Resource, labels: &Labels) -> Size {
+    let mut places = 1;
+    if labels.include_selectors || labels.include_templates {
+        // The template and the selector.
+        places += 2 + resource.object["spec"]["volumeClaimTemplates"].as_array().map_or(0, Vec::len);
+        each_map(&mut resource.object, "", &mut |field, _| places += usize::from(field == "labelSelector"));
+    }
+    std::iter::repeat_n(Size::of_json(&json!(labels.pairs)), places).sum()
 }
 
 pub(super) fn add_labels(resource: &mut Resource, labels: &Labels) {
@@ -126,6 +139,8 @@ pub(super) fn set_image(resources: &mut [Resource], wanted: &Image) -> anyhow::R
         [&wanted.new_name, &wanted.new_tag, &wanted.digest].map(|part| part.as_deref().filter(|part| !part.is_empty()));
     let parts = [(':', new_tag), ('@', digest)];
     let new_version: String = parts.iter().filter_map(|(mark, part)| Some(format!("{mark}{}", (*part)?))).collect();
+    let new_bytes = new_name.unwrap_or_default().len() + new_version.len();
+    ensure!(new_bytes <= NAME_BYTES_MAX, "images: a new name has more than {NAME_BYTES_MAX} bytes");
     for resource in resources.iter_mut().filter(|resource| resource.kind() != "CustomResourceDefinition") {
         each_map(&mut resource.object, "", &mut |field, container| {
             if let ("containers" | "initContainers", Some(Value::String(image))) = (field, container.get_mut("image"))

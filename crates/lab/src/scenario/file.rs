@@ -95,8 +95,9 @@ struct File {
     needs: BTreeMap<String, String>,
     #[serde(default)]
     sets: BTreeMap<String, u32>,
-    #[serde(default)]
-    apply: Vec<Value>,
+    /// Its manifests are read by the rules of kubectl instead.
+    #[serde(default, rename = "apply")]
+    _apply: Vec<serde::de::IgnoredAny>,
     #[serde(default)]
     with: BTreeMap<String, String>,
     #[serde(default)]
@@ -251,13 +252,17 @@ impl Scenario {
         let file: File = api::manifest::settings::parse_with_examples(&source.text, examples::SCENARIO)?;
         file.check_counts()?;
         let mut reader = Reader { values: Values::new(file.with, &source.with)?, cluster };
+        let whole = api::manifest::settings::parse_as_kubectl(&source.text)?;
+        reader.values.check_expansion(&whole)?;
         // These come before the picks, and so cannot use them.
         let own_cluster =
             file.cluster.map(|given| OwnOptions::read(given, |value| reader.fill_all(value), source.dir()));
         let own_cluster = own_cluster.transpose().map_err(|error| format!("cluster: {error}"))?;
-        let apply = file.apply.into_iter().map(|entry| reader.fill_all(entry)).collect();
+        let apply =
+            whole["apply"].as_array().into_iter().flatten().map(|entry| reader.fill_all(entry.clone())).collect();
         let parameters = reader.values.clone();
         let mut picks = Picks::read(file.pick, picked, &mut reader.values)?;
+        reader.values.check_expansion(&whole)?;
         let setup = read_steps(SETUP, file.setup, &mut reader)?;
         let placed = |field: &str, index: usize, line: u64| format!("line {line}: {field}[{index}]");
         let mut loads: Vec<Load> = Vec::new();

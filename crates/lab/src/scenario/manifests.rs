@@ -35,6 +35,7 @@ impl Applied {
 /// Reads the manifests of `apply`. Files are relative to the scenario. Those without objects are skipped, unless all are.
 pub(crate) fn read(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>, CliError> {
     let mut objects = Vec::new();
+    let mut allowance = api::manifest::Allowance::default();
     for (index, entry) in scenario.apply.iter().enumerate() {
         let name = format!("{}: apply[{index}]", source.path.display());
         let of_text = |text: String| Manifests::of(std::iter::once(Ok((name.clone(), text))), None);
@@ -49,6 +50,8 @@ pub(crate) fn read(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>
             Some((file, None)) => Sources::read_files(vec![source.dir().join(file)], None)?,
             None => of_text(entry.to_string())?,
         };
+        let counted = allowance.take(manifests.allowance.used());
+        counted.map_err(|excess| CliError::refused(format!("{name}: the manifests have {excess}")))?;
         manifests.print_warnings();
         objects.extend(manifests.objects);
     }

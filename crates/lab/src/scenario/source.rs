@@ -17,7 +17,9 @@ pub(super) const FILE_BYTES_MAX: u64 = 1024 * 1024;
 /// A longer value of a parameter is refused.
 const VALUE_BYTES_MAX: usize = 256;
 /// Each word of a command takes about 300 bytes of memory.
-const EXPANDED_MIB_MAX: usize = 2;
+const EXPANDED_MIB_MAX: usize = 4;
+/// The limit for a scenario that is not trusted.
+const UNTRUSTED_MIB_MAX: usize = 2;
 
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Parameters {
@@ -51,22 +53,27 @@ pub(crate) fn open_source(path: &Path, parameters: &Parameters) -> Result<Source
     Ok(source)
 }
 
-/// Fails if aliases and parameters can make the texts of a scenario so large that reading them would exhaust the memory.
+/// Fails if aliases and any values of the parameters can make the texts of an untrusted scenario too large.
 pub(super) fn check_expansion(text: &str) -> Result<(), String> {
-    if expanded_bytes_max(&settings::parse_as(text)?) > EXPANDED_MIB_MAX << 20 {
-        return Err(format!("its aliases and parameters can expand to more than {EXPANDED_MIB_MAX} MiB"));
+    check_expanded(&settings::parse_as(text)?, &|_| VALUE_BYTES_MAX, UNTRUSTED_MIB_MAX)
+}
+
+/// `value_bytes` gives the length of a parameter's value.
+fn check_expanded(file: &Value, value_bytes: &dyn Fn(&str) -> usize, mib_max: usize) -> Result<(), String> {
+    if expanded_bytes(file, value_bytes) > mib_max << 20 {
+        return Err(format!("its aliases and parameters can expand to more than {mib_max} MiB"));
     }
     Ok(())
 }
 
-fn expanded_bytes_max(value: &Value) -> usize {
+fn expanded_bytes(value: &Value, value_bytes: &dyn Fn(&str) -> usize) -> usize {
     match value {
         Value::String(text) => {
             let names = text.split('{').skip(1).filter_map(|piece| Some(piece.split_once('}')?.0));
-            text.len() + names.filter(|name| is_name(name)).count() * VALUE_BYTES_MAX
+            text.len() + names.filter(|name| is_name(name)).map(value_bytes).sum::<usize>()
         }
-        Value::Array(items) => items.iter().map(expanded_bytes_max).sum(),
-        Value::Object(fields) => fields.values().map(expanded_bytes_max).sum(),
+        Value::Array(items) => items.iter().map(|item| expanded_bytes(item, value_bytes)).sum(),
+        Value::Object(fields) => fields.values().map(|field| expanded_bytes(field, value_bytes)).sum(),
         Value::Null | Value::Bool(_) | Value::Number(_) => 0,
     }
 }
@@ -109,6 +116,11 @@ impl Values {
             Some(_) => Err(format!("{name} is both in `with` and in `pick`")),
             None => Ok(()),
         }
+    }
+
+    /// Fails if the texts of a scenario, with these values filled in, are so large that reading them would exhaust the memory.
+    pub(super) fn check_expansion(&self, file: &Value) -> Result<(), String> {
+        check_expanded(file, &|name| self.0.get(name).map_or(0, String::len), EXPANDED_MIB_MAX)
     }
 
     /// Adds or replaces a value that a run has found.

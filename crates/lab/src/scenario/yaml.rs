@@ -151,7 +151,10 @@ pub(super) fn is_plain(text: &str) -> bool {
 }
 
 fn is_read_as_text(text: &str) -> bool {
-    serde_saphyr::from_str::<Value>(&format!("[{text}]")).is_ok_and(|read| read[0] == text)
+    let list = format!("[{text}]");
+    let is_same = |read: Value| read[0] == text;
+    serde_saphyr::from_str(&list).is_ok_and(is_same)
+        && api::manifest::settings::parse_as_kubectl(&list).is_ok_and(is_same)
 }
 
 /// The comments in a part of a file, each on a line of its own.

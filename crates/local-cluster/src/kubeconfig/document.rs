@@ -10,8 +10,6 @@ use serde_json::{Map, Value, json};
 
 const CURRENT_CONTEXT: &str = "current-context";
 const AUTHORITY_DATA: &str = "certificate-authority-data";
-/// The fields of a kubeconfig that are booleans.
-const BOOLEANS: [&str; 4] = ["colors", "disable-compression", "insecure-skip-tls-verify", "provideClusterInfo"];
 
 /// A list of named entries, and the field of an entry that has its settings.
 #[derive(Clone, Copy)]
@@ -74,9 +72,7 @@ impl Kubeconfig {
                 bail!("{name} is not a kubeconfig: expected a list in \"{list}\"");
             }
         }
-        let mut fields = fields.clone();
-        fields.values_mut().for_each(read_old_booleans);
-        Ok(Self(fields))
+        Ok(Self(fields.clone()))
     }
 
     /// The text of the file.
@@ -163,23 +159,6 @@ impl Kubeconfig {
     }
 }
 
-/// kubectl reads YAML 1.1, in which `yes` is a boolean. If it were written back as a text, kubectl would refuse the whole file.
-fn read_old_booleans(value: &mut Value) {
-    match value {
-        Value::Array(entries) => entries.iter_mut().for_each(read_old_booleans),
-        Value::Object(fields) => {
-            for (name, value) in fields {
-                match value.as_str().filter(|_| BOOLEANS.contains(&name.as_str())).map(str::to_lowercase).as_deref() {
-                    Some("y" | "yes" | "on") => *value = true.into(),
-                    Some("n" | "no" | "off") => *value = false.into(),
-                    _ => read_old_booleans(value),
-                }
-            }
-        }
-        _ => {}
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -213,7 +192,7 @@ users: [{name: work, user: {exec: {command: login, args: ["--id", "1e3", "true",
 
     #[test]
     fn booleans_of_old_yaml_stay_booleans() {
-        let text = "clusters: [{name: no, cluster: {insecure-skip-tls-verify: Off}}]\nusers: [{user: {exec: {provideClusterInfo: yes}}}]";
+        let text = "clusters: [{name: 'no', cluster: {insecure-skip-tls-verify: Off}}]\nusers: [{user: {exec: {provideClusterInfo: yes}}}]";
         let config = Kubeconfig::parse("config", text).unwrap().0;
         assert_eq!(config["clusters"], json!([{"name": "no", "cluster": {"insecure-skip-tls-verify": false}}]));
         assert_eq!(config["users"][0]["user"]["exec"]["provideClusterInfo"], true);

@@ -27,6 +27,7 @@ impl Change {
     /// Creates or replaces an object, or changes the fields that a mask names.
     pub(crate) fn apply(object: Object, apply: ApplyOptions<'_>, options: WriteOptions<'_>) -> Result<Self, ApiError> {
         let kind = object.resource();
+        api::manifest::check_kept_types(&object).map_err(|wrong| ApiError::invalid(&wrong.path, &wrong.message))?;
         if !apply.mask.is_empty() && apply.mask != ["*"] {
             let key = key_of_object(&object)?;
             let mut paths = apply.mask.to_vec();
