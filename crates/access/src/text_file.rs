@@ -1,15 +1,21 @@
 //! Reads files with credentials as editors and PowerShell save them: in UTF-8 or UTF-16, after a byte order mark.
 
-use std::fs;
-use std::io;
+use std::fs::File;
+use std::io::{self, Read as _};
 use std::path::Path;
+
+const FILE_MIB_MAX: u64 = 64;
 
 /// Reads a file as UTF-8 without a byte order mark.
 ///
 /// # Errors
-/// If it cannot be read.
+/// If it cannot be read, or is larger than 64 MiB.
 pub fn read(path: &Path) -> io::Result<Vec<u8>> {
-    fs::read(path).map(without_mark)
+    let mut bytes = Vec::new();
+    if File::open(path)?.take((FILE_MIB_MAX << 20) + 1).read_to_end(&mut bytes)? as u64 > FILE_MIB_MAX << 20 {
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("the file is larger than {FILE_MIB_MAX} MiB")));
+    }
+    Ok(without_mark(bytes))
 }
 
 /// Converts the content of a file to a string without a byte order mark.
@@ -49,7 +55,7 @@ mod tests {
         let big = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
         let file = tempfile::NamedTempFile::new().unwrap();
         for bytes in [Vec::from("sésame\r\n"), marked.into(), little, big] {
-            fs::write(&file, bytes).unwrap();
+            std::fs::write(&file, bytes).unwrap();
             assert_eq!(read(file.path()).unwrap(), "sésame\r\n".as_bytes());
             assert_eq!(crate::private_file::load(file.path()).unwrap().unwrap(), "sésame\r\n");
         }

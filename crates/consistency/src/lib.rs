@@ -22,6 +22,7 @@ mod verdict;
 
 pub use append::contention::NO_CONTENTION;
 pub use entry::{Entry, Function, Kind, Model};
+pub use file::{TooManyValues, check_entry_size};
 pub use level::Level;
 pub use reading::{CUT, History, Operation, ReadError, shorten};
 pub use verdict::{BEFORE_START, Conclusion, CycleStep, ProofStep, Verdict, WriteCounts};

@@ -12,6 +12,8 @@ use crate::file;
 use crate::micro_op::{self, MicroOp};
 
 const OPERATIONS_MAX: usize = 2_000_000;
+/// How many different values a history may have. Each takes about 100 bytes of memory.
+const SYMBOLS_MAX: usize = 10_000_000;
 /// Floating-point numbers beyond this one have gaps between them.
 const EXACT_MAX: f64 = (1_u64 << 53) as f64;
 /// A longer value is cut off in sentences.
@@ -301,6 +303,9 @@ impl Reader {
     }
 
     fn add(&mut self, line: usize, entry: &Entry) -> Result<(), String> {
+        if self.symbols.len() > SYMBOLS_MAX {
+            return Err(format!("a history has at most {SYMBOLS_MAX} different values"));
+        }
         if self.history.operations.is_empty() {
             self.history.has_times = entry.time.is_some();
             self.history.has_invocations = entry.kind == Kind::Invoke || self.history.model != Model::Append;

@@ -1,5 +1,6 @@
 //! Finds the images in an OCI layout, or in the output of `docker save` or `skopeo copy`, as an archive or as a directory.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -10,13 +11,19 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tar::EntryType;
 
-use crate::compression::decompressed;
+use crate::budget::unpack_within_budget;
 use crate::layer::hex;
 use crate::oci::{Config, DEPTH_MAX, Descriptor, JSON_BYTES_MAX, Manifest};
 use crate::{entries, invalid};
 
 /// The most files in an archive, and so the most images.
 const FILES_MAX: usize = 10_000;
+/// How much JSON is read of a source. Many images can name the same configuration, which counts each time.
+const READ_MIB_MAX: usize = 64;
+/// A smaller file counts as so much.
+const READ_BYTES_MIN: usize = 16 << 10;
+/// The most names of all images. Each tag makes one more for each digest of its image.
+const NAMES_MAX: usize = 100_000;
 
 /// The files of a source.
 #[derive(Debug)]
@@ -66,7 +73,8 @@ impl Source {
     pub(crate) fn spool(input: impl Read, into: &Path) -> io::Result<Self> {
         let (mut files, mut links) = (BTreeMap::new(), Vec::new());
         let mut number = 0;
-        entries::for_each(&mut decompressed(input)?, |entry, path| {
+        let packed_bytes = Cell::new(0);
+        entries::for_each(&mut unpack_within_budget(input, &packed_bytes)?, |entry, path| {
             number += 1;
             let name = plain(path);
             let target = entry.link_name()?.unwrap_or_default().into_owned();
@@ -99,10 +107,30 @@ impl Source {
         File::open(place.ok_or_else(|| invalid(format_args!("it has no file {name}")))?)
     }
 
+    pub(crate) fn images(&self) -> io::Result<Vec<Found>> {
+        let images = Documents { source: self, read_bytes: Cell::new(0) }.images()?;
+        if images.iter().map(|image| image.names.len() * (1 + image.digests.len())).sum::<usize>() > NAMES_MAX {
+            return Err(invalid(format_args!("its images have more than {NAMES_MAX} names")));
+        }
+        Ok(images)
+    }
+}
+
+/// Reads the indexes, manifests and configurations of a source.
+struct Documents<'a> {
+    source: &'a Source,
+    read_bytes: Cell<usize>,
+}
+
+impl Documents<'_> {
     /// A file as JSON, and its SHA-256.
     fn json<T: DeserializeOwned>(&self, name: &str) -> io::Result<(T, String)> {
         let mut bytes = Vec::new();
-        self.open(name)?.take(JSON_BYTES_MAX).read_to_end(&mut bytes)?;
+        self.source.open(name)?.take(JSON_BYTES_MAX).read_to_end(&mut bytes)?;
+        self.read_bytes.set(self.read_bytes.get() + bytes.len().max(READ_BYTES_MIN));
+        if self.read_bytes.get() > READ_MIB_MAX << 20 {
+            return Err(invalid(format_args!("the descriptions of its images have more than {READ_MIB_MAX} MiB")));
+        }
         let value = serde_json::from_slice(&bytes).map_err(|error| invalid(format_args!("reading {name}: {error}")))?;
         Ok((value, hex(digest(&SHA256, &bytes))))
     }
@@ -120,12 +148,16 @@ impl Source {
     /// The file of a blob. `skopeo copy` puts those of a directory at its top.
     fn blob(&self, descriptor: &Descriptor) -> String {
         let name = format!("blobs/{}", descriptor.digest.replace(':', "/"));
-        if self.open("index.json").is_ok() { name } else { descriptor.digest.trim_start_matches("sha256:").to_owned() }
+        if self.source.open("index.json").is_ok() {
+            name
+        } else {
+            descriptor.digest.trim_start_matches("sha256:").to_owned()
+        }
     }
 
-    pub(crate) fn images(&self) -> io::Result<Vec<Found>> {
-        if self.open("manifest.json").is_err() {
-            self.open("index.json").map_err(|_| invalid("it has neither manifest.json nor index.json: expected the output of docker save or skopeo copy, or an OCI layout"))?;
+    fn images(&self) -> io::Result<Vec<Found>> {
+        if self.source.open("manifest.json").is_err() {
+            self.source.open("index.json").map_err(|_| invalid("it has neither manifest.json nor index.json: expected the output of docker save or skopeo copy, or an OCI layout"))?;
             return self.of_index();
         }
         if let Ok((manifest @ Manifest { config: Some(_), .. }, own)) = self.json("manifest.json") {
@@ -181,5 +213,29 @@ impl Source {
             is_indexed_as_native: false,
             layers: manifest.layers.iter().map(|layer| self.blob(layer)).collect(),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_configuration_counts_for_each_image_that_names_it() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("config"), "{}").unwrap();
+        let images = |count: usize, tags: usize| {
+            let image = json!({"Config": "config", "RepoTags": vec!["a:1"; tags], "Layers": []});
+            fs::write(dir.path().join("manifest.json"), json!(vec![image; count]).to_string()).unwrap();
+            Source::Directory(dir.path().to_owned())
+                .images()
+                .map(|found| found.len())
+                .map_err(|error| error.to_string())
+        };
+        assert_eq!(images(1_000, 1), Ok(1_000));
+        assert!(images(5_000, 1).unwrap_err().contains("more than 64 MiB"));
+        assert!(images(1, NAMES_MAX + 1).unwrap_err().contains("more than 100000 names"));
     }
 }

@@ -24,6 +24,8 @@ const DATA_DIR: &str = "data";
 const RUN_FILE: &str = "run.json";
 const NOTE_FILE: &str = "note.txt";
 const FORMAT: u32 = 1;
+/// Twice as many as a scenario can apply, because the objects are kept with their empty fields.
+const MANIFEST_VALUES_MAX: usize = 4_000_000;
 
 /// A run that is over.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -102,6 +104,19 @@ struct RunFile<R> {
     run: R,
 }
 
+/// The part of a run that can hold any JSON, which takes up to 90 times its size in memory.
+#[derive(Deserialize)]
+struct RunSize {
+    #[serde(default)]
+    inputs: InputsSize,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct InputsSize {
+    manifests: api::manifest::Size,
+}
+
 impl Run {
     pub fn trace(&self) -> Trace {
         Trace { log: longest(&self.logs), facts: self.facts.clone() }
@@ -168,14 +183,19 @@ fn read_files(dir: &Path) -> anyhow::Result<Option<Run>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         bytes => bytes.with_context(|| failed(&path))?,
     };
-    let RunFile { format, servers, run } =
-        serde_json::from_slice::<RunFile<serde_json::Value>>(&bytes).with_context(|| failed(&path))?;
+    let RunFile { format, run: RunSize { inputs }, .. } =
+        serde_json::from_slice(&bytes).with_context(|| failed(&path))?;
     anyhow::ensure!(
         format == FORMAT,
         "{} has format {format}: this version reads only format {FORMAT}",
         path.display()
     );
-    let mut run: Run = serde_json::from_value(run).with_context(|| failed(&path))?;
+    anyhow::ensure!(
+        inputs.manifests.values <= MANIFEST_VALUES_MAX,
+        "the manifests in {} have more than {MANIFEST_VALUES_MAX} values",
+        path.display()
+    );
+    let RunFile::<Run> { servers, mut run, .. } = serde_json::from_slice(&bytes).with_context(|| failed(&path))?;
     for server in servers {
         let path = data.join(format!("s{server}.state"));
         let read = || -> anyhow::Result<State> { Ok(codec::decode_state(&fs::read(&path)?, EventLevel::NEWEST)?) };
@@ -188,15 +208,27 @@ fn read_files(dir: &Path) -> anyhow::Result<Option<Run>> {
     }
     for history in &mut run.facts.histories {
         let path = dir.join(history.file());
-        let file = io::BufReader::new(fs::File::open(&path).with_context(|| failed(&path))?);
-        let entries = serde_json::Deserializer::from_reader(file).into_iter();
-        history.entries = entries.collect::<Result<_, _>>().with_context(|| failed(&path))?;
+        history.entries = read_history(&path).with_context(|| failed(&path))?.into();
     }
     let path = data.join(NOTE_FILE);
     run.note = path.exists().then(|| fs::read_to_string(&path)).transpose().with_context(|| failed(&path))?;
     let is_whole = longest(&run.logs).batches.len() == run.facts.commits.len();
     anyhow::ensure!(is_whole, "the logs in {} do not have the batches that {RUN_FILE} counts", data.display());
     Ok(Some(run))
+}
+
+/// Reads a client history as [`Run::write`] has written it.
+fn read_history(path: &Path) -> anyhow::Result<Vec<consistency::Entry>> {
+    let mut entries = Vec::new();
+    for (line, number) in io::BufRead::lines(io::BufReader::new(fs::File::open(path)?)).zip(1..) {
+        let line = line?;
+        let place = || format!("line {number}");
+        consistency::check_entry_size(&line).with_context(place)?;
+        for entry in serde_json::Deserializer::from_str(&line).into_iter() {
+            entries.push(entry.with_context(place)?);
+        }
+    }
+    Ok(entries)
 }
 
 /// Makes the directory for a run: `NAME-1`, or with the next free number.

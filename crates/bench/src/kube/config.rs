@@ -1,6 +1,5 @@
 //! Reads the server and the credentials of the current context of a kubeconfig.
 
-use std::fs;
 use std::path::Path;
 
 use access::text_file;
@@ -39,7 +38,7 @@ pub(crate) struct Config {
 
 impl Config {
     pub(crate) fn read(path: &Path) -> Result<Self> {
-        Self::parse(&text_file::decode(fs::read(path)?)?, path.parent().unwrap_or(path))
+        Self::parse(&text_file::decode(text_file::read(path)?)?, path.parent().unwrap_or(path))
     }
 
     /// Relative paths begin at `dir`.
@@ -123,7 +122,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let yaml = yaml.replace("$DIR", dir.path().to_str().unwrap());
         for (name, text) in [("config", &*yaml), ("ca", "CA"), ("crt", "CRT"), ("key", "KEY"), ("token", "sesame\n")] {
-            fs::write(dir.path().join(name), format!("\u{feff}{text}")).unwrap();
+            std::fs::write(dir.path().join(name), format!("\u{feff}{text}")).unwrap();
         }
         Config::read(&dir.path().join("config"))
     }

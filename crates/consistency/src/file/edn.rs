@@ -5,6 +5,7 @@
 
 use serde_json::{Map, Value};
 
+use super::size::{LIST_VALUES, MAP_VALUES};
 use super::source::{DEPTH_MAX, Source, SyntaxError};
 use crate::reading::shorten;
 
@@ -66,8 +67,15 @@ fn element_before(source: &mut Source<'_>, closer: Option<u8>, depth: usize) -> 
         return closer.map_or(Ok(None), |closer| Err(SyntaxError::Unclosed(closer)));
     };
     source.take()?;
+    if Some(first) == closer {
+        return Ok(None);
+    }
+    source.values.add(match first {
+        b'(' | b'[' | b'#' => LIST_VALUES,
+        b'{' => MAP_VALUES,
+        _ => 1,
+    })?;
     let value = match first {
-        _ if Some(first) == closer => return Ok(None),
         b')' | b']' | b'}' => return Err(SyntaxError::Unexpected(first)),
         b'(' => sequence(source, b')', depth + 1)?,
         b'[' => sequence(source, b']', depth + 1)?,

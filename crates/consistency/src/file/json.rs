@@ -13,6 +13,9 @@ pub(super) fn object(source: &mut Source<'_>) -> Result<Record, SyntaxError> {
         && let Some(byte) = source.take()?
     {
         text.push(byte);
+        if !is_in_string {
+            source.values.add_json(byte)?;
+        }
         match (byte, is_in_string) {
             (b'"', _) => is_in_string = !is_in_string,
             (b'\\', true) => text.extend(source.take()?),

@@ -4,6 +4,7 @@ mod edn;
 mod json;
 mod other_models;
 mod record;
+mod size;
 mod source;
 
 use std::io::Read;
@@ -12,6 +13,7 @@ use serde_json::Value;
 
 use self::other_models::Clues;
 use self::record::Record;
+pub use self::size::{TooManyValues, check_entry_size};
 use self::source::{Source, SyntaxError};
 use crate::entry::{Entry, Model};
 use crate::reading::{ReadError, shorten};

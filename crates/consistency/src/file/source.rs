@@ -3,6 +3,8 @@
 use std::fmt;
 use std::io::{self, BufReader, Bytes, Read};
 
+use super::size::{Count, TooManyValues};
+
 const ENTRY_BYTES_MAX: usize = 64 << 20;
 /// How deeply the elements of an entry may be nested. `serde_json` has the same limit.
 pub(super) const DEPTH_MAX: usize = 128;
@@ -13,6 +15,7 @@ pub(super) enum SyntaxError {
     Io(io::Error),
     Json(serde_json::Error),
     TooLarge,
+    TooManyValues(TooManyValues),
     TooDeep,
     /// The file ends before this bracket or quote.
     Unclosed(u8),
@@ -26,6 +29,12 @@ impl From<serde_json::Error> for SyntaxError {
     }
 }
 
+impl From<TooManyValues> for SyntaxError {
+    fn from(error: TooManyValues) -> Self {
+        Self::TooManyValues(error)
+    }
+}
+
 impl fmt::Display for SyntaxError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -36,6 +45,7 @@ impl fmt::Display for SyntaxError {
                 f.write_str(text.rsplit_once(" at line ").map_or(&text, |(reason, _)| reason))
             }
             Self::TooLarge => write!(f, "an entry has at most {} MiB", ENTRY_BYTES_MAX >> 20),
+            Self::TooManyValues(error) => error.fmt(f),
             Self::TooDeep => write!(f, "an entry has at most {DEPTH_MAX} levels"),
             Self::Unclosed(byte) => write!(f, "the file ends before the closing `{}`", char::from(*byte)),
             Self::Unexpected(byte) => write!(f, "unexpected `{}`", char::from(*byte)),
@@ -49,11 +59,19 @@ pub(super) struct Source<'a> {
     peeked: Option<u8>,
     line: usize,
     bytes_left: usize,
+    /// The values of the current entry.
+    pub(super) values: Count,
 }
 
 impl<'a> Source<'a> {
     pub(super) fn new(input: &'a mut dyn Read) -> Self {
-        Self { bytes: BufReader::new(input).bytes(), peeked: None, line: 1, bytes_left: ENTRY_BYTES_MAX }
+        Self {
+            bytes: BufReader::new(input).bytes(),
+            peeked: None,
+            line: 1,
+            bytes_left: ENTRY_BYTES_MAX,
+            values: Count::default(),
+        }
     }
 
     /// The line of the next byte.
@@ -61,9 +79,10 @@ impl<'a> Source<'a> {
         self.line
     }
 
-    /// Allows as many further bytes as an entry may have.
-    pub(super) const fn renew_limit(&mut self) {
+    /// Allows as many further bytes and values as an entry may have.
+    pub(super) fn renew_limit(&mut self) {
         self.bytes_left = ENTRY_BYTES_MAX;
+        self.values = Count::default();
     }
 
     pub(super) fn peek(&mut self) -> Result<Option<u8>, SyntaxError> {

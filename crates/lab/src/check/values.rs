@@ -88,7 +88,16 @@ impl Values {
 /// Helm stores a release as JSON in gzip in Base64.
 fn decode_release(stored: &str) -> anyhow::Result<Value> {
     let packed = BASE64_STANDARD.decode(stored)?;
-    Ok(serde_json::from_reader(io::BufReader::new(GzDecoder::new(packed.as_slice()).take(RELEASE_BYTES_MAX)))?)
+    let mut json = Vec::new();
+    GzDecoder::new(packed.as_slice()).take(RELEASE_BYTES_MAX + 1).read_to_end(&mut json)?;
+    anyhow::ensure!(
+        json.len() as u64 <= RELEASE_BYTES_MAX,
+        "the release has more than {} MiB",
+        RELEASE_BYTES_MAX >> 20
+    );
+    let counted = api::manifest::Allowance::default().take(serde_json::from_slice(&json)?);
+    counted.map_err(|excess| anyhow::anyhow!("the release has {excess}"))?;
+    Ok(serde_json::from_slice(&json)?)
 }
 
 #[cfg(test)]
