@@ -1,7 +1,5 @@
 //! `kubeconfig`: prints a kubeconfig for the cluster, or merges a context into that of the user.
 
-use std::fs;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use access::Role;
@@ -11,15 +9,11 @@ use client::{ANSWER_MS_MAX, Client, ClusterAddress, objects};
 use console::error::CliError;
 use console::print;
 use local_cluster::kubeconfig::{self, Credentials};
-use local_cluster::shell_word;
 use tonic::codegen::http::uri::Authority;
 
 use crate::kubeconfig::local::{IfRevoked, LocalCluster};
 use crate::kubeconfig::user_files::{self, UserFiles};
 use crate::kubeconfig::{authorities, authority_data, merged_name};
-
-/// The bits of a mode that let the group or others read.
-const READABLE_BY_OTHERS: u32 = 0o044;
 
 #[derive(Debug, Args)]
 pub struct Kubeconfig {
@@ -120,11 +114,11 @@ fn merge(target: &Target, select: bool) -> Result<(), CliError> {
     let files = UserFiles::from_environment();
     let path = files.file_for(&name)?;
     refuse_file_of_cluster(&path)?;
+    if user_files::make_private(&path)? {
+        print::note(format!("{} gets a token, so only its owner can read it now", path.display()));
+    }
     user_files::edit(&path, |config| config.set_context(&name, &name, &target.address, &target.credentials))?;
     print::line(format!("context {name} merged into {}", path.display()));
-    if fs::metadata(&path).is_ok_and(|metadata| metadata.mode() & READABLE_BY_OTHERS != 0) {
-        print::command(format!("warning: other users may read the token there; chmod 600 {}", shell_word(&path)));
-    }
     if select {
         user_files::edit(files.default_file()?, |config| config.select(&name))?;
         print::line(format!("context {name} is the current one"));

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{MetadataExt as _, fchown};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -74,6 +74,19 @@ impl UserFiles {
         }
         Ok(found)
     }
+}
+
+/// Takes all rights on a file from its group and from others. Returns whether they had any.
+pub(crate) fn make_private(path: &Path) -> anyhow::Result<bool> {
+    const OF_OTHERS: u32 = 0o077;
+    // An edit creates a missing file with the right mode, and refuses one that is not regular.
+    let mode = fs::metadata(path).ok().filter(fs::Metadata::is_file).map_or(0, |metadata| metadata.mode());
+    if mode & OF_OTHERS == 0 {
+        return Ok(false);
+    }
+    let changed = fs::set_permissions(path, fs::Permissions::from_mode(mode & !OF_OTHERS));
+    changed.with_context(|| format!("closing {} to other users", path.display()))?;
+    Ok(true)
 }
 
 /// Changes a file under kubectl's lock, or creates it. Its mode, its owner and symbolic links to it stay. Blocks the thread.
@@ -153,7 +166,7 @@ fn follow_links(path: &Path) -> anyhow::Result<PathBuf> {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::{PermissionsExt as _, symlink};
+    use std::os::unix::fs::symlink;
 
     use super::*;
 
@@ -189,6 +202,8 @@ mod tests {
         fs::set_permissions(&real, fs::Permissions::from_mode(0o640)).unwrap();
         edit(&link, |config| config.select("two")).unwrap();
         assert_eq!(mode(), 0o640);
+        assert_eq!([make_private(&link).unwrap(), make_private(&link).unwrap()], [true, false]);
+        assert_eq!(mode(), 0o600);
         assert!(link.is_symlink() && fs::read_to_string(&real).unwrap().contains("two"));
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2, "the lock is removed");
     }
