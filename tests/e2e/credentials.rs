@@ -19,8 +19,7 @@ struct Files(tempfile::TempDir);
 
 impl Files {
     fn new() -> Self {
-        // No sandbox would show `/tmp`, whatever else it shows.
-        let files = Self(tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a temporary directory"));
+        let files = Self(tempfile::tempdir().expect("a temporary directory"));
         for path in ["home/.kube/config", "home/project/.env"] {
             files.write(path, MARKER);
         }
@@ -132,6 +131,7 @@ fn a_pod_of_root_sees_no_private_file_of_etc() {
     start_pod(&cluster, "first", json!({"containers": [{}]}));
     let script = "cat /etc/app/* /etc/key /etc/shadow 2>/dev/null; find /etc -type f ! -perm -o=r";
     assert_eq!(cluster.ok(&["exec", "first", "--", "sh", "-c", script]), "public\n");
+    assert_eq!(cluster.ok(&["exec", "first", "--", "su", "-s", "/bin/sh", "-c", "id -un", "daemon"]), "daemon\n");
 }
 
 #[test]

@@ -61,7 +61,7 @@ impl NodeOptions {
         let check = |dir: &PathBuf| {
             agent::dir_to_show(dir).map_err(|error| {
                 Refused::new(format!("--show {}: {error}", dir.display()))
-                    .hint("name other directories, or none with --show=")
+                    .hint("name other directories, or none: holdfast up --show=")
             })
         };
         file.shown = self.shown.as_ref().unwrap_or(&file.shown).iter().map(check).collect::<Result<_, _>>()?;

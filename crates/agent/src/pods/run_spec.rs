@@ -33,7 +33,7 @@ use crate::pods::image::{self, Resolved};
 use crate::pods::local_volume;
 use crate::pods::privileges::Powers;
 use crate::pods::stored_images::{self, no_image};
-use crate::pods::user_dirs::UserDirs;
+use crate::pods::user_dirs::{self, UserDirs};
 use crate::pods::{containers, fake_clock, service_links, sysctls};
 use crate::privacy;
 use crate::volume::RUN_ROOT;
@@ -252,6 +252,7 @@ pub(crate) fn run_spec(
                     sandbox.covering_dirs = covering_dirs(&sandbox);
                 }
             } else {
+                sandbox.files.extend(user_dirs::users_without_passwords());
                 sandbox.shown.clone_from(&context.view.added);
                 sandbox.hidden = context.view.hidden().map_err(io)?;
             }

@@ -56,6 +56,16 @@ pub(crate) fn homes() -> Vec<PathBuf> {
     homes.map(|(_, home)| home.into()).chain(std::env::var_os("HOME").map(PathBuf::from)).collect()
 }
 
+/// The machine's list of users, for a sandbox. That has no `/etc/shadow`, and `su` refuses a user whose password is said to be there.
+pub(crate) fn users_without_passwords() -> Option<(PathBuf, String)> {
+    let users = fs::read_to_string(USERS_FILE).ok()?;
+    let locked = |line: &str| match line.splitn(3, ':').collect::<Vec<_>>()[..] {
+        [name, _, rest] => format!("{name}:*:{rest}\n"),
+        _ => format!("{line}\n"),
+    };
+    Some((USERS_FILE.into(), users.lines().map(locked).collect()))
+}
+
 /// The users in the text of `/etc/passwd`, each with its home directory.
 fn accounts(users: &str) -> impl Iterator<Item = (u32, &str)> {
     users.lines().filter_map(|line| {
