@@ -160,6 +160,7 @@ const fn reason_of(rejection: &Rejection) -> &'static str {
         Rejection::TokenRefused { .. } => reason::TOKEN_REFUSED,
         Rejection::ServersOutdated { .. } => reason::SERVERS_OUTDATED,
         Rejection::NamespaceEnding { .. } => reason::NAMESPACE_ENDING,
+        Rejection::QuotaExceeded { .. } => reason::QUOTA_EXCEEDED,
         Rejection::Invalid { .. } => reason::INVALID,
     }
 }

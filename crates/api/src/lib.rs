@@ -22,4 +22,4 @@ use messages::text;
 pub use error::ApiError;
 #[cfg(feature = "grpc")]
 pub use messages::cluster;
-pub use messages::{FILE_DESCRIPTOR_SET, cluster_file, internal, kinds, mask, reason, time, v1};
+pub use messages::{FILE_DESCRIPTOR_SET, cluster_file, internal, kinds, limits, mask, reason, time, v1};

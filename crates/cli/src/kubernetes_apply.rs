@@ -1,4 +1,4 @@
-//! `apply --kubernetes-api`: a server-side apply of each object through the Kubernetes API, where webhooks and CEL rules see it.
+//! `apply --kubernetes-api`: a server-side apply of each object through the Kubernetes API, which refuses one that breaks a rule in CEL.
 
 use std::time::Duration;
 

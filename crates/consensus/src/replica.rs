@@ -268,6 +268,13 @@ impl Replica {
         self.node.store().snapshot_meta().index
     }
 
+    /// Frees the memory of all but the latest applied entries. A follower that needs them waits for a snapshot, so the caller
+    /// must soon save one as of `applied` or later.
+    pub fn empty_applied(&mut self) {
+        let applied = self.applied();
+        self.node.mut_store().empty_applied(applied);
+    }
+
     /// The metadata for a snapshot of the state as of `applied`. Store it with the snapshot, and return it in
     /// `Recovered`.
     #[must_use]

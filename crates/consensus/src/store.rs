@@ -40,13 +40,15 @@ pub(crate) struct Store {
     changes: VecDeque<(u64, Members)>,
     base_index: u64,
     base_term: u64,
+    /// The entries up to this index have only their terms left.
+    emptied_index: u64,
     entries: VecDeque<Entry>,
 }
 
 impl Store {
     pub(crate) fn new(hard_state: HardState, snapshot: SnapshotMeta, entries: VecDeque<Entry>) -> Self {
         let (base_index, base_term) = (snapshot.index, snapshot.term);
-        Self { hard_state, snapshot, changes: VecDeque::new(), base_index, base_term, entries }
+        Self { hard_state, snapshot, changes: VecDeque::new(), base_index, base_term, emptied_index: 0, entries }
     }
 
     pub(crate) fn hard_state(&self) -> &HardState {
@@ -149,6 +151,16 @@ impl Store {
         self.base_index = base_index;
     }
 
+    /// Drops the payloads of all but the latest applied entries, although no snapshot covers them yet.
+    pub(crate) fn empty_applied(&mut self, applied: u64) {
+        let first = self.emptied_index.max(self.base_index) + 1;
+        self.emptied_index = self.emptied_index.max(self.first_within(applied, KEEP_BYTES_MAX));
+        for index in first..=self.emptied_index {
+            let offset = self.offset(index);
+            self.entries[offset].data = Bytes::new();
+        }
+    }
+
     /// The lowest index after which all entries up to `index` together fit into `bytes_max`.
     fn first_within(&self, index: u64, bytes_max: u64) -> u64 {
         let mut bytes = 0;
@@ -177,7 +189,7 @@ impl Storage for Store {
         max_size: impl Into<Option<u64>>,
         _context: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
-        if low <= self.base_index {
+        if low <= self.base_index.max(self.emptied_index) {
             return Err(Error::Store(StorageError::Compacted));
         }
         assert!(high <= self.last() + 1, "entries up to {high} wanted, the log ends at {}", self.last());
@@ -208,7 +220,9 @@ impl Storage for Store {
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
         // A server ignores a snapshot that does not list it as a member, and raft would send the same one for ever. So
         // a new server waits for a newer snapshot.
-        if self.snapshot.index == 0 || self.snapshot.index < request_index || !self.snapshot.members.contains(to) {
+        // So does one that could not go on from the log after this snapshot.
+        let needed = request_index.max(self.emptied_index).max(1);
+        if self.snapshot.index < needed || !self.snapshot.members.contains(to) {
             return Err(Error::Store(StorageError::SnapshotTemporarilyUnavailable));
         }
         // The message of raft contains only the metadata; the bytes of the snapshot are sent separately.
@@ -260,6 +274,24 @@ mod tests {
         assert_eq!(store.term(5).unwrap(), 1, "the term before the first entry stays known");
         assert_eq!(store.term(4), Err(Error::Store(StorageError::Compacted)));
         assert_eq!(store.snapshot(0, 2).unwrap().get_metadata().index, 8);
+    }
+
+    #[test]
+    fn a_follower_that_needs_emptied_entries_waits_for_a_snapshot_that_covers_them() {
+        let mut store = store_with(1..=2);
+        let data = Bytes::from(vec![7; 6 << 20]);
+        store.append(&(3..=8).map(|index| Entry { data: data.clone(), ..entry(index, 1) }).collect::<Vec<_>>());
+        store.compact(2, 10);
+        store.empty_applied(7);
+        let with_payload = store.entries.iter().filter(|entry| !entry.data.is_empty()).map(|entry| entry.index);
+        assert_eq!(with_payload.collect::<Vec<_>>(), [6, 7, 8]);
+        let from =
+            |store: &Store, low| store.entries(low, 9, None, GetEntriesContext::empty(false)).map(|all| all.len());
+        assert_eq!((from(&store, 5), from(&store, 6)), (Err(Error::Store(StorageError::Compacted)), Ok(3)));
+        assert_eq!(store.snapshot(0, 2), Err(Error::Store(StorageError::SnapshotTemporarilyUnavailable)));
+        store.compact(7, 10);
+        assert_eq!(store.snapshot(0, 2).unwrap().get_metadata().index, 7);
+        assert_eq!(from(&store, 5), Err(Error::Store(StorageError::Compacted)));
     }
 
     #[test]

@@ -11,6 +11,7 @@ use crate::heartbeats::Heartbeats;
 use crate::io::{CallError, Config, Input, Output, RecoverError, Recovered, SnapshotBytes};
 use crate::leader::{CALLS_MAX, Call, InFlight, Leader, Response, Submitted, Waiter};
 use crate::lease::{Leases, Moment};
+use crate::quota::Quota;
 use crate::read::{PendingRead, Reads};
 use crate::session::Sessions;
 use bytes::Bytes;
@@ -302,6 +303,10 @@ impl Control {
         }
         self.reads.on_tick();
         self.write_snapshot_if_due();
+        // The log grows faster than snapshots are written. The next one begins as soon as the present one is saved.
+        if self.snapshots.bytes >= self.config.snapshot_bytes_of(self.object_count()) {
+            self.replica.empty_applied();
+        }
         self.expire_transfers();
         self.promote_learners();
         self.complete_omitted();
@@ -511,7 +516,7 @@ impl Control {
         if is_leader {
             self.elected_at_ms = self.at.now_ms;
             let leases = Leases::new(self.timing(), self.at.now_ms, self.led_at_ms.take());
-            let mut leader = Leader::new(term, leases, self.at, self.config.seed);
+            let mut leader = Leader::new(term, leases, Quota::new(self.config.quota_bytes), self.at, self.config.seed);
             if is_on(Mutant::DecidesTooEarly) || is_on(Mutant::BatchAtWrongBase) {
                 leader.begin(&self.state);
             }
@@ -638,14 +643,21 @@ impl Control {
             self.out.push(Output::ServersChanged { servers: members::addresses(&self.state) });
         }
         let changes = pending.map(|pending| pending.into_changes(&self.state));
+        if let Some(leader) = &mut self.leader {
+            leader.quota.note_applied(self.state.revision, changes.as_deref());
+        }
         self.out.push(Output::Changed { revision: self.state.revision, changes, log_bytes });
         self.out.push(Output::Published(Arc::new(AppliedBatch::new(batch, &self.state, log_bytes))));
         true
     }
 
-    fn write_snapshot_if_due(&mut self) {
+    fn object_count(&self) -> u64 {
         let State { pods, claims, volumes, .. } = &self.state;
-        let objects = (pods.len() + claims.len() + volumes.len()) as u64;
+        (pods.len() + claims.len() + volumes.len()) as u64
+    }
+
+    fn write_snapshot_if_due(&mut self) {
+        let objects = self.object_count();
         let is_due = self.snapshots.have_members_changed
             || self.config.snapshot_entries_of(objects) <= self.snapshots.entries
             || self.config.snapshot_bytes_of(objects) <= self.snapshots.bytes;

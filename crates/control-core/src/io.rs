@@ -56,6 +56,8 @@ pub struct Config {
     pub snapshot_bytes: u64,
     /// Entries kept in memory below the newest snapshot, so that slow followers need not load the snapshot.
     pub keep_entries: u64,
+    /// While this server leads, clients cannot enlarge objects that take so many bytes together.
+    pub quota_bytes: u64,
     /// The highest event level that this server knows. A lower one makes it behave like an older program, for tests of
     /// upgrades.
     pub event_level: EventLevel,
@@ -84,6 +86,7 @@ impl Config {
             snapshot_entries: 10_000,
             snapshot_bytes: 64 << 20,
             keep_entries: 4_096,
+            quota_bytes: 512 << 20,
             event_level: EventLevel::NEWEST,
             first_term: 0,
         }

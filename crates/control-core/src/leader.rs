@@ -6,6 +6,7 @@ use crate::lease::{Leases, Moment};
 use crate::level;
 use crate::log_time::LogTime;
 use crate::no_ops::NoOps;
+use crate::quota::Quota;
 use bytes::Bytes;
 use codec::EntryWriter;
 use domain::access::Role;
@@ -117,6 +118,7 @@ pub(crate) struct Leader {
     /// Until this time, planning leaves room for the changes of clients.
     sharing_until_ms: u64,
     pub(crate) leases: Leases,
+    pub(crate) quota: Quota,
     /// The event level at which something that an agent sent was decided without its newest fields.
     pub(crate) omitted_at: Option<EventLevel>,
     /// Whether raft has dropped a proposal in this step, as it does during a transfer of the leadership. The leader's own requests
@@ -131,7 +133,7 @@ pub(crate) struct Leader {
 }
 
 impl Leader {
-    pub(crate) fn new(term: u64, leases: Leases, at: Moment, seed: u64) -> Self {
+    pub(crate) fn new(term: u64, leases: Leases, quota: Quota, at: Moment, seed: u64) -> Self {
         Self {
             term,
             draft: None,
@@ -143,6 +145,7 @@ impl Leader {
             planned_until: Revision::default(),
             sharing_until_ms: 0,
             leases,
+            quota,
             omitted_at: None,
             was_dropped: false,
             unmigrated: Some(ALL_SETS),
@@ -225,7 +228,10 @@ impl Leader {
             let is_in_log = || request.id.as_ref().is_some_and(|id| draft.state().requests.contains(id));
             let no_op = self.no_ops.get(&request, sent_after).filter(|_| !is_in_log());
             no_op.unwrap_or_else(|| {
-                let result = draft.submit(&request, at_ms);
+                let result = match waiter {
+                    Waiter::Call(_) => self.quota.submit(draft, &request, at_ms),
+                    _ => draft.submit(&request, at_ms),
+                };
                 self.no_ops.note(&request, sent_after, &result);
                 result
             })
@@ -355,6 +361,7 @@ impl Leader {
         self.was_dropped = true;
         // Some may have been decided on the dropped batches.
         self.no_ops = NoOps::default();
+        self.quota.forget();
         self.unmigrated = Some(ALL_SETS);
         self.draft = Some(Draft::resumed(state).with_seed(self.seed));
         // The end of a lease may have been among the dropped batches, and is reported only once.
@@ -379,7 +386,7 @@ mod tests {
     fn the_draft_is_not_refreshed_while_a_large_batch_would_be_applied_again() {
         let (mut committed, at) = (TestCluster::of(1_000).follower, Moment::default());
         assert!(REFRESH_EVENTS < committed.revision.0);
-        let mut leader = Leader::new(1, Leases::new(Timing::default(), 0, None), at, 0);
+        let mut leader = Leader::new(1, Leases::new(Timing::default(), 0, None), Quota::new(u64::MAX), at, 0);
         leader.begin(&committed);
         assert!(matches!(leader.submit(Call::own(1, "test", set_of(99, 1_000)), at), Submitted::Batch));
         leader.refresh_draft(&committed);
@@ -399,7 +406,7 @@ mod tests {
         for (log_hours, later_hours) in [(3, 2), (2, 3), (2, 1)] {
             let start = Moment { now_ms: 0, wall_ms: 2 * HOUR_MS };
             let timing = Timing { heartbeat_ms: 1_000, silence_max_ms: 2_500 };
-            let mut leader = Leader::new(1, Leases::new(timing, 0, None), start, 0);
+            let mut leader = Leader::new(1, Leases::new(timing, 0, None), Quota::new(u64::MAX), start, 0);
             leader.time.advance_to(log_hours * HOUR_MS);
             leader.leases.renew(&NodeName::new("n1"), timing, 0);
             let later = Moment { now_ms: 2_601, wall_ms: later_hours * HOUR_MS };

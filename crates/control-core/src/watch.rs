@@ -13,6 +13,8 @@ pub const EVENTS_MAX: usize = 65_536;
 pub const LOG_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// How many batches one poll returns at most.
 pub const POLL_BATCHES_MAX: usize = 256;
+/// A poll ends with the batch that brings it to this size in the log, because a slow watcher keeps its batches in memory.
+const POLL_BYTES: usize = 1 << 20;
 
 /// The latest batches, oldest first.
 #[derive(Clone, Debug)]
@@ -97,6 +99,13 @@ impl Ring {
         self.after(after).take_while(|applied| applied.revision <= upto).cloned().collect()
     }
 
+    /// The kept batch with the event of a revision.
+    #[must_use]
+    pub fn containing(&self, revision: Revision) -> Option<Arc<AppliedBatch>> {
+        let next = self.after(Revision(revision.0.checked_sub(1)?)).next();
+        next.filter(|applied| applied.batch.base < revision).cloned()
+    }
+
     fn after(&self, cursor: Revision) -> impl Iterator<Item = &Arc<AppliedBatch>> {
         let first = self.batches.partition_point(|applied| applied.revision <= cursor);
         self.batches.range(first..)
@@ -108,7 +117,15 @@ impl Ring {
         if cursor < self.floor && !is_on(Mutant::WatchSkipsOnCompaction) {
             return Poll::Compacted { floor: self.floor };
         }
-        let next: Vec<_> = self.after(cursor).take(POLL_BATCHES_MAX).cloned().collect();
+        let mut next = Vec::new();
+        let mut bytes = 0;
+        for applied in self.after(cursor).take(POLL_BATCHES_MAX) {
+            next.push(Arc::clone(applied));
+            bytes += applied.log_bytes;
+            if bytes >= POLL_BYTES {
+                break;
+            }
+        }
         if next.is_empty() { Poll::UpToDate } else { Poll::Next(next) }
     }
 }

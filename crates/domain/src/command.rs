@@ -334,6 +334,11 @@ pub enum Rejection {
     /// Nothing new comes into a namespace that is being deleted.
     #[error("unable to create new content in namespace {namespace} because it is being terminated")]
     NamespaceEnding { namespace: Name },
+    /// Every server has all objects in its memory.
+    #[error(
+        "the objects of the cluster take {used_bytes} bytes, and their quota is {quota_bytes}: delete some, or start the servers with a higher --quota-bytes"
+    )]
+    QuotaExceeded { used_bytes: u64, quota_bytes: u64 },
     /// A rule of a field, where only the state can tell.
     #[error("{kind} \"{name}\": {field}: {rule}")]
     Invalid { kind: &'static str, name: String, field: &'static str, rule: String },

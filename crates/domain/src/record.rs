@@ -10,7 +10,7 @@ use crate::workload::{Workload, WorkloadKind};
 use imbl::OrdMap;
 use std::sync::Arc;
 
-pub use domain_types::store::Store;
+pub use domain_types::store::{Store, store_of};
 
 /// The labels of objects that have none.
 static NO_LABELS: Labels = Labels::new();

@@ -54,6 +54,8 @@ reasons! {
         REQUEST_TOO_LARGE = "RequestTooLarge",
         /// A disruption budget forbids the eviction now.
         BUDGET_EXHAUSTED = "BudgetExhausted",
+        /// The objects of the cluster have reached their quota, and the change would enlarge them.
+        QUOTA_EXCEEDED = "QuotaExceeded",
     }
     Aborted {
         /// The object was changed after the expected revision.
@@ -108,6 +110,8 @@ reasons! {
         CLAIMS_COLLIDE = "ClaimsCollide",
         /// The namespace is being deleted, and takes no new object.
         NAMESPACE_ENDING = "NamespaceEnding",
+        /// An admission webhook has denied the change, or its call has failed.
+        NOT_ADMITTED = "NotAdmitted",
         /// A server runs an older version.
         SERVERS_OUTDATED = "ServersOutdated",
         /// The previous change of the servers is not finished.

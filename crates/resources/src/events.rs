@@ -11,6 +11,7 @@ use domain::job::{Step, Verdict};
 use domain::object::{COMPLETED, CRASHING, INITIALIZING, PodStatus};
 use domain::{AppliedBatch, Event, ObjectKind, revisions_of, uid_text};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const NORMAL: &str = "Normal";
@@ -24,25 +25,30 @@ pub struct Notice {
     pub(crate) revision: Revision,
     applied: Arc<AppliedBatch>,
     index: usize,
+    /// The uid of the workload that creates a pod with this event.
+    maker: Option<Uid>,
 }
 
 impl Notice {
     /// Those of a batch, in order.
     pub fn of(applied: &Arc<AppliedBatch>) -> impl Iterator<Item = Self> + '_ {
         let shown = revisions_of(&applied.batch).enumerate().filter(|(_, (_, event))| sort_of(event).is_some());
-        shown.map(|(index, (revision, event))| {
+        let makers = makers_in(applied);
+        shown.map(move |(index, (revision, event))| {
             let object = object_of(event).1;
             let namespace =
                 if object.namespace.as_str().is_empty() { DEFAULT_NAMESPACE.into() } else { object.namespace };
             let key = Key { namespace, name: format!("{}.{:016x}", object.name, revision.0).into() };
-            Self { key, revision, applied: Arc::clone(applied), index }
+            let maker = maker_of(event).and_then(|maker| *makers.get(&maker)?);
+            Self { key, revision, applied: Arc::clone(applied), index, maker }
         })
     }
 
-    /// Whether a name ends with a revision. client-go ends those of its Events with the time, whose first digit is not 0.
+    /// The revision with which a name ends, if any. client-go ends the names of its Events with the time, whose first digit is not 0.
     #[must_use]
-    pub fn may_have_name(name: &str) -> bool {
-        name.rsplit_once('.').is_some_and(|(_, number)| number.len() == 16 && number.starts_with('0'))
+    pub fn revision_in(name: &str) -> Option<Revision> {
+        let (_, number) = name.rsplit_once('.').filter(|(_, number)| number.len() == 16 && number.starts_with('0'))?;
+        u64::from_str_radix(number, 16).ok().map(Revision)
     }
 
     /// The revision of its event.
@@ -72,14 +78,8 @@ impl Notice {
         if let Event::ReplicaSetScaled { deployment_uid, .. } = self.event() {
             return uid_text(&self.applied.cluster, *deployment_uid);
         }
-        if let Some(maker) = maker_of(self.event()) {
-            // The batch notes the new count of the workload.
-            let subjects = self.applied.batch.events.iter().zip(&self.applied.subjects);
-            let mut of_maker = subjects.filter(|(event, _)| event.object() == maker);
-            return of_maker
-                .find_map(|(_, uid)| *uid)
-                .map(|uid| uid_text(&self.applied.cluster, uid))
-                .unwrap_or_default();
+        if maker_of(self.event()).is_some() {
+            return self.maker.map(|uid| uid_text(&self.applied.cluster, uid)).unwrap_or_default();
         }
         match self.event().object() {
             // As in Kubernetes; `kubectl describe node` asks for it.
@@ -151,6 +151,20 @@ fn maker_of(event: &Event) -> Option<(ObjectKind, Key)> {
         _ => return None,
     };
     Some((kind, Key { namespace: namespace.clone(), name: name.clone() }))
+}
+
+/// The workloads that create pods in a batch. The batch has their uids, because it notes their new counts.
+fn makers_in(applied: &AppliedBatch) -> BTreeMap<(ObjectKind, Key), Option<Uid>> {
+    let events = &applied.batch.events;
+    let mut makers: BTreeMap<_, _> = events.iter().filter_map(maker_of).map(|maker| (maker, None)).collect();
+    if !makers.is_empty() {
+        for (event, subject) in events.iter().zip(&applied.subjects) {
+            if let Some(uid @ None) = makers.get_mut(&event.object()) {
+                *uid = *subject;
+            }
+        }
+    }
+    makers
 }
 
 /// The type and the reason of an event, if it is shown.

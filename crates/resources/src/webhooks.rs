@@ -2,6 +2,7 @@
 
 mod unseen;
 
+use crate::custom::DEFINITION;
 use crate::json::{elements, put, text};
 use crate::metadata::{labels_of, selects};
 use crate::parsed::Parsed;
@@ -14,36 +15,45 @@ use base64::prelude::BASE64_STANDARD;
 use domain::extra::Propagation;
 use domain::record::Store;
 use domain::spec::Labels;
-use domain::{State, StoredKind};
+use domain::{ObjectKind, State, StoredKind};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
-pub use unseen::Unseen;
 pub(crate) use unseen::warnings;
 
 const MUTATING: StoredKind = StoredKind::MutatingWebhookConfiguration;
 const VALIDATING: StoredKind = StoredKind::ValidatingWebhookConfiguration;
 /// The group and the resource of the faults of a local cluster.
 const FAULTS: (&str, &str) = ("holdfast.dev", "faults");
+/// The name of their definition, which a local cluster writes at each start.
+const FAULTS_DEFINITION: &str = "faults.holdfast.dev";
 
 /// Finds the webhooks of a state.
 #[derive(Debug, Default)]
 pub struct Webhooks(Parsed<Value>);
 
 impl Webhooks {
+    /// Whether the cluster has any configuration of webhooks.
+    #[must_use]
+    pub fn exist_in(state: &State) -> bool {
+        [MUTATING, VALIDATING].into_iter().any(|kind| state.stored_of(kind).next().is_some())
+    }
+
     /// The hooks with a rule for the resource of a write, the mutating ones first. None sees a configuration, so one that is dead can
     /// always be removed. None sees a `Fault`, which may be what has cut it off.
     #[must_use]
     pub fn of(&self, state: &State, write: &Write) -> Vec<Hook> {
-        let row = &write.resource.row;
-        if (row.group(), &*row.plural) == FAULTS {
+        if write.resource.kind == Some(ObjectKind::Stored(DEFINITION)) && write.key.name.as_str() == FAULTS_DEFINITION {
             return Vec::new();
         }
         self.with_rule_for(state, &write.resource, subresource(write))
     }
 
-    fn with_rule_for(&self, state: &State, resource: &Resource, below: &str) -> Vec<Hook> {
-        if matches!(resource.row.store, Store::Stored(MUTATING | VALIDATING)) {
+    /// The hooks with a rule for a subresource, the mutating ones first. The empty name stands for the object itself.
+    #[must_use]
+    pub fn with_rule_for(&self, state: &State, resource: &Resource, below: &str) -> Vec<Hook> {
+        let row = &resource.row;
+        if matches!(row.store, Store::Stored(MUTATING | VALIDATING)) || (row.group(), &*row.plural) == FAULTS {
             return Vec::new();
         }
         let mut hooks = Vec::new();

@@ -57,6 +57,8 @@ pub struct ServerConfig {
     pub snapshot_bytes: u64,
     /// Entries kept in memory below the newest snapshot, for slow followers.
     pub keep_entries: u64,
+    /// While this server leads, clients cannot enlarge objects that take so many bytes together.
+    pub quota_bytes: u64,
     /// How long a new group waits for first servers that do not answer. It then begins without them if a majority has
     /// answered that it has no data.
     pub founding_ms: u64,
@@ -119,6 +121,7 @@ impl ServerConfig {
             snapshot_entries: usual.snapshot_entries,
             snapshot_bytes: usual.snapshot_bytes,
             keep_entries: usual.keep_entries,
+            quota_bytes: usual.quota_bytes,
             founding_ms: control_core::founding::PATIENCE_MS,
             segment_bytes_max: 16 << 20,
             history_bytes_max: 0,
@@ -181,6 +184,7 @@ impl ServerConfig {
             snapshot_entries: self.snapshot_entries,
             snapshot_bytes: self.snapshot_bytes,
             keep_entries: self.keep_entries,
+            quota_bytes: self.quota_bytes,
             event_level: self.event_level,
             first_commands: self.first_commands.clone(),
             migration: crate::migration::of_set,

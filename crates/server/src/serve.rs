@@ -26,6 +26,7 @@ use crate::net::connections::{ACCEPTED_MAX, Connections, OpenFiles};
 use crate::net::http;
 use crate::net::http::Guarded;
 use crate::net::protocols;
+use crate::net::room::Limited;
 use crate::net::transport;
 use crate::net::transport::Certificates;
 use crate::{ServerConfig, ServerError, agents};
@@ -43,8 +44,6 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tonic::body::Body;
 use tonic::service::Routes;
-use tonic_health::ServingStatus;
-use tonic_health::server::HealthReporter;
 use tower::ServiceExt as _;
 
 /// Runs a server until `shutdown` is ready or the disk fails. Connections that are open then end with the runtime: the
@@ -153,8 +152,6 @@ async fn answer(
     }
     let addresses = channels.addresses().clone();
     let forward = Forward::new(config.id, core.clone(), channels.clone());
-    let (health, health_service) = tonic_health::server::health_reporter();
-    let announcing = announce_health(core.clone(), health);
     let names = names::keep(core);
     let answering = answer_names(config, core, names.clone()).await?;
     let naming = membership::keep(config, addresses.clone(), forward.clone());
@@ -179,8 +176,8 @@ async fn answer(
     let kube = Kube::new(api.registry().clone(), guard.clone(), api.tunnels().clone());
     let handing_out = api.registry().clone().run();
     let joining = JoiningServer::new(JoiningService::new(api.clone(), guard.clone()));
-    let routes =
-        Routes::new(health_service).add_service(peer).add_service(agents).add_service(relay).add_service(joining);
+    let health = grpc::health::service(core.clone());
+    let routes = Routes::new(health).add_service(peer).add_service(agents).add_service(relay).add_service(joining);
     let reflection = "the descriptors that this program was built from";
     let routes = grpc::add_all(routes, &api, guard)
         .add_service(reflection_builder().build_v1().expect(reflection))
@@ -194,9 +191,8 @@ async fn answer(
         Connections::new(files.connections, guard.asks_for_users(), certificates).accept(listener, accepted);
     let routes = Counted::new(routes, Arc::clone(&monitor)).map_response(|response| response.map(Body::new));
     tokio::select! {
-        () = protocols::serve(incoming, kube.route(routes)) => Ok(()),
+        () = protocols::serve(incoming, kube.route(Limited::new(routes))) => Ok(()),
         () = accepting => Ok(()),
-        () = announcing => Ok(()),
         () = answering => Ok(()),
         () = naming => Ok(()),
         () = keeping_authority => Ok(()),
@@ -223,26 +219,6 @@ async fn answer_names(
             None => std::future::pending().await,
         }
     })
-}
-
-/// Reports the server as healthy while it knows the leader, because then it can answer every call.
-async fn announce_health(core: Core, health: HealthReporter) {
-    let mut topology = core.topology();
-    let mut was_healthy = None;
-    loop {
-        let is_healthy = topology.borrow_and_update().leader.is_some();
-        if was_healthy != Some(is_healthy) {
-            was_healthy = Some(is_healthy);
-            let status = if is_healthy { ServingStatus::Serving } else { ServingStatus::NotServing };
-            // Clients ask for the whole server, or for the service that they use.
-            for service in ::access::rights::services().chain([""]) {
-                health.set_service_status(service, status).await;
-            }
-        }
-        if topology.changed().await.is_err() {
-            return;
-        }
-    }
 }
 
 /// Describes the public services and the health service to gRPC clients.

@@ -1,6 +1,7 @@
 //! Limits come before work: no body takes much memory or processor time of a server, whether it is refused or taken.
 
 mod custom;
+mod floods;
 mod generate;
 mod grpc;
 mod servers;

@@ -47,8 +47,12 @@ pub(super) struct Servers {
 
 impl Servers {
     pub(super) fn start() -> Self {
+        Self::start_with(&[])
+    }
+
+    pub(super) fn start_with(flags: &[&str]) -> Self {
         let turn = BUSY_SERVERS.take();
-        let cluster = Cluster::up_with(&["--agents=1", RAFT_TICK]);
+        let cluster = Cluster::up_with(&[&["--agents=1", RAFT_TICK], flags].concat());
         let text = fs::read_to_string(cluster.path("kubeconfig")).expect("up has written it");
         let config = api::manifest::parse_value("kubeconfig", &text).expect("a kubeconfig is YAML");
         let field = |pointer| config.pointer(pointer).and_then(Value::as_str).expect("the kubeconfig has it");
@@ -132,6 +136,16 @@ impl Servers {
         let cost = format!("{} MiB and {} ms of processor time", growth_kib >> 10, 10 * ticks);
         self.expect(name, &cost, growth_kib <= GROWTH_KIB_MAX && ticks <= self.ticks_max);
         response.unwrap_or_else(|_| panic!("{name}: no response"))
+    }
+
+    /// Makes any number of requests, and checks that no server has exceeded its cap.
+    pub(super) fn flood(&self, requests: impl AsyncFnOnce(&Cluster)) {
+        let flooding = async { tokio::time::timeout(PATIENCE, requests(&self.cluster)).await };
+        self.runtime.block_on(flooding).expect("every request has a response");
+        for server in SERVERS {
+            let peak = memory_kib(process(&self.cluster, server), "VmHWM:");
+            assert!(peak <= CAP_KIB, "{server} has had {peak} KiB");
+        }
     }
 
     /// Fails for each fault so far, and unless the same leader still leads all servers.

@@ -86,7 +86,7 @@ fn pods_of_an_ordinary_user_reach_the_api_at_its_endpoint_in_each_network() {
 
 #[test]
 #[ignore = "needs kubectl, openssl and Python"]
-fn a_webhook_is_called_through_its_service_and_a_dead_one_blocks_only_this_api() {
+fn a_webhook_is_called_through_its_service_for_both_apis_and_a_dead_one_can_be_removed() {
     needs::program("openssl");
     needs::python();
     let cluster = Cluster::up_with(&["--servers=3", "--agents=1", LONG_LEASE]);
@@ -114,12 +114,15 @@ fn a_webhook_is_called_through_its_service_and_a_dead_one_blocks_only_this_api()
     kubectl.ok("create configmap good");
     assert_eq!(kubectl.get("configmap/good")["metadata"]["labels"]["seen"], "yes");
     kubectl.fails("create configmap bad", "denied the request: not today");
+    cluster.ok(&["create", "configmap", "typed"]);
+    assert_eq!(kubectl.get("configmap/typed")["metadata"]["labels"]["seen"], "yes");
+    assert_has(&cluster.refused(&["create", "configmap", "bad"]), &["denied the request: not today"]);
 
     let shorter = r#"[{"op":"replace","path":"/webhooks/0/timeoutSeconds","value":4}]"#;
     kubectl.ok(&format!("patch mutatingwebhookconfiguration hook --type=json -p {shorter}"));
     kubectl.fault("cut", "action: partition, target: n1");
     kubectl.fails("create configmap late", "failed calling webhook \"hook.example.com\"");
-    cluster.ok(&["create", "configmap", "bad"]);
+    assert_has(&cluster.refused(&["create", "configmap", "late"]), &["failed calling webhook"]);
     kubectl.ok("delete mutatingwebhookconfiguration hook");
     kubectl.ok("create configmap late");
 }

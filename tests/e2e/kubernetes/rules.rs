@@ -43,13 +43,17 @@ fn an_object_that_breaks_a_rule_is_applied_with_a_warning_and_stays_editable() {
 
 #[test]
 #[ignore = "needs kubectl"]
-fn a_write_that_a_matching_webhook_does_not_see_gets_a_warning() {
+fn a_webhook_sees_the_writes_that_it_selects_and_a_request_for_a_token_gets_a_warning() {
     const WARNING: &str = "webhook \"guard.example.com\" was not called";
     let cluster = Cluster::up_with(&SMALL);
     assert_has(&apply(&cluster, HOOK), &["is not called for serviceaccounts/token"]);
     for kind in ["ConfigMap", "ServiceAccount"] {
         let object = |metadata| format!("{{apiVersion: v1, kind: {kind}, metadata: {{{metadata}}}}}");
-        assert_has(&apply(&cluster, &object("name: a")), &[WARNING]);
+        cluster.file("object.yaml", &object("name: a"));
+        assert_has(
+            &cluster.refused(&["apply", "-f", "object.yaml"]),
+            &["failed calling webhook \"guard.example.com\""],
+        );
         assert_eq!(apply(&cluster, &object("name: b, labels: {exempt: b}")), "");
     }
     assert_has(&Kubectl::newest(&cluster).warnings("create token default"), &[WARNING]);
@@ -73,7 +77,7 @@ fn a_pod_is_applied_with_a_warning_if_its_class_or_its_account_is_missing() {
 }
 
 #[test]
-fn each_verb_warns_of_the_webhooks_for_its_operation() {
+fn each_verb_calls_the_webhooks_for_its_operation() {
     let cluster = Cluster::up_with(&SMALL);
     apply(&cluster, &DEPLOYMENT.replace("Deployment", "StatefulSet").replace("replicas:", "serviceName: a, replicas:"));
     apply(&cluster, DEPLOYMENT);
@@ -84,14 +88,15 @@ fn each_verb_warns_of_the_webhooks_for_its_operation() {
         ("cordon n1", "UPDATE", "nodes"),
         ("delete statefulset/a --wait=false", "DELETE", "statefulsets"),
     ];
-    for (number, (_, operation, resource)) in verbs.iter().enumerate() {
-        let hook = HOOK.replace("guard", &format!("guard-{number}"));
-        apply(&cluster, &hook.replace("CREATE", operation).replace("configmaps", resource));
-    }
-    for (number, (line, ..)) in verbs.iter().enumerate() {
-        let said = cluster.run(&line.split(' ').collect::<Vec<_>>());
-        assert_has(&said.stderr, &[&format!("guard-{number}")]);
-        assert_eq!((said.code, said.stderr.matches("was not called").count()), (Some(0), 1), "{said:#?}");
+    for (line, operation, resource) in verbs {
+        let hook = HOOK.replace("CREATE", operation).replace("configmaps", resource);
+        let line: Vec<_> = line.split(' ').collect();
+        apply(&cluster, &hook);
+        assert_has(&cluster.refused(&line), &["failed calling webhook"]);
+        apply(&cluster, &hook.replace("sideEffects:", "failurePolicy: Ignore, sideEffects:"));
+        let said = cluster.run(&line);
+        assert_eq!((said.code, said.stderr.matches("which its policy ignores").count()), (Some(0), 1), "{said:#?}");
+        cluster.ok(&["delete", "validatingwebhookconfiguration", "guard"]);
     }
 }
 

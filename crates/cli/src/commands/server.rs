@@ -116,6 +116,9 @@ pub struct Server {
     /// Number of log entries to keep before the newest snapshot.
     #[arg(long, value_name = "COUNT")]
     keep_entries: Option<u64>,
+    /// Refuse new and larger objects while all objects take this many bytes [default: 512 MiB].
+    #[arg(long, value_name = "BYTES")]
+    quota_bytes: Option<u64>,
     /// Maximum size of a journal segment.
     #[arg(long, value_name = "BYTES")]
     segment_bytes_max: Option<u64>,
@@ -195,6 +198,7 @@ impl Server {
         set(&mut config.snapshot_entries, self.snapshot_entries);
         set(&mut config.snapshot_bytes, self.snapshot_bytes);
         set(&mut config.keep_entries, self.keep_entries);
+        set(&mut config.quota_bytes, self.quota_bytes);
         set(&mut config.segment_bytes_max, self.segment_bytes_max);
         set(&mut config.history_bytes_max, self.history);
         config.access = server::AccessConfig {

@@ -247,7 +247,7 @@ impl Planning<'_> {
     }
 
     /// Gives an object the replicas of a `Scale`.
-    fn scale(&self, object: &mut Value, scale: &Value) -> Result<(), Refusal> {
+    pub(super) fn scale(&self, object: &mut Value, scale: &Value) -> Result<(), Refusal> {
         let replicas = self.replicas_of(scale)?;
         match self.write.resource.custom().and_then(|custom| custom.version().scale.as_ref()) {
             Some(paths) => paths.write(object, replicas).map_err(|why| bad_request(why.to_string()))?,

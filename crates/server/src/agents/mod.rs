@@ -3,6 +3,7 @@
 pub(crate) mod containers;
 mod fallback;
 pub(crate) mod names;
+pub(crate) mod pod_port;
 mod relay;
 pub(crate) mod tunnels;
 

@@ -10,6 +10,7 @@ use crate::engine::core::{Core, CoreMessage};
 use crate::engine::forward::{Forward, deadline, encode_reply};
 use crate::engine::long_work::at_low_priority;
 use crate::net::connections::Origin;
+use crate::net::room::holding;
 use crate::storage::snapshots::Snapshots;
 use ::access::dial::{Connector, DialError};
 use ::access::liveness::KeepAlive;
@@ -31,7 +32,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Endpoint;
@@ -39,6 +40,9 @@ use tonic::{Request, Response, Status, Streaming};
 
 /// How many messages may wait for one peer; more are dropped.
 const OUTBOX_MAX: usize = 4_096;
+/// How many bytes these messages may have together, without the small ones, such as heartbeats and votes.
+const OUTBOX_BYTES_MAX: usize = 32 << 20;
+const SMALL_MESSAGE_BYTES_MAX: usize = 4 << 10;
 /// The maximum number of messages in a batch.
 const BATCH_MESSAGES_MAX: usize = 256;
 /// A batch takes no further message beyond this size.
@@ -156,6 +160,7 @@ pub(crate) struct Outboxes {
 struct Outbox {
     address: String,
     messages: mpsc::Sender<PeerMessage>,
+    room: Arc<Semaphore>,
     snapshots: mpsc::Sender<(Bytes, u64)>,
 }
 
@@ -222,14 +227,21 @@ impl Outboxes {
         };
         self.serving.spawn(Link { connection, ..link.clone() }.send_snapshots(requested));
         tokio::spawn(link.send_messages(waiting));
-        Ok(Outbox { address, messages, snapshots })
+        Ok(Outbox { address, messages, room: Arc::new(Semaphore::new(OUTBOX_BYTES_MAX)), snapshots })
     }
 
     pub(crate) fn send(&self, to: u64, message: PeerMessage) {
-        if let Some(outbox) = self.by_peer.get(&to) {
-            // A full queue drops the message, as a broken connection would.
-            let _ = outbox.messages.try_send(message);
-        }
+        let Some(outbox) = self.by_peer.get(&to) else { return };
+        // A full queue drops the message, as a broken connection would.
+        let message = match message {
+            PeerMessage::Raft(bytes) if bytes.len() > SMALL_MESSAGE_BYTES_MAX => {
+                let size = u32::try_from(bytes.len().min(OUTBOX_BYTES_MAX)).unwrap_or(u32::MAX);
+                let Ok(room) = Arc::clone(&outbox.room).try_acquire_many_owned(size) else { return };
+                PeerMessage::Raft(holding(bytes, room))
+            }
+            small => small,
+        };
+        let _ = outbox.messages.try_send(message);
     }
 
     /// Raft sends a peer no other snapshot before the result of this one is reported.

@@ -10,11 +10,18 @@ use domain::access::Access;
 use domain::agent::ToAgent;
 use domain::id::Revision;
 use domain::{AppliedBatch, Request, State};
+use futures_util::FutureExt as _;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
+
+/// A command of this size or less never waits for large ones. All exits are that small.
+const SMALL_COMMAND_BYTES_MAX: usize = 4 << 10;
+/// How many bytes of larger commands the core has at a time, from both APIs and from other servers. This bounds the duration of a
+/// step, and so the wait of heartbeats, reports and small changes.
+const COMMANDS_BYTES_MAX: usize = 8 << 20;
 
 /// A message to the core's thread.
 #[derive(Debug)]
@@ -98,6 +105,7 @@ pub(crate) struct Core {
 #[derive(Debug)]
 struct Shared {
     messages: Senders,
+    command_room: Arc<Semaphore>,
     state: watch::Sender<Arc<State>>,
     status: Mutex<Arc<Status>>,
     topology: watch::Sender<Topology>,
@@ -116,6 +124,7 @@ impl Core {
         let shared = Shared {
             access: watch::Sender::new(Arc::clone(&latest.state.access)),
             messages,
+            command_room: Arc::new(Semaphore::new(COMMANDS_BYTES_MAX)),
             changes: SharedChanges::new(latest.state.revision),
             state: watch::Sender::new(latest.state),
             status: Mutex::new(latest.status),
@@ -139,11 +148,25 @@ impl Core {
         sent_after: Option<Revision>,
     ) -> Result<CoreResponse, Stopped> {
         let began_at = Instant::now();
+        let bytes = codec::encode(&request.command).len();
+        // Boxed, because it is rare: otherwise the future of every call would have the size for it.
+        let room = if bytes > SMALL_COMMAND_BYTES_MAX { Some(Box::pin(self.room_for(bytes)).await?) } else { None };
         let (reply, answer) = oneshot::channel();
         self.reserve(Queue::Clients).await?.send(CoreMessage::Call { request, sent_after, reply });
-        let answer = answer.await.map_err(|_| Stopped)?;
+        let answer = match room {
+            None => answer.await,
+            // The core has the command until it responds, also if the caller stops waiting.
+            Some(room) => tokio::spawn(answer.inspect(|_| drop(room))).await.map_err(|_| Stopped)?,
+        };
+        let answer = answer.map_err(|_| Stopped)?;
         self.record_result(&answer, began_at.elapsed());
         Ok(answer)
+    }
+
+    /// Waits until the core has room for a large command. The largest ones have it for themselves.
+    async fn room_for(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Stopped> {
+        let bytes = u32::try_from(bytes.min(COMMANDS_BYTES_MAX)).unwrap_or(u32::MAX);
+        Arc::clone(&self.shared.command_room).acquire_many_owned(bytes).await.map_err(|_| Stopped)
     }
 
     /// Executes many requests in order on this server, without forwarding them. Each has its own answer.
@@ -280,5 +303,28 @@ impl Core {
     /// while they wait.
     async fn reserve(&self, queue: Queue) -> Result<mpsc::Permit<'_, CoreMessage>, Stopped> {
         self.shared.messages.of(queue).reserve().await.map_err(|_| Stopped)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use domain::Command;
+
+    #[tokio::test]
+    async fn large_commands_wait_until_the_core_has_responded_to_others_and_small_ones_pass() {
+        let (core, mut inbox) = Core::new(Latest::default(), Vec::new());
+        let mut reaches_core = |bytes: usize| {
+            let request = control_core::testing::request(Command::FormCluster { cluster: "a".repeat(bytes).into() });
+            // The caller stops waiting at once.
+            assert!(core.call(Box::new(request), None).now_or_never().is_none());
+            inbox.try_recv(Queue::Clients)
+        };
+        let first = reaches_core(COMMANDS_BYTES_MAX).unwrap();
+        assert!(reaches_core(SMALL_COMMAND_BYTES_MAX).is_none());
+        assert!(reaches_core(100).is_some());
+        drop(first);
+        drop(core.room_for(COMMANDS_BYTES_MAX).await);
+        assert!(reaches_core(SMALL_COMMAND_BYTES_MAX).is_some());
     }
 }

@@ -8,6 +8,7 @@ pub(crate) mod forward;
 pub(crate) mod long_work;
 pub(crate) mod pace;
 pub(crate) mod queues;
+pub(crate) mod renderer;
 pub(crate) mod retries;
 mod stalls;
 pub(crate) mod thread;

@@ -67,8 +67,10 @@ where
     let (replies, answers) = mpsc::channel(in_flight_max);
     tokio::spawn(async move {
         // A broken stream ends like a finished one: the changes before its end are executed and answered.
-        while let Some(request) = requests.message().await.transpose() {
-            let Ok(place) = begun.reserve().await else { return };
+        // The place comes first, so that no message waits in memory for a client that reads no replies.
+        while let Ok(place) = begun.reserve().await
+            && let Some(request) = requests.message().await.transpose()
+        {
             let request = match request.map_err(|why| library_errors::of_request(&why)) {
                 Ok(request) => request,
                 Err(Some(why)) => return place.send(Err(why)),

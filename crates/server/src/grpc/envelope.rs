@@ -19,7 +19,8 @@ use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::codegen::http::{HeaderName, HeaderValue, Request, Response};
 
-const PUBLIC: &str = "/holdfast.v1.";
+/// The beginning of the paths of the public services.
+pub(crate) const PUBLIC: &str = "/holdfast.v1.";
 const ID: HeaderName = HeaderName::from_static(ID_METADATA);
 const SENT_AFTER: HeaderName = HeaderName::from_static(SENT_AFTER_METADATA);
 /// A call ends this long before its deadline, so that the caller gets the reason.

@@ -39,7 +39,7 @@ fn named(found: &Status) -> Option<ApiError> {
 
 /// The answer to a request that cannot be read. `None` for other errors of a stream of requests, such as a broken connection.
 pub(crate) fn of_request(found: &Status) -> Option<ApiError> {
-    if reason::of(found) == reason::REQUEST_TOO_LARGE {
+    if [reason::REQUEST_TOO_LARGE, reason::OVERLOADED, reason::DEADLINE_EXCEEDED].contains(&reason::of(found)) {
         return Some(ApiError::from_status(found));
     }
     if found.message().starts_with(UNDECODABLE) {

@@ -11,6 +11,7 @@ mod disruptions;
 mod dynamic;
 pub(crate) mod envelope;
 mod exec;
+pub(crate) mod health;
 mod history;
 mod library_errors;
 mod logs;
@@ -54,7 +55,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// How many bytes the messages of all `Commit` and `CommitMany` streams may have that are on their way. More are not read until
 /// some are answered.
-const COMMIT_BYTES_MAX: usize = 64 << 20;
+const COMMIT_BYTES_MAX: usize = 16 << 20;
 
 /// The handles that all services use.
 #[derive(Clone, Debug)]
@@ -71,7 +72,7 @@ pub(crate) struct Api {
 impl Api {
     pub(crate) fn new(config: Arc<ServerConfig>, forward: Forward, channels: Channels, tunnels: Tunnels) -> Self {
         let commit_room = Arc::new(Semaphore::new(COMMIT_BYTES_MAX));
-        let registry = Registry::new(forward.clone(), config.local_images.clone());
+        let registry = Registry::new(forward.clone(), tunnels.clone(), config.local_images.clone());
         Self { config, forward, channels, tunnels, registry, digests: Digests::default(), commit_room }
     }
 

@@ -15,7 +15,6 @@ mod media;
 mod observed;
 mod options;
 mod output;
-mod pod_port;
 mod proxy;
 mod query;
 mod rate;
@@ -29,16 +28,16 @@ mod tests;
 mod tokens;
 mod unserved;
 mod watches;
-mod webhook;
 mod writes;
 
 use crate::access::{Guard, of_role};
 use crate::agents::containers::Container;
 use crate::agents::tunnels::Tunnels;
 use crate::engine::long_work::make_room;
+use crate::engine::renderer::Renderer;
 use crate::net::connections::Origin;
 use crate::net::http::request_span;
-use crate::registry::{At, Context, Registry, check_role};
+use crate::registry::{At, Context, JSON_VALUES_MAX, Registry, check_role};
 use access::{Caller, Right, Role};
 use api::kinds::Verb;
 use callers::Credentials;
@@ -51,7 +50,6 @@ use futures_util::future::Either;
 use hyper::{Method, StatusCode};
 use monitoring::clock::wall_ms;
 use observed::Observed;
-use output::Renderer;
 use query::Query;
 use rate::Rate;
 use resources::rights::{Roles, User};
@@ -82,8 +80,6 @@ const WATCHES_MAX: usize = 16_384;
 const STREAMS_MAX: usize = 1_024;
 /// How many bytes the bodies of all requests may have.
 const BODIES_BYTES_MAX: usize = 64 << 20;
-/// How many values the bodies of all writes under way may have. The copies of so many take about 400 MB.
-const VALUES_MAX: usize = 4 * schema::size::VALUES_MAX;
 /// How many Events one caller may post or change in a second.
 const EVENTS_MAX: u32 = 50;
 
@@ -144,19 +140,19 @@ struct Call {
 impl Kube {
     pub(crate) fn new(registry: Registry, guard: Guard, tunnels: Tunnels) -> Self {
         Self(Arc::new(Shared {
+            renderer: registry.renderer().clone(),
             registry,
             guard,
             tunnels,
             roles: Roles::default(),
             events: Rate::new(EVENTS_MAX),
-            renderer: Renderer::new(),
             lines: Arc::default(),
             reads: Limit::new(READS_MAX, "gets, lists and reviews"),
             writes: Limit::new(WRITES_MAX, "writes"),
             watches: Limit::new(WATCHES_MAX, "watches"),
             streams: Limit::new(STREAMS_MAX, "connections for commands and ports"),
             bodies: Limit::new(BODIES_BYTES_MAX, "bytes of request bodies"),
-            values: Limit::new(VALUES_MAX, "values in the bodies of writes"),
+            values: Limit::new(JSON_VALUES_MAX, "values in the bodies of writes"),
         }))
     }
 

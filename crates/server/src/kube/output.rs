@@ -2,16 +2,17 @@
 //! connections.
 
 use super::Response;
+use crate::engine::renderer::{Renderer, run_blocking};
 use crate::net::connections::HangUp;
+use crate::net::room::holding;
 use bytes::Bytes;
 use http_body::Frame;
 use http_body_util::{Full, StreamBody};
 use hyper::StatusCode;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
-use std::num::NonZero;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{Semaphore, mpsc};
 use tonic::Status;
 use tonic::body::Body;
 
@@ -61,24 +62,12 @@ pub(super) struct Writer {
     hang_up: Option<Arc<HangUp>>,
 }
 
-/// It counts as unsent until the connection drops it. HTTP/2 takes a piece from the body long before that.
-struct Piece {
-    bytes: Bytes,
-    _unsent: OwnedSemaphorePermit,
-}
-
-impl AsRef<[u8]> for Piece {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
 impl Writer {
     pub(super) async fn write(&self, piece: impl Into<Bytes>) -> Result<(), Gone> {
         let bytes = piece.into();
         self.in_time(async {
             let unsent = Arc::clone(&self.unsent).acquire_owned().await.map_err(|_| Gone)?;
-            self.pieces.send(Some(Bytes::from_owner(Piece { bytes, _unsent: unsent }))).await.map_err(|_| Gone)
+            self.pieces.send(Some(holding(bytes, unsent))).await.map_err(|_| Gone)
         })
         .await
     }
@@ -125,32 +114,11 @@ impl WeakWriter {
     /// `None` if the piece cannot be written at once.
     fn try_write(&self, bytes: Bytes) -> Option<()> {
         let unsent = Arc::clone(&self.unsent).try_acquire_owned().ok()?;
-        self.pieces.upgrade()?.try_send(Some(Bytes::from_owner(Piece { bytes, _unsent: unsent }))).ok()
+        self.pieces.upgrade()?.try_send(Some(holding(bytes, unsent))).ok()
     }
 }
 
-/// Runs the work whose cost a client chooses, on half of the processors at most. Requests take turns.
-#[derive(Clone, Debug)]
-pub(super) struct Renderer(Arc<Semaphore>);
-
 impl Renderer {
-    pub(super) fn new() -> Self {
-        Self(Arc::new(Semaphore::new(std::thread::available_parallelism().map_or(1, NonZero::get).div_ceil(2))))
-    }
-
-    pub(super) async fn turn(&self) -> Turn {
-        Turn(Arc::clone(&self.0).acquire_owned().await.expect("invariant: the semaphore is never closed"))
-    }
-
-    pub(super) async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        self.turn().await.run(work).await
-    }
-
-    /// `None` if all processors are taken, or another request waits for one.
-    fn try_turn(&self) -> Option<Turn> {
-        Arc::clone(&self.0).try_acquire_owned().ok().map(Turn)
-    }
-
     /// Writes texts that are made when the iterator is asked for them. One thread goes on with them as long as the client keeps up
     /// and no other request waits, because the next thread would have cold caches.
     pub(super) async fn write(
@@ -181,29 +149,6 @@ impl Renderer {
     }
 }
 
-/// The right to use one of the renderer's processors.
-#[derive(Debug)]
-pub(super) struct Turn(OwnedSemaphorePermit);
-
-impl Turn {
-    pub(super) async fn run<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        run_blocking(move || {
-            let _permit = self.0;
-            work()
-        })
-        .await
-    }
-}
-
-async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    match tokio::task::spawn_blocking(work).await.map_err(tokio::task::JoinError::try_into_panic) {
-        Ok(result) => result,
-        Err(Ok(panic)) => std::panic::resume_unwind(panic),
-        // The runtime ends, and drops this task.
-        Err(Err(_)) => std::future::pending().await,
-    }
-}
-
 /// Joins as many texts as make one piece.
 pub(super) fn next_piece(mut texts: impl Iterator<Item = impl AsRef<str>>) -> String {
     let mut piece = String::new();
@@ -223,7 +168,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_long_answer_is_whole_and_gives_way_to_a_request_that_waits() {
-        let (renderer, (writer, response)) = (Renderer(Arc::new(Semaphore::new(1))), streamed("text/plain", None));
+        let (renderer, (writer, response)) = (Renderer::with_turns(1), streamed("text/plain", None));
         let text = |number: u8| number.to_string().repeat(PIECE_BYTES);
         let (allow, allowed) = std::sync::mpsc::channel();
         let mut writing = Box::pin(renderer.write(&writer, allowed.into_iter().map(text)));

@@ -1,9 +1,10 @@
 //! The subresources `pods/proxy` and `services/proxy`, which pass a request of HTTP on to a pod.
 
 use super::failure::Failure;
-use super::{Call, Request, Response, media, output, pod_port};
+use super::{Call, Request, Response, media, output};
 use crate::access::of_role;
 use crate::agents::containers::Container;
+use crate::agents::pod_port;
 use crate::registry::At;
 use access::Right;
 use api::ApiError;

@@ -13,13 +13,11 @@ use access::{Role, Token};
 use api::kinds::Verb;
 use api::time::format_ms;
 use domain::id::Key;
-use domain::spec::Labels;
 use domain::{ObjectKind, State, StoredKind, uid_text};
 use hyper::StatusCode;
 use monitoring::clock::wall_ms;
 use resources::Resource;
 use resources::rights::User;
-use resources::webhooks::Unseen;
 use resources::write::{Cause, Class, Refusal, Subject};
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
@@ -119,14 +117,7 @@ pub(super) async fn respond(call: Call, key: &Key, request: &mut Request) -> Res
     let answer = json!({"apiVersion": API_VERSION, "kind": KIND, "spec": spec,
         "metadata": {"namespace": namespace, "name": name, "creationTimestamp": format_ms(1_000 * now_s)},
         "status": {"token": call.kube.guard.sign_account(&claims)?, "expirationTimestamp": format_ms(1_000 * claims.exp)}});
-    let unseen = Unseen {
-        resource: accounts,
-        subresource: "token",
-        operation: "CREATE",
-        namespace: &key.namespace,
-        labels: &Labels::new(),
-    };
-    let warnings = call.kube.registry.webhooks().warn_of(&state, unseen);
+    let warnings = call.kube.registry.webhooks().warn_of_token(&state, accounts, &key.namespace);
     Ok(response_for(&call, StatusCode::CREATED, place, &warnings, move || answer))
 }
 

@@ -3,11 +3,12 @@
 use super::failure::Failure;
 use super::lines::{Lines, Sight, line};
 use super::observed::{Gate, Passage};
-use super::output::{self, Gone, Renderer, Writer, next_piece};
+use super::output::{self, Gone, Writer, next_piece};
 use super::query::{Query, conflicting};
 use super::route::Target;
 use super::{Call, Response, lists, media};
 use crate::engine::core::Core;
+use crate::engine::renderer::Renderer;
 use crate::net::connections::HangUp;
 use crate::registry::{At, Follower, Snapshot, Update};
 use api::kinds::Verb;

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
@@ -76,6 +76,8 @@ pub(crate) struct Origin {
     pub(crate) handover: Handover,
     /// Whether it has carried a request of the Kubernetes API. [`Watched`] treats such clients differently.
     pub(crate) is_of_kubernetes: Arc<AtomicBool>,
+    /// The size of the responses of gRPC that wait for it.
+    pub(crate) unsent_bytes: Arc<AtomicUsize>,
 }
 
 /// The ways in which a route can end the connection of its request.

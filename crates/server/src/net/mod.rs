@@ -15,4 +15,5 @@ pub(crate) mod handover;
 pub(crate) mod http;
 mod intake;
 pub(crate) mod protocols;
+pub(crate) mod room;
 pub(crate) mod transport;

@@ -1,9 +1,11 @@
 //! A change to an object: checked as far as possible without the state, then authorized, completed from the state, and executed.
 
+use super::admission::Admission;
 use super::authorize::authorize;
 use super::defaulting::Defaulting;
 use super::patch::{Edit, Edited};
 use super::relatives::Relatives;
+use super::write::AFTER_ADMISSION;
 use super::{Context, Registry, find};
 use crate::engine::forward::Forward;
 use crate::engine::retries::check_remembered;
@@ -14,7 +16,9 @@ use domain::id::{Key, Name, RequestId, Revision};
 use domain::record::{Record, StoreExt as _};
 use domain::{Command, Draft, Request, State};
 use resources::Resource;
-use resources::webhooks::{Unseen, Webhooks};
+use resources::rights::User;
+use resources::webhooks::Webhooks;
+use resources::write::Equivalent;
 use std::sync::Arc;
 use std::time::SystemTime;
 use tokio::task::spawn_blocking;
@@ -87,7 +91,7 @@ pub(crate) struct Outcome {
     pub(crate) committed: Committed,
     pub(crate) key: Key,
     pub(super) kind: ApiResource,
-    /// About the webhooks that match the change, and have not seen it.
+    /// Those of webhooks.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -110,36 +114,31 @@ impl Registry {
     /// Executes a change, and waits until the state of this server contains it.
     pub(crate) async fn execute(&self, context: &Context, Change(change): Change) -> Result<Outcome, ApiError> {
         authorize(&context.caller, change.verb, &change.kind)?;
-        let before = Some(self.forward.core().state()).filter(|state| Webhooks::exist_in(state));
-        let committed = change.execute(self, context.caller.to_string().into(), context.deadline).await?;
-        let warnings = before.and_then(|before| self.webhook_warnings(&change, &before, &committed.state));
-        Ok(Outcome { committed, key: change.key, kind: change.kind, warnings: warnings.unwrap_or_default() })
+        let (committed, warnings) = change.execute(self, context.caller.to_string().into(), context.deadline).await?;
+        Ok(Outcome { committed, key: change.key, kind: change.kind, warnings })
     }
 
-    /// The warnings about the webhooks that would have seen a change in Kubernetes.
-    fn webhook_warnings(&self, change: &Inner, before: &State, after: &State) -> Option<Vec<String>> {
-        let resource = Resource::of_kind(&change.kind.api_version, &change.kind.kind)?;
-        let former = change.kind.store.find(before, &change.key);
-        let (subresource, operation) = match (&change.mutation, change.verb) {
-            (Mutation::Command(Command::ScaleSet { .. }, _), _) => ("scale", "UPDATE"),
-            (Mutation::Command(Command::EvictPod { .. }, _), _) => ("eviction", "CREATE"),
-            (_, Verb::Delete) => ("", "DELETE"),
-            (_, Verb::Apply) if former.is_none() => ("", "CREATE"),
-            _ => ("", "UPDATE"),
+    /// The resource of a change, if a webhook has a rule for it. None sees an exit, so none can block it.
+    fn admitted_resource(&self, change: &Inner) -> Option<&'static Arc<Resource>> {
+        let state = self.forward.core().state();
+        if !Webhooks::exist_in(&state) {
+            return None;
+        }
+        let subresource = match &change.mutation {
+            Mutation::Command(
+                Command::DeletePod { force: true, .. } | Command::RemoveNode { .. } | Command::ConfirmRestart { .. },
+                _,
+            ) => return None,
+            Mutation::Command(command, _) => Equivalent::subresource(command),
+            Mutation::Edit(_) => "",
         };
-        let record = change.kind.store.find(after, &change.key).or(former)?;
-        let unseen = Unseen {
-            resource,
-            subresource,
-            operation,
-            namespace: &change.key.namespace,
-            labels: &record.meta().labels,
-        };
-        Some(self.webhooks.warn_of(after, unseen))
+        let resource = Resource::of_kind(&change.kind.api_version, &change.kind.kind)
+            .expect("invariant: the kinds of the typed services are built in");
+        (!self.webhooks.with_rule_for(&state, resource, subresource).is_empty()).then_some(resource)
     }
 
-    /// Executes changes in order, and returns a result for each. Those that are complete without the state go to the core
-    /// together. An error in place of a change is returned as its result.
+    /// Executes changes in order, and returns a result for each. Those that need neither the state nor a webhook go to the
+    /// core together. An error in place of a change is returned as its result.
     pub(crate) async fn execute_all(
         &self,
         context: &Context,
@@ -151,7 +150,7 @@ impl Registry {
         for change in changes {
             let change = change
                 .and_then(|Change(change)| authorize(&context.caller, change.verb, &change.kind).map(|()| change));
-            let alone = match change.map(|change| change.into_request(&caller)) {
+            let alone = match change.map(|change| change.into_request(self, &caller)) {
                 Ok(Ok(request)) => {
                     together.push(request);
                     continue;
@@ -163,7 +162,7 @@ impl Registry {
             results.push(match alone {
                 Ok(change) => {
                     let committed = change.execute(self, caller.clone(), context.deadline).await;
-                    committed.map(|committed| committed.revision)
+                    committed.map(|(committed, _)| committed.revision)
                 }
                 Err(error) => Err(error),
             });
@@ -245,7 +244,68 @@ impl Change {
 }
 
 impl Inner {
-    async fn execute(&self, registry: &Registry, caller: Name, deadline: Instant) -> Result<Committed, ApiError> {
+    /// Returns the result, and the warnings of webhooks.
+    async fn execute(
+        &self,
+        registry: &Registry,
+        caller: Name,
+        deadline: Instant,
+    ) -> Result<(Committed, Vec<String>), ApiError> {
+        match registry.admitted_resource(self) {
+            Some(resource) => Box::pin(self.execute_admitted(registry, resource, caller, deadline)).await,
+            None => Ok((self.execute_without_admission(registry, caller, deadline).await?, Vec::new())),
+        }
+    }
+
+    /// It takes no turn, so that no other change of the object waits for a webhook.
+    async fn execute_admitted(
+        &self,
+        registry: &Registry,
+        resource: &Arc<Resource>,
+        caller: Name,
+        deadline: Instant,
+    ) -> Result<(Committed, Vec<String>), ApiError> {
+        let forward = &registry.forward;
+        let user = User::named(caller.as_str());
+        loop {
+            let state = forward.read(false, deadline).await?;
+            if let Some(repeated) = self.repeated(&state) {
+                return Ok((repeated, Vec::new()));
+            }
+            check_remembered(&state, self.id.as_ref())?;
+            let request = self.complete(&state, caller.clone())?;
+            let admitted =
+                Admission::new(registry, &state, &user, self.is_dry_run).admit(resource, &self.key, request).await;
+            let until = deadline.max(Instant::now() + AFTER_ADMISSION);
+            let (request, warnings) = match admitted {
+                Ok(admitted) => admitted,
+                // Another attempt may have been committed while the webhooks looked at this one.
+                Err(error) if self.id.is_some() => {
+                    let repeated = self.repeated(&forward.read(false, until).await?);
+                    return Ok((repeated.ok_or(error)?, Vec::new()));
+                }
+                Err(error) => return Err(error),
+            };
+            if self.is_dry_run {
+                return Ok((dry_run(state, request).await?, warnings));
+            }
+            match commit(forward, Box::new(request), until).await {
+                Err(error) if self.expected.is_none() && is_lost_race(&error) => {
+                    if Instant::now() >= deadline {
+                        return Err(super::turns::contended(&self.key));
+                    }
+                }
+                result => return Ok((result?, warnings)),
+            }
+        }
+    }
+
+    async fn execute_without_admission(
+        &self,
+        registry: &Registry,
+        caller: Name,
+        deadline: Instant,
+    ) -> Result<Committed, ApiError> {
         let forward = &registry.forward;
         let has_queue = self.needs_state() && !self.is_dry_run;
         // Boxed, because most changes need no turn, and thousands of them wait at the same time.
@@ -262,17 +322,15 @@ impl Inner {
                 _ => {
                     let state = forward.read(false, deadline).await?;
                     // A repeated change cannot be completed if its object is gone.
-                    if let Some(revision) = self.executed_at(&state) {
-                        return Ok(Committed { revision, state, changed: true });
+                    if let Some(repeated) = self.repeated(&state) {
+                        return Ok(repeated);
                     }
                     check_remembered(&state, self.id.as_ref())?;
+                    let request = Box::new(self.complete(&state, caller.clone())?);
                     if self.is_dry_run {
-                        let change = self.clone();
-                        // Planning may take long, and this thread serves other calls meanwhile.
-                        let decided = spawn_blocking(move || change.dry_run(&state, caller)).await;
-                        return decided.map_err(|error| ApiError::internal(format!("a dry run failed: {error}")))?;
+                        return Box::pin(dry_run(state, *request)).await;
                     }
-                    Box::new(self.complete(&state, caller.clone())?)
+                    request
                 }
             };
             let has_own_precondition = self.expected.is_none() && request.expected.is_some();
@@ -287,9 +345,9 @@ impl Inner {
         }
     }
 
-    /// The request, if the change is complete without the state.
-    fn into_request(self: Box<Self>, caller: &Name) -> Result<Request, Box<Self>> {
-        let needs_state = self.needs_state();
+    /// The request, if the change needs neither the state nor a webhook.
+    fn into_request(self: Box<Self>, registry: &Registry, caller: &Name) -> Result<Request, Box<Self>> {
+        let needs_state = self.needs_state() || registry.admitted_resource(&self).is_some();
         match self.mutation {
             Mutation::Command(command, _) if !needs_state => Ok(Request {
                 actor: USER.into(),
@@ -300,6 +358,11 @@ impl Inner {
             }),
             _ => Err(self),
         }
+    }
+
+    /// The result of this very change, if it was executed before.
+    fn repeated(&self, state: &Arc<State>) -> Option<Committed> {
+        Some(Committed { revision: self.executed_at(state)?, state: Arc::clone(state), changed: true })
     }
 
     /// The revision that this very change has led to, if it is a repetition.
@@ -339,14 +402,18 @@ impl Inner {
         let (command, related_at) = relatives.onto(command, state, kind, &self.key)?;
         Ok(self.request(caller, command, expected.or(read_at).or(related_at)))
     }
+}
 
-    /// Decides the change on a copy of the state, with the same refusals, and commits nothing.
-    fn dry_run(&self, state: &State, caller: Name) -> Result<Committed, ApiError> {
-        let mut draft = Draft::new(state.clone());
-        let outcome = draft.submit(&self.complete(state, caller)?, state.at_ms.max(now_ms()))?;
+/// Decides a request on a copy of the state, with the same refusals, and commits nothing.
+async fn dry_run(state: Arc<State>, request: Request) -> Result<Committed, ApiError> {
+    let decide = move || {
+        let mut draft = Draft::new(State::clone(&state));
+        let outcome = draft.submit(&request, state.at_ms.max(now_ms()))?;
         let changed = !matches!(outcome, domain::Outcome::Unchanged(_));
         Ok(Committed { revision: state.revision, state: Arc::new(draft.state().clone()), changed })
-    }
+    };
+    // Planning may take long, and this thread serves other calls meanwhile.
+    spawn_blocking(decide).await.map_err(|error| ApiError::internal(format!("a dry run failed: {error}")))?
 }
 
 /// Whether a command was refused because its object has changed, or is gone, since it was read.

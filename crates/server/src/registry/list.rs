@@ -3,9 +3,9 @@
 use super::authorize::authorize;
 use super::{Context, Registry, records};
 use crate::engine::long_work::make_room;
-use api::ApiError;
 use api::kinds::{ApiResource, Scope, Verb};
 use api::selector::Selector;
+use api::{ApiError, reason};
 use domain::State;
 use domain::id::{Key, Revision};
 use domain::record::{Position, Record, Store};
@@ -18,6 +18,8 @@ const LONG_SELECTOR: usize = 1 << 10;
 const SELECTOR_BYTES_MAX: usize = 64 << 10;
 /// A page ends before it has more, unless it is one object: most gRPC clients take 4 MiB at once.
 const PAGE_BYTES_MAX: usize = 3 << 20;
+/// A list without a limit is refused if it has more, because it is built whole.
+const WHOLE_BYTES_MAX: usize = 32 << 20;
 
 /// The objects that a list has. An empty text restricts nothing.
 #[derive(Clone, Copy, Debug, Default)]
@@ -75,7 +77,7 @@ impl Registry {
         // agents.
         let records = if options.label_selector.len() > LONG_SELECTOR { make_room(select) } else { select() };
         let fill = || fill_page(&records, options.limit, |record| encode(&state, record), size);
-        let items = if records.len() > MANY { make_room(fill) } else { fill() };
+        let items = if records.len() > MANY { self.build_response(fill).await } else { fill() }?;
         let last = if items.len() < records.len() { records[..items.len()].last() } else { None };
         let continue_token = last.map(|last| token_of(last.position())).unwrap_or_default();
         Ok(Page { revision: state.revision, items, continue_token })
@@ -83,20 +85,26 @@ impl Registry {
 }
 
 /// Encodes the first records. With a limit, a page is never larger than the message that most clients accept.
-fn fill_page<R, T>(records: &[R], limit: usize, encode: impl Fn(&R) -> T, size: fn(&T) -> usize) -> Vec<T> {
-    if limit == 0 {
-        return records.iter().map(encode).collect();
-    }
+fn fill_page<R, T>(
+    records: &[R],
+    limit: usize,
+    encode: impl Fn(&R) -> T,
+    size: fn(&T) -> usize,
+) -> Result<Vec<T>, ApiError> {
     let mut items = Vec::new();
     let mut bytes = 0;
-    for item in records.iter().take(limit).map(encode) {
+    for item in records.iter().take(if limit == 0 { usize::MAX } else { limit }).map(encode) {
         bytes += size(&item);
-        if bytes > PAGE_BYTES_MAX && !items.is_empty() {
+        if limit == 0 && bytes > WHOLE_BYTES_MAX {
+            let text = format!("limit: must be given, because the whole list has more than {WHOLE_BYTES_MAX} bytes");
+            return Err(ApiError::new(reason::REQUEST_TOO_LARGE, text).with_detail("limit", WHOLE_BYTES_MAX));
+        }
+        if limit != 0 && bytes > PAGE_BYTES_MAX && !items.is_empty() {
             break;
         }
         items.push(item);
     }
-    items
+    Ok(items)
 }
 
 /// Reads the label selector of a request.
@@ -186,8 +194,10 @@ mod tests {
     #[test]
     fn a_large_object_has_a_page_of_its_own() {
         let sizes = [1, PAGE_BYTES_MAX + 1, 1];
-        let page = |from: usize, limit| fill_page(&sizes[from..], limit, |size| *size, |size| *size);
+        let page = |from: usize, limit| fill_page(&sizes[from..], limit, |size| *size, |size| *size).unwrap();
         assert_eq!([page(0, 9), page(1, 9)], [[1], [PAGE_BYTES_MAX + 1]]);
         assert_eq!(page(0, 0), sizes);
+        let whole = fill_page(&[WHOLE_BYTES_MAX, 1], 0, |size| *size, |size| *size);
+        assert_eq!(whole.unwrap_err().reason(), reason::REQUEST_TOO_LARGE);
     }
 }

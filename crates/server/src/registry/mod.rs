@@ -8,6 +8,7 @@
 
 #![warn(clippy::match_bool, clippy::needless_for_each)]
 
+mod admission;
 mod apply;
 mod authorize;
 mod change;
@@ -17,6 +18,7 @@ mod delete;
 #[cfg(test)]
 pub(crate) mod fixture;
 mod list;
+mod notices;
 mod patch;
 mod records;
 mod relatives;
@@ -27,12 +29,16 @@ mod turns;
 mod versions;
 mod watch;
 mod watchers;
+mod webhook;
 mod write;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
 mod written_back;
 
+use crate::agents::tunnels::Tunnels;
 use crate::engine::forward::Forward;
+use crate::engine::long_work::make_room;
+use crate::engine::renderer::Renderer;
 use access::Caller;
 use api::ApiError;
 use api::kinds::{ApiResource, Kinds, Verb};
@@ -43,10 +49,12 @@ use domain::record::Record;
 use resources::Definitions;
 use resources::webhooks::Webhooks;
 use std::sync::Arc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use turns::Turns;
 use watchers::Watchers;
 
+pub(crate) use admission::Rights;
 pub(crate) use apply::ApplyOptions;
 pub(crate) use authorize::check_role;
 pub(crate) use change::{Change, Committed, Outcome, WriteOptions};
@@ -56,7 +64,12 @@ pub use template_warnings::LocalImages;
 pub(crate) use versions::{At, Follower, Snapshot, Update};
 pub(crate) use watch::WatchOptions;
 pub(crate) use watchers::Filter as WatchFilter;
-pub(crate) use write::{Admission, WriteError, Written};
+pub(crate) use write::{Via, WriteError, Written};
+
+/// How many large responses of gRPC are built at a time.
+const RESPONSES_MAX: usize = 4;
+/// How many values the JSON of all writes under way may have, in each API. The copies of so many take about 400 MB.
+pub(crate) const JSON_VALUES_MAX: usize = 4 * schema::size::VALUES_MAX;
 
 /// The caller of a request, and the time at which it stops waiting.
 #[derive(Clone, Debug)]
@@ -74,6 +87,14 @@ pub(crate) struct Registry {
     forward: Forward,
     watchers: Watchers,
     turns: Turns,
+    notices: notices::Cache,
+    /// The way to the webhooks that are pods.
+    tunnels: Tunnels,
+    renderer: Renderer,
+    /// For the responses of gRPC, each of which is built whole.
+    responses: Renderer,
+    /// The values that the JSON of writes over gRPC may still have.
+    json_room: Arc<Semaphore>,
     local_images: Option<Arc<dyn LocalImages>>,
 }
 
@@ -85,7 +106,7 @@ pub(crate) struct Found {
 }
 
 impl Registry {
-    pub(crate) fn new(forward: Forward, local_images: Option<Arc<dyn LocalImages>>) -> Self {
+    pub(crate) fn new(forward: Forward, tunnels: Tunnels, local_images: Option<Arc<dyn LocalImages>>) -> Self {
         let watchers = Watchers::new(forward.core().clone());
         Self {
             kinds: Arc::new(Kinds::built_in().clone()),
@@ -94,6 +115,11 @@ impl Registry {
             forward,
             watchers,
             turns: Turns::default(),
+            notices: notices::Cache::default(),
+            tunnels,
+            renderer: Renderer::new(),
+            responses: Renderer::with_turns(RESPONSES_MAX),
+            json_room: Arc::new(Semaphore::new(JSON_VALUES_MAX)),
             local_images,
         }
     }
@@ -107,6 +133,23 @@ impl Registry {
     /// The admission webhooks of the cluster.
     pub(crate) fn webhooks(&self) -> &Webhooks {
         &self.webhooks
+    }
+
+    pub(crate) const fn renderer(&self) -> &Renderer {
+        &self.renderer
+    }
+
+    /// Waits for a turn, and builds a response that may be large, while other threads serve the calls of this one.
+    pub(crate) async fn build_response<T>(&self, build: impl FnOnce() -> T) -> T {
+        let _turn = self.responses.turn().await;
+        make_room(build)
+    }
+
+    /// Waits until so many values of JSON may be parsed. They count until the result is dropped.
+    pub(crate) async fn room_for_json(&self, values: usize) -> OwnedSemaphorePermit {
+        let values = u32::try_from(values.min(schema::size::VALUES_MAX)).unwrap_or(u32::MAX);
+        let room = Arc::clone(&self.json_room).acquire_many_owned(values).await;
+        room.expect("invariant: the semaphore is never closed")
     }
 
     /// The kinds that this server has.

@@ -1,6 +1,7 @@
 //! The objects of a resource at one revision, and every change after it. A list and the changes that follow give the state, on any
 //! server.
 
+use super::notices::{self, Notices};
 use super::{Context, Registry, check_role};
 use crate::engine::changes::Subscription;
 use crate::engine::core::Core;
@@ -13,7 +14,7 @@ use domain::change::{Change, Seen};
 use domain::id::{Key, Name, Revision};
 use domain::record::{Store, StoreExt as _};
 use domain::status::NOTED_SINCE;
-use domain::{AppliedBatch, State, StoredKind};
+use domain::{State, StoredKind};
 use futures_util::FutureExt as _;
 use futures_util::future::select_all;
 use resources::{Filter, Item, Notice, Resource};
@@ -49,17 +50,17 @@ pub(crate) struct Snapshot {
 #[derive(Debug)]
 enum Source {
     State(Listing),
-    Log(Vec<Arc<AppliedBatch>>),
+    Log(Arc<Notices>),
 }
 
 impl Snapshot {
     /// The objects in the order of their keys, from `first` on. It may take long.
     pub(crate) fn items(&self, first: &Key) -> Box<dyn Iterator<Item = Item> + '_> {
-        let mut written = self.items_of(&self.source, first).peekable();
+        let mut written = self.source.items(first).peekable();
         let mut derived = self
             .derived
             .as_ref()
-            .map(|source| self.items_of(source, first))
+            .map(|source| source.items(first))
             .into_iter()
             .flatten()
             .filter(Item::is_shown)
@@ -70,17 +71,13 @@ impl Snapshot {
             derived.next_if(|one| written.peek().is_none_or(|other| one.key() < other.key())).or_else(|| written.next())
         }))
     }
+}
 
-    fn items_of<'a>(&self, source: &'a Source, first: &Key) -> Box<dyn Iterator<Item = Item> + 'a> {
-        match source {
-            Source::State(listing) => Box::new(listing.records(first).map(Item::Record)),
-            Source::Log(batches) => {
-                let all = batches.iter().flat_map(Notice::of).map(Item::Notice);
-                let mut items: Vec<_> =
-                    all.filter(|item| item.version() <= self.revision && first <= item.key()).collect();
-                items.sort_by(|one, other| one.key().cmp(other.key()));
-                Box::new(items.into_iter())
-            }
+impl Source {
+    fn items(&self, first: &Key) -> Box<dyn Iterator<Item = Item> + '_> {
+        match self {
+            Self::State(listing) => Box::new(listing.records(first).map(Item::Record)),
+            Self::Log(notices) => Box::new(notices.starting_at(first).iter().cloned()),
         }
     }
 }
@@ -134,7 +131,7 @@ impl Registry {
                 if revision < ring.floor() {
                     return Err(expired(revision, Expired { floor: ring.floor() }));
                 }
-                Ok(Source::Log(ring.between(ring.floor(), state.revision)))
+                Ok(Source::Log(self.notices.at(revision, || ring.between(ring.floor(), state.revision))))
             }
             store => {
                 let listing = core.changes().listing(store, Arc::clone(&state), revision);
@@ -156,6 +153,11 @@ impl Registry {
         key: &Key,
         at: At,
     ) -> Result<(Revision, Option<Item>), ApiError> {
+        if resource.derived == Some(Store::Log) {
+            let state = self.state_for(context, Verb::Get, resource, at).await?;
+            let written = resource.row.store.find(&state, key).map(Item::Record);
+            return Ok((state.revision, written.or_else(|| make_room(|| notices::find(self.forward.core(), key)))));
+        }
         if resource.derived.is_some() {
             let snapshot = self.snapshot(context, Verb::Get, resource, at).await?;
             return Ok((snapshot.revision, make_room(|| snapshot.items(key).next().filter(|item| item.key() == key))));

@@ -19,6 +19,8 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc};
 const WATCHERS_MAX: usize = 32_768;
 /// How many batches may wait for a watcher before it loses its place.
 const BATCHES_MAX: usize = 64;
+/// A batch with more bytes in the log waits only in an empty queue, because it stays in memory while its watcher is stuck.
+const QUEUED_BYTES_MAX: usize = 16 << 10;
 
 /// The events that a watcher wants; an empty field matches everything.
 #[derive(Clone, Debug, Default)]
@@ -105,7 +107,7 @@ struct Table {
     last_number: u64,
     entries: HashMap<u64, Entry>,
     /// Watchers of one name. The others are checked for every batch.
-    by_name: HashMap<String, Vec<u64>>,
+    by_name: HashMap<String, BTreeSet<u64>>,
     /// The others, in the order in which they joined.
     broad: BTreeSet<u64>,
     /// Watchers that were too slow, with the revision after which they have missed events.
@@ -182,7 +184,7 @@ impl Watchers {
         let number = table.last_number;
         let since = table.cursor;
         if filter.goes_by_name() {
-            table.by_name.entry(filter.name.clone()).or_default().push(number);
+            table.by_name.entry(filter.name.clone()).or_default().insert(number);
         } else {
             table.broad.insert(number);
         }
@@ -253,7 +255,8 @@ impl Table {
         }
         for number in concerned {
             let entry = self.entries.get(&number).expect("invariant: only who has an entry wants something");
-            if entry.queue.try_send(Arc::clone(applied)).is_err() {
+            let has_room = applied.log_bytes <= QUEUED_BYTES_MAX || entry.queue.capacity() == BATCHES_MAX;
+            if !has_room || entry.queue.try_send(Arc::clone(applied)).is_err() {
                 self.remove(number);
                 self.lagging.insert(number, applied.batch.base);
             }
@@ -276,7 +279,7 @@ impl Table {
         let Some(entry) = self.entries.remove(&number) else { return };
         self.broad.remove(&number);
         if let Some(numbers) = self.by_name.get_mut(&entry.filter.name) {
-            numbers.retain(|other| *other != number);
+            numbers.remove(&number);
             if numbers.is_empty() {
                 self.by_name.remove(&entry.filter.name);
             }

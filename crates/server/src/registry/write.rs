@@ -1,5 +1,6 @@
 //! Writes of objects as JSON: plans one on a state, commits its command, and plans it again if another change came first.
 
+use super::admission::{Admission, Rights};
 use super::change::{is_lost_race, now_ms, request_id_of};
 use super::template_warnings::{self, LocalImages};
 use super::turns::contended;
@@ -12,9 +13,9 @@ use domain::event::USER;
 use domain::id::{Key, Name, RequestId, Revision};
 use domain::record::{Record, StoreExt as _, Value};
 use domain::status::NOTED_SINCE;
-use domain::{Batch, Command, Draft, Outcome, Request, State};
-use futures_util::future::BoxFuture;
-use resources::webhooks::Denial;
+use domain::{Batch, Command, Draft, ObjectKind, Outcome, Request, State};
+use resources::rights::User;
+use resources::webhooks::{Denial, Webhooks};
 use resources::write::{Content, Plan, Refusal, Write};
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,20 +57,23 @@ impl From<WriteError> for ApiError {
     fn from(error: WriteError) -> Self {
         match error {
             WriteError::Refused(refusal) => refusal.into(),
-            WriteError::Denied(denial) => Self::new(reason::INVALID, denial.message),
+            WriteError::Denied(denial) => Self::new(reason::NOT_ADMITTED, denial.message),
             WriteError::Failed(error, _) | WriteError::Unknown(error) => error,
         }
     }
 }
 
-/// The admission webhooks of a write.
-pub(crate) trait Admission: Sync {
-    /// Plans a write as the webhooks change and allow it. It may take as long as a request may.
-    fn plan<'a>(&'a self, write: &'a Arc<Write>, state: &'a Arc<State>) -> BoxFuture<'a, Result<Plan, WriteError>>;
+/// The API through which a write has come.
+#[derive(Clone, Copy)]
+pub(crate) enum Via<'a> {
+    /// With a request id, a repetition of the write is executed once.
+    Grpc { request_id: &'a str },
+    /// It has rights if they may forbid this write.
+    Kubernetes { user: &'a User, rights: Option<&'a dyn Rights> },
 }
 
 /// The time that a command gets at least after its admission.
-const AFTER_ADMISSION: Duration = Duration::from_secs(5);
+pub(super) const AFTER_ADMISSION: Duration = Duration::from_secs(5);
 
 /// One attempt at a write.
 #[derive(Clone, Debug)]
@@ -85,9 +89,48 @@ const fn is_deletion(write: &Write) -> bool {
     matches!(write.content, Content::Delete(_) | Content::Evict(_))
 }
 
+/// Whether a write removes a node, or force-deletes a pod.
+fn is_exit(write: &Write) -> bool {
+    match (&write.content, write.resource.kind) {
+        (Content::Delete(_), Some(ObjectKind::Node)) => true,
+        (Content::Delete(deletion), Some(ObjectKind::Pod)) => deletion.force,
+        _ => false,
+    }
+}
+
+/// Checks the role of the caller, and the request id.
+fn check(context: &Context, write: &Write, request_id: &str) -> Result<Option<RequestId>, ApiError> {
+    let verb = if is_deletion(write) { Verb::Delete } else { Verb::Apply };
+    check_role(&context.caller, verb, &write.resource.row)?;
+    request_id_of(request_id, |checksum| add_write(checksum, write))
+}
+
 impl Registry {
-    /// Executes a write. With a request id, a repetition of it is executed once.
+    /// Executes a write, if the webhooks admit it. None sees an exit over gRPC, so none can block it.
     pub(crate) async fn write(
+        &self,
+        context: &Context,
+        write: Write,
+        via: Via<'_>,
+        is_dry_run: bool,
+    ) -> Result<Written, WriteError> {
+        let state = self.forward.core().state();
+        let has_hooks = || !self.webhooks.of(&state, &write).is_empty();
+        let (request_id, needs_admission) = match via {
+            Via::Grpc { request_id } if is_exit(&write) || !Webhooks::exist_in(&state) => (request_id, false),
+            Via::Grpc { request_id } => (request_id, has_hooks() || self.has_hooks_for_scale(&state, &write.resource)),
+            Via::Kubernetes { rights, .. } => ("", rights.is_some() || has_hooks()),
+        };
+        drop(state);
+        if needs_admission {
+            Box::pin(self.write_admitted(context, write, request_id, via, is_dry_run)).await
+        } else {
+            self.write_without_admission(context, write, request_id, is_dry_run).await
+        }
+    }
+
+    /// Executes a write that no webhook sees.
+    pub(crate) async fn write_without_admission(
         &self,
         context: &Context,
         write: Write,
@@ -97,9 +140,7 @@ impl Registry {
         let key = write.key.clone();
         let mut deadline = context.deadline;
         let failed = |error| WriteError::Failed(error, key.clone());
-        let verb = if is_deletion(&write) { Verb::Delete } else { Verb::Apply };
-        check_role(&context.caller, verb, &write.resource.row).map_err(failed)?;
-        let id = request_id_of(request_id, |checksum| add_write(checksum, &write)).map_err(failed)?;
+        let id = check(context, &write, request_id).map_err(failed)?;
         let _turn = if is_dry_run || matches!(write.content, Content::Create(..)) {
             None
         } else {
@@ -153,26 +194,46 @@ impl Registry {
     }
 
     /// Executes a write if the webhooks admit it. It takes no turn, so that no other write of the object waits for a webhook.
-    pub(crate) async fn write_admitted(
+    async fn write_admitted(
         &self,
         context: &Context,
         write: Write,
+        request_id: &str,
+        via: Via<'_>,
         is_dry_run: bool,
-        admission: &dyn Admission,
     ) -> Result<Written, WriteError> {
-        let write = Arc::new(write);
+        let key = write.key.clone();
+        let failed = |error| WriteError::Failed(error, key.clone());
+        let id = check(context, &write, request_id).map_err(failed)?;
         let caller = Name::from(context.caller.to_string());
+        let (state, local_images) = (self.forward.core().state(), self.local_images.clone());
+        let mut attempt = Attempt { write: Arc::new(write), state, caller, id, local_images };
         loop {
-            let state = self.state_for(context, Verb::Apply, &write.resource, At::Present).await;
-            let state = state.map_err(|error| WriteError::Failed(error, write.key.clone()))?;
-            let attempt = Attempt {
-                write: Arc::clone(&write),
-                state,
-                caller: caller.clone(),
-                id: None,
-                local_images: self.local_images.clone(),
+            attempt.state =
+                self.state_for(context, Verb::Apply, &attempt.write.resource, At::Present).await.map_err(failed)?;
+            if let Some(repeated) = attempt.repeated() {
+                return Ok(repeated);
+            }
+            check_remembered(&attempt.state, attempt.id.as_ref()).map_err(failed)?;
+            let planned = match via {
+                Via::Grpc { .. } => {
+                    let user = User::named(attempt.caller.as_str());
+                    Admission::new(self, &attempt.state, &user, is_dry_run).plan_with_scale(&attempt.write).await
+                }
+                Via::Kubernetes { user, rights } => {
+                    Admission::new(self, &attempt.state, user, is_dry_run).plan(&attempt.write, rights).await
+                }
             };
-            let plan = admission.plan(&attempt.write, &attempt.state).await?;
+            let plan = match planned {
+                Ok(plan) => plan,
+                // Another attempt may have been committed while the webhooks looked at this one.
+                Err(error) if attempt.id.is_some() => {
+                    let until = context.deadline.max(Instant::now() + AFTER_ADMISSION);
+                    attempt.state = self.forward.read(false, until).await.map_err(failed)?;
+                    return attempt.repeated().ok_or(error);
+                }
+                Err(error) => return Err(error),
+            };
             if is_dry_run || plan.command.is_none() {
                 return attempt.run(|attempt| attempt.dry_run(plan)).await?;
             }

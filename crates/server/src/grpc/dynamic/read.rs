@@ -50,7 +50,7 @@ pub(super) async fn get(
     let (revision, item) = registry.item(context, resource, &key, at(request.stale)).await?;
     let item = item.ok_or_else(|| ApiError::not_found(&resource.row.singular(), &request.name))?;
     let renderer = Renderer::new(registry, resource, request.with_table);
-    let object = make_room(|| renderer.object(&item, item.version()));
+    let object = registry.build_response(|| renderer.object(&item, item.version())).await;
     Ok(v1::GetObjectReply { revision: revision.0, object: Some(object), columns: renderer.columns() })
 }
 
@@ -65,10 +65,11 @@ pub(super) async fn list(
     let snapshot = registry.snapshot(context, Verb::List, resource, at(request.stale)).await?;
     let renderer = Renderer::new(registry, resource, request.with_table);
     let limit = if request.limit == 0 { usize::MAX } else { request.limit as usize };
-    let (items, next) = make_room(|| {
+    let build = || {
         let is_within = |item: &Item| filter.namespace().is_none_or(|own| item.key().namespace.as_str() == own);
         fill_page(snapshot.items(&first).take_while(is_within).filter(|item| filter.selects(item)), limit, &renderer)
-    });
+    };
+    let (items, next) = registry.build_response(build).await;
     let continue_token = next.map(|next| format!("{}/{}", next.namespace, next.name)).unwrap_or_default();
     Ok(v1::ListObjectsReply { revision: snapshot.revision.0, items, continue_token, columns: renderer.columns() })
 }

@@ -4,20 +4,24 @@ use super::render::Renderer;
 use super::{key_in, resource_of};
 use crate::engine::long_work::make_room;
 use crate::grpc::requests::grace_ms;
-use crate::registry::{Context, Registry, Written};
+use crate::registry::{Context, Registry, Via, Written};
 use api::ApiError;
 use api::kinds::Verb;
 use api::patch::PatchKind;
 use api::v1;
 use domain::extra::Propagation;
 use domain::id::{Key, Revision};
-use resources::webhooks::Unseen;
 use resources::write::{Content, Deletion, JSON_BYTES_MAX, Part, UnknownFields, Write};
 use resources::{Item, Resource};
 use schema::size::{ReadError, parse_json};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
 use std::sync::Arc;
+use tokio::sync::OwnedSemaphorePermit;
+
+/// The densest JSON is a list of empty maps.
+const VALUES_PER_BYTE_MAX: usize = 2;
+/// The copies of so much text take about as much memory as those of one value.
+const TEXT_BYTES_PER_VALUE: usize = 32;
 
 pub(super) async fn apply(
     registry: &Registry,
@@ -25,9 +29,10 @@ pub(super) async fn apply(
     request: v1::ApplyObjectRequest,
 ) -> Result<v1::ChangeObjectReply, ApiError> {
     let v1::ApplyObjectRequest { json, request_id, expected_revision, dry_run } = request;
-    let mut object = Some(parse("json", json)?)
-        .filter(Value::is_object)
-        .ok_or_else(|| ApiError::invalid("json", "must be an object"))?;
+    let (mut object, _room) = parse(registry, "json", json).await?;
+    if !object.is_object() {
+        return Err(ApiError::invalid("json", "must be an object"));
+    }
     let text = |pointer| object.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
     let resource = &resource_of(registry, context, Verb::Apply, (text("/apiVersion"), text("/kind"))).await?;
     if text("/metadata/name").is_empty() {
@@ -43,7 +48,8 @@ pub(super) async fn apply(
         }
     }
     let write = write_of(resource, key.clone(), Content::Upsert(object), expected_revision);
-    let reply = changed(registry, resource, &key, execute(registry, context, write, &request_id, dry_run).await?);
+    let written = registry.write(context, write, Via::Grpc { request_id: &request_id }, dry_run).await?;
+    let reply = changed(registry, resource, &key, written).await;
     // The state does not remember whether a request that is repeated has created its object.
     Ok(v1::ChangeObjectReply { created: reply.created || expected_revision == Some(0), ..reply })
 }
@@ -61,18 +67,15 @@ pub(super) async fn patch(
         "json" => PatchKind::Operations,
         other => return Err(ApiError::invalid("type", &format!("must be merge, strategic or json, and is {other:?}"))),
     };
-    let patch = parse("patch", request.patch)?;
+    let (patch, _room) = parse(registry, "patch", request.patch).await?;
     let is_of_status = patch.as_object().is_some_and(|fields| fields.keys().eq(["status"]));
     let has_status = resource.is_custom() && resource.subresources().contains(&"status");
     let part = if is_of_status && has_status { Part::Status } else { Part::Object };
     let write =
         Write { part, ..write_of(resource, key.clone(), Content::Patch(kind, patch), request.expected_revision) };
-    Ok(changed(
-        registry,
-        resource,
-        &key,
-        execute(registry, context, write, &request.request_id, request.dry_run).await?,
-    ))
+    let written =
+        registry.write(context, write, Via::Grpc { request_id: &request.request_id }, request.dry_run).await?;
+    Ok(changed(registry, resource, &key, written).await)
 }
 
 pub(super) async fn delete(
@@ -94,57 +97,9 @@ pub(super) async fn delete(
     let grace_ms = grace_ms(request.grace_period_seconds)?;
     let deletion = Deletion { propagation, grace_ms, force: request.force, ..Deletion::default() };
     let write = write_of(resource, key, Content::Delete(deletion), request.expected_revision);
-    let written = execute(registry, context, write, &request.request_id, request.dry_run).await?;
+    let written =
+        registry.write(context, write, Via::Grpc { request_id: &request.request_id }, request.dry_run).await?;
     Ok(v1::DeleteObjectReply { revision: written.revision.0, gone: written.is_gone, warnings: written.warnings })
-}
-
-/// Executes a write, and warns of the webhooks that it has passed by.
-async fn execute(
-    registry: &Registry,
-    context: &Context,
-    write: Write,
-    request_id: &str,
-    is_dry_run: bool,
-) -> Result<Written, ApiError> {
-    let resource = Arc::clone(&write.resource);
-    let subresources = subresources_of(&write);
-    let is_deletion = matches!(write.content, Content::Delete(_));
-    let mut written = registry.write(context, write, request_id, is_dry_run).await?;
-    // Clients take the warnings of a deletion's dry run for those about its storage.
-    if let Some(record) = &written.record
-        && !(is_deletion && is_dry_run)
-    {
-        let operation = match written.former_version {
-            _ if is_deletion => "DELETE",
-            Some(_) => "UPDATE",
-            None => "CREATE",
-        };
-        let state = registry.forward().core().state();
-        let (namespace, labels) = (&record.key.namespace, &record.meta().labels);
-        let warnings = subresources.iter().flat_map(|subresource| {
-            registry
-                .webhooks()
-                .warn_of(&state, Unseen { resource: &resource, subresource, operation, namespace, labels })
-        });
-        written.warnings.extend(warnings.collect::<BTreeSet<_>>());
-    }
-    Ok(written)
-}
-
-/// The subresources to which a client of Kubernetes might send this write. The empty name stands for the object itself.
-fn subresources_of(write: &Write) -> &'static [&'static str] {
-    let is_of_replicas = match &write.content {
-        Content::Patch(_, Value::Array(operations)) => operations.iter().all(|one| one["path"] == "/spec/replicas"),
-        Content::Patch(_, patch) => *patch == json!({"spec": {"replicas": patch["spec"]["replicas"]}}),
-        _ => false,
-    };
-    if write.part == Part::Status {
-        &["status"]
-    } else if is_of_replicas && write.resource.subresources().contains(&"scale") {
-        &["", "scale"]
-    } else {
-        &[""]
-    }
 }
 
 fn write_of(resource: &Arc<Resource>, key: Key, content: Content, expected: Option<u64>) -> Write {
@@ -160,20 +115,26 @@ fn write_of(resource: &Arc<Resource>, key: Key, content: Content, expected: Opti
     }
 }
 
-/// Parses the JSON in a field of a request. The text is dropped, because the request may wait for long.
-fn parse(field: &str, text: String) -> Result<Value, ApiError> {
+/// Parses the JSON in a field of a request, once there is room for it. The text is dropped, because the request may wait for long.
+async fn parse(registry: &Registry, field: &str, text: String) -> Result<(Value, OwnedSemaphorePermit), ApiError> {
     if text.len() > JSON_BYTES_MAX as usize {
         return Err(ApiError::invalid(field, &format!("may have {JSON_BYTES_MAX} bytes, and has {}", text.len())));
     }
-    make_room(|| parse_json(text.as_bytes())).map_err(|error| match &error {
+    let mut room = registry.room_for_json(VALUES_PER_BYTE_MAX * text.len()).await;
+    let value = make_room(|| parse_json(text.as_bytes())).map_err(|error| match &error {
         ReadError::Excess(_) => ApiError::invalid(field, &error.to_string()),
         ReadError::Syntax(why) => ApiError::invalid(field, &format!("must be JSON: {why}")),
-    })
+    })?;
+    let needed = schema::size::count(&value) + text.len() / TEXT_BYTES_PER_VALUE;
+    drop(room.split(room.num_permits().saturating_sub(needed)));
+    Ok((value, room))
 }
 
-fn changed(registry: &Registry, resource: &Arc<Resource>, key: &Key, written: Written) -> v1::ChangeObjectReply {
+async fn changed(registry: &Registry, resource: &Arc<Resource>, key: &Key, written: Written) -> v1::ChangeObjectReply {
     let object = match written.record.map(Item::Record) {
-        Some(item) => make_room(|| Renderer::new(registry, resource, false).object(&item, item.version())),
+        Some(item) => {
+            registry.build_response(|| Renderer::new(registry, resource, false).object(&item, item.version())).await
+        }
         None => v1::JsonObject { json: name_only(resource, key).to_string(), cells: Vec::new() },
     };
     v1::ChangeObjectReply {

@@ -93,7 +93,7 @@ async fn outdate(call: &Call, context: &Context, write: &Write) -> Result<(), Wr
         let content =
             Content::Patch(PatchKind::Merge, json!({"metadata": {"annotations": {CONFLICT_ANNOTATION: value}}}));
         let other = Write { part: Part::Object, content, manager: Some("holdfast-fault".to_owned()), ..write.clone() };
-        call.kube.registry.write(context, other, "", false).await?;
+        call.kube.registry.write_without_admission(context, other, "", false).await?;
     }
     Ok(())
 }

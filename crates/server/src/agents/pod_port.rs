@@ -11,6 +11,8 @@ use bytes::BytesMut;
 use domain::State;
 use domain::id::Key;
 use domain::names::NamedService;
+use std::cell::LazyCell;
+use std::collections::HashMap;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::time::Instant;
 
@@ -18,7 +20,7 @@ use tokio::time::Instant;
 const BUFFER_BYTES: usize = 32 << 10;
 
 /// Connects to a port. The stream works while the future is polled, which ends only with the reason why the connection broke.
-pub(super) async fn open(
+pub(crate) async fn open(
     container: &Container,
     port: u32,
     until: Instant,
@@ -29,7 +31,7 @@ pub(super) async fn open(
 }
 
 /// A ready pod behind a port of a service, and its own port. `port` is a number or a name, and `choice` picks the pod.
-pub(super) fn backend(state: &State, key: &Key, port: &str, choice: u64) -> Result<(Key, u32), String> {
+pub(crate) fn backend(state: &State, key: &Key, port: &str, choice: u64) -> Result<(Key, u32), String> {
     let service = state.services.get(key).ok_or_else(|| format!("service {:?} not found", key.name.as_str()))?;
     let named = NamedService::of(&state.pods, key, service).with_backends(state, key);
     let index = named
@@ -37,9 +39,10 @@ pub(super) fn backend(state: &State, key: &Key, port: &str, choice: u64) -> Resu
         .iter()
         .position(|own| (own.name.as_str() == port || own.port.to_string() == port) && own.protocol.as_str() == "TCP");
     let index = index.ok_or_else(|| format!("service {:?} has no port {port:?}", key.name.as_str()))?;
-    let pod_at = |address| {
-        state.pods.iter().find(|(_, pod)| pod.binding.as_ref().is_some_and(|binding| binding.address == address))
-    };
+    let by_address = LazyCell::new(|| {
+        let bound = state.pods.iter().filter_map(|(key, pod)| Some((pod.binding.as_ref()?.address, key)));
+        bound.collect::<HashMap<_, _>>()
+    });
     let ready: Vec<_> = named
         .pods
         .iter()
@@ -47,7 +50,7 @@ pub(super) fn backend(state: &State, key: &Key, port: &str, choice: u64) -> Resu
         .filter_map(|(name, endpoint)| {
             let is_written = endpoint.uid.0 == 0;
             let pod = if is_written {
-                pod_at(endpoint.address)?.0.clone()
+                Key::clone(by_address.get(&endpoint.address)?)
             } else {
                 Key { name: name.clone(), ..key.clone() }
             };

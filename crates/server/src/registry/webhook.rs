@@ -1,7 +1,7 @@
-//! Calls a webhook over TLS, at its URL or at [a pod of its service](super::pod_port).
+//! Calls a webhook over TLS, at its URL or at [a pod of its service](crate::agents::pod_port).
 
-use super::{media, pod_port};
 use crate::agents::containers::Container;
+use crate::agents::pod_port;
 use crate::agents::tunnels::Tunnels;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -20,6 +20,8 @@ use std::net::Ipv6Addr;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
+
+const JSON: &str = "application/json";
 
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
@@ -101,8 +103,8 @@ async fn post(
         hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(|why| why.to_string())?;
     let request = hyper::Request::post(format!("{}?{}", uri.path(), uri.query().unwrap_or_default()))
         .header(HOST, uri.authority().map_or("", |authority| authority.as_str()))
-        .header(CONTENT_TYPE, media::JSON)
-        .header(ACCEPT, media::JSON)
+        .header(CONTENT_TYPE, JSON)
+        .header(ACCEPT, JSON)
         .body(Full::new(Bytes::from(review.to_owned())))
         .map_err(|why| why.to_string())?;
     let exchange = async {
