@@ -91,6 +91,8 @@ variants! {
         14: RevisionTargeted { 1: set, 2: revision, 3: number, 4: is_collision },
         15: RolloutCompleted { 1: set, 2: revision },
         16: RevisionForgotten { 1: set, 2: revision },
+        22: RevisionOrphaned { 1: set, 2: revision } since 6,
+        23: RevisionAdopted { 1: set, 2: revision, 3: number } since 6,
 
         30: PodCreated { 1: set, 2: ordinal, 3: revision, 4: claims },
         31: PodBound { 1: pod, 2: node, 3: address },
@@ -445,7 +447,7 @@ record! {
     Owner { 1: api_version, 2: kind, 3: known, 4: name, 5: uid, 6: foreign_uid, 7: is_controller, 8: blocks_deletion }
     Details { 1: generate_name, 2: spelling, 3: managed, 4: conditions, 5: endpoints since 4, 6: resize since 4 }
     Stored { 1: meta, 2: body, 3: status, 4: facts }
-    Facts { 1: defines, 2: has_no_token, 3: expires_at_ms, 4: backends }
+    Facts { 1: defines, 2: has_no_token, 3: expires_at_ms, 4: backends, 5: revision since 6 }
     Backends { 1: service, 2: all }
     Backend { 1: address, 2: hostname, 3: is_ready, 4: ports }
     ApiAccess { 1: has_address, 2: has_token, 3: has_service_links }
@@ -460,7 +462,10 @@ record! {
     Set {
         1: meta, 2: spec, 3: revisions, 4: current_revision, 5: update_revision, 6: incarnations, 7: collision_count,
     }
-    TemplateRevision { 1: name, 2: number, 3: template, 4: uid, 5: created_at_ms, 6: cause, 7: modified since 2 }
+    TemplateRevision {
+        1: name, 2: number, 3: template, 4: uid, 5: created_at_ms, 6: cause, 7: modified since 2, 8: own_labels since 6,
+        9: own_annotations since 6,
+    }
     Pod {
         1: meta, 2: set, 3: owner, 4: ordinal, 5: incarnation, 6: template, 7: revision, 8: service_name, 9: claims,
         10: binding, 11: status, 12: ready_at_ms, 13: is_available, 14: deletion, 15: hold, 16: unplaced,

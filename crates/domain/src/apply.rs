@@ -6,6 +6,7 @@ mod cluster;
 mod extra;
 mod job;
 mod notes;
+mod revision;
 mod roll_call;
 mod storage_clients;
 mod stored;
@@ -17,14 +18,15 @@ use crate::extra::Extra;
 use crate::id::{Fence, Incarnation, Key, Name, NodeName, Ordinal, RequestId, Revision, RevisionName, Uid, VolumeName};
 use crate::level::EventLevel;
 use crate::object::{
-    Attachment, Binding, Claim, Deletion, Growth, Hold, LeftBehind, Meta, Pod, PodClaim, PodEnd, Set, TemplateRevision,
-    Volume, VolumePhase,
+    Attachment, Binding, Claim, Deletion, Growth, Hold, LeftBehind, Meta, Pod, PodClaim, PodEnd, Set, Volume,
+    VolumePhase,
 };
 use crate::spec::{Labels, NamedClaim, SetSpec, Template};
 use crate::state::{PodKeys, State};
 use crate::status::NOTED_SINCE;
 use crate::workload::WorkloadKind;
 use mutants::{Mutant, is_on};
+pub(crate) use revision::ORPHANED_REVISIONS_SINCE;
 use std::sync::{Arc, LazyLock};
 pub(crate) use stored::namespace_labels;
 
@@ -100,10 +102,12 @@ impl State {
             Event::SetCreated { .. }
             | Event::SetUpdated { .. }
             | Event::SetScaled { .. }
-            | Event::SetRemoved { .. }
-            | Event::RevisionTargeted { .. }
+            | Event::SetRemoved { .. } => self.apply_set(event),
+            Event::RevisionTargeted { .. }
             | Event::RolloutCompleted { .. }
-            | Event::RevisionForgotten { .. } => self.apply_set(event),
+            | Event::RevisionForgotten { .. }
+            | Event::RevisionOrphaned { .. }
+            | Event::RevisionAdopted { .. } => self.apply_revision(event),
             Event::PodCreated { .. }
             | Event::BarePodCreated { .. }
             | Event::OwnedPodCreated { .. }
@@ -240,22 +244,6 @@ impl State {
             }),
             Event::SetRemoved { set } => {
                 self.sets.remove(set);
-            }
-            Event::RevisionTargeted { set, revision, number, is_collision } => {
-                let (uid, created_at_ms, modified) = (Uid(self.revision.0), self.at_ms, self.modified_now());
-                self.set_mut(set, |s| {
-                    s.target(
-                        revision,
-                        TemplateRevision { number: *number, uid, created_at_ms, modified, ..Default::default() },
-                    );
-                    s.collision_count += u32::from(*is_collision);
-                });
-            }
-            Event::RolloutCompleted { set, revision } => {
-                self.set_mut(set, |s| s.current_revision = revision.clone());
-            }
-            Event::RevisionForgotten { set, revision } => {
-                self.set_mut(set, |s| s.revisions.retain(|r| r.name != *revision));
             }
             _ => unreachable!("apply sends only events of sets here"),
         }
@@ -667,24 +655,5 @@ impl Set {
     fn update(&mut self, labels: &Labels, annotations: &Labels, spec: &SetSpec) {
         self.meta.mark(labels, annotations, self.spec != *spec);
         self.spec = spec.clone();
-    }
-
-    /// Makes a revision the target of the rollout. `new` has the properties of a new revision; if the revision exists
-    /// already, only its number, its cause and its spelling change.
-    fn target(&mut self, name: &RevisionName, new: TemplateRevision) {
-        let known = self.revisions.iter().find(|r| r.name == *name).map(|r| (**r).clone());
-        let made = TemplateRevision { name: name.clone(), template: Arc::clone(&self.spec.template), ..new };
-        let mut revision = known.unwrap_or(made);
-        (revision.number, revision.modified) = (new.number, new.modified);
-        if !revision.template.is_written_like(&self.spec.template) {
-            revision.template = Arc::new(revision.template.written_like(&self.spec.template));
-        }
-        revision.cause = self.meta.annotations.get(&ANNOTATION_CHANGE_CAUSE.into()).cloned().unwrap_or_default();
-        self.revisions.retain(|r| r.name != *name);
-        self.revisions.push(Arc::new(revision));
-        self.update_revision = name.clone();
-        if self.current_revision == RevisionName::default() {
-            self.current_revision = name.clone();
-        }
     }
 }

@@ -5,7 +5,7 @@
 
 use crate::event::{Batch, Event, revisions_of};
 use crate::id::{Key, NodeName, Revision, RevisionName, VolumeName};
-use crate::object_kind::ObjectKind;
+use crate::object_kind::{ObjectKind, StoredKind};
 use crate::record::{Record, Store, StoreExt as _};
 use crate::state::State;
 use crate::status::{NOTED_SINCE, Status};
@@ -80,7 +80,7 @@ impl Place {
             }
             Self::Revision(key, name) => {
                 let set = state.sets.get(key)?;
-                Some(Record::revision(key, set, set.revisions.iter().find(|revision| revision.name == *name)?))
+                Some(Record::revision(key, set, set.revision(name)?))
             }
         }
     }
@@ -168,6 +168,12 @@ fn places(state: &State, event: &Event, mut name: impl FnMut(Place, bool)) {
         }
         Event::RevisionTargeted { set, revision, .. } | Event::RevisionForgotten { set, revision } => {
             name(Place::Revision(set.clone(), revision.clone()), matches!(event, Event::RevisionForgotten { .. }));
+        }
+        Event::RevisionOrphaned { set, revision } | Event::RevisionAdopted { set, revision, .. } => {
+            let is_orphaned = matches!(event, Event::RevisionOrphaned { .. });
+            let orphan = Key::new(set.namespace.as_str(), revision.as_str());
+            name(Place::Revision(set.clone(), revision.clone()), is_orphaned);
+            name(Place::Object(Store::Stored(StoredKind::ControllerRevision), orphan), !is_orphaned);
         }
         Event::ServiceApplied { service, .. }
         | Event::ServiceRemoved { service }

@@ -106,6 +106,10 @@ pub enum Event {
     RolloutCompleted { set: Key, revision: RevisionName },
     /// A revision that nothing uses was forgotten.
     RevisionForgotten { set: Key, revision: RevisionName },
+    /// A revision left its set, which is being deleted, and is a stored object without an owner.
+    RevisionOrphaned { set: Key, revision: RevisionName },
+    /// A new set took an orphaned revision into its history, under this number.
+    RevisionAdopted { set: Key, revision: RevisionName, number: u64 },
 
     /// A pod was made, not yet placed. Its template is the one that its set keeps under `revision`.
     PodCreated { set: Key, ordinal: Ordinal, revision: RevisionName, claims: Vec<PodClaim> },
@@ -493,6 +497,8 @@ impl Event {
             | Self::SetRemoved { set }
             | Self::RevisionTargeted { set, .. }
             | Self::RolloutCompleted { set, .. }
+            | Self::RevisionOrphaned { set, .. }
+            | Self::RevisionAdopted { set, .. }
             | Self::RevisionForgotten { set, .. } => (Kind::StatefulSet, set.clone()),
             Self::PodCreated { set, ordinal, .. } => (Kind::Pod, set.pod(*ordinal)),
             Self::BarePodCreated { pod, .. }

@@ -2,6 +2,7 @@
 
 use crate::custom_kind::CustomKind;
 use crate::id::Name;
+use crate::object::TemplateRevision;
 use crate::spec::Port;
 use std::sync::Arc;
 
@@ -16,6 +17,8 @@ pub struct Facts {
     pub expires_at_ms: u64,
     /// The addresses of written Endpoints, or of an EndpointSlice.
     pub backends: Option<Arc<Backends>>,
+    /// The content of a ControllerRevision that a set has orphaned. It is from that set, and not from the JSON.
+    pub revision: Option<Arc<TemplateRevision>>,
 }
 
 /// Addresses that a program has written for a service.

@@ -9,7 +9,7 @@ use crate::status::NOTED_SINCE;
 /// For each level, the first version of the program that knows its events; the index is the level. Level 0 is the released
 /// program (`docs/reference/compatibility.md`), and a released level gets no more events and fields. `codec::records` marks
 /// those that need a higher one.
-const VERSIONS: [&str; 6] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"];
+const VERSIONS: [&str; 7] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"];
 
 /// A number for the events and fields that a program knows: those of this level, and of all lower ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

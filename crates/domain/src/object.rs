@@ -95,7 +95,13 @@ impl Set {
     /// The template of a revision that the set still remembers.
     #[must_use]
     pub fn template(&self, revision: &RevisionName) -> Option<&Arc<Template>> {
-        self.revisions.iter().find(|r| r.name == *revision).map(|r| &r.template)
+        self.revision(revision).map(|r| &r.template)
+    }
+
+    /// A revision that the set still remembers.
+    #[must_use]
+    pub fn revision(&self, name: &RevisionName) -> Option<&Arc<TemplateRevision>> {
+        self.revisions.iter().find(|r| r.name == *name)
     }
 }
 
@@ -112,10 +118,32 @@ pub struct TemplateRevision {
     pub uid: Uid,
     /// When it was first made.
     pub created_at_ms: u64,
-    /// The cause of the change, from the annotation of the set at its last rollout; may be empty.
+    /// The cause of the change, from the annotation that the set had when it made the revision; may be empty.
     pub cause: Name,
     /// The last revision that touched it; 0 below event level 2.
     pub modified: Revision,
+    /// Its labels; empty if it was made below event level 6.
+    pub own_labels: Labels,
+    /// The annotations that the set had when it made the revision; empty below event level 6.
+    pub own_annotations: Labels,
+}
+
+impl TemplateRevision {
+    /// The labels of its object.
+    #[must_use]
+    pub fn labels(&self) -> &Labels {
+        if self.own_labels.is_empty() { &self.template.labels } else { &self.own_labels }
+    }
+
+    /// The annotations of its object.
+    #[must_use]
+    pub fn annotations(&self) -> Labels {
+        let mut annotations = self.own_annotations.clone();
+        if !self.cause.as_str().is_empty() {
+            annotations.insert(crate::ANNOTATION_CHANGE_CAUSE.into(), self.cause.clone());
+        }
+        annotations
+    }
 }
 
 /// One placed instance of an ordinal.

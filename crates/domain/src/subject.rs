@@ -51,6 +51,8 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::SetRemoved { set }
         | Event::RevisionTargeted { set, .. }
         | Event::RolloutCompleted { set, .. }
+        | Event::RevisionOrphaned { set, .. }
+        | Event::RevisionAdopted { set, .. }
         | Event::RevisionForgotten { set, .. } => state.sets.get(set).map(|set| set.meta.uid),
         Event::PodBound { pod, .. } | Event::PodUnplaced { pod, .. } => state.pods.get(pod).map(|pod| pod.meta.uid),
         Event::ClaimUpdated { claim, .. }

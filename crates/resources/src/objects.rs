@@ -78,6 +78,11 @@ pub(crate) fn meant(resource: &Resource, bare: &State, record: &Record) -> Value
         Typed::Stored(_, stored) => {
             let mut object = from_blob(&stored.body);
             object["metadata"] = metadata();
+            // An orphaned revision has no JSON until a client writes it.
+            if let Some(revision) = stored.facts.revision.as_ref().filter(|_| stored.body.is_empty()) {
+                object["data"] = revision_data(&revision.template);
+                object["revision"] = revision.number.into();
+            }
             if !stored.status.is_empty() {
                 object["status"] = from_blob(&stored.status);
             }
@@ -182,19 +187,18 @@ fn derived(bare: &State, record: &Record) -> Value {
         Typed::Attachment { .. } => {
             object["status"]["attachmentMetadata"] = json!({"fence": record.identity().to_string()})
         }
-        Typed::Revision { revision, .. } => {
-            let mut shown = template(&revision.template);
-            schema::conform(
-                &mut shown,
-                Message::find("v1", "PodTemplateSpec").expect("invariant: sets have this type"),
-            );
-            // `kubectl rollout undo` sends the data back as a patch.
-            shown["$patch"] = "replace".into();
-            object["data"]["spec"]["template"] = shown;
-        }
+        Typed::Revision { revision, .. } => object["data"] = revision_data(&revision.template),
         _ => {}
     }
     object
+}
+
+/// The `data` of a set's revision. `kubectl rollout undo` sends it back as a patch.
+fn revision_data(of: &Template) -> Value {
+    let mut shown = template(of);
+    schema::conform(&mut shown, Message::find("v1", "PodTemplateSpec").expect("invariant: sets have this type"));
+    shown["$patch"] = "replace".into();
+    json!({"spec": {"template": shown}})
 }
 
 fn complete_namespace(object: &mut Value, namespace: &Namespace) {

@@ -6,14 +6,20 @@
 use crate::checker::{Checker, Committed, Violation, after_loss};
 use crate::history::{Fact, What};
 use crate::log::Logged;
+use crate::rivals::Rivals;
 use crate::scene::Scene;
 use domain::id::Revision;
-use domain::{Batch, State};
+use domain::{Batch, Maps, State};
 use std::fmt;
 use std::sync::Arc;
 
 /// The name of the judge's own check.
 pub const ONE_HISTORY: &str = "one-history";
+
+/// A state with at most so many objects is [swept](Committed::is_sweep) after every batch.
+const ALWAYS_SWEPT_MAX: usize = 512;
+/// Each event pays for the look at so many further objects, so that all sweeps take linear time.
+const SWEPT_PER_EVENT: usize = 8;
 
 /// The checkers, and the data that they share about the history.
 pub struct Judge {
@@ -21,6 +27,8 @@ pub struct Judge {
     scene: Scene,
     /// Applications that were compared with the log.
     compared_count: u64,
+    /// The events since the last sweep.
+    unswept_count: usize,
     /// All checkers, with the counts of their instances that have ended.
     former_counts: Vec<(&'static str, u64)>,
 }
@@ -42,7 +50,7 @@ impl Judge {
     #[must_use]
     pub fn since(state: State, checkers: Vec<Box<dyn Checker>>) -> Self {
         let former_counts = checkers.iter().map(|checker| (checker.name(), 0)).collect();
-        Self { checkers, scene: Scene::new(state), compared_count: 0, former_counts }
+        Self { checkers, scene: Scene::new(state), compared_count: 0, unswept_count: 0, former_counts }
     }
 
     /// The current scene.
@@ -126,15 +134,22 @@ impl Judge {
     fn on_committed(&mut self, at_ms: u64, batch: &Arc<Batch>) -> Result<(), Violation> {
         let mut steps = Vec::with_capacity(batch.events.len());
         let before = self.scene.log.state().clone();
+        self.unswept_count += batch.events.len();
+        let is_sweep = object_count(&before) <= ALWAYS_SWEPT_MAX + SWEPT_PER_EVENT * self.unswept_count;
+        if is_sweep {
+            self.unswept_count = 0;
+            self.scene.rivals = Rivals::of(&before);
+        }
         let mut state = before.clone();
         state.at_ms = state.at_ms.max(batch.at_ms);
         for event in &batch.events {
             steps.push(state.clone());
             state.apply(event);
+            self.scene.rivals.note(event, &state);
         }
         let mut after = before.clone();
         after.apply_batch(batch);
-        let committed = Committed { at_ms, before: &before, batch, after: &after, steps: &steps };
+        let committed = Committed { at_ms, before: &before, batch, after: &after, is_sweep, steps: &steps };
         for checker in &mut self.checkers {
             let verdict = checker.on_committed(&self.scene, &committed);
             verdict.map_err(|message| Violation { checker: checker.name(), at_ms, message })?;
@@ -146,10 +161,21 @@ impl Judge {
     }
 }
 
+fn object_count(state: &State) -> usize {
+    let Maps { sets, pods, claims, volumes, classes, services, budgets, configs, namespaces, workloads, stored, nodes } =
+        state.maps();
+    let storage = claims.len() + volumes.len() + classes.len();
+    let others = services.len() + budgets.len() + configs.len() + namespaces.len() + stored.len() + nodes.len();
+    sets.len() + pods.len() + workloads.iter().map(|(_, all)| all.len()).sum::<usize>() + storage + others
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::checker::Waits;
+    use crate::checker::story::{Story, spec};
     use domain::Event;
+    use domain::spec::{PodManagement, SetSpec};
 
     fn batch(base: u64, cluster: &str) -> Arc<Batch> {
         let events = vec![Event::ClusterFormed { cluster: cluster.into() }];
@@ -172,6 +198,19 @@ mod tests {
         let violation = judge.see(&applied(2, batch(1, "c"))).unwrap_err();
         assert_eq!(violation.checker, ONE_HISTORY);
         assert!(violation.message.contains("another batch"), "{violation}");
+    }
+
+    #[test]
+    fn twice_the_sets_do_not_cost_four_times_the_looks_at_their_pods() {
+        let mut story = Story::judged_by(Waits::default());
+        story.has_nodes(&[]);
+        let spec = SetSpec { claim_templates: Vec::new(), ..spec(1, PodManagement::Parallel) };
+        let [half, whole] = [0..400, 400..800].map(|numbers| {
+            numbers.for_each(|number| story.applies(&format!("web{number}"), spec.clone()));
+            story.judged_count()
+        });
+        story.holds();
+        assert!(whole < 2 * half, "{half} looks, and then {whole}");
     }
 
     #[test]

@@ -15,6 +15,7 @@ pub mod log;
 #[cfg(feature = "mutants")]
 pub mod proof;
 pub mod recording;
+mod rivals;
 mod run;
 pub mod scenario;
 pub mod scene;

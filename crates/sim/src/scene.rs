@@ -3,6 +3,7 @@
 
 use crate::history::{Fact, What};
 use crate::log::Log;
+use crate::rivals::Rivals;
 use domain::event::RemovalCause;
 use domain::id::{BootId, Fence, Key, Name, NodeName, Revision, Uid, VolumeName};
 use domain::{Batch, Event, State};
@@ -13,6 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Scene {
     /// The log.
     pub log: Log,
+    /// The rivals in the state of the log, and in every state of the batch that is being judged.
+    pub(crate) rivals: Rivals,
     /// Servers that ever were.
     pub servers: BTreeMap<u64, Server>,
     /// Machines that ever were.
@@ -73,6 +76,7 @@ impl Scene {
     #[must_use]
     pub fn new(state: State) -> Self {
         Self {
+            rivals: Rivals::of(&state),
             log: Log::new(state),
             servers: BTreeMap::new(),
             machines: BTreeMap::new(),
@@ -144,7 +148,11 @@ impl Scene {
                 self.machines.entry(node.clone()).or_default().cut_since_ms.get_or_insert(fact.at_ms);
             }
             What::Reconnected { node } => self.machines.entry(node.clone()).or_default().cut_since_ms = None,
-            What::WentBack { state } => (self.log, self.servers) = (Log::new(State::clone(state)), BTreeMap::new()),
+            What::WentBack { state } => {
+                self.log = Log::new(State::clone(state));
+                self.rivals = Rivals::of(state);
+                self.servers.clear();
+            }
             What::Calm => self.calm_since_ms = Some(fact.at_ms),
             What::Attached { .. }
             | What::Wrote { .. }

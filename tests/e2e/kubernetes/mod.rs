@@ -13,6 +13,7 @@ mod long;
 mod nodes;
 mod proxy;
 mod python;
+mod revisions;
 mod rules;
 mod tutorial;
 mod websockets;

@@ -100,6 +100,8 @@ pub fn sentence(event: &Event) -> String {
         | Event::SetRemoved { .. }
         | Event::RevisionTargeted { .. }
         | Event::RolloutCompleted { .. }
+        | Event::RevisionOrphaned { .. }
+        | Event::RevisionAdopted { .. }
         | Event::RevisionForgotten { .. } => set_sentence(&name, event),
 
         Event::PodCreated { .. }
@@ -221,6 +223,10 @@ fn set_sentence(name: &str, event: &Event) -> String {
         Event::RolloutCompleted { revision, .. } => format!("every pod of set {name} is at revision {revision}"),
         Event::RevisionForgotten { revision, .. } => {
             format!("the unused revision {revision} of set {name} was removed")
+        }
+        Event::RevisionOrphaned { revision, .. } => format!("revision {revision} lost its set {name} and stays"),
+        Event::RevisionAdopted { revision, number, .. } => {
+            format!("set {name} adopted revision {revision}, number {number}")
         }
         _ => unreachable!("sentence sends only events of sets here"),
     }
@@ -475,6 +481,8 @@ fn details(event: &Event) -> BTreeMap<String, String> {
         | Event::SetScaled { .. }
         | Event::RevisionTargeted { .. }
         | Event::RolloutCompleted { .. }
+        | Event::RevisionOrphaned { .. }
+        | Event::RevisionAdopted { .. }
         | Event::RevisionForgotten { .. } => set_details(event),
         Event::PodCreated { .. }
         | Event::BarePodCreated { .. }
@@ -612,10 +620,12 @@ fn set_details(event: &Event) -> Vec<(&'static str, String)> {
             vec![("replicas", spec.replicas.to_string())]
         }
         Event::SetScaled { replicas, .. } => vec![("replicas", replicas.to_string())],
-        Event::RevisionTargeted { revision, number, .. } => {
+        Event::RevisionTargeted { revision, number, .. } | Event::RevisionAdopted { revision, number, .. } => {
             vec![("revision", revision.to_string()), ("number", number.to_string())]
         }
-        Event::RolloutCompleted { revision, .. } | Event::RevisionForgotten { revision, .. } => {
+        Event::RolloutCompleted { revision, .. }
+        | Event::RevisionForgotten { revision, .. }
+        | Event::RevisionOrphaned { revision, .. } => {
             vec![("revision", revision.to_string())]
         }
         _ => unreachable!("details sends only events of sets here"),

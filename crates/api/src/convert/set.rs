@@ -322,11 +322,8 @@ pub(crate) fn revision_to_wire(
             namespace: key.namespace.to_string(),
             uid: uid_text(&state.cluster, revision.uid),
             creation_timestamp: format_ms(revision.created_at_ms),
-            labels: labels_to_wire(&revision.template.labels),
-            annotations: (!revision.cause.as_str().is_empty())
-                .then(|| (domain::ANNOTATION_CHANGE_CAUSE.to_owned(), revision.cause.to_string()))
-                .into_iter()
-                .collect(),
+            labels: labels_to_wire(revision.labels()),
+            annotations: labels_to_wire(&revision.annotations()),
             owner_references: vec![owner_to_wire(state, key.name.as_str(), set.meta.uid)],
             ..v1::ObjectMeta::default()
         }),

@@ -331,6 +331,25 @@ fn a_snapshot_keeps_rules_places_and_notices() {
 }
 
 #[test]
+fn a_snapshot_keeps_orphaned_revisions() {
+    let mut state = samples::state();
+    let set = state.sets.keys().next().unwrap().clone();
+    state.event_level = EventLevel(6);
+    for name in ["web-1", "web-2"] {
+        state.apply(&Event::RevisionTargeted {
+            set: set.clone(),
+            revision: name.into(),
+            number: 2,
+            is_collision: false,
+        });
+    }
+    state.apply(&Event::RevisionOrphaned { set, revision: "web-1".into() });
+    assert!(state.stored.values().any(|orphan| orphan.facts.revision.is_some()));
+    let back: State = decode(&encode(&state)).unwrap();
+    assert_eq!((&back.sets, &back.stored), (&state.sets, &state.stored));
+}
+
+#[test]
 fn commands_that_are_nested_too_deeply_are_refused() {
     let put = |inner, _| Command::Put { kind: ObjectKind::Pod, object: Key::default(), commands: vec![inner] };
     assert_comes_back(&(0..10).fold(Command::PassTime, put));

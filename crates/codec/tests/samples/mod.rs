@@ -580,6 +580,8 @@ fn set_events() -> Vec<Event> {
         Event::RevisionTargeted { set: set(), revision: "web-1a2b-5".into(), number: 5, is_collision: true },
         Event::RolloutCompleted { set: set(), revision: "web-1a2b".into() },
         Event::RevisionForgotten { set: set(), revision: "web-0f0f".into() },
+        Event::RevisionOrphaned { set: set(), revision: "web-0f0f".into() },
+        Event::RevisionAdopted { set: set(), revision: "web-0f0f".into(), number: 3 },
     ]
 }
 

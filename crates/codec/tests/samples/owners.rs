@@ -139,6 +139,7 @@ fn facts() -> Facts {
         has_no_token: true,
         expires_at_ms: 9,
         backends: Some(std::sync::Arc::new(Backends { service: "web".into(), all })),
+        revision: None,
     }
 }
 

@@ -47,7 +47,7 @@ impl State {
         meta
     }
 
-    fn put_stored(&mut self, kind: StoredKind, key: Key, object: Option<Stored>) {
+    pub(super) fn put_stored(&mut self, kind: StoredKind, key: Key, object: Option<Stored>) {
         if let Some(former) = self.stored.get(&(kind, key.clone())) {
             self.index.drop_stored(kind, &key, former);
         }

@@ -6,7 +6,7 @@ use crate::draft::class_of;
 use crate::event::Event;
 use crate::id::{Key, Ordinal};
 use crate::object::{Pod, Set, TemplateRevision};
-use crate::plan::{claim_deletions, claims_after_scale_down};
+use crate::plan::{claim_deletions, claims_after_scale_down, orphan_revisions};
 use crate::spec::{ClaimSpec, ClaimTemplate, Labels, Retention, SetSpec, Template};
 use crate::state::State;
 use crate::status::NOTED_SINCE;
@@ -239,9 +239,10 @@ fn claims_of_deleted(state: &State, key: &Key, set: &Set) -> Vec<Event> {
 /// The removal of a set deletes so many of its pods itself. The planner of pods deletes the rest, batch by batch.
 const DELETED_WITH_SET_MAX: usize = 64;
 
-/// Removes a set. With `orphan`, its pods and claims stay.
+/// Removes a set. With `orphan`, its pods, claims and revisions stay.
 pub(crate) fn removal(state: &State, key: &Key, set: &Set, orphan: bool) -> Vec<Event> {
-    let mut events = Vec::new();
+    let mut events = if orphan { orphan_revisions(state, key, set) } else { Vec::new() };
+    let are_revisions_left = events.is_empty();
     // An older server that becomes the leader would not delete the rest.
     let pods_max = if orphan || state.event_level < NOTED_SINCE { usize::MAX } else { DELETED_WITH_SET_MAX };
     for (pod_key, pod) in state.members(key).take(pods_max) {
@@ -254,7 +255,7 @@ pub(crate) fn removal(state: &State, key: &Key, set: &Set, orphan: bool) -> Vec<
     if !orphan {
         events.extend(claims_of_deleted(state, key, set));
     }
-    if NOTED_SINCE <= state.event_level {
+    if are_revisions_left && NOTED_SINCE <= state.event_level {
         // Watchers of revisions get an event with a number of its own for each.
         let forget =
             |one: &Arc<TemplateRevision>| Event::RevisionForgotten { set: key.clone(), revision: one.name.clone() };

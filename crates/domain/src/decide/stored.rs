@@ -61,7 +61,11 @@ pub(super) fn apply(
         annotations: annotations.clone(),
         body: body.clone(),
         status: status.clone(),
-        facts: Facts { expires_at_ms: if is_event { now_ms + POSTED_EVENT_MS } else { 0 }, ..facts.clone() },
+        facts: Facts {
+            expires_at_ms: if is_event { now_ms + POSTED_EVENT_MS } else { 0 },
+            revision: known.and_then(|known| known.facts.revision.clone()),
+            ..facts.clone()
+        },
     };
     let removed = oldest.map(|(_, object)| Event::StoredRemoved { kind, object: object.clone() });
     Ok(removed.into_iter().chain([applied]).collect())

@@ -3,9 +3,9 @@
 //!
 //! The index of dependents stores an owner's uid as a number, because the uid's text changes with the cluster's name.
 
-use super::namespace;
 use super::turn::CALL_WORK;
 use super::waits::{ordinal_of, templates_of};
+use super::{namespace, orphan_revisions};
 use crate::decide::{deletion, finalizers_changed, removal, set_removal};
 use crate::draft::Draft;
 use crate::event::{Event, RemovalCause};
@@ -146,7 +146,8 @@ fn finalize(state: &State, kind: ObjectKind, key: &Key, meta: &Meta, objects_max
             Event::OwnersChanged { kind, object: key.clone(), owners }
         };
         let pods = members().map(|(pod, record)| Event::PodOrphaned { pod: pod.clone(), uid: record.meta.uid });
-        let events: Vec<Event> = dependents().map(release).chain(pods).take(objects_max).collect();
+        let revisions = set.into_iter().flat_map(|set| orphan_revisions(state, key, set));
+        let events: Vec<Event> = dependents().map(release).chain(pods).chain(revisions).take(objects_max).collect();
         return match set {
             _ if !events.is_empty() => events,
             Some(set) if finalizers.len() == 1 => set_removal(state, key, set, true),

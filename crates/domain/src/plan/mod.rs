@@ -30,6 +30,7 @@ pub(crate) use assignment::assigned;
 pub use assignment::{Assignments, assignment};
 pub(crate) use collector::inherited;
 pub(crate) use stateful_set::claim::{claim_deletions, claims_after_scale_down, claims_of_leaving, other_owner};
+pub(crate) use stateful_set::revision::orphan_revisions;
 pub use touched::{Touch, Touched};
 pub(crate) use waits::{Awaited, Dirty, note_changes, ordinal_of, templates_of};
 

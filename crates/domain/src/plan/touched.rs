@@ -195,6 +195,8 @@ impl Touched {
             | Event::RevisionTargeted { .. }
             | Event::RolloutCompleted { .. }
             | Event::RevisionForgotten { .. }
+            | Event::RevisionOrphaned { .. }
+            | Event::RevisionAdopted { .. }
             | Event::PodCreated { .. }
             | Event::BarePodCreated { .. }
             | Event::OwnedPodCreated { .. }

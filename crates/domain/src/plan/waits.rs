@@ -93,6 +93,8 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         Event::SetScaled { set, .. }
         | Event::RevisionTargeted { set, .. }
         | Event::RolloutCompleted { set, .. }
+        | Event::RevisionOrphaned { set, .. }
+        | Event::RevisionAdopted { set, .. }
         | Event::RevisionForgotten { set, .. } => changes.push(Awaited::Set(set.clone())),
         Event::PodCreated { set, ordinal, .. } => changes.push(Awaited::Pod(set.pod(*ordinal))),
         Event::BarePodCreated { pod, .. }

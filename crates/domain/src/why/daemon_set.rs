@@ -22,6 +22,11 @@ pub(super) fn explain(state: &State, key: &Key, set: &Workload) -> Explanation {
         Some(unwell) => return waits_for(state, &name, Reason::WaitsForPod, "is available", unwell),
         None => {}
     }
+    let pods = slots.iter().flat_map(|slot| slot.pods.iter().map(move |pod| (slot.fit, *pod)));
+    let surplus = pods.filter(|(fit, (_, pod))| *fit == Fit::Unfit || pod.deletion.is_some());
+    if let Some((_, surplus)) = surplus.min_by_key(|(_, (_, pod))| pod.hold.is_none()) {
+        return waits_for(state, &name, Reason::WaitsForPodToGo, "is gone", surplus);
+    }
     let (count, revision) = (wanted().count(), set.revision_label());
     let updated = wanted().filter_map(Slot::daemon).filter(|(_, pod)| has_revision(pod, &revision)).count();
     let (reason, sentence) = match set.spec.rollout.rolling {

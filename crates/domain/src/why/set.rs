@@ -1,5 +1,6 @@
 //! Why a set is as it is, and why a pod that it wants is not there.
 
+use super::workload::waits_for;
 use super::{Exit, Explanation, Reason, claim, pod};
 use crate::draft::display_name;
 use crate::driver::REASON_VOLUME_PENDING;
@@ -7,7 +8,7 @@ use crate::id::{Key, Ordinal};
 use crate::images::{CREATING, PULLED, PULLING};
 use crate::object::{COMPLETED, INITIALIZING, Pod, Set};
 use crate::object_kind::ObjectKind;
-use crate::spec::UpdateStrategy;
+use crate::spec::{PodManagement, UpdateStrategy};
 use crate::state::State;
 
 /// The reasons of agents for pods that are on their way. All others are failures.
@@ -33,12 +34,11 @@ pub(super) fn explain(state: &State, key: &Key, set: &Set) -> Explanation {
     if let Some(explanation) = set.spec.kept().find_map(|ordinal| explain_kept(state, key, set, ordinal)) {
         return explanation;
     }
-    let surplus = state.members(key).find(|(_, pod)| !set.spec.keeps(pod.ordinal));
-    if let Some((pod_key, pod)) = surplus {
-        let inner = pod::explain(state, pod_key, pod);
-        let sentence = format!("statefulset {name} waits until pod {} is gone: {}", pod_key.name, inner.sentence);
-        let blocking = Some((ObjectKind::Pod, pod_key.clone()));
-        return Explanation { reason: Reason::WaitsForPodToGo, sentence, blocking, ..inner };
+    // An ordered set deletes the highest pod first. A parallel one deletes all at once, and a held one stays longest.
+    let is_parallel = set.spec.policy == PodManagement::Parallel;
+    let surplus = state.members(key).filter(|(_, pod)| !set.spec.keeps(pod.ordinal));
+    if let Some(pod) = surplus.max_by_key(|(_, pod)| (is_parallel && pod.hold.is_some(), pod.ordinal)) {
+        return waits_for(state, &format!("statefulset {name}"), Reason::WaitsForPodToGo, "is gone", pod);
     }
     if let Some(explanation) = explain_rollout(state, key, set) {
         return explanation;

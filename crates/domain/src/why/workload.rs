@@ -90,7 +90,8 @@ fn explain_pods(state: &State, name: &str, workload: &Workload, new: &Pods<'_>, 
         return waits(Reason::WaitsForPod, "is available", unwell);
     }
     let count = new.iter().filter(|(_, pod)| pod.is_replica()).count();
-    if let Some(former) = old.iter().find(|(_, pod)| pod.is_replica() || count < wanted as usize) {
+    let former = old.iter().filter(|(_, pod)| pod.is_replica() || count < wanted as usize);
+    if let Some(former) = former.min_by_key(|(_, pod)| pod::is_as_wanted(pod)) {
         return waits(Reason::WaitsForPodToGo, "is gone", former);
     }
     if count < wanted as usize {
@@ -99,6 +100,12 @@ fn explain_pods(state: &State, name: &str, workload: &Workload, new: &Pods<'_>, 
         }
         let sentence = format!("{name} has {count} of {wanted} pods, and is about to make the others");
         return Explanation { reason: Reason::WaitsToMakePod, sentence, ..Explanation::default() };
+    }
+    // The numbers of the status leave out the pods that are being deleted, which may still run.
+    let going = all().filter(|(_, pod)| pod.deletion.is_some());
+    let surplus = going.chain(new.iter().filter(|(_, pod)| pod.is_replica()).skip(wanted as usize));
+    if let Some(surplus) = surplus.min_by_key(|(_, pod)| pod.hold.is_none()) {
+        return waits(Reason::WaitsForPodToGo, "is gone", surplus);
     }
     let held = all().filter_map(|(key, pod)| {
         Some(format!("pod {} is held on node {}: {}", key.name, pod.hold.as_ref()?.node, stand_in(state, key, pod)?))

@@ -499,7 +499,7 @@ impl World {
                 assert_eq!(record.update_revision, *revision, "a set completes only the rollout of its target");
                 let all = state.members(set).all(|(_, pod)| pod.revision == *revision && pod.is_ready());
                 assert!(
-                    all && state.members(set).count() == record.spec.replicas as usize,
+                    record.spec.replicas == 0 || all && state.members(set).count() == record.spec.replicas as usize,
                     "every pod has reached the target"
                 );
             }

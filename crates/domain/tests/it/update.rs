@@ -152,7 +152,7 @@ fn an_update_by_hand_counts_also_if_a_probe_fails_at_the_change_of_the_strategy(
 }
 
 #[test]
-fn a_set_without_pods_keeps_the_revision_for_those_below_its_partition() {
+fn a_set_that_was_scaled_to_zero_gives_the_newest_template_to_the_pods_below_its_partition() {
     let canary = SetSpec { update: rolling(1, 1), ..set(2) };
     let mut story = running(canary.clone());
     story.apply("web", SetSpec { template: template("b"), ..canary });
@@ -161,7 +161,14 @@ fn a_set_without_pods_keeps_the_revision_for_those_below_its_partition() {
     story.settle();
     story.scale("web", 2);
     story.settle();
-    assert_eq!(["web-0", "web-1"].map(|pod| image(&story, pod)), ["a", "b"]);
+    assert_eq!(["web-0", "web-1"].map(|pod| image(&story, pod)), ["b", "b"]);
+
+    let parallel = SetSpec { policy: PodManagement::Parallel, update: rolling(1, 1), ..set(2) };
+    let mut story = running(parallel.clone());
+    story.apply("web", SetSpec { template: template("b"), replicas: 0, ..parallel });
+    story.scale("web", 2);
+    story.settle();
+    assert_eq!(["web-0", "web-1"].map(|pod| image(&story, pod)), ["b", "b"], "the former pods need not be gone");
 }
 
 #[test]

@@ -135,7 +135,7 @@ fn judge_pod(scene: &Scene, key: &Key, pod: &Pod) -> Result<bool, String> {
         return Ok(false);
     }
     let Some(binding) = &pod.binding else {
-        return judge_unplaced(state, key, pod).map(|()| false);
+        return judge_unplaced(scene, key, pod).map(|()| false);
     };
     let node = &binding.node;
     if !is_well(scene, node) {
@@ -184,7 +184,8 @@ fn judge_ripening(state: &State, key: &Key, pod: &Pod) -> Result<(), String> {
 }
 
 /// A pod without a node, though one would take it as far as can be told from outside.
-fn judge_unplaced(state: &State, key: &Key, pod: &Pod) -> Result<(), String> {
+fn judge_unplaced(scene: &Scene, key: &Key, pod: &Pod) -> Result<(), String> {
+    let state = scene.log.state();
     let is_plain = pod.template.node_selector.is_empty() && pod.template.anti_affinity.is_empty();
     let are_claims_plain = pod.claims.iter().all(|claim| {
         let record = state.claims.get(&claim.claim);
@@ -200,7 +201,9 @@ fn judge_unplaced(state: &State, key: &Key, pod: &Pod) -> Result<(), String> {
         return Ok(());
     }
     match state.nodes.iter().find(|(name, node)| {
-        takes(state, node, pod) && fit::has_features(node, pod) && fit::objection(state, key, pod, name, node).is_none()
+        takes(state, node, pod)
+            && fit::has_features(node, pod)
+            && fit::objection(state, &scene.rivals, key, pod, name, node).is_none()
     }) {
         Some((node, _)) => Err(format!("pod {key} has no node, and {node} would take it; it says {:?}", pod.unplaced)),
         None => Ok(()),

@@ -3,7 +3,7 @@
 //! leaves after a scale-down takes its claims with it if its set says so, however it leaves.
 
 use super::ownership::is_collected;
-use super::{Checker, Committed, Step, owner};
+use super::{Checker, Committed, Step, owner, sets_of_claim};
 use crate::history::{Fact, What};
 use crate::scene::Scene;
 use domain::id::{ClassName, Key, VolumeName};
@@ -11,6 +11,9 @@ use domain::object::{Claim, Volume, VolumePhase};
 use domain::spec::{Reclaim, Retention};
 use domain::{Event, State};
 use std::collections::BTreeSet;
+
+/// The sets that a batch removes, each with whether a planner decided that.
+type RemovedSets<'a> = BTreeSet<(&'a Key, bool)>;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -50,8 +53,13 @@ impl Checker for Claims {
     }
 
     fn on_committed(&mut self, _: &Scene, committed: &Committed<'_>) -> Result<(), String> {
+        let removed = committed.steps().filter_map(|step| match step.event {
+            Event::SetRemoved { set } => Some((set, step.is_planned)),
+            _ => None,
+        });
+        let removed: RemovedSets<'_> = removed.collect();
         for step in committed.steps() {
-            self.judge(committed, step)?;
+            self.judge(committed, &removed, step)?;
         }
         Ok(())
     }
@@ -126,7 +134,7 @@ impl Checker for SurplusClaims {
 }
 
 impl Claims {
-    fn judge(&mut self, committed: &Committed<'_>, step: Step<'_>) -> Result<(), String> {
+    fn judge(&mut self, committed: &Committed<'_>, removed: &RemovedSets<'_>, step: Step<'_>) -> Result<(), String> {
         match step.event {
             Event::ClaimBound { claim, volume } => {
                 self.judged_count += 1;
@@ -135,7 +143,7 @@ impl Claims {
             }
             Event::ClaimDeletionRequested { claim } => {
                 self.judged_count += 1;
-                judge_deletion(committed, step, claim)
+                judge_deletion(committed, removed, step, claim)
             }
             Event::ClaimRemoved { claim } => {
                 self.judged_count += 1;
@@ -225,21 +233,17 @@ fn default_class(state: &State) -> Option<ClassName> {
 
 /// Checks that a person deleted the claim, that the retention policy of its set demands the deletion, or that its owners or its
 /// namespace are gone or going.
-fn judge_deletion(committed: &Committed<'_>, step: Step<'_>, claim: &Key) -> Result<(), String> {
-    let owners = || {
-        step.before.sets.iter().filter_map(|(key, set)| {
-            let is_its = |ordinal: &domain::id::Ordinal| {
-                set.spec.claim_templates.iter().any(|template| key.claim(&template.name, *ordinal) == *claim)
-            };
-            set.incarnations.keys().find(|ordinal| is_its(ordinal)).map(|ordinal| (key, set, *ordinal))
-        })
-    };
+fn judge_deletion(
+    committed: &Committed<'_>,
+    removed: &RemovedSets<'_>,
+    step: Step<'_>,
+    claim: &Key,
+) -> Result<(), String> {
+    let owners =
+        || sets_of_claim(step.before, claim).filter(|(_, set, ordinal)| set.incarnations.contains_key(ordinal));
     let is_scaled_away = owners()
         .any(|(_, set, ordinal)| !set.spec.keeps(ordinal) && set.spec.retention.when_scaled == Retention::Delete);
-    let removes = |key: &Key| {
-        let mut steps = committed.steps().filter(|other| other.is_planned == step.is_planned);
-        steps.any(|other| matches!(other.event, Event::SetRemoved { set } if set == key))
-    };
+    let removes = |key: &Key| removed.contains(&(key, step.is_planned));
     if step.is_planned {
         let goes_with_set =
             owners().any(|(key, set, _)| removes(key) && set.spec.retention.when_deleted == Retention::Delete);

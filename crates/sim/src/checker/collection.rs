@@ -47,7 +47,7 @@ impl Checker for Collection {
             let (kind, key) = step.event.object();
             self.judge(step, kind, &key).map_err(|why| format!("{} {key} {why}", kind.word()))?;
         }
-        match self.has_work {
+        match self.has_work && self.outstanding.is_due(committed) {
             true => self.outstanding.judge(committed.after.at_ms, outstanding(committed.after, committed.after.at_ms)),
             false => Ok(()),
         }

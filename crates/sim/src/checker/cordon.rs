@@ -2,6 +2,7 @@
 //! former pods, nor to one that its taints or the affinities of the pod exclude. A pod that names its node ignores a cordon.
 
 use super::{Checker, Committed, fit};
+use crate::rivals::Rivals;
 use crate::scene::Scene;
 use domain::id::{Key, NodeName};
 use domain::{Event, State};
@@ -21,18 +22,19 @@ impl Checker for Cordon {
         self.judged_count
     }
 
-    fn on_committed(&mut self, _: &Scene, committed: &Committed<'_>) -> Result<(), String> {
+    fn on_committed(&mut self, scene: &Scene, committed: &Committed<'_>) -> Result<(), String> {
         for step in committed.steps() {
             if let Event::PodBound { pod, node, .. } = step.event {
                 self.judged_count += 1;
-                judge(step.before, pod, node).map_err(|why| format!("pod {pod} was bound to node {node}, {why}"))?;
+                judge(step.before, &scene.rivals, pod, node)
+                    .map_err(|why| format!("pod {pod} was bound to node {node}, {why}"))?;
             }
         }
         Ok(())
     }
 }
 
-fn judge(state: &State, key: &Key, name: &NodeName) -> Result<(), String> {
+fn judge(state: &State, rivals: &Rivals, key: &Key, name: &NodeName) -> Result<(), String> {
     let Some(pod) = state.pods.get(key) else { return Err("and is not there".to_owned()) };
     let Some(node) = state.nodes.get(name) else { return Err("which is not a member".to_owned()) };
     if let Some(binding) = &pod.binding {
@@ -41,7 +43,7 @@ fn judge(state: &State, key: &Key, name: &NodeName) -> Result<(), String> {
     if pod.deletion.is_some() {
         return Err("and is on its way out".to_owned());
     }
-    if let Some(objection) = fit::objection(state, key, pod, name, node) {
+    if let Some(objection) = fit::objection(state, rivals, key, pod, name, node) {
         return Err(objection.to_owned());
     }
     if node.is_cordoned && pod.template.node_name != *name {

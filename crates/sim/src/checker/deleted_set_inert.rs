@@ -43,6 +43,8 @@ impl Checker for DeletedSetInert {
                 | Event::SetScaled { set, .. }
                 | Event::RevisionTargeted { set, .. }
                 | Event::RolloutCompleted { set, .. }
+                | Event::RevisionOrphaned { set, .. }
+                | Event::RevisionAdopted { set, .. }
                 | Event::RevisionForgotten { set, .. } => self.judge_presence(step.before, set, step.event)?,
                 Event::PodAdopted { pod, owner, .. } => {
                     self.judged_count += 1;
@@ -56,7 +58,10 @@ impl Checker for DeletedSetInert {
                 _ => {}
             }
         }
-        let left = if self.has_work { left_behind(committed.after) } else { BTreeMap::new() };
+        if !self.has_work || !self.outstanding.is_due(committed) {
+            return Ok(());
+        }
+        let left = left_behind(committed.after);
         self.has_work = !left.is_empty();
         self.outstanding.judge(committed.after.at_ms, left)
     }

@@ -1,5 +1,6 @@
 //! Whether the taints of a node and the affinities and spread constraints of a pod allow the pod on that node.
 
+use crate::rivals::Rivals;
 use domain::affinity::{HOSTNAME, NodeTerm, PodTerm, node_label};
 use domain::id::{Key, Name, NodeName};
 use domain::object::{Node, Pod};
@@ -10,7 +11,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The rule that keeps a pod from a node, if there is one.
-pub(super) fn objection(state: &State, key: &Key, pod: &Pod, name: &NodeName, node: &Node) -> Option<&'static str> {
+pub(super) fn objection(
+    state: &State,
+    rivals: &Rivals,
+    key: &Key,
+    pod: &Pod,
+    name: &NodeName,
+    node: &Node,
+) -> Option<&'static str> {
     let template = &pod.template;
     let is_named = template.node_name == *name;
     let keeps_away = |taint: &Taint| {
@@ -27,7 +35,7 @@ pub(super) fn objection(state: &State, key: &Key, pod: &Pod, name: &NodeName, no
         Some("which does not match its node affinity")
     } else if required.any(|term| !is_met(state, key, pod, term, name)) {
         Some("which does not match its affinity to pods")
-    } else if (!is_named || is_daemon) && is_kept_away(state, key, pod, name) {
+    } else if (!is_named || is_daemon) && is_kept_away(state, rivals, key, pod, name) {
         Some("which the anti-affinity of another pod closes to it")
     } else if !is_named && !is_even(state, key, pod, name) {
         Some("which breaks one of its spread constraints")
@@ -47,10 +55,10 @@ pub(super) fn has_features(node: &Node, pod: &Pod) -> bool {
 }
 
 /// Whether a pod in the zone of a node has a required anti-affinity that selects this one.
-fn is_kept_away(state: &State, key: &Key, pod: &Pod, here: &NodeName) -> bool {
+fn is_kept_away(state: &State, rivals: &Rivals, key: &Key, pod: &Pod, here: &NodeName) -> bool {
     let labels = &pod.meta.labels;
     let zone = |name: &NodeName, topology: &Name| state.nodes.get(name)?.meta.labels.get(topology).cloned();
-    state.pods.iter().any(|(other, record)| {
+    state.pods_on(here).chain(rivals.among(state)).any(|(other, record)| {
         let Some(binding) = &record.binding else { return false };
         let is_here = binding.node == *here;
         let is_near = |topology: &Name| {

@@ -5,6 +5,7 @@ use super::ownership::is_leaving;
 use super::rollout::is_over;
 use super::{Checker, Committed, Step};
 use crate::history::{Fact, What};
+use crate::rivals::Rivals;
 use crate::scene::Scene;
 use domain::cron::Concurrency;
 use domain::id::{Key, Name, Uid};
@@ -46,14 +47,18 @@ impl Checker for JobOnce {
         }
     }
 
-    fn on_committed(&mut self, _: &Scene, committed: &Committed<'_>) -> Result<(), String> {
+    fn on_committed(&mut self, scene: &Scene, committed: &Committed<'_>) -> Result<(), String> {
         for step in committed.steps() {
             let verdict = match step.event {
-                Event::JobPodCreated { pod, job, index } => {
-                    self.judge_creation(step, pod, &Key::new(pod.namespace.as_str(), job.as_str()), *index)
-                }
+                Event::JobPodCreated { pod, job, index } => self.judge_creation(
+                    step,
+                    &scene.rivals,
+                    pod,
+                    &Key::new(pod.namespace.as_str(), job.as_str()),
+                    *index,
+                ),
                 Event::RunAdvanced { kind: WorkloadKind::Job, workload, step: own } => {
-                    self.judge_step(step.before, workload, own)
+                    self.judge_step(step.before, &scene.rivals, workload, own)
                 }
                 Event::PodReported { pod, .. } | Event::PodRemoved { pod, .. } | Event::PodEnded { pod, .. }
                     if !step.before.workloads[WorkloadKind::Job].is_empty() =>
@@ -81,8 +86,8 @@ fn is_open(pod: &Pod) -> bool {
 }
 
 /// The open pods that name a job of this name as their controller, each with the uid of that job.
-fn open_pods<'a>(state: &'a State, job: &'a Key) -> impl Iterator<Item = (&'a Key, &'a Pod, Uid)> {
-    state.pods.iter().filter(|(key, pod)| key.namespace == job.namespace && is_open(pod)).filter_map(|(key, pod)| {
+fn open_pods<'a>(state: &'a State, rivals: &'a Rivals, job: &'a Key) -> impl Iterator<Item = (&'a Key, &'a Pod, Uid)> {
+    rivals.among(state).filter(|(key, pod)| key.namespace == job.namespace && is_open(pod)).filter_map(|(key, pod)| {
         let owner =
             pod.meta.controller().filter(|owner| owner.known == Some(ObjectKind::Job) && owner.name == job.name)?;
         Some((key, &**pod, owner.uid))
@@ -99,7 +104,14 @@ impl JobOnce {
         }
     }
 
-    fn judge_creation(&mut self, step: Step<'_>, pod: &Key, key: &Key, index: Option<u32>) -> Result<(), String> {
+    fn judge_creation(
+        &mut self,
+        step: Step<'_>,
+        rivals: &Rivals,
+        pod: &Key,
+        key: &Key,
+        index: Option<u32>,
+    ) -> Result<(), String> {
         let state = step.before;
         let is_at_work = |job: &Workload| {
             !is_leaving(state, key, &job.meta) && job.run.verdict.is_none() && !job.spec.job.is_suspended
@@ -108,7 +120,7 @@ impl JobOnce {
             return Err(format!("pod {pod} was made for job {key}, which is gone, over or suspended"));
         };
         let left = job.spec.job.completions.map_or(u32::MAX, |all| all.saturating_sub(job.run.succeeded));
-        let own = open_pods(state, key).filter(|(.., owner)| *owner == job.meta.uid).count();
+        let own = open_pods(state, rivals, key).filter(|(.., owner)| *owner == job.meta.uid).count();
         if own >= left.min(job.spec.replicas) as usize {
             return Err(format!("pod {pod} was made while {own} pods have all places of job {key}"));
         }
@@ -116,7 +128,7 @@ impl JobOnce {
             true => index.is_some() && other.completion_index() == index,
             false => other.binding.is_some(),
         };
-        if let Some((rival, ..)) = open_pods(state, key).find(|(_, other, owner)| is_rival(other, *owner)) {
+        if let Some((rival, ..)) = open_pods(state, rivals, key).find(|(_, other, owner)| is_rival(other, *owner)) {
             return Err(format!("pod {pod} was made while pod {rival} may do the same work"));
         }
         if index.is_some_and(|index| job.run.has_completed(index)) {
@@ -147,7 +159,7 @@ impl JobOnce {
         }
     }
 
-    fn judge_step(&mut self, state: &State, key: &Key, step: &JobStep) -> Result<(), String> {
+    fn judge_step(&mut self, state: &State, rivals: &Rivals, key: &Key, step: &JobStep) -> Result<(), String> {
         match step {
             JobStep::PodSucceeded { pod, uid, .. } | JobStep::PodFailed { pod, uid } => {
                 match self.counted.insert(*uid, matches!(step, JobStep::PodSucceeded { .. })) {
@@ -156,7 +168,7 @@ impl JobOnce {
                 }
             }
             JobStep::Finished { .. } => {
-                match open_pods(state, key)
+                match open_pods(state, rivals, key)
                     .find(|(.., owner)| *owner == state.workloads[WorkloadKind::Job][key].meta.uid)
                 {
                     Some((pod, ..)) => Err(format!("job {key} has finished while pod {pod} may run")),
@@ -211,7 +223,7 @@ fn judge_rest(scene: &Scene) -> Result<(), String> {
     {
         let may_rest =
             job.run.finished_at_ms.is_some() || job.spec.job.is_suspended || job.run.backs_off_since_ms.is_some();
-        if !may_rest && open_pods(state, key).next().is_none() {
+        if !may_rest && open_pods(state, &scene.rivals, key).next().is_none() {
             return Err(format!("job {key} has no pod, and nothing is in its way"));
         }
     }

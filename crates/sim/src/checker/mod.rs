@@ -99,7 +99,7 @@ pub use watches::Watches;
 
 use crate::history::Fact;
 use crate::scene::Scene;
-use domain::id::Key;
+use domain::id::{Key, Ordinal};
 use domain::object::{Pod, Set};
 use domain::{Batch, Event, ObjectKind, State};
 use std::collections::BTreeSet;
@@ -226,6 +226,8 @@ pub struct Committed<'a> {
     pub batch: &'a Arc<Batch>,
     /// The state after it.
     pub after: &'a State,
+    /// Whether checkers may look at all objects now. In a large cluster, they may do so only after some batches.
+    pub is_sweep: bool,
     /// The state before each event.
     pub(crate) steps: &'a [State],
 }
@@ -331,12 +333,23 @@ fn touched_sets(committed: &Committed<'_>) -> BTreeSet<Key> {
             ) => {}
         }
         if let Event::ClaimRemoved { claim } = step.event {
-            sets.extend(committed.after.sets.keys().filter(|set| set.namespace == claim.namespace).cloned());
+            sets.extend(sets_of_claim(committed.after, claim).map(|(set, ..)| set.clone()));
         }
     }
     let after = committed.after;
     sets.retain(|key| !after.sets.get(key).is_some_and(|set| ownership::is_leaving(after, key, &set.meta)));
     sets
+}
+
+/// The sets with a claim template that gives this name, each with the ordinal.
+fn sets_of_claim<'a>(state: &'a State, claim: &'a Key) -> impl Iterator<Item = (&'a Key, &'a Arc<Set>, Ordinal)> {
+    let (stem, number) = claim.name.as_str().rsplit_once('-').unwrap_or_default();
+    stem.match_indices('-').filter_map(move |(at, _)| {
+        let (key, set) = state.sets.get_key_value(&Key::new(claim.namespace.as_str(), &stem[at + 1..]))?;
+        let ordinal = Ordinal(number.parse().ok()?);
+        let is_its = set.spec.claim_templates.iter().any(|template| key.claim(&template.name, ordinal) == *claim);
+        is_its.then_some((key, set, ordinal))
+    })
 }
 
 /// The set that owns a pod, if one does.
@@ -352,7 +365,7 @@ fn is_available(pod: &Pod) -> bool {
 }
 
 /// The pod that a set has at an ordinal, if it is its own.
-fn member<'a>(state: &'a State, key: &Key, set: &Set, ordinal: domain::id::Ordinal) -> Option<&'a Arc<Pod>> {
+fn member<'a>(state: &'a State, key: &Key, set: &Set, ordinal: Ordinal) -> Option<&'a Arc<Pod>> {
     state.pods.get(&key.pod(ordinal)).filter(|pod| pod.owner == Some(set.meta.uid))
 }
 

@@ -131,7 +131,7 @@ fn is_same(one: &Record, other: &Record) -> bool {
     has_same_content && one.version() == other.version()
 }
 
-/// `status-noted`: after each batch, the noted statuses equal those that are found from scratch.
+/// `status-noted`: at each sweep and at the end, the noted statuses equal those that are found from scratch.
 #[derive(Debug, Default)]
 pub struct StatusNoted {
     judged_count: u64,
@@ -146,8 +146,18 @@ impl Checker for StatusNoted {
         self.judged_count
     }
 
+    fn on_fact(&mut self, scene: &Scene, fact: &Fact) -> Result<(), String> {
+        let (What::Calm | What::Rest) = &fact.what else { return Ok(()) };
+        self.judge(scene.log.state())
+    }
+
     fn on_committed(&mut self, _: &Scene, committed: &Committed<'_>) -> Result<(), String> {
-        let state = committed.after;
+        if committed.is_sweep { self.judge(committed.after) } else { Ok(()) }
+    }
+}
+
+impl StatusNoted {
+    fn judge(&mut self, state: &State) -> Result<(), String> {
         if state.event_level < NOTED_SINCE {
             return Ok(());
         }

@@ -1,7 +1,9 @@
-//! `parallel-independence`: a parallel set creates and deletes its pods at once, without waiting for the others. Each
-//! creation and deletion is in the batch that made it possible, so none is outstanding after a batch.
+//! `parallel-independence`: a parallel set creates and deletes its pods at once, without waiting for the others. Many
+//! pods take several batches, so only a creation or a deletion that stays outstanding breaks the promise.
 
-use super::{Checker, Committed, touched_sets};
+use super::lasting::Owing;
+use super::{Checker, Committed};
+use crate::history::{Fact, What};
 use crate::scene::Scene;
 use domain::State;
 use domain::id::{Key, Ordinal};
@@ -12,6 +14,7 @@ use domain::spec::PodManagement;
 #[derive(Debug, Default)]
 pub struct ParallelIndependence {
     judged_count: u64,
+    owing: Owing,
 }
 
 impl Checker for ParallelIndependence {
@@ -23,19 +26,23 @@ impl Checker for ParallelIndependence {
         self.judged_count
     }
 
+    fn on_fact(&mut self, scene: &Scene, fact: &Fact) -> Result<(), String> {
+        let What::Rest = &fact.what else { return Ok(()) };
+        self.owing.judge_rest(scene.log.state(), judge)
+    }
+
     fn on_committed(&mut self, _: &Scene, committed: &Committed<'_>) -> Result<(), String> {
-        for key in touched_sets(committed) {
-            let Some(set) = committed.after.sets.get(&key) else { continue };
-            if set.spec.policy == PodManagement::Parallel {
-                self.judged_count += 1;
-                judge(committed.after, &key, set)?;
-            }
-        }
-        Ok(())
+        self.owing.judge(committed, |state, key, set| {
+            self.judged_count += u64::from(set.spec.policy == PodManagement::Parallel);
+            judge(state, key, set)
+        })
     }
 }
 
 fn judge(state: &State, key: &Key, set: &Set) -> Result<(), String> {
+    if set.spec.policy != PodManagement::Parallel {
+        return Ok(());
+    }
     for ordinal in set.spec.kept() {
         let pod = key.pod(ordinal);
         if !state.pods.contains_key(&pod) && !waits_for_claim(state, key, set, ordinal) {
@@ -87,13 +94,27 @@ mod tests {
     }
 
     #[test]
+    fn pods_may_come_in_many_batches() {
+        let mut story = story();
+        story.commits("user", vec![Event::SetScaled { set: key("web"), replicas: 8 }]);
+        for ordinal in 3..8 {
+            story.waits(3_000);
+            story.plans(vec![story.creation("web", ordinal)]);
+        }
+        story.idles();
+        story.holds();
+    }
+
+    #[test]
     fn one_that_waits_is_noticed() {
         let mut missing = story();
         missing.commits("user", vec![Event::SetScaled { set: key("web"), replicas: 4 }]);
+        missing.idles();
         missing.is_broken("did not make its pod default/web-3");
 
         let mut surplus = story();
         surplus.commits("user", vec![Event::SetScaled { set: key("web"), replicas: 2 }]);
+        surplus.fact(What::Rest);
         surplus.is_broken("did not ask default/web-2 to go");
     }
 }

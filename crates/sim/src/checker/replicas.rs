@@ -8,6 +8,7 @@ use super::rollout::is_over;
 use super::writable::is_ending_writer;
 use super::{Checker, Committed, Step, fit, is_available};
 use crate::history::{Fact, What};
+use crate::rivals::Rivals;
 use crate::scene::Scene;
 use domain::id::Key;
 use domain::object::Pod;
@@ -39,13 +40,15 @@ impl Checker for Replicas {
     fn on_fact(&mut self, scene: &Scene, fact: &Fact) -> Result<(), String> {
         let What::Rest = &fact.what else { return Ok(()) };
         let state = scene.log.state();
-        state.workloads[WorkloadKind::ReplicaSet].iter().try_for_each(|(key, set)| judge_number(state, key, set))?;
+        state.workloads[WorkloadKind::ReplicaSet]
+            .iter()
+            .try_for_each(|(key, set)| judge_number(state, &scene.rivals, key, set))?;
         state.workloads[WorkloadKind::Deployment]
             .iter()
             .try_for_each(|(key, deployment)| judge_completion(state, key, deployment))
     }
 
-    fn on_committed(&mut self, _: &Scene, committed: &Committed<'_>) -> Result<(), String> {
+    fn on_committed(&mut self, scene: &Scene, committed: &Committed<'_>) -> Result<(), String> {
         // Whether the present run of scalings follows a change of the replicas of a deployment.
         let mut is_resizing = false;
         for step in committed.steps() {
@@ -53,7 +56,7 @@ impl Checker for Replicas {
             is_resizing &= matches!(step.event, Event::ReplicaSetScaled { .. });
             let verdict = match step.event {
                 Event::OwnedPodCreated { pod, owner } => {
-                    judge_creation(state, &Key::new(pod.namespace.as_str(), owner.as_str()), pod)
+                    judge_creation(state, &scene.rivals, &Key::new(pod.namespace.as_str(), owner.as_str()), pod)
                 }
                 Event::PodDiscounted { pod, .. } => judge_discount(state, pod),
                 Event::PodDeletionRequested { pod, .. }
@@ -67,8 +70,13 @@ impl Checker for Replicas {
             self.judged_count += 1;
             verdict?;
         }
+        if !self.outstanding.is_due(committed) {
+            return Ok(());
+        }
         let state = committed.after;
-        let wrong = |(key, set): (&Key, &Arc<Workload>)| Some((key.clone(), judge_number(state, key, set).err()?));
+        let wrong = |(key, set): (&Key, &Arc<Workload>)| {
+            Some((key.clone(), judge_number(state, &scene.rivals, key, set).err()?))
+        };
         self.outstanding
             .judge(state.at_ms, state.workloads[WorkloadKind::ReplicaSet].iter().filter_map(wrong).collect())
     }
@@ -125,7 +133,7 @@ fn promised_places(state: &State, key: &Key, set: &Workload) -> u32 {
 }
 
 /// The number of other pods whose places a replica set must leave empty.
-fn strays(state: &State, key: &Key, set: &Workload) -> u32 {
+fn strays(state: &State, rivals: &Rivals, key: &Key, set: &Workload) -> u32 {
     let deployment = state.deployment_of(key, set);
     let spec = deployment.map_or(&set.spec, |(_, deployment)| &deployment.spec);
     let recreates = recreates(state, key, set);
@@ -142,7 +150,7 @@ fn strays(state: &State, key: &Key, set: &Workload) -> u32 {
         hold.is_some_and(|hold| hold.replica_set == key.name)
             || !is_sibling && (had_deployment || is_left_to(state, spec, pod_key, pod))
     };
-    let near = state.pods.iter().filter(|(other, pod)| other.namespace == key.namespace && pod.is_bare());
+    let near = rivals.among(state).filter(|(other, pod)| other.namespace == key.namespace && pod.is_bare());
     near.map(|(other, pod)| u32::from(keeps_place(pod, recreates, awaits_ending) && is_stray(other, pod))).sum()
 }
 
@@ -160,12 +168,12 @@ fn is_left_to(state: &State, spec: &WorkloadSpec, key: &Key, pod: &Pod) -> bool 
         && state.replica_set_of(key, pod).is_none_or(is_going)
 }
 
-fn judge_creation(state: &State, key: &Key, pod: &Key) -> Result<(), String> {
+fn judge_creation(state: &State, rivals: &Rivals, key: &Key, pod: &Key) -> Result<(), String> {
     let Some(set) = state.workloads[WorkloadKind::ReplicaSet].get(key).filter(|set| !is_leaving(state, key, &set.meta))
     else {
         return Err(format!("pod {pod} was made for replicaset {key}, which is gone or going"));
     };
-    let strays = if state.event_level >= ALL_PLACES_SINCE { strays(state, key, set) } else { 0 };
+    let strays = if state.event_level >= ALL_PLACES_SINCE { strays(state, rivals, key, set) } else { 0 };
     let taken = promised_places(state, key, set) + strays;
     let wanted = set.spec.replicas;
     if wanted <= taken || state.pods.contains_key(pod) {
@@ -278,9 +286,9 @@ fn judge_scaling(step: Step<'_>, key: &Key, is_resizing: &mut bool) -> Result<()
 }
 
 /// A replica set has nothing left to make or to delete.
-fn judge_number(state: &State, key: &Key, set: &Workload) -> Result<(), String> {
+fn judge_number(state: &State, rivals: &Rivals, key: &Key, set: &Workload) -> Result<(), String> {
     let (counted, wanted) = (count(state, key, set, is_counted), set.spec.replicas);
-    let strays = strays(state, key, set);
+    let strays = strays(state, rivals, key, set);
     let is_short = places(state, key, set) + strays < wanted && !(0 < strays && recreates(state, key, set));
     if !is_leaving(state, key, &set.meta) && (wanted < counted || is_short) {
         return Err(format!("replicaset {key} wants {wanted} pods and has {counted}, and nothing is in its way"));

@@ -1,15 +1,21 @@
 //! `revisions`: the number of the target revision only goes up, the content of a revision never changes, the current
 //! revision moves only to a target that every pod has reached, and a pod keeps its revision for life. `rollout-ends`:
-//! it moves as soon as every pod has reached the target, no matter whether the set or its users replaced the pods.
+//! it moves as soon as every pod has reached the target, no matter whether the set or its users replaced the pods. With the
+//! rules of Kubernetes, it stays under `OnDelete`. A set that wants no pods has reached every target.
 
-use super::{Checker, Committed, Step, is_available, member, touched_sets};
+use super::lasting::Owing;
+use super::{Checker, Committed, Step, is_available, member};
+use crate::history::{Fact, What};
 use crate::scene::Scene;
 use domain::id::{Key, Ordinal, RevisionName, Uid};
 use domain::object::Set;
 use domain::spec::UpdateStrategy;
-use domain::{Event, ObjectKind, State};
+use domain::{Event, EventLevel, ObjectKind, State};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// Older servers keep the current revision of a set without pods. The log of a kept run may be theirs.
+const EMPTY_SETS_END_SINCE: EventLevel = EventLevel(6);
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -44,6 +50,12 @@ impl Checker for Revisions {
                     self.judged_count += 1;
                     judge_forgotten(step.before, set, revision)?;
                 }
+                Event::RevisionOrphaned { set, revision } => {
+                    self.judged_count += 1;
+                    if committed.after.sets.get(set).is_some_and(|set| !set.meta.is_deleting()) {
+                        return Err(format!("set {set} orphaned revision {revision}, and is not being deleted"));
+                    }
+                }
                 Event::PodAdopted { .. } | Event::PodCreated { .. } => {}
                 event => judge_label(step, event)?,
             }
@@ -56,6 +68,7 @@ impl Checker for Revisions {
 #[derive(Debug, Default)]
 pub struct RolloutEnds {
     judged_count: u64,
+    owing: Owing,
 }
 
 impl Checker for RolloutEnds {
@@ -67,28 +80,30 @@ impl Checker for RolloutEnds {
         self.judged_count
     }
 
+    fn on_fact(&mut self, scene: &Scene, fact: &Fact) -> Result<(), String> {
+        let What::Rest = &fact.what else { return Ok(()) };
+        self.owing.judge_rest(scene.log.state(), judge_end)
+    }
+
     fn on_committed(&mut self, _: &Scene, committed: &Committed<'_>) -> Result<(), String> {
-        for key in touched_sets(committed) {
-            let Some(set) = committed.after.sets.get(&key) else { continue };
-            if set.current_revision != set.update_revision {
-                self.judged_count += 1;
-                judge_end(committed.after, &key, set)?;
-            }
-        }
-        Ok(())
+        self.owing.judge(committed, |state, key, set| {
+            self.judged_count += u64::from(set.current_revision != set.update_revision);
+            judge_end(state, key, set)
+        })
     }
 }
 
 /// Checks that a rollout which has not ended has a reason for that.
 fn judge_end(state: &State, key: &Key, set: &Set) -> Result<(), String> {
-    // Without pods, nothing is known about those below the partition.
-    let is_empty_canary = set.spec.replicas == 0
-        && matches!(set.spec.update, UpdateStrategy::RollingUpdate { partition, .. } if set.spec.start < partition);
     let is_there = |ordinal: Ordinal| {
         member(state, key, set, ordinal).is_some_and(|pod| is_available(pod) && pod.revision == set.update_revision)
     };
-    let has_surplus = state.members(key).any(|(_, pod)| !set.spec.keeps(pod.ordinal));
-    if is_empty_canary || has_surplus || !set.spec.kept().all(is_there) {
+    let is_due = || match set.spec.replicas {
+        0 => state.event_level >= EMPTY_SETS_END_SINCE,
+        _ => set.spec.kept().all(is_there) && state.members(key).all(|(_, pod)| set.spec.keeps(pod.ordinal)),
+    };
+    let never_ends = set.spec.update == UpdateStrategy::OnDelete && state.rules.waits_for_stuck_pods;
+    if set.current_revision == set.update_revision || never_ends || !is_due() {
         return Ok(());
     }
     let (current, target) = (&set.current_revision, &set.update_revision);
@@ -105,7 +120,10 @@ impl Revisions {
         let known = before.revisions.iter().map(|known| known.number).max().unwrap_or(0).max(*highest);
         // The target keeps its number when it only gets another spelling.
         let is_respelled = before.update_revision == *revision && number == known;
-        if number <= known && !(is_respelled && before.template(revision) != after.template(revision)) {
+        // So does the newest of the revisions that a new set has adopted.
+        let is_adopted = before.update_revision == RevisionName::default()
+            && before.revision(revision).is_some_and(|adopted| adopted.number == known && number == known);
+        if number <= known && !is_adopted && !(is_respelled && before.template(revision) != after.template(revision)) {
             return Err(format!("set {key} targets revision {revision} as number {number} after {known}"));
         }
         *highest = number;
@@ -138,7 +156,7 @@ fn judge_completion(state: &State, key: &Key, revision: &RevisionName) -> Result
     if let Some(ordinal) = set.spec.kept().find(|ordinal| !is_there(ordinal)) {
         return Err(format!("set {key} completed {revision} before pod {} was there", key.pod(ordinal)));
     }
-    match state.members(key).find(|(_, pod)| !set.spec.keeps(pod.ordinal)) {
+    match state.members(key).find(|(_, pod)| set.spec.replicas > 0 && !set.spec.keeps(pod.ordinal)) {
         Some((surplus, _)) => Err(format!("set {key} completed {revision} while {surplus} is yet to go")),
         None => Ok(()),
     }
@@ -214,6 +232,7 @@ mod tests {
         story.runs("web-0");
         story.holds();
         story.plans(vec![Event::RolloutCompleted { set: key("web"), revision: old }]);
+        story.idles();
         story.is_broken("is still web-");
     }
 
@@ -223,6 +242,20 @@ mod tests {
         story.submits("server", domain::Command::RaiseEventLevel { level: domain::EventLevel::NEWEST });
         story.submits("user", domain::Command::DeleteSet { set: key("web"), orphan: false });
         story.holds();
+    }
+
+    #[test]
+    fn a_new_set_goes_on_with_the_numbers_of_the_revisions_that_it_adopts() {
+        let mut story = story();
+        story.submits("server", domain::Command::RaiseEventLevel { level: EventLevel::NEWEST });
+        story.changes("web", |spec| spec.template = template("b"));
+        let spec = story.state().sets[&key("web")].spec.clone();
+        story.submits("user", domain::Command::DeleteSet { set: key("web"), orphan: true });
+        story.applies("web", spec);
+        story.holds();
+        let revision = story.state().sets[&key("web")].update_revision.clone();
+        story.plans(vec![Event::RevisionOrphaned { set: key("web"), revision }]);
+        story.is_broken("is not being deleted");
     }
 
     #[test]

@@ -90,7 +90,7 @@ impl Checker for OnDeleteSilence {
     fn on_committed(&mut self, _: &Scene, committed: &Committed<'_>) -> Result<(), String> {
         // A set that is silent though it has something to say was judged as well.
         let is_outdated = |set: &Set| set.current_revision != set.update_revision && rests(set);
-        self.judged_count += u64::from(committed.after.sets.values().any(|set| is_outdated(set)));
+        self.judged_count += u64::from(committed.is_sweep && committed.after.sets.values().any(|set| is_outdated(set)));
         for victim in victims(committed).filter(|victim| rests(victim.set)) {
             self.judged_count += 1;
             if !is_over(victim.pod) {

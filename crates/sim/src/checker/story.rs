@@ -378,8 +378,19 @@ impl Story {
     #[track_caller]
     pub(crate) fn holds(&self) {
         assert_eq!(self.violation, None);
-        let (_, judged_count) = self.judge.counts()[1];
-        assert!(0 < judged_count, "the checker had nothing to judge");
+        assert!(self.judged_count() > 0, "the checker had nothing to judge");
+    }
+
+    pub(crate) fn judged_count(&self) -> u64 {
+        self.judge.counts()[1].1
+    }
+
+    /// Batches without a meaning follow, until work that is outstanding has lasted.
+    pub(crate) fn idles(&mut self) {
+        for _ in 0..2 {
+            self.waits(super::lasting::PATIENCE_MS);
+            self.commits("user", vec![Event::ClusterIdentified { identity: "idle".into() }]);
+        }
     }
 
     /// Nothing is wrong so far.

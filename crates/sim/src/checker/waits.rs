@@ -5,6 +5,7 @@
 use super::lasting::Lasting;
 use super::writable::has_writable_mount;
 use super::{Checker, Committed, fit, ownership};
+use crate::rivals::Rivals;
 use crate::scene::Scene;
 use domain::affinity::NodeTerm;
 use domain::csi::PROVISIONER;
@@ -32,13 +33,16 @@ impl Checker for Waits {
         self.judged_count
     }
 
-    fn on_committed(&mut self, _: &Scene, committed: &Committed<'_>) -> Result<(), String> {
+    fn on_committed(&mut self, scene: &Scene, committed: &Committed<'_>) -> Result<(), String> {
+        if !self.idle.is_due(committed) {
+            return Ok(());
+        }
         let state = committed.after;
         let mut found: BTreeMap<(&'static str, Key), String> = BTreeMap::new();
         for key in state.unplaced() {
             let Some(pod) = state.pods.get(key).filter(|pod| pod.deletion.is_none()) else { continue };
             self.judged_count += 1;
-            found.extend(judge_pod(state, key, pod).err().map(|why| (("pod", key.clone()), why)));
+            found.extend(judge_pod(state, &scene.rivals, key, pod).err().map(|why| (("pod", key.clone()), why)));
         }
         for key in state.unbound_claims() {
             let Some(claim) = state.claims.get(key).filter(|claim| claim.deleting_at_ms.is_none()) else { continue };
@@ -52,7 +56,7 @@ impl Checker for Waits {
     }
 }
 
-fn judge_pod(state: &State, key: &Key, pod: &Pod) -> Result<(), String> {
+fn judge_pod(state: &State, rivals: &Rivals, key: &Key, pod: &Pod) -> Result<(), String> {
     let said = pod.unplaced.as_deref();
     if said.is_none_or(|said| said.node_count as usize != state.nodes.len()) {
         return Err(format!("pod {key} waits for one of {} nodes, and its reason is {said:?}", state.nodes.len()));
@@ -61,7 +65,7 @@ fn judge_pod(state: &State, key: &Key, pod: &Pod) -> Result<(), String> {
     {
         return Ok(());
     }
-    match state.nodes.iter().find(|(name, node)| takes(state, name, node, key, pod)) {
+    match state.nodes.iter().find(|(name, node)| takes(state, rivals, name, node, key, pod)) {
         Some((name, _)) => Err(format!("pod {key} waits, and node {name} would take it; it says {said:?}")),
         None => Ok(()),
     }
@@ -148,7 +152,7 @@ fn makes(class: &Class, claim: &Claim) -> bool {
     }
 }
 
-fn takes(state: &State, name: &NodeName, node: &Node, key: &Key, pod: &Pod) -> bool {
+fn takes(state: &State, rivals: &Rivals, name: &NodeName, node: &Node, key: &Key, pod: &Pod) -> bool {
     let template = &pod.template;
     let load = node.reserved.plus(template.requests());
     let has_room = load.cpu_milli <= node.capacity.cpu_milli
@@ -160,7 +164,7 @@ fn takes(state: &State, name: &NodeName, node: &Node, key: &Key, pod: &Pod) -> b
         && node.stall.is_none()
         && node.leftovers.is_empty()
         && fit::has_features(node, pod)
-        && fit::objection(state, key, pod, name, node).is_none();
+        && fit::objection(state, rivals, key, pod, name, node).is_none();
     let has_label = |(label, value): (&Name, &Name)| node.meta.labels.get(label) == Some(value);
     let is_avoided = template.anti_affinity.iter().filter(|rule| rule.weight.is_none()).any(|rule| {
         let mut others = state.pods_on(name).filter(|(other, _)| *other != key && other.namespace == key.namespace);

@@ -4,12 +4,12 @@
 pub(super) mod claim;
 mod ordinals;
 mod owner;
-mod revision;
+pub(super) mod revision;
 mod roster;
 mod stuck;
 
 use self::claim::creation;
-use self::revision::{finish_rollout, retarget};
+use self::revision::{adopt_revisions, finish_rollout, retarget};
 pub(crate) use self::roster::Roster;
 use self::stuck::{Stuck, is_being_replaced, is_unready_outdated, stuck};
 use crate::draft::Draft;
@@ -53,6 +53,10 @@ fn next_step(draft: &mut Draft, key: &Key, events_max: usize) -> Vec<Event> {
     else {
         return Vec::new();
     };
+    let adoptions = adopt_revisions(state, key, set);
+    if !adoptions.is_empty() {
+        return adoptions;
+    }
     if let Some(event) = retarget(state, key, set) {
         return vec![event];
     }
@@ -248,8 +252,12 @@ fn parallel(step: Step<'_>) -> Vec<Event> {
     if !events.is_empty() {
         return events;
     }
-    if state.rules.waits_for_stuck_pods && budget(set) == 1 {
-        return Vec::from_iter(next_from_the_top(step).map(|(pod_key, pod)| deletion(pod_key, pod)));
+    if state.rules.waits_for_stuck_pods && budget(set) > 0 {
+        // Kubernetes takes this pod under any `maxUnavailable`. A larger budget only adds the pods below.
+        let next = next_from_the_top(step).map(|(pod_key, pod)| deletion(pod_key, pod));
+        if next.is_some() || budget(set) == 1 {
+            return Vec::from_iter(next);
+        }
     }
     let mut failing = stuck_pods(step, Stuck::Failing).rev().peekable();
     if failing.peek().is_some() {

@@ -58,8 +58,8 @@ impl Checker for SingleWriter {
         }
     }
 
-    fn on_committed(&mut self, _: &Scene, committed: &Committed<'_>) -> Result<(), String> {
-        committed.steps().for_each(|step| self.succession.note(step));
+    fn on_committed(&mut self, scene: &Scene, committed: &Committed<'_>) -> Result<(), String> {
+        committed.steps().for_each(|step| self.succession.note(step, &scene.rivals));
         Ok(())
     }
 }

@@ -8,6 +8,7 @@
 use crate::checker::Step;
 use crate::checker::replicas::{awaits_ending_writers, is_counted};
 use crate::checker::writable::is_ending_writer;
+use crate::rivals::Rivals;
 use domain::event::RemovalCause;
 use domain::id::{Key, Name, NodeName, Uid, VolumeName};
 use domain::object::Pod;
@@ -41,7 +42,7 @@ struct Home {
 }
 
 impl Succession {
-    pub(super) fn note(&mut self, step: Step<'_>) {
+    pub(super) fn note(&mut self, step: Step<'_>, rivals: &Rivals) {
         let state = step.before;
         let is_recorded = state.event_level >= RECORDED_SINCE;
         match step.event {
@@ -72,7 +73,7 @@ impl Succession {
                 let set = state.workloads[WorkloadKind::ReplicaSet]
                     .get_key_value(&Key::new(key.namespace.as_str(), owner.as_str()));
                 if let Some((pod, (set_key, set))) = step.after.pods.get(key).zip(set) {
-                    self.note_creation(state, pod.meta.uid, set_key, set);
+                    self.note_creation(state, rivals, pod.meta.uid, set_key, set);
                 }
             }
             _ => {}
@@ -112,9 +113,9 @@ impl Succession {
     }
 
     /// A new pod replaces the pods that keep places of its replica set, unless the set has a place for each of them and for it.
-    fn note_creation(&mut self, state: &State, uid: Uid, key: &Key, set: &Workload) {
+    fn note_creation(&mut self, state: &State, rivals: &Rivals, uid: Uid, key: &Key, set: &Workload) {
         let awaits_ending = awaits_ending_writers(state, key, set);
-        let near = state.pods.iter().filter(|(other, pod)| other.namespace == key.namespace && pod.is_bare());
+        let near = rivals.among(state).filter(|(other, pod)| other.namespace == key.namespace && pod.is_bare());
         let keepers: BTreeSet<Uid> = near
             .filter(|(_, pod)| pod.hold.is_some() && !pod.claims.is_empty() || awaits_ending && is_ending_writer(pod))
             .filter(|pod| self.keeps_place_of(state, *pod, key, set))
