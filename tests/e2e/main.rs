@@ -61,6 +61,7 @@ mod profiles;
 mod random_input;
 mod recovery;
 mod refusal;
+mod rollouts;
 mod sandbox;
 mod scenario;
 mod scratch;

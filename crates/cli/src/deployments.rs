@@ -1,4 +1,5 @@
-//! The rollouts of Deployments and DaemonSets: how far one is, by the rules of `kubectl rollout status`, and a restart.
+//! The rollouts of Deployments and DaemonSets: how far one is, and a restart. The rules are those of `kubectl rollout status`,
+//! but a rollout also waits for its surplus pods, which the status does not count once they are being deleted.
 
 use std::time::Duration;
 
@@ -6,6 +7,7 @@ use client::Client;
 use client::dynamic::{self, ApiResource, Patch, WriteOptions};
 use console::error::CliError;
 use console::{duration, print};
+use domain::Reason;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -39,6 +41,17 @@ impl Deployment<'_> {
         Ok(found.map_err(|error| Kind::Dynamic(self.resource.clone()).error_about(self.name, error))?.into_json())
     }
 
+    async fn progress(&self) -> Result<Progress, CliError> {
+        let counted = progress(&self.read().await?);
+        if counted != Progress::Done {
+            return Ok(counted);
+        }
+        let kind = Kind::Dynamic(self.resource.clone());
+        let why = why::ask(self.client, &kind, self.namespace, self.name).await?;
+        let why = why.ok_or_else(|| kind.not_found(self.name))?;
+        Ok(if why.reason == Reason::WaitsForPodToGo.word() { Progress::Waiting(why.sentence) } else { counted })
+    }
+
     pub(crate) async fn is_paused(&self) -> Result<bool, CliError> {
         Ok(self.read().await?["spec"]["paused"] == true)
     }
@@ -60,7 +73,7 @@ impl Deployment<'_> {
         let refused = |text| CliError::refused(text).inspect_with(self.why_command());
         let mut shown = String::new();
         loop {
-            match progress(&self.read().await?) {
+            match self.progress().await? {
                 Progress::Done => {
                     show(format!("{kind} {name:?} successfully rolled out"));
                     return Ok(());
@@ -104,9 +117,9 @@ impl Deployment<'_> {
     }
 }
 
-/// Whether the rollout of a Deployment or a DaemonSet is complete.
-pub fn is_rolled_out(workload: &Value) -> bool {
-    progress(workload) == Progress::Done
+/// Whether the rollout of a Deployment or a DaemonSet is complete. `why` is the reason in its explanation.
+pub fn is_rolled_out(workload: &Value, why: Reason) -> bool {
+    progress(workload) == Progress::Done && why != Reason::WaitsForPodToGo
 }
 
 fn progress(deployment: &Value) -> Progress {

@@ -95,6 +95,14 @@ impl Kind {
         }
     }
 
+    /// Its row for the service `Objects`, if the kind is that of Deployments or of DaemonSets.
+    pub(crate) fn as_rolling(&self) -> Option<&ApiResource> {
+        match self {
+            Self::Dynamic(resource) if resource.qualified_name() == "daemonset.apps" => Some(resource),
+            _ => self.as_deployments(),
+        }
+    }
+
     /// The error for an object that does not exist.
     pub(crate) fn not_found(&self, name: &str) -> CliError {
         let (word, all) = (self.word(), if self.is_namespaced() { " -A" } else { "" });

@@ -94,7 +94,7 @@ impl Set {
         read!(self.client, StatefulSetsClient.rollout_status(request))
     }
 
-    /// Waits until all pods have the present template and are ready.
+    /// Waits until all pods have the present template and are ready, and no surplus pod is left.
     ///
     /// # Errors
     /// [`Error::Stuck`] if the rollout is stuck for three seconds, and [`Error::RolloutLate`] after the timeout.

@@ -149,10 +149,7 @@ fn deployment<'a>(
     namespace: &'a str,
     name: &'a str,
 ) -> Result<Deployment<'a>, CliError> {
-    let resource = match kind {
-        Kind::Dynamic(resource) if resource.qualified_name() == "daemonset.apps" => resource,
-        _ => kind.as_deployments().ok_or_else(|| for_kubectl(&kind.word()))?,
-    };
+    let resource = kind.as_rolling().ok_or_else(|| for_kubectl(&kind.word()))?;
     Ok(Deployment { client, resource, namespace, name })
 }
 

@@ -65,7 +65,9 @@ impl<'a> Waiting<'a> {
                     state.sets.get(key).is_some_and(|set| server::rollout_of(state, key, set).done)
                 }
                 Condition::WorkloadRolledOut(objects) => {
-                    objects.json(state, target).is_some_and(|object| cli::deployments::is_rolled_out(&object))
+                    let why = objects.kind_of(state, target).and_then(|kind| domain::explain(state, kind, &target.key));
+                    let found = objects.json(state, target).zip(why);
+                    found.is_some_and(|(object, why)| cli::deployments::is_rolled_out(&object, why.reason))
                 }
             };
             if !is_met {

@@ -7,7 +7,7 @@ use domain::object::{Pod, Set};
 use domain::spec::UpdateStrategy;
 use domain::{ObjectKind, State};
 
-/// The progress of the rollout of the current template.
+/// The progress of the rollout of the current template. It is not done while the set has a surplus pod.
 #[must_use]
 pub fn rollout_of(state: &State, key: &Key, set: &Set) -> RolloutStatusReply {
     let first = match set.spec.update {
@@ -16,14 +16,21 @@ pub fn rollout_of(state: &State, key: &Key, set: &Set) -> RolloutStatusReply {
         UpdateStrategy::OnDelete => None,
     };
     let is_serving = |pod: &Pod| pod.is_ready() && pod.is_available && pod.deletion.is_none();
-    let pods = || set.spec.kept().map(|ordinal| (ordinal, state.pods.get(&key.pod(ordinal))));
+    let member = |ordinal| state.pods.get(&key.pod(ordinal)).filter(|pod| pod.owner == Some(set.meta.uid));
+    let pods = || set.spec.kept().map(|ordinal| (ordinal, member(ordinal)));
     let target_count = pods().filter(|(ordinal, _)| first.is_some_and(|first| first <= *ordinal)).count();
     let is_updated = |pod: &Pod| pod.revision == set.update_revision && is_serving(pod);
     let updated_count = pods()
         .filter(|(ordinal, _)| first.is_some_and(|first| first <= *ordinal))
         .filter(|(_, pod)| pod.is_some_and(|pod| is_updated(pod)))
         .count();
-    let done = updated_count == target_count && pods().all(|(_, pod)| pod.is_some_and(|pod| is_serving(pod)));
+    let surplus_count = state.members(key).filter(|(_, pod)| !set.spec.keeps(pod.ordinal)).count();
+    // The planner of a busy leader may choose the revision of a new template in a later batch.
+    let is_targeted = set.template(&set.update_revision).is_some_and(|target| target.means_same(&set.spec.template));
+    let done = is_targeted
+        && updated_count == target_count
+        && surplus_count == 0
+        && pods().all(|(_, pod)| pod.is_some_and(|pod| is_serving(pod)));
     let explanation = domain::explain(state, ObjectKind::StatefulSet, key).unwrap_or_default();
     let blocking = explanation.blocking.filter(|_| !done);
     let blocked_by = blocking.map(|(kind, key)| format!("{}/{}", kind.as_str().to_lowercase(), key.name));
@@ -34,6 +41,9 @@ pub fn rollout_of(state: &State, key: &Key, set: &Set) -> RolloutStatusReply {
             "the update strategy is OnDelete: a pod gets revision {revision} when it is deleted and created again"
         ),
     };
+    if surplus_count > 0 {
+        message = format!("{message}; surplus pods: {surplus_count}");
+    }
     if !done {
         message = format!("{message}; {}", explanation.sentence);
     }

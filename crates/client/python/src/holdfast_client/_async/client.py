@@ -191,7 +191,7 @@ class Client:
         return await self.call(rpc.StatefulSets.RolloutStatus, v1.GetRequest(namespace=self.namespace, name=name))
 
     async def wait_for_rollout(self, name: str, *, timeout: float = 600, stuck_for: float = 3) -> v1.RolloutStatusReply:
-        """Waits until all pods of a set have its template and are ready.
+        """Waits until all pods of a set have its template and are ready, and no surplus pod is left.
 
         Raises RolloutStuck if it is stuck for `stuck_for` seconds, and TimeoutError after `timeout`.
         """
