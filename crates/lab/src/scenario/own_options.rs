@@ -32,7 +32,7 @@ pub(crate) struct OwnOptions {
     pub(crate) others: Vec<String>,
     /// The names of the flags that its fields give.
     #[arg(skip)]
-    pub(super) flags: BTreeSet<String>,
+    pub(crate) flags: BTreeSet<String>,
     /// The file of `images`, as the scenario names it.
     #[arg(skip)]
     pub(crate) catalogue: Option<String>,
