@@ -269,6 +269,7 @@ fn of_reply(line: &str, read: impl Fn(&Value) -> Result<Value, Expected>) -> Res
         let quoted = consistency::shorten(line.trim(), QUOTED_CHARS_MAX);
         format!("the program has printed `{quoted}`: expected {expected}")
     };
+    consistency::check_entry_size(line).map_err(|limit| wrong(&format!("fewer values: {limit}")))?;
     let reply = serde_json::from_str::<Reply>(line).ok().filter(|reply| reply.kind != Kind::Invoke);
     let reply = reply.ok_or_else(|| wrong("a JSON object whose `type` is ok, fail or info"))?;
     let reason = || match &reply.error {
