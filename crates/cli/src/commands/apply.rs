@@ -35,7 +35,7 @@ pub struct Apply {
     /// Accepted for compatibility with kubectl; all applies share one field manager.
     #[arg(long, value_name = "NAME")]
     field_manager: Option<String>,
-    /// Send the objects through the Kubernetes API of a local cluster, so that webhooks see them. Custom objects go last.
+    /// Send the objects through the Kubernetes API of a local cluster, which validates them strictly. Custom objects go last.
     #[arg(long, conflicts_with_all = ["server_side", "dry_run", "wait"])]
     kubernetes_api: bool,
     /// Check the manifests and change nothing; `client` and `server` both check on a server.
