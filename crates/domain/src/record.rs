@@ -181,7 +181,7 @@ impl Record {
     pub fn labels(&self) -> &Labels {
         match &self.value {
             Value::Attachment { .. } => &NO_LABELS,
-            Value::Revision { revision, .. } => &revision.template.labels,
+            Value::Revision { revision, .. } => revision.labels(),
             _ => &self.meta().labels,
         }
     }

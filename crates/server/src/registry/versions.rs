@@ -223,6 +223,18 @@ impl Update {
         }
     }
 
+    /// Joins the two halves of an object's move between the stores of its resource, as when a revision is orphaned or adopted.
+    /// Returns whether `other` is the second half.
+    fn absorb(&mut self, other: &mut Self) -> bool {
+        let (Self::Change(own), Self::Change(other)) = (self, other) else { return false };
+        let is_move = own.revision == other.revision && own.record().key == other.record().key;
+        if is_move {
+            own.before = own.before.take().or(other.before.take());
+            own.after = own.after.take().or(other.after.take());
+        }
+        is_move
+    }
+
     /// The update for a watcher with this filter, with the object and its new version.
     pub(crate) fn seen_by(self, filter: &Filter) -> Option<(Seen, Item, Revision)> {
         match self {
@@ -275,6 +287,7 @@ impl Follower {
             updates.extend(derived);
             updates.retain(|update| update.revision() <= until);
             updates.sort_by_key(Update::revision);
+            updates.dedup_by(|later, earlier| earlier.absorb(later));
         }
         self.cursor = until;
         Ok(has_more.then_some(updates))
