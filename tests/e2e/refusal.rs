@@ -214,7 +214,8 @@ fn restarting_the_node_proves_the_old_pod_dead() {
     assert!(lines[first_new..].iter().all(|line| *line == new), "the old one wrote after the new one began: {lines:?}");
     let events = held.cluster.events();
     let removed = events.iter().rfind(|event| event.what() == ("PodRemoved", "web-1")).expect("the loss is an event");
-    assert_eq!((&removed.details["cause"], &removed.details["by"]), (&"NodeRestarted".into(), &"assertion".into()));
+    assert_eq!((&removed.details["cause"], &removed.details["by"]), (&"NodeRestarted".into(), &"evidence".into()));
+    assert_eq!(held.cluster.field("pod", "web-1", "/status/formerPods"), None, "the launcher has seen the old one end");
     held.cluster.ok(&["fault", "heal"]);
     held.cluster.ok(&["wait", &format!("node/{}", held.node), "--for=condition=Ready", "--timeout=60s"]);
     assert_eq!(held.cluster.uid("web-1"), new, "the pod stays where it is");

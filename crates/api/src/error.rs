@@ -133,6 +133,7 @@ const fn reason_of(rejection: &Rejection) -> &'static str {
     match rejection {
         Rejection::RevisionAhead { .. } => reason::REVISION_AHEAD,
         Rejection::RequestIdReused { .. } => reason::REQUEST_ID_REUSED,
+        Rejection::TooManyRequestIds { .. } => reason::TOO_MANY_REQUEST_IDS,
         Rejection::NotFound { .. } => reason::NOT_FOUND,
         Rejection::AlreadyExists { .. } => reason::ALREADY_EXISTS,
         Rejection::Immutable { .. } => reason::IMMUTABLE,
@@ -144,7 +145,7 @@ const fn reason_of(rejection: &Rejection) -> &'static str {
         Rejection::IncarnationSuperseded { .. } => reason::INCARNATION_SUPERSEDED,
         Rejection::NameBelongsToOtherMachine { .. } => reason::NAME_BELONGS_TO_OTHER_MACHINE,
         Rejection::NameIsInUse { .. } => reason::NAME_IS_IN_USE,
-        Rejection::FollowsOtherBoot { .. } => reason::FOLLOWS_OTHER_BOOT,
+        Rejection::FollowsOtherBoot { .. } | Rejection::OtherBootEnded { .. } => reason::FOLLOWS_OTHER_BOOT,
         Rejection::RollCallUnanswered { .. } => reason::ROLL_CALL_UNANSWERED,
         Rejection::RevisionUnknown { .. } => reason::REVISION_UNKNOWN,
         Rejection::NothingToUndo { .. } => reason::NOTHING_TO_UNDO,

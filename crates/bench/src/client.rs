@@ -16,6 +16,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::load::Latencies;
+use super::unary::Unary;
 
 /// The maximum number of unanswered changes in a stream.
 pub(super) const WINDOW_MAX: usize = 256;
@@ -127,7 +128,7 @@ impl Client {
     }
 
     async fn call(&mut self, channel: Channel, done: &mut Done) -> Result<(), Status> {
-        let mut service = ServicesClient::new(channel);
+        let service = Unary::new(channel);
         loop {
             let request = self.next();
             let began_at = Instant::now();
@@ -139,9 +140,9 @@ impl Client {
     }
 
     async fn read(&mut self, channel: Channel, done: &mut Done) -> Result<(), Status> {
-        let mut service = ServicesClient::new(channel);
         // The object must exist before it can be read.
-        service.apply(self.next()).await?;
+        Unary::new(channel.clone()).apply(self.next()).await?;
+        let mut service = ServicesClient::new(channel);
         loop {
             let request = v1::GetRequest { name: self.object(), ..v1::GetRequest::default() };
             let began_at = Instant::now();

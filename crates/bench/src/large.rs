@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use api::v1;
 use api::v1::configs_client::ConfigsClient;
-use api::v1::services_client::ServicesClient;
 use clap::{Args, ValueEnum};
 use client::Channel;
 use console::error::CliError;
@@ -24,6 +23,7 @@ use super::local::{Events, SILENCE_MAX};
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
 use super::schedule::{Workload, fill};
+use super::unary::Unary;
 
 /// The time between two small changes.
 const PERIOD: Duration = Duration::from_millis(2);
@@ -89,12 +89,12 @@ pub(super) async fn run(args: &Large) -> Result<Report, CliError> {
         }
         cluster.wait_until_quiet().await;
         let channels = cluster.connections(2, false).await?;
-        let (mut client, service) = (Client::new(SMALL_BYTES, long)?, ServicesClient::new(channels[0].clone()));
+        let (mut client, service) = (Client::new(SMALL_BYTES, long)?, Unary::new(channels[0].clone()));
         let small = move || {
             let (request, service) = (client.next(), service.clone());
             until_answered(move || {
-                let (request, mut service) = (request.clone(), service.clone());
-                async move { service.apply(request).await.map(drop) }
+                let (request, service) = (request.clone(), service.clone());
+                async move { service.apply(request).await }
             })
         };
         rows.push(match case {

@@ -27,6 +27,7 @@ mod sim;
 mod stalls;
 mod start;
 mod state;
+mod unary;
 mod up;
 mod watch;
 mod week;

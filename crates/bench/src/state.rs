@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use api::v1::services_client::ServicesClient;
 use clap::Args;
 use client::Channel;
 use console::error::CliError;
@@ -17,6 +16,7 @@ use super::load::Latencies;
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
 use super::schedule::{Workload, fill};
+use super::unary::Unary;
 
 /// How many pods of one set are scheduled together.
 const PODS_OF_SET: u32 = 1_000;
@@ -150,7 +150,7 @@ async fn beside_snapshot(cluster: &Cluster, channel: &Channel, pods: u32) -> Res
         let changes = ask(Client::new(LARGE_BYTES, BURST)?, Mode::Batch, channel).await?.count();
         written_bytes += (changes * LARGE_BYTES) as u64;
     }
-    let (mut client, mut service) = (Client::new(256, BURST)?, ServicesClient::new(channel.clone()));
+    let (mut client, service) = (Client::new(256, BURST)?, Unary::new(channel.clone()));
     let (mut latencies, began_at) = (Latencies::default(), Instant::now());
     let is_whole = |path: &&PathBuf| path.extension().is_none();
     while cluster.snapshots().difference(&before).filter(is_whole).count() < cluster.servers() {

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use api::v1;
 use api::v1::history_client::HistoryClient;
-use api::v1::services_client::ServicesClient;
 use clap::Args;
 use client::{Channel, new_request_id};
 use console::error::CliError;
@@ -18,6 +17,7 @@ use super::cluster::Cluster;
 use super::load::Latencies;
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
+use super::unary::Unary;
 
 /// How many watches share a connection.
 const STREAMS_MAX: usize = 500;
@@ -144,7 +144,7 @@ async fn change(
     began_at: Instant,
     asked_us: &Arc<Vec<AtomicU64>>,
 ) -> Result<u64, CliError> {
-    let channels = cluster.connections(4, false).await?;
+    let channels: Vec<_> = cluster.connections(4, false).await?.into_iter().map(Unary::new).collect();
     let run = new_request_id()?;
     let mut ticks = tokio::time::interval(Duration::from_secs(1) / args.rate.max(1));
     let (mut calls, mut sent) = (JoinSet::new(), 0_u64);
@@ -167,10 +167,10 @@ async fn change(
             request_id: format!("{run}-{sent}"),
             ..v1::ApplyServiceRequest::default()
         };
-        let mut service = ServicesClient::new(channels[object % channels.len()].clone());
+        let service = channels[object % channels.len()].clone();
         let now_us = u64::try_from(began_at.elapsed().as_micros()).unwrap_or(u64::MAX);
         asked_us[object].store(now_us, Ordering::Release);
-        calls.spawn(async move { service.apply(request).await.map(drop) });
+        calls.spawn(async move { service.apply(request).await });
     }
     while !calls.is_empty() {
         answered(&mut calls).await?;

@@ -16,7 +16,7 @@ use domain::command::{Command, PodReport, Request, VolumeSize};
 use domain::config::{Config, ConfigKind, ConfigRef, ConfigSpec};
 use domain::cron::{Concurrency, CronSpec, Schedule};
 use domain::csi::{CsiVolume, MountCalls, NodeDriver, VolumeWait};
-use domain::event::{Batch, Event, Registration, RemovalCause};
+use domain::event::{Batch, Event, Registration, RemovalCause, Witness};
 use domain::extra::{Details, Extra, Owner, Propagation, TemplateMeta};
 use domain::facts::{Backend, Backends, Facts};
 use domain::id::Key;
@@ -25,8 +25,8 @@ use domain::names::{Endpoint, NamedPod, NamedService, NamesUpdate};
 use domain::notice::PodNotice;
 use domain::object::{
     Attachment, Binding, Budget, Claim, Class, ContainerStatus, Deletion, Growth, Hold, LeftBehind, Meta, Namespace,
-    Node, Phase, Pod, PodClaim, PodEnd, PodStatus, Server, Service, Set, Shutdown, Stall, Stored, TemplateRevision,
-    Unplaced, Unreachable, Volume, VolumePhase, WrittenVolume,
+    Node, Phase, Pod, PodClaim, PodEnd, PodStatus, Server, Service, Set, Shutdown, Silence, Stall, Stored,
+    TemplateRevision, Unplaced, Unreachable, Volume, VolumePhase, WrittenVolume,
 };
 use domain::places::Place;
 use domain::profile::Rules;
@@ -45,14 +45,15 @@ use domain::status::{
 };
 use domain::storage_client::{Blocked, FormerClient, MountReport, StorageClient};
 use domain::workload::{Rolling, Rollout, Workload, WorkloadKind, WorkloadSpec};
-use domain::{AppliedBatch, BudgetState};
+use domain::{AppliedBatch, AppliedRequest, BudgetState};
 use prost::encoding::WireType;
 
 record! {
     Key { 1: namespace, 2: name }
-    Batch { 1: base, 2: at_ms, 3: actor, 4: request, 5: events, 6: planned, 7: caller since 1, 8: begins_term since 1 }
+    Batch { 1: base, 2: at_ms, 3: actor, 4: request, 5: events, 6: planned, 7: caller since 1, 8: begins_term since 1, 9: is_plain since 6 }
+    AppliedRequest { 1: id, 2: revision, 3: at_ms }
     AppliedBatch { 1: batch, 2: revision, 3: cluster, 4: subjects, 5: log_bytes }
-    Request { 1: actor, 2: id, 3: expected, 4: command, 5: caller since 1 }
+    Request { 1: actor, 2: id, 3: expected, 4: command, 5: caller since 1, 6: is_plain since 6 }
     Registration {
         1: boot_id, 2: machine_id, 3: capacity, 4: pods_max, 5: labels, 6: taints, 7: info, 8: leftovers,
         // Field 9 was a list of the boots that had ended, oldest first. If a list is decoded, its last element is used.
@@ -170,6 +171,8 @@ variants! {
         114: NodeTainted { 1: node, 2: taints } since 2,
         115: NodeStalled { 1: node } since 5,
         116: NodeStallEnded { 1: node } since 5,
+        117: NodeSilent { 1: node } since 6,
+        118: NodeSilenceEnded { 1: node } since 6,
 
         120: ServersFounded { 1: servers },
         121: ServerAdded { 1: server, 2: address },
@@ -227,7 +230,7 @@ variants! {
         2: NeverPlaced,
         3: ForceDeleted,
         4: NodeRemoved,
-        5: NodeRestarted { 1: old, 2: new },
+        5: NodeRestarted { 1: old, 2: new, 3: witness since 6 },
     }
 
     Command {
@@ -262,7 +265,7 @@ variants! {
         51: UncordonNode { 1: node },
         52: RemoveNode { 1: node },
         53: MarkNode { 1: node, 2: labels, 3: annotations },
-        54: ConfirmRestart { 1: node, 2: ended_boot, 3: new_boot } since 1,
+        54: ConfirmRestart { 1: node, 2: ended_boot, 3: new_boot, 4: is_proven since 6 } since 1,
         55: TaintNode { 1: node, 2: taints } since 2,
         60: RegisterNode { 1: node, 2: registration, 3: running },
         61: Report { 1: node, 2: incarnation, 3: reports, 4: ended, 5: removed_volumes },
@@ -272,6 +275,7 @@ variants! {
         65: BeginRollCall { 1: since } since 1,
         66: EndRollCall since 1,
         67: NoteStall { 1: node, 2: incarnation, 3: is_stalled } since 5,
+        68: NoteLapse { 1: node, 2: incarnation, 3: is_silent } since 6,
 
         70: FoundServers { 1: servers },
         71: AddServer { 1: server, 2: address },
@@ -357,6 +361,7 @@ plain_enums! {
     Verdict { 0: CompletionsReached, 1: BackoffLimitExceeded, 2: DeadlineExceeded }
     Propagation { 0: Unsaid, 1: Background, 2: Foreground, 3: Orphan }
     Progress { 0: Complete, 1: Updating, 2: TimedOut, 3: Paused }
+    Witness { 0: Agent, 1: Launcher, 2: Person }
     Role { 0: View, 1: Admin, 2: Node, 3: Server, 4: JoinServer, 5: JoinNode }
 }
 
@@ -510,7 +515,8 @@ record! {
     Node {
         1: meta, 2: incarnation, 3: boot_id, 4: machine_id, 5: capacity, 6: reserved, 7: pod_count, 8: pods_max,
         9: taints, 10: is_cordoned, 11: unreachable, 12: leftovers, 13: info, 14: own_labels, 16: shutdown,
-        17: pod_range, 18: directory_id since 1, 19: own_taints since 2, 20: csi_drivers since 4, 21: stall since 5;
+        17: pod_range, 18: directory_id since 1, 19: own_taints since 2, 20: csi_drivers since 4, 21: stall since 5,
+        22: silence since 6;
         // The list of boots that had ended.
         skip 15
     }
@@ -518,6 +524,7 @@ record! {
     Unreachable { 1: since, 2: at_ms, 3: heard_at_ms }
     Shutdown { 1: since, 2: at_ms, 3: grace_ms }
     Stall { 1: since, 2: at_ms }
+    Silence { 1: since, 2: at_ms }
     Past { 1: joins, 2: terms, 3: roll_call }
     RollCall { 1: since, 2: at_ms, 3: is_open, 4: awaited, 5: joins_known, 6: joins_seen, 7: found }
     Access { 1: is_required, 2: authorities, 3: tokens, 4: latest }

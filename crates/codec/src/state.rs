@@ -4,12 +4,12 @@
 use super::texts::{RecentTexts, Texts};
 use super::wire::{Decoder, Encoder, Field, Value, write_entry};
 use super::{CodecError, Record, decode};
-use domain::id::{Key, RequestId, Revision};
+use domain::id::Key;
 use domain::object::Pod;
 use domain::spec::Template;
 use domain::workload::ByKind;
 use domain::workload::WorkloadKind;
-use domain::{EventLevel, PodIndex, State};
+use domain::{EventLevel, PodIndex, Requests, State};
 use imbl::OrdMap;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -54,6 +54,9 @@ const LEVEL_TWO_SINCE: u32 = 40;
 /// The field numbers of the rules, and of the places of pods. There are none before event level 5.
 const RULES: u32 = 60;
 const PLACES: u32 = 61;
+
+/// The field number of the plain calls that are remembered. There are none before event level 6.
+const PLAIN_REQUESTS: u32 = 62;
 
 /// The field numbers of daemon sets, jobs and cron jobs.
 const DAEMON_SETS: u32 = 50;
@@ -121,6 +124,10 @@ fn encode<E>(
     let mut requests: Vec<_> = state.requests.iter().map(|(request, at)| (request.clone(), at)).collect();
     requests.sort_unstable();
     requests.write_field(12, out);
+    for request in state.requests.plain() {
+        request.write(PLAIN_REQUESTS, out);
+        written(out)?;
+    }
     state.budgets.write_field(13, out);
     state.servers.write_field(16, out);
     state.founders.write_field(17, out);
@@ -251,6 +258,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     let (mut event_level, mut left_behind, mut access, mut namespaces) = (None, None, None, None);
     let mut workloads: ByKind<Option<_>> = ByKind::default();
     let mut stored = None;
+    let mut plain_requests = None;
     let mut level_two_since = None;
     while let Some((number, wire)) = input.key()? {
         match number {
@@ -268,6 +276,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
             10 => Field::read_field(&mut nodes, wire, &mut input)?,
             11 => Field::read_field(&mut node_incarnations, wire, &mut input)?,
             12 => Field::read_field(&mut requests, wire, &mut input)?,
+            PLAIN_REQUESTS => Field::read_field(&mut plain_requests, wire, &mut input)?,
             13 => Field::read_field(&mut budgets, wire, &mut input)?,
             16 => Field::read_field(&mut servers, wire, &mut input)?,
             17 => Field::read_field(&mut founders, wire, &mut input)?,
@@ -304,8 +313,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     state.services = Field::finish(services)?;
     state.nodes = Field::finish(nodes)?;
     state.node_incarnations = Field::finish(node_incarnations)?;
-    let requests: Vec<(RequestId, Revision)> = Field::finish(requests)?;
-    state.requests = requests.into_iter().collect();
+    state.requests = Requests::restored(Field::finish(requests)?, Field::finish(plain_requests)?);
     state.budgets = Field::finish(budgets)?;
     state.servers = Field::finish(servers)?;
     state.founders = Field::finish(founders)?;

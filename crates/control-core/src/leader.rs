@@ -72,7 +72,7 @@ impl Call {
     /// A request that the leader makes itself. `server` is its number.
     pub(crate) fn own(server: u64, actor: &str, command: Command) -> Self {
         let caller = Role::Server.key(&ServerId(server).name());
-        let request = Request { actor: actor.into(), caller, id: None, expected: None, command };
+        let request = Request { actor: actor.into(), caller, id: None, is_plain: false, expected: None, command };
         Self::new(Waiter::Nobody, request)
     }
 }
@@ -165,7 +165,7 @@ impl Leader {
     fn start_leases(&mut self, state: &State) {
         for (name, node) in &state.nodes {
             if node.unreachable.is_none() {
-                self.leases.start(name);
+                self.leases.start(name, node.silence.is_some());
             }
         }
     }

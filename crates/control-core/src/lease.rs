@@ -8,6 +8,9 @@
 //! * There was no leader for more than 3 s, with the default heartbeat.
 //! * The agent has connected, and its registration is not decided yet.
 //!
+//! The rules may add a patience between the end of a lease and the hold. It counts from the last heartbeat that any server knows, so
+//! a new leader does not begin it anew.
+//!
 //! The time until an agent counts as stalled begins anew with each registration and with each leader, and a gap between
 //! two fallback heartbeats counts for at most 3 s. So neither a reconnect nor a slow leader causes a stall.
 
@@ -90,6 +93,8 @@ struct Lease {
     extension_ms: u64,
     /// `None` if the last sign of the agent came from its main loop.
     fallback: Option<FallbackSpell>,
+    /// Whether its end has been reported, and no heartbeat has arrived since.
+    is_silent: bool,
 }
 
 /// A time in which only fallback heartbeats have arrived from an agent.
@@ -115,6 +120,18 @@ pub(crate) struct ExpiredLease {
     pub(crate) node: NodeName,
     /// The time since its last heartbeat, or since the election if none is known, on the monotonic clock.
     pub(crate) silent_ms: u64,
+    /// Whether the patience with the node lasts.
+    pub(crate) has_patience: bool,
+}
+
+/// The times of a lease.
+struct Span {
+    /// The last heartbeat, or the election.
+    since_ms: u64,
+    /// The end of the lease after that.
+    end_ms: u64,
+    /// The agent may need until this time to find a new leader.
+    arrival_ms: u64,
 }
 
 impl Leases {
@@ -124,13 +141,11 @@ impl Leases {
         Self { elected_at_ms: now_ms, taken_over_ms, arrived_at_ms: now_ms, stall_ms: 0, by_node: BTreeMap::new() }
     }
 
-    /// Starts a lease for a node that may not have connected to this server yet.
-    pub(crate) fn start(&mut self, node: &NodeName) {
-        self.by_node.entry(node.clone()).or_insert(Lease {
-            phase: Phase::Inherited,
-            extension_ms: self.stall_ms,
-            fallback: None,
-        });
+    /// Starts a lease for a node that may not have connected to this server yet. `is_silent` says whether the log has the end of
+    /// its former lease.
+    pub(crate) fn start(&mut self, node: &NodeName, is_silent: bool) {
+        let inherited = Lease { phase: Phase::Inherited, extension_ms: self.stall_ms, fallback: None, is_silent };
+        self.by_node.entry(node.clone()).or_insert(inherited).is_silent = is_silent;
     }
 
     /// Notes that an agent wants to register this node.
@@ -147,13 +162,14 @@ impl Leases {
     pub(crate) fn renew(&mut self, node: &NodeName, timing: Timing, now_ms: u64) {
         self.note_arrival(node, now_ms);
         let phase = Phase::Renewed { at_ms: now_ms, silence_max_ms: timing.silence_max_ms };
-        self.by_node.insert(node.clone(), Lease { phase, extension_ms: 0, fallback: None });
+        self.by_node.insert(node.clone(), Lease { phase, extension_ms: 0, fallback: None, is_silent: false });
     }
 
     /// Ends the extension of a lease, because the node has sent a fallback heartbeat. Returns whether its agent is stalled.
     pub(crate) fn note_fallback(&mut self, node: &NodeName, timing: Timing, now_ms: u64) -> bool {
         let Some(lease) = self.by_node.get_mut(node) else { return false };
         lease.extension_ms = 0;
+        lease.is_silent = false;
         let spell = lease.fallback.get_or_insert(FallbackSpell { last_at_ms: now_ms, length_ms: 0 });
         // A long gap is a partition or a stall of this server, and says nothing about the agent's main loop.
         spell.length_ms += now_ms.saturating_sub(spell.last_at_ms).min(silence_ms_max(timing.heartbeat_ms));
@@ -171,7 +187,7 @@ impl Leases {
         }
     }
 
-    /// The nodes whose lease has been over for their `patience_ms`. Each is returned once, until its next heartbeat.
+    /// The nodes whose lease is over. Each is returned once during its `patience_ms`, and once after it, until its next heartbeat.
     pub(crate) fn take_expired(
         &mut self,
         timing: Timing,
@@ -181,36 +197,46 @@ impl Leases {
     ) -> Vec<ExpiredLease> {
         let mut expired = Vec::new();
         for (node, lease) in &self.by_node {
-            let (since_ms, end_ms) = self.span(lease.phase, timing, heartbeats.last_of(node));
-            let overdue_ms = now_ms.checked_sub(end_ms + lease.extension_ms);
-            if overdue_ms.is_some_and(|overdue_ms| overdue_ms >= patience_ms(node)) || is_on(Mutant::ImpatientLeader) {
-                expired.push(ExpiredLease { node: node.clone(), silent_ms: now_ms.saturating_sub(since_ms) });
+            let Span { since_ms, end_ms, arrival_ms } = self.span(lease, timing, heartbeats.last_of(node));
+            let is_over = |patience_ms: u64| {
+                now_ms >= arrival_ms.max(end_ms + patience_ms) + lease.extension_ms || is_on(Mutant::ImpatientLeader)
+            };
+            if !is_over(0) {
+                continue;
+            }
+            let has_patience = !is_over(patience_ms(node));
+            if !(has_patience && lease.is_silent) {
+                let silent_ms = now_ms.saturating_sub(since_ms);
+                expired.push(ExpiredLease { node: node.clone(), silent_ms, has_patience });
             }
         }
-        for ExpiredLease { node, .. } in &expired {
-            self.by_node.remove(node);
+        for ExpiredLease { node, has_patience, .. } in &expired {
+            match self.by_node.get_mut(node) {
+                Some(lease) if *has_patience => lease.is_silent = true,
+                _ => drop(self.by_node.remove(node)),
+            }
         }
         expired
     }
 
-    /// Since when a node is silent, and when its lease ends. `heard_at_ms` is its last heartbeat at any server.
-    fn span(&self, phase: Phase, timing: Timing, heard_at_ms: Option<u64>) -> (u64, u64) {
-        let end_after = |at_ms: u64| at_ms + timing.silence_max_ms;
-        let latest_ms = end_after(self.elected_at_ms + timing.search_ms());
-        // The former leader would have ended the lease after an older heartbeat, so a newer one was not passed on.
-        let is_last = |at_ms| self.taken_over_ms.is_some_and(|led_at_ms| led_at_ms < at_ms + 2 * timing.silence_max_ms);
-        match (phase, heard_at_ms) {
+    /// The times of a lease. `heard_at_ms` is the last heartbeat of its node at any server.
+    fn span(&self, lease: &Lease, timing: Timing, heard_at_ms: Option<u64>) -> Span {
+        let span = |since_ms: u64, arrival_ms| Span { since_ms, end_ms: since_ms + timing.silence_max_ms, arrival_ms };
+        let latest_ms = self.elected_at_ms + timing.search_ms() + timing.silence_max_ms;
+        // The former leader would have reported the end of the lease after an older heartbeat, so a newer one was not passed on.
+        let is_last = |at_ms| {
+            self.taken_over_ms.is_some_and(|led_at_ms| lease.is_silent || led_at_ms < at_ms + 2 * timing.silence_max_ms)
+        };
+        match (lease.phase, heard_at_ms) {
             (Phase::Renewed { at_ms, silence_max_ms }, _) => {
                 let since_ms = at_ms.max(heard_at_ms.unwrap_or(0));
-                (since_ms, since_ms + silence_max_ms.max(timing.silence_max_ms))
+                Span { since_ms, end_ms: since_ms + silence_max_ms.max(timing.silence_max_ms), arrival_ms: 0 }
             }
             (Phase::Inherited, Some(at_ms)) if is_last(at_ms) => {
-                (at_ms, end_after(at_ms).max(latest_ms.min(self.arrived_at_ms + timing.arrival_ms())))
+                span(at_ms, latest_ms.min(self.arrived_at_ms + timing.arrival_ms()))
             }
-            (Phase::Inherited | Phase::Arrived, _) => {
-                let since_ms = self.elected_at_ms.max(heard_at_ms.unwrap_or(0));
-                (since_ms, end_after(since_ms).max(latest_ms))
-            }
+            (Phase::Inherited, Some(at_ms)) if lease.is_silent => span(at_ms, latest_ms),
+            (Phase::Inherited | Phase::Arrived, _) => span(self.elected_at_ms.max(heard_at_ms.unwrap_or(0)), latest_ms),
         }
     }
 }
@@ -257,7 +283,9 @@ mod tests {
         for phase in [Phase::Inherited, Phase::Arrived, Phase::Renewed { at_ms: 0, silence_max_ms: 2_500 }] {
             for led_at_ms in [None, Some(0)] {
                 let mut leases = Leases::new(USUAL, 0, led_at_ms);
-                leases.by_node.insert(node.clone(), Lease { phase, extension_ms: 5_000, fallback: None });
+                leases
+                    .by_node
+                    .insert(node.clone(), Lease { phase, extension_ms: 5_000, fallback: None, is_silent: false });
                 leases.note_fallback(&node, USUAL, 20_000);
                 assert_eq!(end(&mut leases, USUAL, &heartbeats), (22_500, 2_500), "{phase:?}");
             }
@@ -271,7 +299,7 @@ mod tests {
         for (timing, gap_ms, expected_ms) in [(USUAL, 1_000, 20_000), (USUAL, 60_000, 420_000), (many, 10_000, 50_000)]
         {
             let mut leases = Leases::new(timing, 0, None);
-            leases.start(&node);
+            leases.start(&node, false);
             let mut times = (0..100).map(|count| count * gap_ms);
             assert_eq!(times.find(|now_ms| leases.note_fallback(&node, timing, *now_ms)), Some(expected_ms));
         }
@@ -293,7 +321,7 @@ mod tests {
         ];
         for (case, heartbeat_ms, led_at_ms, arrival, expected) in table {
             let (mut leases, mut heartbeats) = (Leases::new(USUAL, 20_000, led_at_ms), Heartbeats::default());
-            [&n1, &n2].into_iter().for_each(|node| leases.start(node));
+            [&n1, &n2].into_iter().for_each(|node| leases.start(node, false));
             heartbeat_ms.into_iter().for_each(|at_ms| heartbeats.note(&n1, at_ms));
             arrival.into_iter().for_each(|(node, at_ms)| leases.note_arrival(node, at_ms));
             assert_eq!(end(&mut leases, USUAL, &heartbeats), expected, "{case}");

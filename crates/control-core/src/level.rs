@@ -1,11 +1,12 @@
 //! Requests of clients while some servers still run an older version of the program.
 
+use domain::event::Witness;
 use domain::extra::TEMPLATE_META_SINCE;
 use domain::id::{Name, RequestId};
 use domain::spec::{PodOptions, SetSpec};
 use domain::status::NOTED_SINCE;
 use domain::workload::WorkloadSpec;
-use domain::{Command, EventLevel, Rejection, Request, State};
+use domain::{Command, EventLevel, Rejection, Request, Requests, State};
 use std::sync::Arc;
 
 /// Older servers do not know the callers of requests, and would take the checksum in an id for a part of its name.
@@ -58,6 +59,10 @@ pub fn known_to_all(state: &State, mut request: Request) -> Result<Request, Reje
         return Ok(request);
     }
     forget_unknown_caller(state.event_level, &mut request);
+    request.is_plain &= state.event_level >= Requests::PLAIN_SINCE;
+    if let Command::ConfirmRestart { is_proven, .. } = &mut request.command {
+        *is_proven &= state.event_level >= Witness::LEVEL;
+    }
     if state.event_level < NOTED_SINCE {
         forget_options(&mut request.command);
     }

@@ -43,6 +43,8 @@ impl NoOps {
         let Some(id) = &request.id else { return };
         let no_op = match (result, sent_after) {
             (Ok(Outcome::Unchanged(revision)), _) => NoOp::Unchanged(*revision),
+            // It ends with time, while the revision may stay the same.
+            (Err(Rejection::TooManyRequestIds { .. }), _) => return,
             // After a failed precondition, the server plans the same call again.
             (Err(rejection), Some(sent_after)) if request.expected.is_none() => {
                 NoOp::Rejected { sent_after, rejection: rejection.clone() }

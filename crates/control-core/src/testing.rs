@@ -203,5 +203,5 @@ fn report_of(node: &NodeName, incarnation: domain::id::Incarnation, reports: Vec
 /// A request with this command, as a client sends it.
 #[must_use]
 pub fn request(command: Command) -> Request {
-    Request { actor: "test".into(), caller: "".into(), id: None, expected: None, command }
+    Request::new("test", command)
 }

@@ -21,6 +21,7 @@ use crate::object::{
     Attachment, Binding, Claim, Deletion, Growth, Hold, LeftBehind, Meta, Pod, PodClaim, PodEnd, Set, Volume,
     VolumePhase,
 };
+use crate::requests::AppliedRequest;
 use crate::spec::{Labels, NamedClaim, SetSpec, Template};
 use crate::state::{PodKeys, State};
 use crate::status::NOTED_SINCE;
@@ -66,14 +67,17 @@ impl State {
             self.note_term(batch.base, batch.at_ms);
         }
         if let Some(request) = &batch.request {
-            self.remember(request);
+            self.remember(request, batch.is_plain);
         }
         true
     }
 
     /// Records that a request was applied.
-    pub(crate) fn remember(&mut self, request: &RequestId) {
-        self.requests.insert(request.clone(), self.revision);
+    pub(crate) fn remember(&mut self, id: &RequestId, is_plain: bool) {
+        self.requests.insert(id.clone(), self.revision);
+        if is_plain {
+            self.requests.insert_plain(AppliedRequest { id: id.clone(), revision: self.revision, at_ms: self.at_ms });
+        }
     }
 
     /// Applies one event.
@@ -172,6 +176,8 @@ impl State {
             | Event::NodeShutdownEnded { .. }
             | Event::NodeStalled { .. }
             | Event::NodeStallEnded { .. }
+            | Event::NodeSilent { .. }
+            | Event::NodeSilenceEnded { .. }
             | Event::NodeMarked { .. }
             | Event::NodeTainted { .. }
             | Event::NodeRemoved { .. } => self.apply_node(event),
@@ -433,10 +439,9 @@ impl State {
         });
     }
 
-    /// Records a pod on a node that has not reported its end: only a user says that it is dead. After the removal of a node,
-    /// nothing is recorded, because the user says that the whole machine is gone.
+    /// Records a pod on a node that has not reported its end: only a user says that it is dead.
     fn note_left_behind(&mut self, key: &Key, uid: Uid, cause: &RemovalCause) {
-        if *cause == RemovalCause::ForceDeleted
+        if cause.leaves_former_copy()
             && self.event_level >= LEFT_BEHIND_SINCE
             && let Some(pod) = self.pod(key, uid)
             && let Some(binding) = &pod.binding

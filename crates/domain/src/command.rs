@@ -25,10 +25,21 @@ pub struct Request {
     pub caller: Name,
     /// The client's name for the attempt; a retry with the same is applied once.
     pub id: Option<RequestId>,
+    /// Whether the id comes from a unary call that names no revision before its first attempt. Such a client cannot learn that its
+    /// id is forgotten, so the id is remembered for longer.
+    pub is_plain: bool,
     /// Refuse unless the object was last touched by this revision.
     pub expected: Option<Revision>,
     /// The requested change.
     pub command: Command,
+}
+
+impl Request {
+    /// A request without a caller, an id or a precondition.
+    #[must_use]
+    pub fn new(actor: impl Into<Name>, command: Command) -> Self {
+        Self { actor: actor.into(), caller: Name::default(), id: None, is_plain: false, expected: None, command }
+    }
 }
 
 /// A change that can be requested.
@@ -119,8 +130,9 @@ pub enum Command {
     UncordonNode { node: NodeName },
     /// A node is gone, a person says.
     RemoveNode { node: NodeName },
-    /// A node has restarted and cannot report it: the caller has ended every process of its former boot.
-    ConfirmRestart { node: NodeName, ended_boot: BootId, new_boot: BootId },
+    /// The boot of a node has ended, and the node cannot report that. `new_boot` is empty if it is powered off. That is the caller's
+    /// assertion, unless the server has proof from the launcher of a local cluster.
+    ConfirmRestart { node: NodeName, ended_boot: BootId, new_boot: BootId, is_proven: bool },
 
     /// An agent begins a session.
     RegisterNode { node: NodeName, registration: Registration, running: Vec<Uid> },
@@ -132,8 +144,10 @@ pub enum Command {
         ended: Vec<Uid>,
         removed_volumes: Vec<VolumeName>,
     },
-    /// A node's lease and grace are over.
+    /// A node's lease and grace are over, and so is the patience of the rules.
     NoteSilence { node: NodeName, incarnation: Incarnation, heard_at_ms: u64 },
+    /// The leader's finding on whether the lease of a node is over, while the rules still show it as Ready.
+    NoteLapse { node: NodeName, incarnation: Incarnation, is_silent: bool },
     /// An agent's word on whether its node is being shut down; with how long the pods may take, it is.
     NoteShutdown { node: NodeName, incarnation: Incarnation, grace_ms: Option<u64> },
     /// The leader's finding on whether the agent of a node sends only fallback heartbeats.
@@ -176,6 +190,31 @@ pub enum Command {
     UseToken { token: Name, number: Revision },
     /// Refuse callers without a token, on every server.
     RequireTokens,
+}
+
+impl Command {
+    /// Whether it is one of the three exits from a hold. No limit and no webhook may keep a user from these.
+    #[must_use]
+    pub const fn is_exit(&self) -> bool {
+        matches!(
+            self,
+            Self::RemoveNode { .. }
+                | Self::ConfirmRestart { .. }
+                | Self::DeletePod { force: true, .. }
+                | Self::Delete { kind: ObjectKind::Node, .. }
+                | Self::Delete { kind: ObjectKind::Pod, force: true, .. }
+        )
+    }
+
+    /// The node, if it is an exit for all pods of one.
+    #[must_use]
+    pub fn node_given_up(&self) -> Option<NodeName> {
+        match self {
+            Self::RemoveNode { node } | Self::ConfirmRestart { node, .. } => Some(node.clone()),
+            Self::Delete { kind: ObjectKind::Node, object, .. } => Some(object.name.shared().into()),
+            _ => None,
+        }
+    }
 }
 
 /// An agent's word about one pod.
@@ -237,6 +276,11 @@ pub enum Rejection {
     /// The id was used for another change.
     #[error("request id {id} belongs to the change of revision {revision}, and cannot be used to {change}")]
     RequestIdReused { id: String, revision: Revision, change: String },
+    /// The id of a plain call would displace one whose retry may still come.
+    #[error(
+        "the cluster cannot remember another request id of a call without the metadata holdfast-sent-after: send that metadata with a recent log revision, or retry in {wait_seconds} s"
+    )]
+    TooManyRequestIds { wait_seconds: u64 },
     /// Another pod has the name by now.
     #[error("pod \"{name}\" has uid {actual}, not {expected}: a new pod has replaced it")]
     UidMoved { name: String, expected: String, actual: String },
@@ -278,6 +322,9 @@ pub enum Rejection {
         "node \"{node}\" still counts as reachable in boot {boot}: its restart can be confirmed once it is unreachable"
     )]
     NodeIsReachable { node: NodeName, boot: BootId },
+    /// The caller calls another boot ended than the one that the pods of the node run in.
+    #[error("node \"{node}\" was last registered with boot id {actual}, and not with {ended}")]
+    OtherBootEnded { node: NodeName, ended: BootId, actual: BootId },
     /// A session from before a removal or restart.
     #[error("node \"{node}\" has incarnation {actual}, not {offered}: register again")]
     IncarnationSuperseded { node: NodeName, offered: Incarnation, actual: Incarnation },

@@ -40,10 +40,7 @@ impl State {
         let roll_call = self.roll_call_commands(&Memory { seen: self.seen(), ..Memory::default() }, now_ms);
         let mut draft = Draft::new(self);
         for command in std::iter::once(Command::RaiseEventLevel { level: EventLevel::NEWEST }).chain(roll_call) {
-            draft.submit(
-                &Request { actor: USER.into(), caller: "".into(), id: None, expected: None, command },
-                now_ms,
-            )?;
+            draft.submit(&Request::new(USER, command), now_ms)?;
         }
         Ok((server, draft.state().clone()))
     }
@@ -93,8 +90,7 @@ impl State {
             // Without ids, the next agent of this name is accepted. Without capacity, the node gets no pods before that.
             let registration = Registration { former_boot, ..Registration::default() };
             let command = Command::RegisterNode { node, registration, running: Vec::new() };
-            draft
-                .submit(&Request { actor: USER.into(), caller: "".into(), id: None, expected: None, command }, at_ms)?;
+            draft.submit(&Request::new(USER, command), at_ms)?;
         }
         for service in services {
             for event in readdress_service(draft.state(), &service)? {

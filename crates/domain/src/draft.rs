@@ -1,7 +1,7 @@
 //! The leader's draft: the committed state plus the leader's own batches in flight. Decides a request, then runs the
 //! planners until no event follows, so that one batch contains everything that follows from one command.
 
-use crate::command::{Rejection, Request};
+use crate::command::{Command, Rejection, Request};
 use crate::decide::decide;
 use crate::event::{Batch, Event};
 use crate::id::{ClassName, Key, Revision};
@@ -86,7 +86,7 @@ impl Draft {
         Self { seed, ..self }
     }
 
-    /// Whether objects wait to be planned: the next [`PassTime`](crate::Command::PassTime) continues with them.
+    /// Whether objects wait to be planned: the next [`PassTime`](Command::PassTime) continues with them.
     #[must_use]
     pub fn has_postponed(&self) -> bool {
         !self.postponed.is_empty() || !self.inherited.is_empty()
@@ -141,10 +141,13 @@ impl Draft {
         let base = self.state.revision;
         let begins_term = self.begins_term && ROLL_CALLS_SINCE <= self.state.event_level;
         let events = decide(&self.state, request, at_ms)?;
+        if request.is_plain && !events.is_empty() && !request.command.is_exit() {
+            self.state.requests.check_room_for_plain(self.state.at_ms.max(at_ms))?;
+        }
         self.state.at_ms = self.state.at_ms.max(at_ms);
         self.record_all(events);
         let asked = self.events.len();
-        if request.command == crate::Command::PassTime {
+        if request.command == Command::PassTime {
             if self.postponed.is_empty() || self.time_passed_at_ms + TIME_STEP_MS <= at_ms {
                 self.time_passed_at_ms = at_ms;
                 self.dirty.pods.extend(self.state.ready_unavailable().cloned());
@@ -174,7 +177,7 @@ impl Draft {
             self.state.note_term(base, at_ms);
         }
         if let Some(id) = &request.id {
-            self.state.remember(id);
+            self.state.remember(id, request.is_plain);
         }
         let planned = u32::try_from(self.events.len() - asked).unwrap_or(u32::MAX);
         Ok(Outcome::Committed(Batch {
@@ -186,7 +189,27 @@ impl Draft {
             planned,
             caller: request.caller.clone(),
             begins_term,
+            is_plain: request.is_plain,
         }))
+    }
+
+    /// Decides the request of a dry run. A leader ends its patience with a silent node before it decides an exit, and so does this.
+    ///
+    /// # Errors
+    /// The reason for the rejection.
+    pub fn try_out(&mut self, request: &Request, at_ms: u64) -> Result<Outcome, Rejection> {
+        if let Some(node) = request.command.node_given_up().filter(|node| self.state.is_silent(node)) {
+            let incarnation = self.state.nodes[&node].incarnation;
+            let modified = self.state.nodes[&node].meta.modified;
+            self.submit(
+                &Request::new("leases", Command::NoteSilence { node, incarnation, heard_at_ms: at_ms }),
+                at_ms,
+            )?;
+            // The hold changes the node, and must not fail a precondition that holds otherwise.
+            let expected = request.expected.filter(|expected| *expected < modified);
+            return self.submit(&Request { expected, ..request.clone() }, at_ms);
+        }
+        self.submit(request, at_ms)
     }
 
     /// Applies an event, and marks the objects that wait for something that it changes.

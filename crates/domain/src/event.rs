@@ -46,6 +46,8 @@ pub struct Batch {
     pub caller: Name,
     /// Whether it is the first batch of a leader.
     pub begins_term: bool,
+    /// Whether its request is [plain](crate::Request::is_plain).
+    pub is_plain: bool,
 }
 
 impl Batch {
@@ -299,6 +301,10 @@ pub enum Event {
     NodeStalled { node: NodeName },
     /// Its agent sends heartbeats in a session again.
     NodeStallEnded { node: NodeName },
+    /// Its lease is over, and the rules still show it as Ready. It gets no new pods, and its pods count as held for other writers.
+    NodeSilent { node: NodeName },
+    /// Its heartbeats arrive again before it became unreachable.
+    NodeSilenceEnded { node: NodeName },
     /// The labels that people gave it, and its annotations, were changed as a whole.
     NodeMarked { node: NodeName, labels: Labels, annotations: Labels },
     /// The taints that people gave it were replaced.
@@ -387,13 +393,32 @@ pub enum RemovalCause {
     ForceDeleted,
     /// Assertion: a person removed its node.
     NodeRemoved,
-    /// Evidence: the node's new boot proves that everything of the old one is dead.
+    /// The boot of its node has ended, and with it every process.
     NodeRestarted {
         /// The boot that ended.
         old: BootId,
-        /// The boot that proves it.
+        /// The boot that followed; empty if the machine is powered off.
         new: BootId,
+        /// The source of that knowledge.
+        witness: Witness,
     },
+}
+
+/// The source of the knowledge that a boot has ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Witness {
+    /// Evidence: the node's agent has registered in the next boot. Below [`Self::LEVEL`], a user's confirmation has this value, too.
+    #[default]
+    Agent,
+    /// Evidence: the launcher of a local cluster has killed the processes.
+    Launcher,
+    /// Assertion: a person says so.
+    Person,
+}
+
+impl Witness {
+    /// The event level from which witnesses are recorded.
+    pub const LEVEL: EventLevel = EventLevel(6);
 }
 
 impl RemovalCause {
@@ -402,8 +427,16 @@ impl RemovalCause {
     pub const fn is_assertion(&self) -> bool {
         match self {
             Self::ForceDeleted | Self::NodeRemoved => true,
-            Self::Stopped | Self::NeverPlaced | Self::NodeRestarted { .. } => false,
+            Self::NodeRestarted { witness, .. } => matches!(witness, Witness::Person),
+            Self::Stopped | Self::NeverPlaced => false,
         }
+    }
+
+    /// Whether the pod counts as a former copy that may still run. After the removal of a node it does not, because the person
+    /// says that the whole machine is gone.
+    #[must_use]
+    pub const fn leaves_former_copy(&self) -> bool {
+        self.is_assertion() && !matches!(self, Self::NodeRemoved)
     }
 }
 
@@ -574,6 +607,8 @@ impl Event {
             | Self::NodeShutdownEnded { node }
             | Self::NodeStalled { node }
             | Self::NodeStallEnded { node }
+            | Self::NodeSilent { node }
+            | Self::NodeSilenceEnded { node }
             | Self::NodeRemoved { node } => (Kind::Node, Key::cluster_wide(node.shared())),
             Self::NamespaceCreated { namespace }
             | Self::NamespaceApplied { namespace, .. }

@@ -444,7 +444,7 @@ pub struct PodEnd {
 pub struct LeftBehind {
     /// The node.
     pub node: NodeName,
-    /// The time of the force-deletion.
+    /// The time of the assertion.
     pub at_ms: u64,
     /// The volumes that it may write to; empty below event level 4.
     pub volumes: Box<[WrittenVolume]>,
@@ -681,6 +681,8 @@ pub struct Node {
     pub csi_drivers: Vec<crate::csi::NodeDriver>,
     /// Set while it is reachable, but its agent sends only fallback heartbeats.
     pub stall: Option<Stall>,
+    /// Set while its lease is over, and the rules still show it as Ready.
+    pub silence: Option<Silence>,
 }
 
 impl Node {
@@ -735,7 +737,7 @@ impl Node {
     }
 }
 
-/// That a node is silent.
+/// That a node is unreachable.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Unreachable {
     /// The revision that recorded it.
@@ -744,6 +746,20 @@ pub struct Unreachable {
     pub at_ms: u64,
     /// When it was last heard.
     pub heard_at_ms: u64,
+}
+
+/// That a node is [silent](crate::silence), and not yet unreachable.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Silence {
+    /// The revision that recorded it.
+    pub since: Revision,
+    /// The time of that revision.
+    pub at_ms: u64,
+}
+
+impl Silence {
+    /// The event level from which silence is recorded.
+    pub const LEVEL: crate::EventLevel = crate::EventLevel(6);
 }
 
 /// That the agent of a node keeps its lease, but neither reports on its pods nor follows its assignment.

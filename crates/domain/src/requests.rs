@@ -1,52 +1,55 @@
-//! The requests that were applied lately, so that a retry is answered and not carried out again. A copy costs nothing.
+//! The requests that were applied lately, so that a retry is answered and not executed again.
 //!
-//! Each change reads and writes these ids, so this must be fast. The ids are in blocks by age, and a full block never changes.
-//! Each block has a Bloom filter, so a search looks into hardly any block that lacks the id.
-//! Indexed trees would take a tenth of the time of a change.
+//! A client that names a revision from before its first attempt learns when its retry comes too late. A *plain* call names none, so
+//! its id is also kept in a second queue, from which other changes do not displace it.
 
+mod queue;
+
+use crate::command::Rejection;
 use crate::id::{RequestId, Revision};
-use std::collections::VecDeque;
-use std::fmt;
-use std::sync::Arc;
+use crate::level::EventLevel;
+use queue::Queue;
 
-/// How many are remembered; the oldest is forgotten first.
+/// The number of the latest requests that are remembered.
 pub const REQUESTS_MAX: usize = 16_384;
+/// The number of the latest plain calls that are remembered.
+pub const PLAIN_REQUESTS_MAX: usize = 131_072;
+/// The id of a plain call is remembered for at least this time.
+const PLAIN_AGE_MS_MIN: u64 = 60_000;
 
-/// The number of requests in a full block. The block that is not full is copied whenever the state is.
-const BLOCK_REQUESTS: usize = 256;
-/// With three bits in one word for each request, a full block is searched in vain for about one id in 400.
-const FILTER_WORDS: usize = 128;
+/// A request that was applied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AppliedRequest {
+    /// Its id.
+    pub id: RequestId,
+    /// The revision that it led to.
+    pub revision: Revision,
+    /// The time of that revision. It is known only for plain calls.
+    pub at_ms: u64,
+}
 
-/// Requests, and the revision that each led to.
-#[derive(Clone, Default)]
+/// Requests, and the revision that each led to. A copy costs nothing.
+#[derive(Clone, Debug, Default)]
 pub struct Requests {
-    /// The oldest first.
-    full: Arc<VecDeque<Arc<Block>>>,
-    latest: Arc<Block>,
-    /// The number of requests at the beginning of the oldest block that count as forgotten.
-    forgotten: usize,
-}
-
-#[derive(Clone)]
-struct Block {
-    filter: [u64; FILTER_WORDS],
-    /// Each request with its digest and its revision, the oldest first.
-    requests: Vec<(u64, Revision, RequestId)>,
-}
-
-impl Default for Block {
-    fn default() -> Self {
-        Self { filter: [0; FILTER_WORDS], requests: Vec::new() }
-    }
-}
-
-/// The word of a filter that stands for a digest, and the bits in it.
-const fn filter_bits(digest: u64) -> (usize, u64) {
-    let bits = 1 << (digest & 63) | 1 << ((digest >> 6) & 63) | 1 << ((digest >> 12) & 63);
-    ((digest >> 32) as usize % FILTER_WORDS, bits)
+    latest: Queue,
+    plain: Queue,
 }
 
 impl Requests {
+    /// The event level from which plain calls are marked.
+    pub const PLAIN_SINCE: EventLevel = EventLevel(6);
+
+    /// The requests of a snapshot. The plain calls are in the order of their revisions.
+    #[must_use]
+    pub fn restored(mut latest: Vec<(RequestId, Revision)>, plain: Vec<AppliedRequest>) -> Self {
+        latest.sort_by_key(|(_, revision)| *revision);
+        let mut requests = Self { plain: plain.into_iter().collect(), ..Self::default() };
+        for (id, revision) in latest {
+            requests.insert(id, revision);
+        }
+        requests
+    }
+
     /// The revision that a request led to; the last one, should it have been applied more than once.
     #[must_use]
     pub fn get(&self, request: &RequestId) -> Option<Revision> {
@@ -56,13 +59,8 @@ impl Requests {
     /// The same, and the id of that request: it has the same name, and may be of another change.
     #[must_use]
     pub fn of_name(&self, request: &RequestId) -> Option<(Revision, &RequestId)> {
-        let digest = request.digest();
-        let (word, bits) = filter_bits(digest);
-        let mut likely = self.blocks().rev().filter(|block| block.filter[word] & bits == bits);
-        let is_meant = |(other, _, id): &&(u64, Revision, RequestId)| *other == digest && id.name() == request.name();
-        let (_, revision, id) = likely.find_map(|block| block.requests.iter().rfind(is_meant))?;
-        let (_, oldest) = self.iter().next()?;
-        (oldest <= *revision).then_some((*revision, id))
+        let found = self.latest.find(request).or_else(|| self.plain.find(request))?;
+        Some((found.revision, &found.id))
     }
 
     /// Whether a request was applied.
@@ -77,26 +75,38 @@ impl Requests {
         self.may_lack(Revision(sent_after.0.saturating_add(1))) && !self.contains(request)
     }
 
-    /// Whether the request that led to a revision is older than all that are remembered.
+    /// Whether the request that led to a revision is older than the latest ones.
     fn may_lack(&self, revision: Revision) -> bool {
-        self.len() >= REQUESTS_MAX && self.iter().next().is_some_and(|(_, oldest)| revision < oldest)
+        self.latest.len() >= REQUESTS_MAX && self.latest.oldest().is_some_and(|oldest| revision < oldest.revision)
     }
 
     /// Remembers a request, whose revision is higher than all others. If that makes them too many, the oldest is forgotten.
-    pub fn insert(&mut self, request: RequestId, revision: Revision) {
-        let (digest, latest) = (request.digest(), Arc::make_mut(&mut self.latest));
-        let (word, bits) = filter_bits(digest);
-        latest.filter[word] |= bits;
-        latest.requests.push((digest, revision, request));
-        if latest.requests.len() == BLOCK_REQUESTS {
-            latest.requests.shrink_to_fit();
-            Arc::make_mut(&mut self.full).push_back(std::mem::take(&mut self.latest));
+    pub(crate) fn insert(&mut self, id: RequestId, revision: Revision) {
+        self.latest.push(AppliedRequest { id, revision, at_ms: 0 });
+        if self.latest.len() > REQUESTS_MAX {
+            self.latest.pop();
         }
-        self.forgotten += self.len().saturating_sub(REQUESTS_MAX);
-        if self.forgotten == BLOCK_REQUESTS {
-            Arc::make_mut(&mut self.full).pop_front();
-            self.forgotten = 0;
+    }
+
+    /// Also remembers it as a plain call. An exit is accepted without room, so the queue may be longer until its ids have aged.
+    pub(crate) fn insert_plain(&mut self, request: AppliedRequest) {
+        while self.plain.len() >= PLAIN_REQUESTS_MAX && self.plain_wait_ms(request.at_ms) == 0 {
+            self.plain.pop();
         }
+        self.plain.push(request);
+    }
+
+    /// Rejects a plain call that would displace a young id.
+    pub(crate) fn check_room_for_plain(&self, at_ms: u64) -> Result<(), Rejection> {
+        if self.plain.len() >= PLAIN_REQUESTS_MAX && self.plain_wait_ms(at_ms) > 0 {
+            return Err(Rejection::TooManyRequestIds { wait_seconds: self.plain_wait_ms(at_ms).div_ceil(1_000) });
+        }
+        Ok(())
+    }
+
+    /// The time until the oldest plain call may be forgotten.
+    fn plain_wait_ms(&self, at_ms: u64) -> u64 {
+        self.plain.oldest().map_or(0, |oldest| oldest.at_ms.saturating_add(PLAIN_AGE_MS_MIN).saturating_sub(at_ms))
     }
 
     /// Whether a later state of the same cluster may have these requests: either the newest of the earlier ones is among
@@ -111,42 +121,14 @@ impl Requests {
         }
     }
 
-    /// How many there are.
-    #[must_use]
-    pub fn len(&self) -> usize {
-        self.full.len() * BLOCK_REQUESTS + self.latest.requests.len() - self.forgotten
-    }
-
-    /// Whether there are none.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
-    /// All of them, the oldest first.
+    /// The latest requests, the oldest first.
     pub fn iter(&self) -> impl Iterator<Item = (&RequestId, Revision)> {
-        let all = self.blocks().flat_map(|block| &block.requests);
-        all.skip(self.forgotten).map(|(_, revision, request)| (request, *revision))
+        self.latest.iter().map(|request| (&request.id, request.revision))
     }
 
-    fn blocks(&self) -> impl DoubleEndedIterator<Item = &Arc<Block>> {
-        self.full.iter().chain([&self.latest])
-    }
-}
-
-impl fmt::Debug for Requests {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_map().entries(self.iter()).finish()
-    }
-}
-
-impl FromIterator<(RequestId, Revision)> for Requests {
-    fn from_iter<T: IntoIterator<Item = (RequestId, Revision)>>(requests: T) -> Self {
-        let mut by_age: Vec<_> = requests.into_iter().collect();
-        by_age.sort_by_key(|(_, revision)| *revision);
-        let mut all = Self::default();
-        by_age.into_iter().for_each(|(request, revision)| all.insert(request, revision));
-        all
+    /// The latest plain calls, the oldest first.
+    pub fn plain(&self) -> impl Iterator<Item = &AppliedRequest> {
+        self.plain.iter()
     }
 }
 
@@ -154,12 +136,16 @@ impl FromIterator<(RequestId, Revision)> for Requests {
 mod tests {
     use super::*;
 
-    fn id(number: u64) -> RequestId {
+    pub(super) fn id(number: u64) -> RequestId {
         RequestId::new(&format!("r-{number}"))
     }
 
+    pub(super) fn applied(number: u64) -> AppliedRequest {
+        AppliedRequest { id: id(number), revision: Revision(number), at_ms: 0 }
+    }
+
     fn of(numbers: std::ops::RangeInclusive<u64>) -> Requests {
-        numbers.map(|number| (id(number), Revision(number))).collect()
+        Requests::restored(numbers.map(|number| (id(number), Revision(number))).collect(), Vec::new())
     }
 
     #[test]
@@ -177,7 +163,7 @@ mod tests {
         let count = REQUESTS_MAX as u64 + 2;
         let requests = of(1..=count);
         assert_eq!(
-            (requests.len(), requests.get(&id(2)), requests.get(&id(3))),
+            (requests.iter().count(), requests.get(&id(2)), requests.get(&id(3))),
             (REQUESTS_MAX, None, Some(Revision(3)))
         );
         assert_eq!(requests.iter().next(), Some((&id(3), Revision(3))));
@@ -194,33 +180,26 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_to_find_them_is_of_the_order_of_what_is_remembered() {
-        let requests = of(1..=10 * REQUESTS_MAX as u64);
-        assert!(requests.blocks().count() <= REQUESTS_MAX / BLOCK_REQUESTS + 2);
-    }
+    fn a_plain_call_is_forgotten_only_when_it_is_old_and_its_queue_is_full() {
+        let count = PLAIN_REQUESTS_MAX as u64;
+        let mut requests = Requests::restored(Vec::new(), (1..count).map(applied).collect());
+        assert_eq!(requests.check_room_for_plain(0), Ok(()));
+        requests.insert_plain(applied(count));
+        assert_eq!(requests.check_room_for_plain(1_500), Err(Rejection::TooManyRequestIds { wait_seconds: 59 }));
 
-    #[test]
-    fn few_blocks_are_searched_in_vain() {
-        let requests = of(1..=REQUESTS_MAX as u64);
-        let searched = |number| {
-            let (word, bits) = filter_bits(id(number).digest());
-            requests.blocks().filter(|block| block.filter[word] & bits == bits).count()
-        };
-        let count: usize = (100_000..101_000).map(searched).sum();
-        assert!(count < 300, "{count} blocks for 1,000 new requests");
-    }
+        // An exit.
+        requests.insert_plain(AppliedRequest { at_ms: 59_999, ..applied(count + 1) });
+        assert!(requests.contains(&id(1)) && requests.contains(&id(count + 1)));
 
-    #[test]
-    fn names_of_one_digest_are_told_apart() {
-        let mut requests: Requests = [(id(1), Revision(2)), (id(2), Revision(5))].into_iter().collect();
-        // As if it had the digest of the other.
-        Arc::make_mut(&mut requests.latest).requests[1].0 = id(1).digest();
-        assert_eq!(requests.get(&id(1)), Some(Revision(2)));
+        assert_eq!(requests.check_room_for_plain(60_000), Ok(()));
+        requests.insert_plain(AppliedRequest { at_ms: 60_000, ..applied(count + 2) });
+        assert_eq!([1, 2, 3].map(|number| requests.contains(&id(number))), [false, false, true]);
+        assert_eq!(requests.plain().count(), PLAIN_REQUESTS_MAX);
     }
 
     #[test]
     fn a_request_that_is_applied_again_has_its_last_revision() {
-        let requests: Requests = [(id(1), Revision(5)), (id(1), Revision(9))].into_iter().collect();
+        let requests = Requests::restored(vec![(id(1), Revision(5)), (id(1), Revision(9))], Vec::new());
         assert_eq!(requests.get(&id(1)), Some(Revision(9)));
     }
 
@@ -229,7 +208,8 @@ mod tests {
         let many = REQUESTS_MAX as u64 + 5;
         assert!(of(1..=3).can_follow(&Requests::default()) && of(1..=9).can_follow(&of(1..=3)));
         assert!(of(1..=many).can_follow(&of(1..=3)), "the third one was forgotten");
-        let other: Requests = (1..=9).map(|number| (id(100 + number), Revision(number))).collect();
+        let other =
+            Requests::restored((1..=9).map(|number| (id(100 + number), Revision(number))).collect(), Vec::new());
         assert!(!other.can_follow(&of(1..=3)) && !other.can_follow(&of(1..=20)));
         assert!(!of(4..=9).can_follow(&of(1..=3)), "too few followed for one to be forgotten");
     }
@@ -239,6 +219,9 @@ mod tests {
         let mut requests = of(1..=1_000);
         let copy = requests.clone();
         (1_001..=2_000).for_each(|number| requests.insert(id(number), Revision(number)));
-        assert_eq!((copy.len(), copy.get(&id(1_000)), copy.get(&id(1_001))), (1_000, Some(Revision(1_000)), None));
+        assert_eq!(
+            (copy.iter().count(), copy.get(&id(1_000)), copy.get(&id(1_001))),
+            (1_000, Some(Revision(1_000)), None)
+        );
     }
 }

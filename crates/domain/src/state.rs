@@ -182,6 +182,8 @@ pub(crate) struct Index {
     pub(crate) revisions: OrdMap<Key, OrdMap<RevisionName, u32>>,
     /// The nodes by their load, the emptiest first.
     pub(crate) nodes_by_load: OrdSet<(u64, NodeName)>,
+    /// The [silent](crate::silence) nodes.
+    pub(crate) silent_nodes: OrdSet<NodeName>,
     /// Each owner of this cluster with each of its dependents.
     pub(crate) dependents: OrdSet<(Uid, ObjectKind, Key)>,
     /// Pods that have neither a set nor a controller.
@@ -507,6 +509,7 @@ impl State {
         self.index.addresses.extend(self.services.values().map(|s| s.address).filter(|address| *address != 0));
         for (name, node) in &self.nodes {
             self.index.move_node(name, None, Some(load(node)));
+            self.index.silent_nodes.extend(node.silence.is_some().then(|| name.clone()));
         }
         for (name, volume) in &self.volumes {
             match volume.phase {

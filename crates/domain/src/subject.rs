@@ -99,6 +99,8 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::NodeShutdownEnded { node }
         | Event::NodeStalled { node }
         | Event::NodeStallEnded { node }
+        | Event::NodeSilent { node }
+        | Event::NodeSilenceEnded { node }
         | Event::NodeMarked { node, .. }
         | Event::NodeAnswered { node, .. }
         | Event::NodeRemoved { node } => state.nodes.get(node).map(|node| node.meta.uid),

@@ -52,6 +52,7 @@ impl Command {
             | Self::Report { node, .. }
             | Self::NoteSilence { node, .. }
             | Self::NoteStall { node, .. }
+            | Self::NoteLapse { node, .. }
             | Self::NoteShutdown { node, .. } => ("report on", "node", node.as_str()),
             Self::CreateToken { token, .. } => ("create", "token", token.as_str()),
             Self::RevokeToken { token, .. } => ("revoke", "token", token.as_str()),

@@ -9,13 +9,13 @@ mod former;
 mod images;
 mod job;
 mod node;
+mod outdated;
 mod pod;
 mod problems;
 mod reason;
 mod revoked;
 mod roll_call;
 mod set;
-mod stall;
 mod volume;
 mod workload;
 
@@ -236,7 +236,9 @@ pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation
     let found = match kind {
         ObjectKind::Pod => former::with_copies_of_pod(state, key, deletion::with_dependents(state, kind, key, found?)),
         ObjectKind::PersistentVolumeClaim => deletion::with_dependents(state, kind, key, found?),
-        _ => former::with_copies_of_workload(state, kind, key, stall::with_pods_of_workload(state, kind, key, found?)),
+        _ => {
+            former::with_copies_of_workload(state, kind, key, outdated::with_pods_of_workload(state, kind, key, found?))
+        }
     };
     let found = images::with_replaced_images(state, kind, key, revoked::with_revoked_tokens(state, found));
     Some(found.with_safe_exits_first())

@@ -237,6 +237,11 @@ impl State {
         self.controller_of(WorkloadKind::Deployment, key, &set.meta)
     }
 
+    /// The spec of the deployment of a replica set, or else its own.
+    pub(crate) fn governing_spec<'a>(&'a self, key: &Key, set: &'a Workload) -> &'a WorkloadSpec {
+        self.deployment_of(key, set).map_or(&set.spec, |(_, deployment)| &deployment.spec)
+    }
+
     /// The objects in a map that a workload manages.
     pub(crate) fn managed<'a, T>(
         &'a self,

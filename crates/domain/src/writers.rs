@@ -1,4 +1,5 @@
-//! The pods that may write to a volume, and the force-deleted pods that may still do so beside their successors.
+//! The pods that may write to a volume, and the force-deleted pods that may still do so beside their successors. The pods of a
+//! node whose restart only a user asserts count as force-deleted, too.
 //! `plan/sharing.rs` decides which of them may run together.
 
 use crate::driver::DriverInfo;

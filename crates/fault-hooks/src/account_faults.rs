@@ -188,7 +188,7 @@ impl AccountRules {
 
     /// Those of the cluster of this process, if that is a local one.
     pub fn own() -> Option<Self> {
-        crate::own_path()?.parent().map(Self::new)
+        crate::own_records().map(Self)
     }
 
     pub fn read(&self) -> io::Result<Vec<AccountRule>> {

@@ -38,6 +38,8 @@ pub enum Observation {
     Ended { at_ms: u64, dir: PathBuf },
     /// All processes of a node have ended.
     NodeDied { at_ms: u64, node: String },
+    /// The launcher has ended all processes of a node's boot, and will not use its id again.
+    BootEnded { at_ms: u64, node: String, boot_id: String },
     /// The first step of a scenario is due.
     RunBegan { at_ms: u64 },
 }
@@ -59,6 +61,18 @@ pub fn observe(fact: impl FnOnce() -> Observation) {
     {
         tracing::warn!(%error, "reports of experiments will lack a fact");
     }
+}
+
+/// Whether this process belongs to a local cluster whose launcher has ended this boot of a node.
+pub fn has_launcher_ended(node_name: &str, boot: &str) -> std::io::Result<bool> {
+    let Some(records) = own_records() else { return Ok(false) };
+    let is_meant = |fact: &Observation| matches!(fact, Observation::BootEnded { node, boot_id, .. } if node == node_name && boot_id == boot);
+    Ok(read_all(&records, FACTS)?.iter().any(is_meant))
+}
+
+/// The directory with the files of all processes of the cluster.
+fn own_records() -> Option<PathBuf> {
+    own_path()?.parent().map(PathBuf::from)
 }
 
 fn own_record() -> Option<&'static Mutex<Record>> {

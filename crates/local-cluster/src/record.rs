@@ -174,6 +174,7 @@ pub fn disk_events(layout: &Layout) -> io::Result<Vec<DiskEvent>> {
 
 /// Records a fact that no server and no agent can see.
 pub fn note(layout: &Layout, fact: &Observation) {
-    // A cluster of an earlier version has no records, and nothing that the caller does depends on them.
+    // A cluster of an earlier version has no records, and nothing that the caller does depends on them. Without
+    // the end of a boot, the confirmation of a restart counts as an assertion, and warns.
     let _ = Record::new(&layout.records().join(WRITER), FACTS).append(fact);
 }

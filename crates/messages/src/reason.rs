@@ -44,6 +44,8 @@ reasons! {
     ResourceExhausted {
         /// Too many calls wait.
         OVERLOADED = "Overloaded",
+        /// Too many recent calls had a request id, and no revision from before their first attempt.
+        TOO_MANY_REQUEST_IDS = "TooManyRequestIds",
         /// The server takes no more watches.
         TOO_MANY_WATCHES = "TooManyWatches",
         /// A server or a node takes no more streams to containers.

@@ -43,12 +43,12 @@ pub(crate) fn hold_message(key: &Key, node: &NodeName) -> String {
     )
 }
 
-/// A sentence about force-deleted pods that may still run.
+/// A sentence about the former copies of pods.
 pub(crate) fn former_message(copies: &[FormerCopy]) -> String {
     let sentence = |copy: &FormerCopy| {
         let at = format_ms(copy.at_ms - copy.at_ms % 1_000);
         format!(
-            "a former copy of {} may still run on node {}: a user force-deleted it at {at}",
+            "a former copy of {} may still run on node {}: a user declared it dead at {at}",
             copy.pod.name, copy.node
         )
     };

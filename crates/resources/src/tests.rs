@@ -30,7 +30,7 @@ spec:
 ";
 
 fn submit(draft: &mut Draft, command: Command) {
-    let request = Request { actor: "user".into(), caller: "".into(), id: None, expected: None, command };
+    let request = Request::new("user", command);
     draft.submit(&request, 1_500).expect("the command is accepted");
 }
 

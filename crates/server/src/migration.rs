@@ -9,7 +9,8 @@ use std::sync::Arc;
 /// refusal, so it is found and logged here.
 pub(crate) fn of_set(state: &State, key: &Key, set: &Arc<Set>) -> Option<Command> {
     let command = resources::migration(state, key, set)?;
-    let request = Request { actor: Name::default(), caller: Name::default(), id: None, expected: None, command };
+    let request =
+        Request { actor: Name::default(), caller: Name::default(), id: None, is_plain: false, expected: None, command };
     if let Err(why) = Draft::new(state.clone()).submit(&request, state.at_ms) {
         tracing::warn!(set = %key, %why, "the metadata of this set's templates stays without effect");
         return None;

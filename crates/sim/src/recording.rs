@@ -343,7 +343,7 @@ mod tests {
         let mut draft = Draft::default();
         let mut recording = Recording::default();
         for command in commands {
-            let request = Request { actor: "user".into(), caller: "".into(), id: None, expected: None, command };
+            let request = Request::new("user", command);
             if let Ok(Outcome::Committed(batch)) = draft.submit(&request, 1) {
                 recording.batches.push(Arc::new(batch));
             }

@@ -91,6 +91,9 @@ fn exit_of(cause: &RemovalCause, caller: &str) -> String {
     match cause {
         RemovalCause::ForceDeleted => format!("{} force-deleted it", caller_in_words(caller)),
         RemovalCause::NodeRemoved => format!("{} removed its node", caller_in_words(caller)),
+        RemovalCause::NodeRestarted { .. } if cause.is_assertion() => {
+            format!("{} asserted that its node restarted", caller_in_words(caller))
+        }
         RemovalCause::NodeRestarted { .. } => "its node restarted".to_owned(),
         RemovalCause::Stopped | RemovalCause::NeverPlaced => "it stopped".to_owned(),
     }
@@ -108,7 +111,7 @@ impl Overlap {
 }
 
 impl Trace {
-    /// The caller that has declared each pod dead: by a force-delete, which may take effect later, or by removing its node.
+    /// The caller that has declared each pod dead: by a force-delete, which may take effect later, or by an assertion about its node.
     pub fn forcing_callers(&self) -> BTreeMap<Uid, &str> {
         let mut callers = BTreeMap::new();
         for (_, batch) in self.batches() {
@@ -118,11 +121,11 @@ impl Trace {
                         callers.insert(*uid, batch.caller.as_str());
                     }
                     Event::PodRemoved { uid, cause, .. } | Event::PodEnded { uid, cause, .. } => match cause {
-                        RemovalCause::NodeRemoved => {
-                            callers.insert(*uid, batch.caller.as_str());
-                        }
                         RemovalCause::ForceDeleted => {
                             callers.entry(*uid).or_insert(batch.caller.as_str());
+                        }
+                        _ if cause.is_assertion() => {
+                            callers.insert(*uid, batch.caller.as_str());
                         }
                         _ => {}
                     },

@@ -94,7 +94,7 @@ def heal():
 def exits():
     """Goes from a cut to two copies by both exits that rest on a person's word, and ends each former copy by the third."""
     node = NODE
-    for word, fact in [("forceDelete", "It was force-deleted"), ("removeNode", "Its node was removed")]:
+    for word, fact in [("forceDelete", "It was declared dead"), ("removeNode", "Its node was removed")]:
         card = f'[data-name="{node}"]'
         hold(node)
         take_exit(word, "dismiss")

@@ -4,6 +4,7 @@ mod changes;
 mod dynamic;
 mod errors;
 mod lasting;
+mod restarts;
 mod retries;
 mod watches;
 

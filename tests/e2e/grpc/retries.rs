@@ -94,3 +94,27 @@ fn a_client_that_retries_late_learns_that_the_outcome_is_unknown() {
         client.set("", "db").scale(4).await.expect("a new change is executed");
     });
 }
+
+#[test]
+fn the_retry_of_a_plain_client_is_executed_once_however_many_changes_follow() {
+    on(&["--agents=1"], async |cluster, client| {
+        cluster.apply(&unplaceable("db"));
+        // One of two servers forwards the call.
+        let mut sets = Vec::new();
+        for address in client.addresses().take(2) {
+            sets.push(StatefulSetsClient::new(client.connect(address).await.expect("it runs")));
+        }
+        let mut revisions = Vec::new();
+        for (replicas, set) in (1..).zip(&mut sets) {
+            let reply = set.scale(scale(10 + replicas, &format!("plain-{replicas}"))).await;
+            revisions.push(reply.expect("it is executed").into_inner().revision);
+        }
+        let channel = plain(&client).await;
+        overtake(&channel).await;
+        for ((replicas, set), revision) in (1..).zip(&mut sets).zip(revisions) {
+            let reply = set.scale(scale(10 + replicas, &format!("plain-{replicas}"))).await;
+            assert_eq!(reply.expect("it is answered").into_inner().revision, revision);
+        }
+        assert_eq!(replicas(&channel).await, Some(3));
+    });
+}

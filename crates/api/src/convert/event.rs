@@ -6,7 +6,7 @@ use super::pod::address_text;
 use crate::quantity::format_bytes;
 use crate::v1;
 use codec::Variants as _;
-use domain::event::{Batch, Event, RemovalCause, USER};
+use domain::event::{Batch, Event, RemovalCause, USER, Witness};
 use domain::id::{Name, Revision, Uid};
 use domain::job::{Step, Verdict};
 use domain::object::PodStatus;
@@ -33,7 +33,8 @@ pub fn events_to_wire(
             uid: subjects.get(index).copied().flatten().map(|uid| uid_text(cluster, uid)).unwrap_or_default(),
             ..event_to_wire(revision, event)
         };
-        if actor == USER && is_due_to_restart(event) {
+        // Below event level 6, only the actor shows that no agent has reported a restart.
+        if actor == USER && names_agent_as_witness(event) {
             shown.message.push_str("; a user confirmed the restart");
             shown.details.insert("by".to_owned(), ASSERTION.to_owned());
         }
@@ -45,13 +46,12 @@ pub fn events_to_wire(
     wanted.map(to_wire).collect()
 }
 
-/// Whether the event ended something because its node restarted: the node's agent reports that, or a user confirms it.
-const fn is_due_to_restart(event: &Event) -> bool {
+const fn names_agent_as_witness(event: &Event) -> bool {
     matches!(
         event,
-        Event::PodRemoved { cause: RemovalCause::NodeRestarted { .. }, .. }
-            | Event::PodEnded { cause: RemovalCause::NodeRestarted { .. }, .. }
-            | Event::AttachmentReleased { cause: RemovalCause::NodeRestarted { .. }, .. }
+        Event::PodRemoved { cause: RemovalCause::NodeRestarted { witness: Witness::Agent, .. }, .. }
+            | Event::PodEnded { cause: RemovalCause::NodeRestarted { witness: Witness::Agent, .. }, .. }
+            | Event::AttachmentReleased { cause: RemovalCause::NodeRestarted { witness: Witness::Agent, .. }, .. }
     )
 }
 
@@ -205,6 +205,8 @@ pub fn sentence(event: &Event) -> String {
         | Event::NodeShutdownEnded { .. }
         | Event::NodeStalled { .. }
         | Event::NodeStallEnded { .. }
+        | Event::NodeSilent { .. }
+        | Event::NodeSilenceEnded { .. }
         | Event::NodeMarked { .. }
         | Event::NodeTainted { .. }
         | Event::NodeRemoved { .. } => node_sentence(&name, event),
@@ -365,6 +367,12 @@ fn node_sentence(name: &str, event: &Event) -> String {
             )
         }
         Event::NodeStallEnded { .. } => format!("the agent of node {name} works again"),
+        Event::NodeSilent { .. } => {
+            format!(
+                "node {name} is silent: its lease is over, so it gets no new pods, although it still shows as Ready"
+            )
+        }
+        Event::NodeSilenceEnded { .. } => format!("node {name} sends heartbeats again"),
         Event::NodeMarked { .. } => format!("the labels or annotations of node {name} were changed"),
         Event::NodeTainted { .. } => format!("the taints of node {name} were changed"),
         Event::NodeRemoved { .. } => format!("node {name} was removed by a user"),
@@ -437,8 +445,16 @@ fn cause_sentence(cause: &RemovalCause) -> String {
         RemovalCause::NeverPlaced => "it never had a node".to_owned(),
         RemovalCause::ForceDeleted => "a user force-deleted it, and asserts that its processes are dead".to_owned(),
         RemovalCause::NodeRemoved => "a user removed its node, and asserts that the machine is gone".to_owned(),
-        RemovalCause::NodeRestarted { old, new } => {
+        RemovalCause::NodeRestarted { old, new, witness: Witness::Agent } => {
             format!("its node restarted, boot id {new} after {old} proves that the old processes are dead")
+        }
+        RemovalCause::NodeRestarted { old, witness: Witness::Launcher, .. } => {
+            format!("its node restarted or lost power: the launcher has ended every process of boot {old}")
+        }
+        RemovalCause::NodeRestarted { old, witness: Witness::Person, .. } => {
+            format!(
+                "a user asserts that its node restarted or is powered off, and that the processes of boot {old} are dead"
+            )
         }
     }
 }
@@ -566,6 +582,8 @@ fn details(event: &Event) -> BTreeMap<String, String> {
         | Event::NodeShutdownEnded { .. }
         | Event::NodeStalled { .. }
         | Event::NodeStallEnded { .. }
+        | Event::NodeSilent { .. }
+        | Event::NodeSilenceEnded { .. }
         | Event::NodeRemoved { .. }
         | Event::TokenRevoked { .. }
         | Event::TokenUsed { .. }
@@ -756,7 +774,7 @@ fn pod_details(event: &Event) -> Vec<(&'static str, String)> {
 fn cause_details(cause: &RemovalCause) -> Vec<(&'static str, String)> {
     let behind = if cause.is_assertion() { ASSERTION } else { "evidence" };
     let mut pairs = vec![("cause", cause.variant_name().to_owned()), ("by", behind.to_owned())];
-    if let RemovalCause::NodeRestarted { old, new } = cause {
+    if let RemovalCause::NodeRestarted { old, new, .. } = cause {
         pairs.extend([("oldBootId", old.to_string()), ("newBootId", new.to_string())]);
     }
     pairs

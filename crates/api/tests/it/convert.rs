@@ -629,6 +629,7 @@ fn events_carry_their_revision_actor_and_identity() {
     let events =
         vec![Event::PodHeld { pod, uid, node: "n1".into(), heard_at_ms: 5 }, Event::NodeCordoned { node: "n1".into() }];
     let batch = Batch {
+        is_plain: false,
         base: state.revision,
         at_ms: 9,
         actor: "planner".into(),
@@ -683,7 +684,10 @@ fn no_event_shows_the_key_of_an_authority() {
 #[test]
 fn a_restart_that_a_user_confirmed_is_shown_as_an_assertion() {
     let state = samples::state();
-    let (pod, cause) = (Key::new("default", "web-2"), RemovalCause::NodeRestarted { old: "a".into(), new: "b".into() });
+    let (pod, cause) = (
+        Key::new("default", "web-2"),
+        RemovalCause::NodeRestarted { old: "a".into(), new: "b".into(), witness: domain::event::Witness::Agent },
+    );
     let events = vec![Event::PodRemoved { uid: state.pods[&pod].meta.uid, pod, cause }];
     for (actor, by, is_confirmed) in [("agent/n1", "evidence", false), ("user", "assertion", true)] {
         let batch = Batch { base: state.revision, actor: actor.into(), events: events.clone(), ..Batch::default() };

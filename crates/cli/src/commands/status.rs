@@ -169,7 +169,7 @@ async fn show_nodes_and_holds(client: &Client) -> Result<(), CliError> {
     for former in former_pods(&nodes) {
         let (pod, ago) = (format!("pod/{}", former.name), duration::age(&former.since));
         let why = why::command(&former.namespace, &pod);
-        lines.push(format!("may run twice: {pod}, still on {} {ago} after its force-deletion; {why}", former.node));
+        lines.push(format!("may run twice: {pod}, still on {} {ago} after it was declared dead; {why}", former.node));
     }
     if !lines.is_empty() {
         print::line("");

@@ -84,15 +84,17 @@ fn every_value_comes_back() {
             actor: "user".into(),
             caller: "user/1000".into(),
             id: Some(RequestId::new("r-1")),
+            is_plain: false,
             expected: Some(Revision(0)),
             command: command.clone(),
         });
-        assert_comes_back(&Request { actor: "user".into(), caller: "".into(), id: None, expected: None, command });
+        assert_comes_back(&Request::new("user", command));
     });
     samples::from_agents().iter().for_each(assert_comes_back);
     samples::to_agents().iter().for_each(assert_comes_back);
     assert_comes_back(&samples::ledger_change());
     assert_comes_back(&Batch {
+        is_plain: true,
         base: Revision(7),
         at_ms: 1_700_000_000_000,
         actor: "planner".into(),
@@ -103,6 +105,19 @@ fn every_value_comes_back() {
         caller: "token/anna".into(),
     });
     assert_comes_back(&Batch::default());
+}
+
+#[test]
+fn a_snapshot_keeps_the_ids_of_plain_calls() {
+    let mut state = State::default();
+    for (base, is_plain) in [(0, true), (1, false)] {
+        let request = Some(RequestId::new(&format!("r-{base}")));
+        let events = vec![Event::TokensRequired];
+        assert!(state.apply_batch(&Batch { at_ms: 7, request, is_plain, events, ..batch_at(base) }));
+    }
+    let decoded: State = decode(&encode(&state)).unwrap();
+    let plain = domain::AppliedRequest { id: RequestId::new("r-0"), revision: Revision(1), at_ms: 7 };
+    assert_eq!(decoded.requests.plain().collect::<Vec<_>>(), [&plain]);
 }
 
 fn batch_at(base: u64) -> Batch {
@@ -419,6 +434,7 @@ fn defaults_cost_nothing_and_options_keep_their_zero() {
         actor: "".into(),
         caller: "".into(),
         id: Some(RequestId::new("")),
+        is_plain: false,
         expected: None,
         command,
     });

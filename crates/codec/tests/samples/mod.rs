@@ -12,7 +12,7 @@ use domain::agent::{
 };
 use domain::command::{Command, PodReport, VolumeSize};
 use domain::config::{Blob, ConfigKind, ConfigRef, ConfigSpec};
-use domain::event::{Event, Registration, RemovalCause};
+use domain::event::{Event, Registration, RemovalCause, Witness};
 use domain::id::{Fence, Incarnation, Key, Ordinal, Revision, ServerId, Uid};
 use domain::object::{ContainerStatus, Growth, Phase, PodClaim, PodStatus, Unplaced};
 use domain::roll_call::{Inventory, Memory, Seen};
@@ -599,7 +599,7 @@ fn pod_events() -> Vec<Event> {
         Event::PodRemoved {
             pod: pod.clone(),
             uid,
-            cause: RemovalCause::NodeRestarted { old: "boot-1".into(), new: "boot-2".into() },
+            cause: RemovalCause::NodeRestarted { old: "boot-1".into(), new: "boot-2".into(), witness: Witness::Agent },
         },
         Event::PodHeld { pod: pod.clone(), uid, node: "n1".into(), heard_at_ms: 1_700_000_000_000 },
         Event::PodResumed { pod: pod.clone(), uid },
@@ -740,6 +740,8 @@ fn node_events() -> Vec<Event> {
         Event::NodeShutdownEnded { node: node.clone() },
         Event::NodeStalled { node: node.clone() },
         Event::NodeStallEnded { node: node.clone() },
+        Event::NodeSilent { node: node.clone() },
+        Event::NodeSilenceEnded { node: node.clone() },
         Event::NodeUpdated { node: node.clone(), registration: newer_registration() },
         Event::NodeMarked {
             node: node.clone(),
@@ -845,7 +847,12 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::CordonNode { node: node.clone() },
         Command::UncordonNode { node: node.clone() },
         Command::RemoveNode { node: node.clone() },
-        Command::ConfirmRestart { node: node.clone(), ended_boot: "boot-1".into(), new_boot: "boot-2".into() },
+        Command::ConfirmRestart {
+            node: node.clone(),
+            ended_boot: "boot-1".into(),
+            new_boot: "boot-2".into(),
+            is_proven: true,
+        },
         Command::RegisterNode { node: node.clone(), registration: registration(), running: vec![Uid(1)] },
         Command::Report {
             node: node.clone(),
@@ -857,6 +864,7 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::NoteSilence { node: node.clone(), incarnation: Incarnation(2), heard_at_ms: 5 },
         Command::NoteShutdown { node: node.clone(), incarnation: Incarnation(2), grace_ms: Some(0) },
         Command::NoteStall { node: node.clone(), incarnation: Incarnation(2), is_stalled: true },
+        Command::NoteLapse { node: node.clone(), incarnation: Incarnation(2), is_silent: true },
         Command::NoteShutdown { node, incarnation: Incarnation(2), grace_ms: None },
         Command::PassTime,
         Command::BeginRollCall { since: Revision(1_000_000_042) },
@@ -1087,6 +1095,7 @@ pub(crate) fn state() -> State {
     }
     let uid = state.pods.get(&pod()).expect("created above").meta.uid;
     let batch = domain::Batch {
+        is_plain: false,
         base: state.revision,
         at_ms: 1_700_000_005_000,
         actor: "user".into(),

@@ -151,5 +151,5 @@ impl Control {
 }
 
 fn agent_request(node: &NodeName, caller: Name, command: Command) -> Request {
-    Request { actor: format!("agent/{node}").into(), caller, id: None, expected: None, command }
+    Request { actor: format!("agent/{node}").into(), caller, id: None, is_plain: false, expected: None, command }
 }

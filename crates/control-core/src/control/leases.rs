@@ -5,9 +5,9 @@ use crate::heartbeats::{FallbackHeartbeat, HeartbeatAges, SharedHeartbeats};
 use crate::io::{Output, Reply};
 use crate::leader::{Call, Leader, Waiter};
 use crate::lease::Timing;
+use domain::Command;
 use domain::id::NodeName;
 use domain::object::{Pod, Stall};
-use domain::{Command, ObjectKind};
 use mutants::{Mutant, is_on};
 
 impl Control {
@@ -30,6 +30,7 @@ impl Control {
 
     pub(super) fn on_heartbeat(&mut self, session: u64, node: &NodeName, sent_at_ms: u64, looks_for_leader: bool) {
         self.renew_lease(node);
+        self.end_silence(node);
         self.note_agent_stall(node, false);
         if looks_for_leader {
             self.heartbeats.note(node, self.at.now_ms);
@@ -79,8 +80,17 @@ impl Control {
             {
                 self.note_agent_stall(&heartbeat.node, true);
             }
+            self.end_silence(&heartbeat.node);
             self.congestion.note_fallback(&heartbeat.node);
             self.heartbeats.learn(heartbeat.node, 0, self.at.now_ms);
+        }
+    }
+
+    fn end_silence(&mut self, node: &NodeName) {
+        let Some(draft) = self.leader.as_ref().and_then(Leader::draft) else { return };
+        if let Some(record) = draft.nodes.get(node).filter(|record| record.silence.is_some()) {
+            let command = Command::NoteLapse { node: node.clone(), incarnation: record.incarnation, is_silent: false };
+            self.on_call(Call::own(self.config.id, "leases", command));
         }
     }
 
@@ -106,12 +116,9 @@ impl Control {
     /// Ends the patience with the node for which a command takes an exit, so that the exits work in every profile as soon as a lease
     /// is over.
     pub(super) fn expire_lease_for(&mut self, command: &Command) {
-        let node = match command {
-            Command::RemoveNode { node } | Command::ConfirmRestart { node, .. } => node.clone(),
-            Command::Delete { kind: ObjectKind::Node, object, .. } => object.name.shared().into(),
-            _ => return,
-        };
-        if self.state.rules.silence_patience_ms > 0 {
+        if let Some(node) = command.node_given_up()
+            && self.state.rules.silence_patience_ms > 0
+        {
             self.expire_leases(Some(&node));
         }
     }
@@ -128,8 +135,13 @@ impl Control {
         };
         for expired in leader.leases.take_expired(timing, &self.heartbeats, self.at.now_ms, patience_ms) {
             let Some(node) = self.state.nodes.get(&expired.node) else { continue };
-            let (incarnation, heard_at_ms) = (node.incarnation, leader.stamp_before(self.at, expired.silent_ms));
-            let command = Command::NoteSilence { node: expired.node, incarnation, heard_at_ms };
+            let incarnation = node.incarnation;
+            let command = if expired.has_patience {
+                Command::NoteLapse { node: expired.node, incarnation, is_silent: true }
+            } else {
+                let heard_at_ms = leader.stamp_before(self.at, expired.silent_ms);
+                Command::NoteSilence { node: expired.node, incarnation, heard_at_ms }
+            };
             self.calls.push_back(Call::own(self.config.id, "leases", command));
         }
     }

@@ -3,7 +3,7 @@
 use crate::config::Config;
 use crate::event::{Event, Registration};
 use crate::id::{Incarnation, NodeName, ServerId, Uid};
-use crate::object::{Budget, Class, Node, Server, Service, Shutdown, Stall, Unreachable};
+use crate::object::{Budget, Class, Node, Server, Service, Shutdown, Silence, Stall, Unreachable};
 use crate::spec::Labels;
 use crate::state::{State, load};
 use crate::status::NOTED_SINCE;
@@ -78,6 +78,7 @@ impl State {
             Event::NodeRegistered { node, incarnation, registration } => {
                 self.count_join(node);
                 self.forget_old_places(node);
+                self.set_silence(node, None);
                 self.register(node, *incarnation, registration);
                 self.forget_left_behind(node, |uid| !registration.leftovers.contains(&uid));
             }
@@ -88,6 +89,7 @@ impl State {
                     n.unreachable = Some(Unreachable { since, at_ms, heard_at_ms: *heard_at_ms });
                     n.stall = None;
                 });
+                self.set_silence(node, None);
             }
             Event::NodeReturned { node, leftovers } => {
                 self.node_mut(node, |n| {
@@ -112,6 +114,10 @@ impl State {
                 self.node_mut(node, |n| n.stall = Some(stall));
             }
             Event::NodeStallEnded { node } => self.node_mut(node, |n| n.stall = None),
+            Event::NodeSilent { node } => {
+                self.set_silence(node, Some(Silence { since: self.revision, at_ms: self.at_ms }))
+            }
+            Event::NodeSilenceEnded { node } => self.set_silence(node, None),
             Event::NodeMarked { node, labels, annotations } => self.node_mut(node, |n| {
                 n.meta.labels.retain(|label, _| !n.own_labels.contains_key(label));
                 n.meta.labels.extend(labels.clone());
@@ -120,6 +126,7 @@ impl State {
             }),
             Event::NodeTainted { node, taints } => self.node_mut(node, |n| n.own_taints.clone_from(taints)),
             Event::NodeRemoved { node } => {
+                self.set_silence(node, None);
                 if let Some(removed) = self.nodes.remove(node) {
                     self.index.move_node(node, Some(load(&removed)), None);
                 }
@@ -128,6 +135,15 @@ impl State {
                 self.stop_awaiting(node);
             }
             _ => unreachable!("apply sends only events of nodes here"),
+        }
+    }
+
+    fn set_silence(&mut self, node: &NodeName, silence: Option<Silence>) {
+        self.node_mut(node, |n| n.silence = silence);
+        if self.is_silent(node) {
+            self.index.silent_nodes.insert(node.clone());
+        } else {
+            self.index.silent_nodes.remove(node);
         }
     }
 

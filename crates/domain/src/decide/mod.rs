@@ -129,8 +129,8 @@ fn decide_command(state: &State, command: &Command, at_ms: u64) -> Decision {
         Command::CordonNode { node } => node::cordon(state, node, true),
         Command::UncordonNode { node } => node::cordon(state, node, false),
         Command::RemoveNode { node } => node::remove(state, node),
-        Command::ConfirmRestart { node, ended_boot, new_boot } => {
-            node::confirm_restart(state, node, ended_boot, new_boot)
+        Command::ConfirmRestart { node, ended_boot, new_boot, is_proven } => {
+            node::confirm_restart(state, node, ended_boot, new_boot, *is_proven)
         }
         Command::RegisterNode { node, registration, running } => {
             roll_call::register(state, node, registration, running)
@@ -145,6 +145,9 @@ fn decide_command(state: &State, command: &Command, at_ms: u64) -> Decision {
         }
         Command::NoteStall { node, incarnation, is_stalled } => {
             Ok(node::note_stall(state, node, *incarnation, *is_stalled))
+        }
+        Command::NoteLapse { node, incarnation, is_silent } => {
+            Ok(node::note_lapse(state, node, *incarnation, *is_silent))
         }
         Command::NoteShutdown { node, incarnation, grace_ms } => {
             node::note_shutdown(state, node, *incarnation, *grace_ms)
@@ -262,6 +265,7 @@ fn target(command: &Command) -> Option<(ObjectKind, Key)> {
         | Command::NoteSilence { .. }
         | Command::NoteShutdown { .. }
         | Command::NoteStall { .. }
+        | Command::NoteLapse { .. }
         | Command::PassTime
         | Command::BeginRollCall { .. }
         | Command::EndRollCall

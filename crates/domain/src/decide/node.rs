@@ -7,10 +7,10 @@
 use super::{Decision, agent_texts, csi, detachments, not_found, pod, removal, removal_of_all, storage_clients};
 use crate::command::{PodReport, Rejection};
 use crate::driver::REASON_NOT_CLEANED;
-use crate::event::{Event, Registration, RemovalCause};
+use crate::event::{Event, Registration, RemovalCause, Witness};
 use crate::id::{BootId, Incarnation, Key, MachineId, Name, NodeName, Uid, VolumeName};
 use crate::notice::NOTICES_MAX;
-use crate::object::{Node, Phase, Pod, PodStatus, Stall, Volume};
+use crate::object::{Node, Phase, Pod, PodStatus, Silence, Stall, Volume};
 use crate::spec::{Labels, Taint};
 use crate::state::State;
 use mutants::{Mutant, is_on};
@@ -125,7 +125,11 @@ fn accept(state: &State, name: &NodeName, registration: &Registration, running: 
             actual: node.boot_id.clone(),
         });
     }
-    let cause = RemovalCause::NodeRestarted { old: node.boot_id.clone(), new: registration.boot_id.clone() };
+    let cause = RemovalCause::NodeRestarted {
+        old: node.boot_id.clone(),
+        new: registration.boot_id.clone(),
+        witness: Witness::Agent,
+    };
     let mut events = state.keep_places(name);
     events.extend(remove_all_pods(state, name, &cause));
     events.extend(storage_clients::end_boot(state, name, &registration.info));
@@ -147,32 +151,43 @@ fn is_other_directory(known: &Name, offered: &Name) -> bool {
     known != offered && !known.as_str().is_empty() && !offered.as_str().is_empty()
 }
 
-/// The third exit for a node that cannot report its new boot, because it is cut off: the caller restarted the machine,
-/// and answers for it that every process of the former boot is dead.
+/// The third exit for a node that cannot report its new boot, because it is cut off or powered off. Without proof, the caller
+/// answers for it that every process of the former boot is dead, and its pods become former copies.
 ///
 /// The caller names the boot that ended. A message that arrives late therefore says nothing about a later boot. The node
 /// must be unreachable: otherwise the replacements could be bound to the boot that has ended.
-pub(super) fn confirm_restart(state: &State, name: &NodeName, ended: &BootId, new: &BootId) -> Decision {
+pub(super) fn confirm_restart(
+    state: &State,
+    name: &NodeName,
+    ended: &BootId,
+    new: &BootId,
+    is_proven: bool,
+) -> Decision {
     let node = state.nodes.get(name).ok_or_else(|| not_found("node", name))?;
     if node.boot_id == *new {
         // The agent has reported its new boot itself.
         return Ok(Vec::new());
     }
     if node.boot_id != *ended {
-        return Err(Rejection::FollowsOtherBoot {
+        return Err(Rejection::OtherBootEnded {
             node: name.clone(),
-            offered: new.clone(),
+            ended: ended.clone(),
             actual: node.boot_id.clone(),
         });
     }
     if node.unreachable.is_none() {
         return Err(Rejection::NodeIsReachable { node: name.clone(), boot: ended.clone() });
     }
-    let cause = RemovalCause::NodeRestarted { old: ended.clone(), new: new.clone() };
+    let witness = match is_proven {
+        _ if state.event_level < Witness::LEVEL => Witness::Agent,
+        true => Witness::Launcher,
+        false => Witness::Person,
+    };
+    let cause = RemovalCause::NodeRestarted { old: ended.clone(), new: new.clone(), witness };
     let mut events = state.keep_places(name);
     events.extend(remove_all_pods(state, name, &cause));
     let former: Vec<Uid> = state.left_behind_on(name).map(|(_, uid, _)| uid).collect();
-    if !former.is_empty() {
+    if !former.is_empty() && !cause.is_assertion() {
         events.push(Event::LeftoversEnded { node: name.clone(), ended: former });
     }
     Ok(events)
@@ -246,6 +261,17 @@ pub(super) fn note_stall(state: &State, name: &NodeName, incarnation: Incarnatio
     }
     let node = name.clone();
     vec![if is_stalled { Event::NodeStalled { node } } else { Event::NodeStallEnded { node } }]
+}
+
+/// Records the beginning or the end of a [silence](crate::silence).
+pub(super) fn note_lapse(state: &State, name: &NodeName, incarnation: Incarnation, is_silent: bool) -> Vec<Event> {
+    let Some(node) = state.nodes.get(name) else { return Vec::new() };
+    let is_outdated = node.incarnation != incarnation || node.unreachable.is_some();
+    if is_outdated || node.silence.is_some() == is_silent || state.event_level < Silence::LEVEL {
+        return Vec::new();
+    }
+    let node = name.clone();
+    vec![if is_silent { Event::NodeSilent { node } } else { Event::NodeSilenceEnded { node } }]
 }
 
 /// Handles the orderly shutdown of a node. Its pods are deleted as if by a user, so the reports of

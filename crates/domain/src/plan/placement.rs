@@ -204,6 +204,12 @@ fn claim_refusal(state: &State, pod: &Pod) -> Option<String> {
                     "persistentvolumeclaim \"{name}\" may still be written by the held or stopping pod \"{other}\""
                 ));
             }
+            Some(Blocker::SilentWriter(other)) => {
+                let other = display_name(other);
+                return Some(format!(
+                    "persistentvolumeclaim \"{name}\" may still be written by the pod \"{other}\", whose node is silent"
+                ));
+            }
             None => {}
         }
         // A volume that a person makes by hand must exist first, because it may be on one node only.
@@ -342,6 +348,9 @@ impl<'a> Search<'a> {
         }
         if node.unreachable.is_some() && !is_on(Mutant::SilentNodeChosen) {
             return Some("node is unreachable".into());
+        }
+        if node.silence.is_some() {
+            return Some("node is silent".into());
         }
         if node.is_cordoned && !is_named && !is_on(Mutant::CordonIgnored) {
             return Some("node is unschedulable".into());

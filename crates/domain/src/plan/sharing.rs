@@ -8,6 +8,8 @@
 //! | has only `ReadOnlyMany` | unless its mounts let it write, and those of a held pod do, too |
 //! | has `ReadWriteOnce` | unless it may write, and a held or ending pod may still write, too |
 //!
+//! A pod on a [silent](crate::silence) node counts as held.
+//!
 //! Besides, the pods that write are on one node, unless a mode of the volume lets several nodes write. Such a volume of a CSI
 //! driver may be a disk, so its readers are on that node, too, unless the claim has only `ReadOnlyMany`.
 
@@ -24,12 +26,14 @@ pub(crate) enum Blocker<'a> {
     OnlyUser(&'a Key),
     /// It is held or ending, and may still write.
     FormerWriter(&'a Key),
+    /// Its node is silent, and it may still write.
+    SilentWriter(&'a Key),
 }
 
 impl<'a> Blocker<'a> {
     pub(crate) const fn pod(self) -> &'a Key {
         match self {
-            Self::OnlyUser(pod) | Self::FormerWriter(pod) => pod,
+            Self::OnlyUser(pod) | Self::FormerWriter(pod) | Self::SilentWriter(pod) => pod,
         }
     }
 }
@@ -46,8 +50,16 @@ pub(crate) fn blocker<'a>(state: &'a State, pod: &Pod, key: &'a Key, claim: &Cla
     }
     // The pods of a ReadOnlyMany claim run together anyway, so one that ends in order delays no other.
     let is_awaited = |user: &Pod| state.may_write(user, key) && (user.hold.is_some() || !access.is_read_only());
-    let writer = state.held_or_ending_users(key).find(|user| is_awaited(&state.pods[*user]))?;
-    (state.may_write(pod, key) && !is_on(Mutant::StartedBesideFormerWriter)).then_some(Blocker::FormerWriter(writer))
+    let former = state.held_or_ending_users(key).find(|user| is_awaited(&state.pods[*user]));
+    let writer = former.map(Blocker::FormerWriter).or_else(|| silent_writer(state, key, claim))?;
+    (state.may_write(pod, key) && !is_on(Mutant::StartedBesideFormerWriter)).then_some(writer)
+}
+
+fn silent_writer<'a>(state: &'a State, key: &Key, claim: &Claim) -> Option<Blocker<'a>> {
+    let volume = state.volumes.get(claim.volume.as_ref()?)?;
+    let nodes = volume.attachments.keys().filter(|node| state.is_silent(node));
+    let (writer, _) = nodes.flat_map(|node| state.pods_on(node)).find(|(_, pod)| state.may_write(pod, key))?;
+    Some(Blocker::SilentWriter(writer))
 }
 
 /// The nodes whose use of a volume keeps a pod from all other nodes.

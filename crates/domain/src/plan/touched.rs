@@ -252,8 +252,10 @@ impl Touched {
             | Event::StatusNoted { .. }
             | Event::LeftoversEnded { .. }
             | Event::NodeCordoned { .. }
-| Event::NodeStalled { .. }
-| Event::NodeStallEnded { .. }
+            | Event::NodeStalled { .. }
+            | Event::NodeStallEnded { .. }
+            | Event::NodeSilent { .. }
+            | Event::NodeSilenceEnded { .. }
             | Event::NodeUncordoned { .. }
             | Event::NodeMarked { .. }
             | Event::NodeAnswered { .. }

@@ -160,8 +160,10 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::NodeUncordoned { .. }
         | Event::NodeShutdownBegan { .. }
         | Event::NodeShutdownEnded { .. }
-| Event::NodeStalled { .. }
-| Event::NodeStallEnded { .. }
+        | Event::NodeStalled { .. }
+        | Event::NodeStallEnded { .. }
+        | Event::NodeSilent { .. }
+        | Event::NodeSilenceEnded { .. }
         | Event::NodeMarked { .. }
         | Event::NodeTainted { .. }
         | Event::RollCallBegan { .. } => changes.push(Awaited::Nodes),

@@ -10,12 +10,14 @@ use crate::object_kind::{ObjectKind, StoredKind};
 use crate::state::State;
 use crate::strays::Keeping;
 use crate::workload::WorkloadKind;
+use std::collections::BTreeSet;
 
 /// Adds the changes of an event for owners and dependents. `state` is the state before it.
 pub(super) fn note_relatives(state: &State, event: &Event, changes: &mut Vec<Awaited>) {
     if !state.workloads[WorkloadKind::DaemonSet].is_empty() && event.object().0 == ObjectKind::Node {
         changes.push(Awaited::NodeFacts);
     }
+    note_silence(state, event, changes);
     if let Event::WorkloadApplied { kind, workload, spec, .. } = event
         && state.workloads[*kind].get(workload).is_some_and(|known| known.spec.min_ready_ms != spec.min_ready_ms)
     {
@@ -86,6 +88,24 @@ pub(super) fn note_relatives(state: &State, event: &Event, changes: &mut Vec<Awa
     }
     changes.extend(before.filter(|_| concerns_deletion).map(|meta| Awaited::Owner(meta.uid)));
     changes.push(Awaited::Object(kind, key, before.and_then(|meta| meta.extra.clone())));
+}
+
+/// Workloads wait for pods on silent nodes, until such a pod is gone or changed, or its node is no longer silent.
+fn note_silence(state: &State, event: &Event, changes: &mut Vec<Awaited>) {
+    if state.index.silent_nodes.is_empty() {
+        return;
+    }
+    match event.object() {
+        (ObjectKind::Pod, key) if state.pods.get(&key).is_some_and(|pod| state.is_on_silent_node(pod)) => {
+            changes.push(Awaited::Strays(key.namespace));
+        }
+        (ObjectKind::Node, key) if state.is_silent(&key.name.shared().into()) => {
+            let node = key.name.shared().into();
+            let namespaces: BTreeSet<_> = state.pods_on(&node).map(|(pod, _)| pod.namespace.clone()).collect();
+            changes.extend(namespaces.into_iter().map(Awaited::Strays));
+        }
+        _ => {}
+    }
 }
 
 impl Dirty {

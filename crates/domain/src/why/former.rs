@@ -75,7 +75,7 @@ fn add_evidence(state: &State, key: &Key, found: &mut Explanation) {
         let node = &left.node;
         nodes.insert(node);
         found.evidence.push(format!(
-            "a user force-deleted the copy of {} on {node}, and {node} has not reported the end of its processes (uid {})",
+            "a user declared the copy of {} on {node} dead, and {node} has not reported the end of its processes (uid {})",
             display_name(former),
             crate::uid_text(&state.cluster, uid)
         ));

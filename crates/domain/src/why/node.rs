@@ -1,6 +1,6 @@
 //! Why a node is as it is.
 
-use super::{Exit, Explanation, Reason, roll_call, seconds, stall};
+use super::{Exit, Explanation, Reason, outdated, roll_call, seconds};
 use crate::draft::display_name;
 use crate::id::NodeName;
 use crate::state::State;
@@ -10,7 +10,7 @@ pub(super) fn explain(state: &State, name: &NodeName) -> Option<Explanation> {
     let held = state.pods_on(name).filter(|(_, pod)| pod.hold.is_some()).map(|(key, _)| display_name(key));
     let running = state.pods_on(name).count();
     let former = state.former_pods_on(name).map(|(key, ..)| {
-        format!("a former copy of pod {}, which a user force-deleted, may still run on it", display_name(key))
+        format!("a former copy of pod {}, which a user declared dead, may still run on it", display_name(key))
     });
     let former: Vec<String> = former.collect();
     let found = match (&node.unreachable, &node.shutdown) {
@@ -53,6 +53,6 @@ pub(super) fn explain(state: &State, name: &NodeName) -> Option<Explanation> {
         },
         (None, None) => Explanation { sentence: format!("node {name} is Ready"), ..Explanation::default() },
     };
-    let found = roll_call::explain_node(state, name).or_else(|| stall::explain_node(state, name)).unwrap_or(found);
+    let found = roll_call::explain_node(state, name).or_else(|| outdated::explain_node(state, name)).unwrap_or(found);
     Some(Explanation { evidence: [found.evidence, former].concat(), ..found })
 }

@@ -1,6 +1,6 @@
 //! Why a pod is as it is.
 
-use super::{Exit, Explanation, Reason, claim, csi, listed, roll_call, seconds, stall, volume, workload};
+use super::{Exit, Explanation, Reason, claim, csi, listed, outdated, roll_call, seconds, volume, workload};
 use crate::draft::display_name;
 use crate::driver::REASON_NOT_CLEANED;
 use crate::id::{Key, NodeName};
@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 const AVOIDERS_NAMED_MAX: usize = 8;
 
 pub(super) fn explain(state: &State, key: &Key, pod: &Pod) -> Explanation {
-    stall::with_node_of_pod(state, key, pod, explain_record(state, key, pod))
+    outdated::with_node_of_pod(state, key, pod, explain_record(state, key, pod))
 }
 
 /// Explains a pod as its agent has last reported it.

@@ -50,7 +50,7 @@ pub fn problems(state: &State, namespace: Option<&str>) -> Vec<Problem> {
     problems
 }
 
-/// One problem for each node on which force-deleted pods may still run. Their successors may be as wanted, or have problems of
+/// One problem for each node on which former copies of pods may still run. Their successors may be as wanted, or have problems of
 /// their own.
 fn former_copies<'a>(copies: impl Iterator<Item = (&'a Key, &'a LeftBehind)>) -> impl Iterator<Item = Problem> {
     let mut by_node: BTreeMap<&NodeName, (&Key, usize)> = BTreeMap::new();
@@ -59,7 +59,7 @@ fn former_copies<'a>(copies: impl Iterator<Item = (&'a Key, &'a LeftBehind)>) ->
     }
     by_node.into_iter().map(|(node, (first, count))| Problem {
         reason: Reason::FormerCopyMayRun,
-        summary: format!("may run twice: a force-deleted copy may still run on node {node}"),
+        summary: format!("may run twice: a former copy may still run on node {node}"),
         kind: ObjectKind::Pod,
         first: first.clone(),
         count,
@@ -124,8 +124,9 @@ fn summary(state: &State, key: &Key, explanation: &Explanation) -> Option<String
         Reason::ClaimFinalizing | Reason::Finalizing => "not deleted yet: kept by its finalizers".to_owned(),
         Reason::NodeUnreachable => "unreachable".to_owned(),
         // The node is listed itself.
-        Reason::NodeStalled if blocking.is_some() => return None,
+        Reason::NodeStalled | Reason::NodeSilent if blocking.is_some() => return None,
         Reason::NodeStalled => "its agent is stalled: the status of its pods may be outdated".to_owned(),
+        Reason::NodeSilent => "silent: its lease is over, and the status of its pods may be outdated".to_owned(),
         Reason::NodeShuttingDown => "shutting down".to_owned(),
         Reason::NodeShutDown => "shut down".to_owned(),
         Reason::NodeEndsLeftovers => "stops old pods before it gets new ones".to_owned(),

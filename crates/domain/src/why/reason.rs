@@ -43,7 +43,7 @@ reasons! {
     PodFinalizing,
     /// The cluster continues from older data, and asks its nodes which pods run. Nodes that have not answered have it, too.
     RollCall,
-    /// A user has force-deleted a copy of it, which may still run.
+    /// A user has declared a copy of it dead, which may still run.
     FormerCopyMayRun,
 
     // Sets.
@@ -107,6 +107,8 @@ reasons! {
     NodeEndsLeftovers,
     /// Its agent sends only fallback heartbeats. Its ready pods and their workloads have this reason, too.
     NodeStalled,
+    /// Its lease is over, and it still shows as Ready. Its ready pods and their workloads have this reason, too.
+    NodeSilent,
 
     // Objects of any kind.
     /// It is to go, and its finalizers keep it.

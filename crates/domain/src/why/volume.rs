@@ -50,7 +50,8 @@ pub(super) fn holders(state: &State, pod: &Pod) -> Vec<Holder> {
             if !pod::is_as_wanted(other) {
                 evidence = format!("{evidence}; {}", found.sentence);
             }
-            let exits = if other.hold.is_some() || state.awaits_unmount(other) { found.exits } else { Vec::new() };
+            let is_stuck = other.hold.is_some() || state.is_on_silent_node(other) || state.awaits_unmount(other);
+            let exits = if is_stuck { found.exits } else { Vec::new() };
             holders.push(Holder { pod: other_key.clone(), evidence, exits });
         }
     }

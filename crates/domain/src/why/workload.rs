@@ -38,7 +38,7 @@ pub(super) fn explain_replica_set(state: &State, key: &Key, set: &Workload) -> E
     let name = format!("replicaset {}", display_name(key));
     let pods: Vec<_> = state.pods_of(key, set).collect();
     let strays: Vec<_> = state.strays_of_set(key, set).into_iter().collect();
-    explain_pods(state, &name, set, &pods, &strays)
+    explain_pods(state, &name, set, &pods, &strays, state.silent_place_keeper(key, state.governing_spec(key, set)))
 }
 
 pub(super) fn explain_deployment(state: &State, key: &Key, deployment: &Workload) -> Explanation {
@@ -58,7 +58,7 @@ pub(super) fn explain_deployment(state: &State, key: &Key, deployment: &Workload
         return Explanation { reason: Reason::RolloutPaused, sentence, ..Explanation::default() };
     }
     old.extend(strays);
-    explain_pods(state, &name, deployment, &new, &old)
+    explain_pods(state, &name, deployment, &new, &old, state.silent_place_keeper(key, &deployment.spec))
 }
 
 /// Explains a workload by a pod that it waits for.
@@ -77,7 +77,15 @@ pub(super) fn waits_for(
 type Pods<'a> = [(&'a Key, &'a Arc<Pod>)];
 
 /// Explains a workload by its first pod that is in the way. `old` has those of former templates and replica sets.
-fn explain_pods(state: &State, name: &str, workload: &Workload, new: &Pods<'_>, old: &Pods<'_>) -> Explanation {
+/// `silent` keeps it from making pods.
+fn explain_pods(
+    state: &State,
+    name: &str,
+    workload: &Workload,
+    new: &Pods<'_>,
+    old: &Pods<'_>,
+    silent: Option<(&Key, &Arc<Pod>)>,
+) -> Explanation {
     let (all, wanted) = (|| new.iter().chain(old), workload.spec.replicas);
     let waits = |reason, what: &str, pod: &(&Key, &Arc<Pod>)| waits_for(state, name, reason, what, *pod);
     let keeps_place = |(key, pod): &&(&Key, &Arc<Pod>)| {
@@ -90,6 +98,9 @@ fn explain_pods(state: &State, name: &str, workload: &Workload, new: &Pods<'_>, 
         return waits(Reason::WaitsForPod, "is available", unwell);
     }
     let count = new.iter().filter(|(_, pod)| pod.is_replica()).count();
+    if let Some(silent) = silent.filter(|_| count < wanted as usize) {
+        return waits(Reason::WaitsForPod, "returns or is gone", &silent);
+    }
     let former = old.iter().filter(|(_, pod)| pod.is_replica() || count < wanted as usize);
     if let Some(former) = former.min_by_key(|(_, pod)| pod::is_as_wanted(pod)) {
         return waits(Reason::WaitsForPodToGo, "is gone", former);

@@ -78,6 +78,7 @@ fn a_token_for_joining_works_once() {
         actor: "user".into(),
         caller: "token/n8".into(),
         id: Some(id.into()),
+        is_plain: false,
         expected: None,
         command: command.clone(),
     };
@@ -213,7 +214,14 @@ fn the_newest_authority_signs_and_the_last_one_stays() {
 fn the_caller_is_recorded_for_the_events_of_its_request_alone() {
     let mut story = Story::with_nodes(2);
     let command = Command::ApplySet { set: key("web"), labels: [].into(), annotations: [].into(), spec: set(1) };
-    let request = Request { actor: "user".into(), caller: "token/anna".into(), id: None, expected: None, command };
+    let request = Request {
+        actor: "user".into(),
+        caller: "token/anna".into(),
+        id: None,
+        is_plain: false,
+        expected: None,
+        command,
+    };
     let Ok(Outcome::Committed(batch)) = story.draft.submit(&request, 100) else { panic!("it is new") };
     let callers: Vec<_> = (0..batch.events.len()).map(|index| batch.called_by(index)).collect();
     assert_eq!((callers[0], callers[callers.len() - 1]), ("token/anna", ""), "{batch:#?}");

@@ -86,7 +86,11 @@ fn no_exit_passes_by_a_finalizer() {
         |story, node| {
             story.cut.clear();
             story.register(node, "boot-2", &[]).expect("a new boot is welcome");
-            RemovalCause::NodeRestarted { old: "boot-1".into(), new: "boot-2".into() }
+            RemovalCause::NodeRestarted {
+                old: "boot-1".into(),
+                new: "boot-2".into(),
+                witness: domain::event::Witness::Agent,
+            }
         },
     ];
     for exit in exits {

@@ -370,7 +370,7 @@ impl World {
     /// Submits a command, which may be refused, and checks the result.
     fn submit(&mut self, command: Command) {
         self.now_ms += 1;
-        let request = Request { actor: "test".into(), caller: "".into(), id: None, expected: None, command };
+        let request = Request::new("test", command);
         let Ok(Outcome::Committed(batch)) = self.draft.submit(&request, self.now_ms) else { return };
         let before = self.follower.clone();
         self.touched.note(&before, &batch);
@@ -724,7 +724,7 @@ impl World {
         self.silence(node);
         self.reboot(node);
         let new_boot = format!("boot-{}", self.boots[node]).into();
-        self.submit(Command::ConfirmRestart { node: node.into(), ended_boot, new_boot });
+        self.submit(Command::ConfirmRestart { node: node.into(), ended_boot, new_boot, is_proven: true });
     }
 
     fn heal(&mut self, node: &'static str) {

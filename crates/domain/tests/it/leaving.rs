@@ -75,7 +75,7 @@ fn leave(story: &mut Story, pod: &str, way: Way) {
         Way::ConfirmedRestart => {
             story.partition(&node);
             let (ended_boot, new_boot) = (record.boot_id.clone(), "boot-2".into());
-            story.ask(Command::ConfirmRestart { node: node.as_str().into(), ended_boot, new_boot });
+            story.ask(Command::ConfirmRestart { node: node.as_str().into(), ended_boot, new_boot, is_proven: true });
             story.cut.clear();
             story.register(&node, "boot-2", &[]).expect("the next boot is welcome");
         }

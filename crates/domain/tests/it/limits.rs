@@ -90,8 +90,7 @@ fn pass_time(story: &mut Story) -> usize {
     let mut count = 0;
     while story.draft.has_postponed() {
         story.now_ms += 200;
-        let request =
-            Request { actor: "clock".into(), caller: "".into(), id: None, expected: None, command: Command::PassTime };
+        let request = Request::new("clock", Command::PassTime);
         story.draft.submit(&request, story.now_ms).expect("time passes");
         count += 1;
         assert!(count < 1_000, "it does not come to an end");

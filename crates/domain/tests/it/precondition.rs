@@ -115,8 +115,14 @@ fn a_request_id_repeats_only_its_own_change() {
     let mut story = running(1);
     let mut send = |id: RequestId, replicas| {
         let command = Command::ScaleSet { set: key("web"), replicas, current: None, force_unready: false };
-        let request =
-            domain::Request { actor: "test".into(), caller: "".into(), id: Some(id), expected: None, command };
+        let request = domain::Request {
+            actor: "test".into(),
+            caller: "".into(),
+            id: Some(id),
+            is_plain: false,
+            expected: None,
+            command,
+        };
         story.draft.submit(&request, story.now_ms)
     };
     let Ok(Outcome::Committed(first)) = send(RequestId::of_change("job", 2), 2) else { panic!("it is a change") };

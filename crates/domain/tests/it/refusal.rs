@@ -161,7 +161,7 @@ fn a_new_boot_proves_that_the_old_processes_are_dead() {
 
 fn confirm_restart(story: &mut Story, node: &str, [ended, new]: [&str; 2]) -> Result<Outcome, Rejection> {
     let (ended_boot, new_boot) = (ended.into(), new.into());
-    story.submit(Command::ConfirmRestart { node: node.into(), ended_boot, new_boot })
+    story.submit(Command::ConfirmRestart { node: node.into(), ended_boot, new_boot, is_proven: true })
 }
 
 #[test]
@@ -185,11 +185,37 @@ fn a_confirmed_restart_moves_the_pod_while_its_node_is_still_cut_off() {
 }
 
 #[test]
+fn only_an_asserted_restart_leaves_former_copies() {
+    for is_proven in [false, true] {
+        let (mut story, uid, node) = held();
+        story.ask(Command::RaiseEventLevel { level: domain::EventLevel::NEWEST });
+        let confirmation = Command::ConfirmRestart {
+            node: node_name(&node),
+            ended_boot: "boot-1".into(),
+            new_boot: "".into(),
+            is_proven,
+        };
+        story.ask(confirmation.clone());
+        story.settle();
+        assert_ne!(story.uid("web-1"), uid);
+        let is_assertion = |event: &Event| matches!(event, Event::PodRemoved { cause, .. } if cause.is_assertion());
+        assert_eq!(story.log.iter().any(is_assertion), !is_proven);
+
+        // The same word again is no evidence either.
+        story.submit(confirmation).unwrap();
+        let copies = |story: &Story| story.draft.state().former_copies(&key("web-1")).count();
+        assert_eq!(copies(&story), usize::from(!is_proven));
+        story.register(&node, "boot-2", &[]).unwrap();
+        assert_eq!(copies(&story), 0);
+    }
+}
+
+#[test]
 fn a_restart_is_confirmed_only_for_the_boot_that_an_unreachable_node_was_in() {
     let (mut story, uid, node) = held();
     for boots in [["boot-0", "boot-2"], ["boot-2", "boot-3"]] {
         let refused = confirm_restart(&mut story, &node, boots).unwrap_err();
-        assert!(matches!(refused, Rejection::FollowsOtherBoot { .. }), "{refused}");
+        assert!(matches!(refused, Rejection::OtherBootEnded { .. }), "{refused}");
     }
     is_still_held(&story, uid, &node);
     let reachable = story.node_of("web-0");
@@ -387,6 +413,7 @@ fn a_retried_request_is_applied_once() {
         actor: "user".into(),
         caller: "".into(),
         id: Some("attempt-1".into()),
+        is_plain: false,
         expected: None,
         command: Command::ScaleSet { set: key("web"), replicas: 2, current: None, force_unready: false },
     };

@@ -123,6 +123,7 @@ fn case(reason: Reason) -> Case {
         | Reason::NodeShutDown
         | Reason::NodeCordoned
         | Reason::NodeStalled
+        | Reason::NodeSilent
         | Reason::NodeEndsLeftovers => node_case(reason),
         Reason::Finalizing | Reason::WaitsForDependent => deletion_case(reason),
         Reason::JobFailed | Reason::Suspended => {
@@ -321,6 +322,10 @@ fn node_case(reason: Reason) -> Case {
         Reason::NodeStalled => {
             story.ask(Command::RaiseEventLevel { level: EventLevel::NEWEST });
             crate::stalls::note(&mut story, "n1", true);
+        }
+        Reason::NodeSilent => {
+            story.ask(Command::RaiseEventLevel { level: EventLevel::NEWEST });
+            story.set_silent("n1", true);
         }
         Reason::NodeCordoned => drop(story.ask(Command::CordonNode { node: "n1".into() })),
         Reason::NodeEndsLeftovers => {

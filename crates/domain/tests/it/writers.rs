@@ -89,6 +89,21 @@ fn a_second_writer_starts_only_where_the_modes_allow_it() {
 }
 
 #[test]
+fn a_writer_on_a_silent_node_counts_as_held() {
+    for (of_volume, of_claim, expected) in [("OM", "O", false), ("OR", "R", false), ("OM", "M", true)] {
+        let mut story = with_volume(DRIVER_DIR, of_volume, of_claim);
+        assert!(start(&mut story, "first", "n1", false));
+        story.rest();
+        story.set_silent("n1", true);
+        assert_eq!(start(&mut story, "second", "n2", false), expected, "{of_volume}, {of_claim}");
+        let why = story.why(&object(ObjectKind::Pod, "second"));
+        assert_eq!(why.sentence.contains("whose node is silent"), !expected, "{why:?}");
+        story.set_silent("n1", false);
+        assert!(is_placed(&story, "second"), "{of_volume}, {of_claim}");
+    }
+}
+
+#[test]
 fn readers_and_one_writer_share_a_volume_that_several_nodes_may_read() {
     for (first_reads, second_reads) in [(true, false), (false, true), (true, true)] {
         let mut story = with_volume(DRIVER_DIR, "OR", "O");

@@ -197,7 +197,12 @@ fn sentence(event: &Event, state: &State, caller: &str) -> Option<String> {
         Event::NodeUnreachable { node, .. } => format!(
             "The servers have not heard from {node} for too long. They cannot tell whether it is dead or cut off."
         ),
-        Event::NodeReturned { node, .. } => format!("The servers hear from {node} again."),
+        Event::NodeSilent { node } => {
+            format!("The lease of {node} is over. As in Kubernetes, it stays Ready for a while.")
+        }
+        Event::NodeReturned { node, .. } | Event::NodeSilenceEnded { node } => {
+            format!("The servers hear from {node} again.")
+        }
         Event::NodeRegistered { node, .. } if state.nodes.contains_key(node) => {
             format!("{node} is back, after a restart.")
         }
@@ -224,6 +229,12 @@ fn sentence(event: &Event, state: &State, caller: &str) -> Option<String> {
                     )
                 }
                 RemovalCause::NodeRemoved => format!("{name} counts as dead with its node. {then}."),
+                RemovalCause::NodeRestarted { .. } if cause.is_assertion() => {
+                    format!(
+                        "{} says that the node of {name} has restarted. Holdfast cannot verify that. {then}.",
+                        caller()
+                    )
+                }
                 RemovalCause::NodeRestarted { .. } => {
                     format!("The node of {name} has restarted, so its processes are certainly dead. {then}.")
                 }

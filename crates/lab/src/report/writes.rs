@@ -137,12 +137,10 @@ pub(super) fn of(trace: &Trace, secrets: &Secrets) -> Activity {
 }
 
 const fn is_exit(event: &Event) -> bool {
-    matches!(
-        event,
-        Event::NodeRemoved { .. }
-            | Event::PodRemoved { cause: RemovalCause::ForceDeleted, .. }
-            | Event::PodEnded { cause: RemovalCause::ForceDeleted, .. }
-    )
+    match event {
+        Event::PodRemoved { cause, .. } | Event::PodEnded { cause, .. } => cause.leaves_former_copy(),
+        _ => matches!(event, Event::NodeRemoved { .. }),
+    }
 }
 
 /// The objects of a batch that the report follows, each with its caller: the one that an account has written, and all leases

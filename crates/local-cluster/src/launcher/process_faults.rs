@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use fault_hooks::DiskFault;
+use fault_hooks::Observation;
 use faults::{Fault, FaultKind, ProcessName};
 use rustix::process::Signal;
 
@@ -56,10 +57,12 @@ impl Launcher {
 
     /// The new id is written before the agent starts, so that no later start uses the boot id whose processes are gone.
     pub(super) fn renew_boot_id(&mut self, target: ProcessName) -> anyhow::Result<()> {
-        if let Some(node) = self.parts.file.nodes.get_mut(&target) {
-            node.boot_id = random_hex()?;
-        }
-        self.parts.file.write(&self.parts.layout)
+        let Some(node) = self.parts.file.nodes.get_mut(&target) else { return Ok(()) };
+        let boot_id = std::mem::replace(&mut node.boot_id, random_hex()?);
+        self.parts.file.write(&self.parts.layout)?;
+        let fact = Observation::BootEnded { at_ms: fault_hooks::true_ms(), node: target.to_string(), boot_id };
+        crate::record::note(&self.parts.layout, &fact);
+        Ok(())
     }
 
     pub(super) fn pause(&mut self, target: ProcessName) -> anyhow::Result<()> {

@@ -5,8 +5,8 @@ use crate::json::elements;
 use crate::objects::template_place;
 use crate::pod::hold_message;
 use domain::extra::Propagation;
-use domain::id::{Key, NodeName};
-use domain::object::{Binding, Pod};
+use domain::id::{Key, NodeName, VolumeName};
+use domain::object::{Binding, Pod, Volume};
 use domain::record::{Record, Value as Typed};
 use domain::workload::WorkloadKind;
 use domain::{Command, ObjectKind, State, StoredKind};
@@ -138,11 +138,41 @@ pub(super) fn of_deletion(state: &State, record: &Record, how: &Deletion) -> Vec
     held.into_iter().filter_map(waits).take(1).collect()
 }
 
+/// The warnings after the confirmation of a restart: none if that was proven, because no former copy is left then.
+#[must_use]
+pub fn restart_warnings(state: &State, node: &NodeName) -> Vec<String> {
+    let count = state.former_pods_on(node).count();
+    if count == 0 {
+        return Vec::new();
+    }
+    let assertion = format!(
+        "you assert that every process of the former boot of node {node} is dead. If one of its {count} pods still runs, two copies \
+         may write to the same volume"
+    );
+    let written =
+        state.former_pods_on(node).flat_map(|(key, _, left)| left.volumes.iter().map(move |one| (key, &one.name)));
+    let mut volumes: Vec<_> = written
+        .filter_map(|(key, name)| {
+            let (is_refused, words) = fencing(state, name, state.volumes.get(name)?, node);
+            Some((is_refused, format!("pod {}: {words}", key.name)))
+        })
+        .collect();
+    volumes.sort_by_key(|(is_refused, _)| *is_refused);
+    let rest = (volumes.len() > PODS_MAX).then(|| format!("{} more volumes are left out", volumes.len() - PODS_MAX));
+    [assertion].into_iter().chain(volumes.into_iter().take(PODS_MAX).map(|(_, words)| words)).chain(rest).collect()
+}
+
+/// Whether a volume refuses a former writer on a node, and a sentence about that.
+fn fencing(state: &State, name: &VolumeName, volume: &Volume, node: &NodeName) -> (bool, String) {
+    let old_writer = state.old_writer(volume, node);
+    (old_writer.is_refused, format!("driver {} of volume {name} {}", volume.spec.driver, old_writer.words))
+}
+
 fn forced(state: &State, key: &Key, pod: &Pod) -> Vec<String> {
     let Some(Binding { node, .. }) = &pod.binding else { return Vec::new() };
     let name = &key.name;
     let storage = storage(state, pod);
-    if pod.hold.is_some() {
+    if pod.hold.is_some() || state.is_on_silent_node(pod) {
         return vec![format!("you assert that pod {name} is dead, and it may still run on node {node}: {storage}")];
     }
     let awaited = if state.awaits_unmount(pod) { "has unmounted its volumes" } else { "reports its end" };
@@ -153,10 +183,7 @@ fn forced(state: &State, key: &Key, pod: &Pod) -> Vec<String> {
 
 /// Whether the volumes of a pod keep it out once it is given up. Those that do not come first, because a long warning is cut.
 fn storage(state: &State, pod: &Pod) -> String {
-    let sentence = |(name, volume): (_, &Arc<domain::object::Volume>)| {
-        let old_writer = state.old_writer(volume, &pod.binding.as_ref()?.node);
-        Some((old_writer.is_refused, format!("driver {} of volume {name} {}", volume.spec.driver, old_writer.words)))
-    };
+    let sentence = |(name, volume): (_, &Arc<Volume>)| Some(fencing(state, name, volume, &pod.binding.as_ref()?.node));
     let mut volumes: Vec<_> = state.volumes_of(pod).filter_map(sentence).collect();
     volumes.sort_by_key(|(is_refused, _)| *is_refused);
     let volumes: Vec<String> = volumes.into_iter().map(|(_, sentence)| sentence).collect();

@@ -36,6 +36,7 @@ use crate::custom::DEFINITION;
 use crate::json::{has_same_body, put, text};
 use crate::objects;
 use crate::resource::{Item, Resource};
+pub use advice::restart_warnings;
 use api::patch::PatchKind;
 pub use deletion::Deletion;
 use domain::id::{Key, Revision};

@@ -105,9 +105,7 @@ impl Cluster {
     }
 
     fn submit(&mut self, command: Command) {
-        self.0
-            .submit(&Request { actor: "user".into(), caller: "".into(), id: None, expected: None, command }, 1)
-            .unwrap();
+        self.0.submit(&Request::new("user", command), 1).unwrap();
     }
 
     /// Returns whether the write has made a revision. Each has another time.
@@ -131,8 +129,14 @@ impl Cluster {
         let now_ms = 1_000 * self.0.state().revision.0;
         let mut plan = write.plan(self.0.state(), now_ms).map_err(|refusal| refusal.message)?;
         let Some(command) = plan.command.take() else { return Ok(false) };
-        let request =
-            Request { actor: "user".into(), caller: "".into(), id: None, expected: Some(plan.expected()), command };
+        let request = Request {
+            actor: "user".into(),
+            caller: "".into(),
+            id: None,
+            is_plain: false,
+            expected: Some(plan.expected()),
+            command,
+        };
         Ok(matches!(self.0.submit(&request, now_ms).map_err(|rejection| rejection.to_string())?, Outcome::Committed(_)))
     }
 
@@ -479,7 +483,7 @@ fn a_pod_takes_its_own_export_and_no_other_pull_policy() {
         let Object::Pod(wire) = manifest::read_json(object).unwrap().0 else { panic!("{object}") };
         let (pod, template) = api::convert::pod_from_wire(&wire).unwrap();
         let command = Command::ApplyPod { pod, template: Arc::new(template) };
-        let request = Request { actor: "user".into(), caller: "".into(), id: None, expected: None, command };
+        let request = Request::new("user", command);
         let is_taken = cluster.0.submit(&request, 1).is_ok();
         (
             is_taken,

@@ -49,7 +49,7 @@ impl Guard {
                 let (fingerprint, pem) = (own.fingerprint().to_string().into(), own.to_pem().into());
                 let command = Command::AddAuthority { fingerprint, pem };
                 let (actor, caller) = (caller.clone(), caller.clone());
-                let request = domain::Request { actor, caller, id: None, expected: None, command };
+                let request = domain::Request { actor, caller, id: None, is_plain: false, expected: None, command };
                 if let Err(error) = forward.change(Box::new(request), Instant::now() + PATIENCE).await {
                     tracing::warn!(reason = error.message(), "the cluster does not have its authority yet");
                 }

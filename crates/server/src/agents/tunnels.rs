@@ -472,7 +472,7 @@ impl Tunnels {
         }
     }
 
-    /// Refuses the tunnel if the state shows that the node does not exist or is unreachable.
+    /// Refuses the tunnel if the state shows that the node does not exist, or is silent or unreachable.
     pub(super) fn check_reachable(&self, name: &NodeName) -> Result<(), ApiError> {
         let state = self.core.state();
         let Some(node) = state.nodes.get(name) else {
@@ -483,6 +483,7 @@ impl Tunnels {
                 let since = api::time::format_ms(silence.heard_at_ms);
                 Err(unreachable(name.as_str(), &format!("the last message from its agent came at {since}")))
             }
+            None if node.silence.is_some() => Err(unreachable(name.as_str(), "its lease is over")),
             None => Ok(()),
         }
     }

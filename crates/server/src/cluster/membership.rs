@@ -131,7 +131,8 @@ async fn record_name(config: &ServerConfig, forward: &Forward) {
 /// Makes one attempt, and pauses after a failure. Returns whether the change is done.
 async fn record(server: ServerId, command: Command, forward: &Forward) -> bool {
     let actor = Role::Server.key(&server.name());
-    let request = Box::new(domain::Request { caller: actor.clone(), actor, id: None, expected: None, command });
+    let request =
+        Box::new(domain::Request { caller: actor.clone(), actor, id: None, is_plain: false, expected: None, command });
     let Err(status) = forward.change(request, Instant::now() + PATIENCE).await else { return true };
     tracing::warn!(reason = status.message(), "the cluster has not recorded the address or the name of a server yet");
     tokio::time::sleep(PAUSE).await;

@@ -4,7 +4,7 @@
 use crate::cluster::peers::Channels;
 use crate::engine::admission::Admission;
 use crate::engine::core::{Core, CoreResponse, Topology, call_error};
-use crate::engine::retries::Retries;
+use crate::engine::retries::{Retries, is_plain_call};
 use api::internal::ProposeRequest;
 use api::internal::peer_client::PeerClient;
 use api::{ApiError, reason};
@@ -64,8 +64,9 @@ impl Forward {
         mut request: Box<Request>,
         until: Instant,
     ) -> Result<(Reply, Arc<State>), ApiError> {
-        if request.id.is_none() {
-            request.id = Some(draw_request_id()?);
+        match request.id {
+            Some(_) => request.is_plain = is_plain_call(),
+            None => request.id = Some(draw_request_id()?),
         }
         let _place = self.admission.enter(until).await?;
         let retries = Retries::new(self.core.status().revision);

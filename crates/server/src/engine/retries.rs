@@ -20,6 +20,11 @@ fn client_sent_after() -> Option<Revision> {
     CLIENT_SENT_AFTER.try_with(|revision| *revision).ok().flatten()
 }
 
+/// Whether the present call is unary, and names no revision. The changes of a stream are executed outside of its call.
+pub(super) fn is_plain_call() -> bool {
+    CLIENT_SENT_AFTER.try_with(Option::is_none).unwrap_or(false)
+}
+
 /// Rejects the present call if a state would not remember its earlier attempts. Otherwise a creation that has succeeded could
 /// end with "already exists".
 pub(crate) fn check_remembered(state: &State, id: Option<&RequestId>) -> Result<(), ApiError> {

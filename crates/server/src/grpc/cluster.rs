@@ -108,7 +108,11 @@ impl Api {
             members: self.members(state),
             nodes: count(state.nodes.len()),
             nodes_ready: count(
-                state.nodes.values().filter(|node| node.unreachable.is_none() && node.stall.is_none()).count(),
+                state
+                    .nodes
+                    .values()
+                    .filter(|node| node.unreachable.is_none() && node.silence.is_none() && node.stall.is_none())
+                    .count(),
             ),
             pods: count(state.pods.len()),
             pods_ready: count(state.pods.values().filter(|pod| pod.is_ready()).count()),

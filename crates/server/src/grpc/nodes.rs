@@ -6,7 +6,7 @@ use crate::engine::core::Core;
 use api::v1;
 use control_core::watch::Poll;
 use domain::Event;
-use domain::id::Revision;
+use domain::id::{NodeName, Revision};
 use tonic::{Request, Response, Status};
 
 #[derive(Clone, Debug)]
@@ -37,7 +37,12 @@ impl v1::nodes_server::Nodes for Nodes {
         &self,
         request: Request<v1::ConfirmRestartRequest>,
     ) -> Result<Response<v1::NodeReply>, Status> {
-        changed(&self.0.execute(request, requests::confirm_restart).await?)
+        let v1::ConfirmRestartRequest { name, ended_boot_id, .. } = request.get_ref().clone();
+        let node = NodeName::new(&name);
+        let is_proven = has_launcher_ended(name, ended_boot_id).await;
+        let mut outcome = self.0.execute(request, |request| requests::confirm_restart(request, is_proven)).await?;
+        outcome.warnings.extend(resources::write::restart_warnings(&outcome.committed.state, &node));
+        changed(&outcome)
     }
 
     async fn remove(&self, request: Request<v1::NodeRequest>) -> Result<Response<v1::RemoveNodeReply>, Status> {
@@ -49,6 +54,15 @@ impl v1::nodes_server::Nodes for Nodes {
             warnings: outcome.warnings,
         }))
     }
+}
+
+/// Whether the records of a local cluster prove that a boot has ended. An exit must work even if they cannot be read.
+async fn has_launcher_ended(node: String, boot_id: String) -> bool {
+    let read = tokio::task::spawn_blocking(move || fault_hooks::has_launcher_ended(&node, &boot_id)).await;
+    read.unwrap_or_else(|error| Err(error.into())).unwrap_or_else(|error| {
+        tracing::warn!(%error, "the records of the launcher cannot be read, so a restart counts as an assertion");
+        false
+    })
 }
 
 /// The pods that were removed in the batch of `revision`, if it is still in memory.

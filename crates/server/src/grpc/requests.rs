@@ -146,13 +146,17 @@ pub(super) fn uncordon(request: v1::NodeRequest) -> Result<Change, ApiError> {
     patch_node(&request.name, |node| Command::UncordonNode { node }, options!(request))
 }
 
-pub(super) fn confirm_restart(request: v1::ConfirmRestartRequest) -> Result<Change, ApiError> {
-    let boot = |field, id: &str| {
-        if id.is_empty() { Err(ApiError::invalid(field, "must be given")) } else { Ok(BootId::new(id)) }
-    };
-    let ended_boot = boot("endedBootId", &request.ended_boot_id)?;
-    let new_boot = boot("bootId", &request.boot_id)?;
-    patch_node(&request.name, |node| Command::ConfirmRestart { node, ended_boot, new_boot }, options!(request))
+pub(super) fn confirm_restart(request: v1::ConfirmRestartRequest, is_proven: bool) -> Result<Change, ApiError> {
+    if request.ended_boot_id.is_empty() {
+        return Err(ApiError::invalid("endedBootId", "must be given"));
+    }
+    if request.boot_id == request.ended_boot_id {
+        return Err(ApiError::invalid("bootId", "must differ from endedBootId, or be empty for a machine that is off"));
+    }
+    let ended_boot = BootId::new(&request.ended_boot_id);
+    let new_boot = BootId::new(&request.boot_id);
+    let command = |node| Command::ConfirmRestart { node, ended_boot, new_boot, is_proven };
+    patch_node(&request.name, command, options!(request))
 }
 
 pub(super) fn remove_node(request: v1::NodeRequest) -> Result<Change, ApiError> {

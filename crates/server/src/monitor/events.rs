@@ -178,15 +178,18 @@ fn log(revision: u64, event: &Event, is_warning: bool) {
 /// `None` for the events of daily work, which are not logged.
 fn is_warning(event: &Event) -> Option<bool> {
     match event {
-        Event::NodeUnreachable { .. } | Event::NodeStalled { .. } | Event::PodHeld { .. } | Event::ClaimLost { .. } => {
-            Some(true)
-        }
+        Event::NodeUnreachable { .. }
+        | Event::NodeSilent { .. }
+        | Event::NodeStalled { .. }
+        | Event::PodHeld { .. }
+        | Event::ClaimLost { .. } => Some(true),
         Event::PodRemoved { cause, .. } | Event::PodEnded { cause, .. } if cause.is_assertion() => Some(true),
         Event::RollCallBegan { .. } => Some(true),
         Event::RollCallEnded { is_asserted } => Some(*is_asserted),
         Event::NodeRegistered { .. }
         | Event::NodeReturned { .. }
         | Event::NodeStallEnded { .. }
+        | Event::NodeSilenceEnded { .. }
         | Event::NodeRemoved { .. }
         | Event::NodeShutdownBegan { .. }
         | Event::PodResumed { .. }

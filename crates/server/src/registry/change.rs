@@ -125,10 +125,7 @@ impl Registry {
             return None;
         }
         let subresource = match &change.mutation {
-            Mutation::Command(
-                Command::DeletePod { force: true, .. } | Command::RemoveNode { .. } | Command::ConfirmRestart { .. },
-                _,
-            ) => return None,
+            Mutation::Command(command, _) if command.is_exit() => return None,
             Mutation::Command(command, _) => Equivalent::subresource(command),
             Mutation::Edit(_) => "",
         };
@@ -189,8 +186,12 @@ impl Registry {
         deadline: Instant,
     ) -> Result<Committed, ApiError> {
         let id = request_id_of(request_id, |checksum| add_command(checksum, &command, &Defaulting::None))?;
-        commit(&self.forward, Box::new(Request { actor: USER.into(), caller, id, expected: None, command }), deadline)
-            .await
+        commit(
+            &self.forward,
+            Box::new(Request { actor: USER.into(), caller, id, is_plain: false, expected: None, command }),
+            deadline,
+        )
+        .await
     }
 }
 
@@ -353,6 +354,7 @@ impl Inner {
                 actor: USER.into(),
                 caller: caller.clone(),
                 id: self.id,
+                is_plain: false,
                 expected: self.expected,
                 command,
             }),
@@ -378,7 +380,7 @@ impl Inner {
     }
 
     fn request(&self, caller: Name, command: Command, expected: Option<Revision>) -> Request {
-        Request { actor: USER.into(), caller, id: self.id.clone(), expected, command }
+        Request { actor: USER.into(), caller, id: self.id.clone(), is_plain: false, expected, command }
     }
 
     /// Completes the command from `state`. The request is refused if the object has changed when it is executed.
@@ -408,7 +410,7 @@ impl Inner {
 async fn dry_run(state: Arc<State>, request: Request) -> Result<Committed, ApiError> {
     let decide = move || {
         let mut draft = Draft::new(State::clone(&state));
-        let outcome = draft.submit(&request, state.at_ms.max(now_ms()))?;
+        let outcome = draft.try_out(&request, state.at_ms.max(now_ms()))?;
         let changed = !matches!(outcome, domain::Outcome::Unchanged(_));
         Ok(Committed { revision: state.revision, state: Arc::new(draft.state().clone()), changed })
     };

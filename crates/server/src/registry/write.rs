@@ -317,6 +317,7 @@ impl Attempt {
             actor: USER.into(),
             caller: self.caller.clone(),
             id: self.id.clone(),
+            is_plain: false,
             expected: Some(plan.expected()),
             command,
         }
@@ -350,7 +351,7 @@ impl Attempt {
     fn dry_run(&self, mut plan: Plan) -> Result<Written, WriteError> {
         let mut draft = Draft::new((*self.state).clone());
         let request = plan.command.take().map(|command| self.request(&plan, command));
-        let outcome = request.map(|request| draft.submit(&request, self.state.at_ms.max(now_ms()))).transpose();
+        let outcome = request.map(|request| draft.try_out(&request, self.state.at_ms.max(now_ms()))).transpose();
         let outcome = outcome.map_err(|rejection| WriteError::Failed(rejection.into(), plan.key.clone()))?;
         let batch = if let Some(Outcome::Committed(batch)) = &outcome { Some(batch) } else { None };
         Ok(self.written(plan, batch, draft.state()))

@@ -131,7 +131,7 @@ mod tests {
         let config = ServerConfig { founders: vec![id], ..config_of(data_dir, id, cluster_id) };
         let (mut store, recovered) = open_store(&config).unwrap();
         let mut control = Control::recover(config.for_core(7), recovered).unwrap();
-        let request = |command| Request { actor: "user".into(), caller: "".into(), id: None, expected: None, command };
+        let request = |command| Request::new("user", command);
         let mut call = command.map(|command| Input::Call { ticket: 1, request: request(command), sent_after: None });
         for tick in 1..=TICKS {
             let leads = control.status().leader == Some(id);

@@ -52,6 +52,9 @@ fn judge(state: &State, rivals: &Rivals, key: &Key, name: &NodeName) -> Result<(
     if node.unreachable.is_some() {
         return Err("which is unreachable".to_owned());
     }
+    if node.silence.is_some() {
+        return Err("which is silent".to_owned());
+    }
     if node.stall.is_some() {
         return Err("whose agent is stalled".to_owned());
     }

@@ -107,7 +107,14 @@ mod tests {
     /// A client sends an increment. The log gets `written`, and the client an answer if it `is_answered`.
     fn increments(story: &mut Story, id: &str, written: u64, is_answered: bool) {
         let command = Command::Put { kind: ObjectKind::Stored(KIND), object: key(NAME), commands: Vec::new() };
-        let request = Request { actor: "user".into(), caller: "".into(), id: Some(id.into()), expected: None, command };
+        let request = Request {
+            actor: "user".into(),
+            caller: "".into(),
+            id: Some(id.into()),
+            is_plain: false,
+            expected: None,
+            command,
+        };
         let operation = story.asks(1, Question::Change(Arc::new(request)));
         let (labels, annotations, body, status) =
             (Labels::new(), Labels::new(), written.to_string().into(), [].to_vec().into());

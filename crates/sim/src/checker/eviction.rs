@@ -120,8 +120,14 @@ mod tests {
 
     fn evicts(story: &mut Story, pod: &str) {
         let command = Command::EvictPod { pod: key(pod), grace_ms: None, uid: None };
-        let request =
-            Request { actor: "user".into(), caller: "".into(), id: Some("r1".into()), expected: None, command };
+        let request = Request {
+            actor: "user".into(),
+            caller: "".into(),
+            id: Some("r1".into()),
+            is_plain: false,
+            expected: None,
+            command,
+        };
         story.asks(1, Question::Change(Arc::new(request)));
         let uid = story.uid(pod);
         let end = Event::PodDeletionRequested { pod: key(pod), uid, grace_ms: 30_000, is_forced: false };

@@ -188,8 +188,14 @@ mod tests {
     #[test]
     fn a_change_of_something_else_than_was_read_is_noticed() {
         let command = Command::ScaleSet { set: key("web"), replicas: 3, current: Some(2), force_unready: false };
-        let request =
-            Request { actor: "user".into(), caller: "".into(), id: Some("a".into()), expected: None, command };
+        let request = Request {
+            actor: "user".into(),
+            caller: "".into(),
+            id: Some("a".into()),
+            is_plain: false,
+            expected: None,
+            command,
+        };
         let mut story = story();
         story.asks(1, Question::Change(Arc::new(request)));
         story.commits_request("a", vec![Event::SetScaled { set: key("web"), replicas: 3 }]);

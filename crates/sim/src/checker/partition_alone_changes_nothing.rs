@@ -84,6 +84,7 @@ impl Checker for PartitionAloneChangesNothing {
             };
             self.judged_count += 1;
             let has_restarted = match cause {
+                RemovalCause::NodeRestarted { .. } if cause.is_assertion() => true,
                 RemovalCause::NodeRestarted { old, .. } => scene
                     .machines
                     .get(node)

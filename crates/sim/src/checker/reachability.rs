@@ -6,6 +6,7 @@ use crate::history::{Fact, Reach, What};
 use crate::scene::Scene;
 use domain::Event;
 use domain::id::NodeName;
+use domain::object::Node;
 use std::collections::BTreeMap;
 
 /// An earlier silence may be committed up to so long after a node reaches a server again.
@@ -67,7 +68,8 @@ impl Checker for HeardNotHeld {
             _ => {}
         }
         let state = scene.log.state();
-        for (name, _) in state.nodes.iter().filter(|(name, node)| node.unreachable.is_some() && !state.awaits(name)) {
+        let is_missed = |node: &Node| node.unreachable.is_some() || node.silence.is_some();
+        for (name, _) in state.nodes.iter().filter(|(name, node)| is_missed(node) && !state.awaits(name)) {
             if let Some(contact) = self.contact(name, fact.at_ms, RETURN_MS_MAX) {
                 return Err(format!("node {name} is still unreachable, {contact}"));
             }
@@ -77,7 +79,7 @@ impl Checker for HeardNotHeld {
 
     fn on_committed(&mut self, _: &Scene, committed: &Committed<'_>) -> Result<(), String> {
         for event in &committed.batch.events {
-            if let Event::NodeUnreachable { node, .. } = event
+            if let Event::NodeUnreachable { node, .. } | Event::NodeSilent { node } = event
                 && let Some(contact) = self.contact(node, committed.at_ms, SETTLING_MS)
             {
                 return Err(format!("node {node} was called unreachable, {contact}"));

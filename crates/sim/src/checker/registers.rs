@@ -303,6 +303,7 @@ mod tests {
                 actor: "user".into(),
                 caller: "".into(),
                 id,
+                is_plain: false,
                 expected: None,
                 command,
             })),

@@ -5,7 +5,7 @@
 use super::{Checker, Committed, Step};
 use crate::history::{Fact, Question, What};
 use crate::scene::Scene;
-use domain::event::{RemovalCause, USER};
+use domain::event::{RemovalCause, USER, Witness};
 use domain::id::{BootId, Key, NodeName, RequestId, Uid};
 use domain::object::{Node, Pod};
 use domain::{Command, Event, Request};
@@ -114,9 +114,13 @@ impl ReplacementNeedsEvidence {
                     false => Err("nobody removed its node".to_owned()),
                 }
             }
-            RemovalCause::NodeRestarted { old, new } => {
+            RemovalCause::NodeRestarted { old, new, witness } => {
                 let is_confirmed = !step.is_planned && self.is_restart_confirmed(committed, pod);
-                judge_boot(scene, committed, step, pod, is_confirmed, old, new)
+                if step.before.event_level >= Witness::LEVEL && is_confirmed == (*witness == Witness::Agent) {
+                    return Err(format!("{} has reported the restart", committed.batch.actor));
+                }
+                judge_boot(committed, step, pod, is_confirmed, old, new)?;
+                if cause.is_assertion() { Ok(()) } else { judge_machine(scene, pod, old) }
             }
         }
     }
@@ -185,10 +189,8 @@ fn judge_word(committed: &Committed<'_>, step: Step<'_>, pod: &Pod) -> Result<()
     Ok(())
 }
 
-/// A new boot in the log must be one that followed the old one in truth: its agent registered, or a person confirmed it
-/// for a node that is not heard.
+/// The agent has registered in a new boot, or a person has confirmed that for a node that is not heard.
 fn judge_boot(
-    scene: &Scene,
     committed: &Committed<'_>,
     step: Step<'_>,
     pod: &Pod,
@@ -210,8 +212,13 @@ fn judge_boot(
     if old == new || step.before.nodes.get(node).is_none_or(|record| record.boot_id != *old) {
         return Err(format!("{old} and {new} are not two boots of {node}"));
     }
-    match scene.machines.get(node) {
-        Some(machine) if machine.is_up && machine.boot == *old => {
+    Ok(())
+}
+
+/// A boot whose end the log calls proven must have ended in truth.
+fn judge_machine(scene: &Scene, pod: &Pod, old: &BootId) -> Result<(), String> {
+    match pod.binding.as_ref().and_then(|binding| scene.machines.get_key_value(&binding.node)) {
+        Some((node, machine)) if machine.is_up && machine.boot == *old => {
             Err(format!("{node} is still up in the boot {old} that was said to have ended"))
         }
         Some(_) | None => Ok(()),
@@ -255,7 +262,7 @@ mod tests {
     fn a_person_may_confirm_a_restart_that_is_true_and_of_a_node_that_is_not_heard() {
         let confirms = |story: &mut Story| {
             let (ended_boot, new_boot) = ("n1-1".into(), "n1-2".into());
-            story.submits("user", Command::ConfirmRestart { node: "n1".into(), ended_boot, new_boot });
+            story.submits("user", Command::ConfirmRestart { node: "n1".into(), ended_boot, new_boot, is_proven: true });
         };
         let mut true_story = story();
         true_story.is_silent("n1");
@@ -270,8 +277,11 @@ mod tests {
         false_story.is_broken("is still up in the boot");
 
         let mut too_early = story();
-        let event =
-            removal(&too_early, "web-0", RemovalCause::NodeRestarted { old: "n1-1".into(), new: "n1-2".into() });
+        let event = removal(
+            &too_early,
+            "web-0",
+            RemovalCause::NodeRestarted { old: "n1-1".into(), new: "n1-2".into(), witness: Witness::Agent },
+        );
         too_early.commits("user", vec![event]);
         too_early.is_broken("was still heard");
     }
@@ -354,7 +364,7 @@ mod tests {
         story.machine_boots("n1", "n1-2");
         story.registers("n1", "n1-2");
         story.runs("web-0");
-        let cause = RemovalCause::NodeRestarted { old: "n1-2".into(), new: "n1-1".into() };
+        let cause = RemovalCause::NodeRestarted { old: "n1-2".into(), new: "n1-1".into(), witness: Witness::Agent };
         let registration = Registration { boot_id: "n1-1".into(), ..Registration::default() };
         let events = vec![
             removal(&story, "web-0", cause),

@@ -119,7 +119,7 @@ fn outline(state: &State) -> (u64, [usize; 14]) {
         stored.len(),
         nodes.len(),
         state.node_incarnations.len(),
-        state.requests.len(),
+        state.requests.iter().count(),
     ];
     (state.at_ms, counts)
 }

@@ -45,7 +45,14 @@ pub(crate) fn template(image: &str) -> Arc<Template> {
 pub(crate) fn change(id: &str) -> Question {
     let command = Command::ScaleSet { set: key("web"), replicas: 1, current: None, force_unready: false };
     let id = Some(RequestId::new(id));
-    Question::Change(Arc::new(Request { actor: "user".into(), caller: "".into(), id, expected: None, command }))
+    Question::Change(Arc::new(Request {
+        actor: "user".into(),
+        caller: "".into(),
+        id,
+        is_plain: false,
+        expected: None,
+        command,
+    }))
 }
 
 /// A set with a claim for each pod.
@@ -285,7 +292,7 @@ impl Story {
 
     /// A leader decides, and a server applies.
     pub(crate) fn submits(&mut self, actor: &str, command: Command) {
-        let request = Request { actor: actor.into(), caller: "".into(), id: None, expected: None, command };
+        let request = Request::new(actor, command);
         let mut draft = Draft::new(self.state().clone());
         match draft.submit(&request, self.at_ms).expect("the story is one that the domain accepts") {
             Outcome::Committed(batch) => self.applied(batch),

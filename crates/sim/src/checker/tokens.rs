@@ -149,7 +149,14 @@ mod tests {
         let joins = |id: &str| {
             let command = Command::UseToken { token: "n8".into(), number: Revision(1) };
             let id = Some(RequestId::new(id));
-            Question::Change(Arc::new(Request { actor: "user".into(), caller: "".into(), id, expected: None, command }))
+            Question::Change(Arc::new(Request {
+                actor: "user".into(),
+                caller: "".into(),
+                id,
+                is_plain: false,
+                expected: None,
+                command,
+            }))
         };
         let done = || Response::Done { revision: Revision(2), changed: true };
         for _ in 0..2 {

@@ -113,14 +113,16 @@ fn writers<'a>(state: &'a State, claim: &'a Key) -> impl Iterator<Item = &'a Arc
     state.users(claim).map(|(_, pod)| pod).filter(|pod| pod.binding.is_some() && has_writable_mount(pod, claim))
 }
 
-/// Whether a held or ending pod may write to a claim. For a ReadOnlyMany claim only a held one counts, unless the driver prevents writes.
+/// Whether a held, silent or ending pod may write to a claim. For a ReadOnlyMany claim an ending one does not count, nor any
+/// if the driver prevents writes.
 fn has_former_writer(state: &State, key: &Key, claim: &Claim) -> bool {
+    let is_cut_off = |pod: &Pod| pod.hold.is_some() || state.is_on_silent_node(pod);
     if !claim.spec.access.is_read_only() {
-        return writers(state, key).any(|pod| pod.hold.is_some() || pod.deletion.is_some());
+        return writers(state, key).any(|pod| is_cut_off(pod) || pod.deletion.is_some());
     }
     let volume = claim.volume.as_ref().and_then(|name| state.volumes.get(name));
     volume.is_none_or(|volume| volume.spec.driver.as_str() != driver::DRIVER_CEPHFS)
-        && writers(state, key).any(|pod| pod.hold.is_some())
+        && writers(state, key).any(|pod| is_cut_off(pod))
 }
 
 /// Whether a pod would write to a volume on one node while another pod does on another, and no mode allows that. With a CSI
@@ -162,6 +164,7 @@ fn takes(state: &State, rivals: &Rivals, name: &NodeName, node: &Node, key: &Key
         && !node.is_cordoned
         && node.shutdown.is_none()
         && node.stall.is_none()
+        && node.silence.is_none()
         && node.leftovers.is_empty()
         && fit::has_features(node, pod)
         && fit::objection(state, rivals, key, pod, name, node).is_none();

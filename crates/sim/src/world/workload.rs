@@ -58,7 +58,14 @@ pub(super) fn question(
         _ => (command(operation, state, truth)?, None),
     };
     let id = Some(format!("c{client}-{count}").into());
-    Some(Question::Change(Arc::new(Request { actor: "user".into(), caller: "".into(), id, expected, command })))
+    Some(Question::Change(Arc::new(Request {
+        actor: "user".into(),
+        caller: "".into(),
+        id,
+        is_plain: false,
+        expected,
+        command,
+    })))
 }
 
 /// Lets a class make its volumes on storage that can block its clients.
@@ -242,7 +249,7 @@ fn pod_command(operation: &Operation, state: &State) -> Option<Command> {
 /// Nothing, if the node has reported its present boot itself.
 fn restart_confirmation(node: NodeName, state: &State, truth: &Truth) -> Option<Command> {
     let (ended_boot, new_boot) = (state.nodes.get(&node)?.boot_id.clone(), truth.boots.get(&node)?.clone());
-    (ended_boot != new_boot).then_some(Command::ConfirmRestart { node, ended_boot, new_boot })
+    (ended_boot != new_boot).then_some(Command::ConfirmRestart { node, ended_boot, new_boot, is_proven: true })
 }
 
 /// Chooses a server to remove: one that is down, or else any. The person who removes servers knows which ones still

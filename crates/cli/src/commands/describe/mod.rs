@@ -341,7 +341,7 @@ async fn show_node(client: &Client, node: &v1::Node) -> Result<(), CliError> {
     });
     section("Pods:", here);
     let former = status.former_pods.iter().map(|pod| {
-        format!("{}/{}: a user force-deleted it {} ago", pod.namespace, pod.name, duration::age(&pod.since))
+        format!("{}/{}: a user declared it dead {} ago", pod.namespace, pod.name, duration::age(&pod.since))
     });
     section("Former pods that may still run:", former);
     Ok(())

@@ -72,7 +72,7 @@ pub(super) fn show(pod: &v1::Pod, ways: &[String], is_node_stalled: bool) {
         let ago = duration::age(&former.since);
         field(
             "Former copy",
-            format!("may still run on {}: a user force-deleted pod {} {ago} ago", former.node, former.name),
+            format!("may still run on {}: a user declared pod {} dead {ago} ago", former.node, former.name),
         );
     }
     if !spec.init_containers.is_empty() {

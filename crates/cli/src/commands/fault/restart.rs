@@ -84,7 +84,10 @@ async fn confirm_restart(client: &Client, node: &str, ended_boot: &str, new_boot
             {
                 tokio::time::sleep(Duration::from_millis(CONFIRM_PAUSE_MS)).await;
             }
-            answer => return answer.map(drop),
+            answer => {
+                answer?.warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
+                return Ok(());
+            }
         }
     }
 }

@@ -236,6 +236,9 @@ impl Holds {
                 let node = self.nodes.remove(&pod)?;
                 let why = match (event.r#type.as_str(), detail("cause")) {
                     ("PodResumed", _) => format!("node {node} is back"),
+                    (_, "NodeRestarted") if detail("by") == "assertion" => {
+                        format!("a user asserts that node {node} restarted")
+                    }
                     (_, "NodeRestarted") => format!("node {node} restarted"),
                     (_, "NodeRemoved") => format!("node {node} was removed"),
                     (_, "ForceDeleted") => "it was force-deleted".to_owned(),

@@ -402,7 +402,7 @@ impl World {
 }
 
 pub(crate) fn request(id: &str, command: Command) -> Request {
-    Request { actor: "user".into(), caller: "".into(), id: Some(id.into()), expected: None, command }
+    Request { actor: "user".into(), caller: "".into(), id: Some(id.into()), is_plain: false, expected: None, command }
 }
 
 pub(crate) fn apply_set(name: &str, replicas: u32) -> Command {

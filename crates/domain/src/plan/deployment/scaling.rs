@@ -38,6 +38,7 @@ impl Family<'_> {
         };
         // Not even a surge gives the place of a held pod with a claim to another replica set.
         let room = match self.held_elsewhere(member) {
+            _ if self.state.silent_place_keeper(self.key, spec).is_some() => 0,
             0 => room,
             held => room.min(spec.replicas.saturating_sub(held)),
         };

@@ -15,7 +15,7 @@ use crate::id::{Key, Name, fnv1a};
 use crate::object::{Meta, Pod};
 use crate::object_kind::ObjectKind;
 use crate::state::State;
-use crate::workload::{ANNOTATION_DESIRED, StandIn, Workload, WorkloadKind};
+use crate::workload::{ANNOTATION_DESIRED, StandIn, Workload, WorkloadKind, WorkloadSpec};
 
 /// One step makes or deletes no more pods than this.
 pub(super) const STEP_PODS_MAX: usize = 4_096;
@@ -43,7 +43,9 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     }
     let mut missing = set.spec.replicas.saturating_sub(census.replicas + census.blocking);
     if 0 < missing {
-        let may_create = events.is_empty() && !state.is_ending(&key.namespace);
+        let spec = state.governing_spec(key, &set);
+        let may_create =
+            events.is_empty() && !state.is_ending(&key.namespace) && state.silent_place_keeper(key, spec).is_none();
         missing = if may_create { missing.saturating_sub(places_of_strays(state, key, &set)) } else { 0 };
     }
     events.truncate(pods_max);
@@ -69,8 +71,12 @@ fn adoptions_and_releases(state: &State, key: &Key, set: &Workload, roster: &Ros
         return Vec::new();
     }
     // Other labels are no exit: such a pod is released when its hold ends.
-    let keeps_place =
-        |key: &Key| matches!(state.stand_in(key, &state.pods[key]), Some(StandIn::HasClaim | StandIn::Recreates));
+    let keeps_place = |key: &Key| {
+        let pod = &state.pods[key];
+        let will_keep = || !pod.claims.is_empty() || deployment.is_some_and(WorkloadSpec::recreates);
+        matches!(state.stand_in(key, pod), Some(StandIn::HasClaim | StandIn::Recreates))
+            || state.is_on_silent_node(pod) && will_keep()
+    };
     let released = roster.unselected.iter().filter(|pod| !keeps_place(pod));
     ownership(state, WorkloadKind::ReplicaSet, key, set, released)
 }

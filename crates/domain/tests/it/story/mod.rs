@@ -120,8 +120,14 @@ impl Story {
 
     pub(crate) fn submit_expecting(&mut self, expected: Option<u64>, command: Command) -> Result<Outcome, Rejection> {
         self.now_ms += 1;
-        let request =
-            Request { actor: "test".into(), caller: "".into(), id: None, expected: expected.map(Revision), command };
+        let request = Request {
+            actor: "test".into(),
+            caller: "".into(),
+            id: None,
+            is_plain: false,
+            expected: expected.map(Revision),
+            command,
+        };
         let outcome = self.draft.submit(&request, self.now_ms)?;
         if let Outcome::Committed(batch) = &outcome {
             self.log.extend(batch.events.iter().cloned());
@@ -198,6 +204,18 @@ impl Story {
         let heard_at_ms = self.now_ms;
         self.now_ms += 2_500;
         self.ask(Command::NoteSilence { node: node.into(), incarnation, heard_at_ms });
+    }
+
+    /// The node is cut off and its lease ends, but it is not unreachable yet; or it is heard again.
+    pub(crate) fn set_silent(&mut self, node: &str, is_silent: bool) {
+        let node = NodeName::new(node);
+        if is_silent {
+            self.cut.insert(node.clone());
+        } else {
+            self.cut.remove(&node);
+        }
+        let incarnation = self.draft.state().nodes[&node].incarnation;
+        self.ask(Command::NoteLapse { node, incarnation, is_silent });
     }
 
     /// Heals the link of a node, and its agent reports the running pods.

@@ -161,7 +161,7 @@ function podBox(frame, pod) {
 function formerBox(frame, copy) {
   const { node, cause } = copy;
   const successor = frame.pods.find((pod) => succeeds(pod, copy) && pod.node);
-  const fact = cause === 'nodeRemoved' ? 'Its node was removed, but it still runs' : 'It was force-deleted, but may still run';
+  const fact = cause === 'nodeRemoved' ? 'Its node was removed, but it still runs' : 'It was declared dead, but may still run';
   return element('div', 'pod former',
     element('h4', '', shortName(copy), element('span', '', 'former copy')),
     element('p', 'bad', successor ? `${fact} beside its successor${successor.name === copy.name ? '' : ` ${shortName(successor)}`} on ${successor.node}.` : `${fact}.`),

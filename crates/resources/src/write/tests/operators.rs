@@ -151,7 +151,7 @@ fn a_workload_has_an_event_for_each_pod_that_it_creates() {
     for workload in [workload_of("ReplicaSet"), workload_of("DaemonSet"), job] {
         let mut cluster = Cluster::new();
         let command = command_of(&cluster, &workload, Part::Object, Content::Create(workload.clone(), 0));
-        let request = Request { actor: "user".into(), caller: "".into(), id: None, expected: None, command };
+        let request = Request::new("user", command);
         let Ok(Outcome::Committed(batch)) = cluster.0.submit(&request, 1) else { panic!("{workload}") };
         let applied = Arc::new(domain::AppliedBatch::new(batch, cluster.state(), 0));
         let notice = crate::Notice::of(&applied).find(|notice| notice.field("reason") == "SuccessfulCreate").unwrap();

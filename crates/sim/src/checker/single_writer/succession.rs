@@ -9,7 +9,6 @@ use crate::checker::Step;
 use crate::checker::replicas::{awaits_ending_writers, is_counted};
 use crate::checker::writable::is_ending_writer;
 use crate::rivals::Rivals;
-use domain::event::RemovalCause;
 use domain::id::{Key, Name, NodeName, Uid, VolumeName};
 use domain::object::Pod;
 use domain::workload::Workload;
@@ -57,7 +56,7 @@ impl Succession {
             Event::PodRemoved { pod, uid, cause } | Event::PodEnded { pod, uid, cause } => {
                 self.homes.remove(uid);
                 if let Some(binding) = state.pod(pod, *uid).and_then(|pod| pod.binding.as_ref())
-                    && *cause == RemovalCause::ForceDeleted
+                    && cause.leaves_former_copy()
                     && is_recorded
                 {
                     self.forced.insert(*uid, (binding.node.clone(), BTreeSet::new()));
@@ -104,7 +103,9 @@ impl Succession {
             // A ReadOnlyMany claim is the only kind that has neither of these modes.
             let awaits_ending = claim.spec.access.read_write_once || claim.spec.access.read_write_once_pod;
             let is_awaited = |other: &Pod| {
-                other.hold.is_some() || awaits_ending && other.binding.is_some() && other.deletion.is_some()
+                other.hold.is_some()
+                    || state.is_on_silent_node(other)
+                    || awaits_ending && other.binding.is_some() && other.deletion.is_some()
             };
             for (_, former) in state.users(&used.claim).filter(|(_, other)| is_awaited(other)) {
                 self.started_beside.insert((former.meta.uid, pod.meta.uid, volume.clone()));
@@ -117,7 +118,10 @@ impl Succession {
         let awaits_ending = awaits_ending_writers(state, key, set);
         let near = rivals.among(state).filter(|(other, pod)| other.namespace == key.namespace && pod.is_bare());
         let keepers: BTreeSet<Uid> = near
-            .filter(|(_, pod)| pod.hold.is_some() && !pod.claims.is_empty() || awaits_ending && is_ending_writer(pod))
+            .filter(|(_, pod)| {
+                (pod.hold.is_some() || state.is_on_silent_node(pod)) && !pod.claims.is_empty()
+                    || awaits_ending && is_ending_writer(pod)
+            })
             .filter(|pod| self.keeps_place_of(state, *pod, key, set))
             .map(|(_, pod)| pod.meta.uid)
             .collect();

@@ -1,0 +1,51 @@
+//! `Nodes.ConfirmRestart` is a person's assertion, unless the launcher has ended the boot.
+
+use api::v1::nodes_client::NodesClient;
+use api::v1::pods_client::PodsClient;
+
+use super::*;
+use crate::sets::writers;
+
+/// Confirms that the node of web-0 is off, after this fault. Returns the warnings, the successor's former copies, and the event.
+async fn confirm_after(cluster: &LocalCluster, client: &Client, fault: &[&str]) -> (Vec<String>, usize, String) {
+    cluster.apply(&writers(1));
+    cluster.run(&["rollout", "status", "sts/web"]);
+    let get = |name: &str| v1::GetRequest { name: name.to_owned(), ..Default::default() };
+    let mut pods = PodsClient::new(plain(client).await);
+    let mut nodes = NodesClient::new(plain(client).await);
+    let name = pods.get(get("web-0")).await.unwrap().into_inner().object.unwrap().spec.unwrap().node_name;
+    let node = nodes.get(get(&name)).await.unwrap().into_inner().object.unwrap();
+    let ended_boot_id = node.status.unwrap().node_info.unwrap().boot_id;
+
+    cluster.run(&[&["fault", fault[0], &name], &fault[1..]].concat());
+    cluster.run(&["wait", "pod/web-0", "--for=condition=Held", "--timeout=60s"]);
+    let unnamed = v1::ConfirmRestartRequest { name, ..Default::default() };
+    assert!(refusal(nodes.confirm_restart(unnamed.clone()).await, reason::INVALID).contains("endedBootId"));
+    let request = v1::ConfirmRestartRequest { ended_boot_id, ..unnamed };
+    let warnings = nodes.confirm_restart(request).await.unwrap().into_inner().warnings;
+
+    cluster.run(&["wait", "pod/web-0", "--for=condition=Ready", "--timeout=60s"]);
+    cluster.run(&["experiment", "judge"]);
+    let successor = pods.get(get("web-0")).await.unwrap().into_inner().object.unwrap();
+    let event = cluster.run(&["events", "--type=PodRemoved", "-o", "json"]);
+    (warnings, successor.status.unwrap().former_pods.len(), event)
+}
+
+#[test]
+fn a_restart_that_only_a_person_vouches_for_warns_and_marks_the_successor() {
+    on_exactly(&SHORT_LEASE, async |cluster, client| {
+        let (warnings, copies, event) = confirm_after(cluster, &client, &["partition"]).await;
+        assert!(warnings[0].contains("two copies may write") && warnings[1].contains("pod web-0"), "{warnings:?}");
+        assert_eq!(copies, 1);
+        assert!(event.contains("assertion") && !event.contains("proves"), "{event}");
+    });
+}
+
+#[test]
+fn a_power_loss_by_the_launcher_is_evidence() {
+    on_exactly(&SHORT_LEASE, async |cluster, client| {
+        let (warnings, copies, event) = confirm_after(cluster, &client, &["power-loss", "--for=1h"]).await;
+        assert_eq!((warnings, copies), (Vec::new(), 0));
+        assert!(event.contains("evidence") && !event.contains("assertion"), "{event}");
+    });
+}
