@@ -4,6 +4,9 @@
 
 extern crate client as holdfast_client;
 
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+
 #[path = "released/02f4c64/client.rs"]
 #[allow(deprecated, clippy::all, reason = "the file stays as it is under later lints")]
 mod of_02f4c64;
@@ -22,7 +25,13 @@ mod of_fb7d8bb3;
 
 #[test]
 fn the_rust_programs_of_the_releases_run_unchanged() {
-    let holdfast = env!("CARGO_BIN_EXE_holdfast");
+    // They deploy made-up tags of busybox, and give `up` no flag for that.
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let wrapper = dir.path().join("holdfast");
+    let script = format!("#!/bin/sh\nHOLDFAST_HOST_PROGRAMS=true exec '{}' \"$@\"\n", env!("CARGO_BIN_EXE_holdfast"));
+    fs::write(&wrapper, script).expect("the directory is ours");
+    fs::set_permissions(&wrapper, Permissions::from_mode(0o755)).expect("the file is ours");
+    let holdfast = wrapper.to_str().expect("the path is text");
     of_0d91da64::run(holdfast).expect("the program of 0d91da64 succeeds");
     of_fb7d8bb3::run();
     of_7922c12::run(holdfast).expect("the program of 7922c12 succeeds");
