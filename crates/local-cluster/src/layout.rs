@@ -182,6 +182,7 @@ impl Layout {
             .into_iter()
             .chain(processes)
             .chain(kubeconfig)
+            .chain([self.root.join(::access::owner_token::FILE)])
             .chain(shared)
             .chain([Self::lock_below(&self.root)])
             .chain(ignore_file)

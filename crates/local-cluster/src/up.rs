@@ -323,7 +323,7 @@ fn launch_boxed(options: UpOptions, mut progress: Progress<'_>) -> BoxFuture<'_,
         let lost_servers = check_data(&layout, &options, &mut progress).await?;
         let mut held_ports = BTreeMap::new();
         let mut file = prepare(&layout, &options, &mut held_ports, &mut progress).await?;
-        let access = open_access(&layout, &file, &mut progress).await?;
+        let access = open_access(&layout, &file).await?;
         let executable = match &options.executable {
             Some(executable) => executable.clone(),
             None => std::env::current_exe().context("finding the path of this program")?,
@@ -368,15 +368,9 @@ fn launch_boxed(options: UpOptions, mut progress: Progress<'_>) -> BoxFuture<'_,
 }
 
 /// Reads or makes the authority of a cluster whose servers do not run.
-async fn open_access(layout: &Layout, file: &ClusterFile, progress: &mut impl FnMut(&str)) -> anyhow::Result<Access> {
+async fn open_access(layout: &Layout, file: &ClusterFile) -> anyhow::Result<Access> {
     let (layout, file) = (layout.clone(), file.clone());
-    let access = tokio::task::spawn_blocking(move || Access::open(&layout, &file)).await??;
-    if !access.is_closed() {
-        progress(
-            "warning: every user of this machine can change the cluster: the kernel does not say who calls its servers",
-        );
-    }
-    Ok(access)
+    tokio::task::spawn_blocking(move || Access::open(&layout, &file)).await?
 }
 
 /// Starts the cluster with a launcher in a process of its own, which outlives this one, and waits until it is ready.

@@ -229,7 +229,7 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
         running.down(false).await?;
         return Err(error);
     }
-    let client = connect_to(running.cluster())?;
+    let client = connect_to(&running)?;
     let controller = crate::fault_objects::control(data_dir);
     let setting_up = async {
         let mut network_note = None;
@@ -360,12 +360,15 @@ pub(super) fn print_progress(text: &str) {
     print::note(text);
 }
 
-fn connect_to(file: &ClusterFile) -> Result<Client, CliError> {
-    Ok(Client::of_servers(file.servers.values().map(ToString::to_string).collect())?)
+fn connect_to(running: &Running) -> Result<Client, CliError> {
+    Ok(Client::of_owner(
+        running.layout().root(),
+        running.cluster().servers.values().map(ToString::to_string).collect(),
+    )?)
 }
 
 pub(super) async fn wait_until_ready(running: &mut Running) -> Result<(), CliError> {
-    let client = connect_to(running.cluster())?;
+    let client = connect_to(running)?;
     let agents = running.cluster().nodes.len();
     print::note("waiting for the servers and the nodes");
     // The nodes of a restarted cluster count as ready before their agents have connected, and the state of their pods
