@@ -42,7 +42,7 @@ pub struct Apply {
     #[arg(long, num_args = 0..=1, require_equals = true, default_value = "none", default_missing_value = "server",
         hide_default_value = true, value_enum)]
     dry_run: DryRun,
-    /// Wait until all StatefulSets and Deployments in the manifests are ready.
+    /// Wait until all StatefulSets, Deployments and DaemonSets in the manifests are rolled out.
     #[arg(long)]
     wait: bool,
     /// Time after which --wait gives up, or --kubernetes-api stops waiting for the Deployments of webhooks.
@@ -115,12 +115,7 @@ fn sets_among(given: &[Entry<'_>]) -> Vec<(String, String)> {
 
 fn deployments_among<'a>(client: &'a Client, given: &'a [Entry<'_>]) -> impl Iterator<Item = Deployment<'a>> {
     given.iter().filter_map(move |Entry { kind, object, .. }| {
-        Some(Deployment {
-            client,
-            resource: kind.as_deployments()?,
-            namespace: object.namespace(),
-            name: object.name(),
-        })
+        Some(Deployment { client, resource: kind.as_rolling()?, namespace: object.namespace(), name: object.name() })
     })
 }
 
@@ -136,8 +131,8 @@ async fn follow_rollout(deployment: &Deployment<'_>, within_ms: u64) -> Result<(
     }
 }
 
-/// Waits for the rollouts of the Deployments in manifests that were applied. One that fails is only warned of: earlier releases skip
-/// Deployments, and go on. Returns the names of those.
+/// Waits for the rollouts of the Deployments in manifests that were applied. Returns the names of those that fail, after a
+/// warning with the reason for each.
 ///
 /// # Errors
 /// If the cluster does not answer.
