@@ -41,6 +41,7 @@ webhooks:
 - name: judge.example.com
   admissionReviewVersions: [v1]
   sideEffects: None
+  failurePolicy: Ignore
   clientConfig: {service: {namespace: default, name: judge}}
   rules: [{apiGroups: [''], apiVersions: [v1], resources: [configmaps], operations: [CREATE, DELETE]}]
 ";

@@ -46,11 +46,12 @@ def test_selector_expressions(cluster: LocalCluster) -> None:
 def test_warnings(cluster: LocalCluster) -> None:
     for name in REPLIES.split():
         assert getattr(v1, name)(warnings=["text"]).warnings == ["text"]
-    # gRPC calls no webhook, and warns of that.
+    # A webhook that fails and is ignored is warned of.
     webhook = {
         "name": "judge.example.com",
         "admissionReviewVersions": ["v1"],
         "sideEffects": "None",
+        "failurePolicy": "Ignore",
         "clientConfig": {"service": {"namespace": "default", "name": "judge"}},
         "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "resources": ["nodes"], "operations": ["UPDATE"]}],
     }
