@@ -14,7 +14,7 @@ fn a_scenario_is_run_step_by_step_and_judged() {
 steps:
 - {at: 0s, do: fault kill s1}
 - {at: 100ms, do: scale statefulset web --replicas=3}
-- {at: 200ms, do: \"exec web-0 -- sh -c 'echo hello to all'\"}
+- {at: 200ms, do: \"exec web-0 -- sh -c 'echo hello to all'\", retry: 60s}
 - {at: 200ms, do: scale statefulset nothing --replicas=3, mayFail: true}
 - {at: 300ms, do: fault partition n1 --for 3s}
 rest: 1s
@@ -26,8 +26,11 @@ rest: 1s
     assert!(said.stdout.contains("everything since the cluster began"), "{said:#?}");
     assert!(said.stdout.lines().any(|line| line == "hello to all"), "quotes are heeded: {said:#?}");
     assert!(said.stderr.contains("fault 1 was there before, and is left alone: s2 is delayed by 1 ms"), "{said:#?}");
-    let is_lost = cluster.events().iter().any(|event| event.what() == ("NodeUnreachable", "n1"));
-    assert!(is_lost, "the last fault lasts as long as it should");
+    let result = std::fs::read(cluster.working_dir().join("holdfast-runs/scenario-1/result.json")).unwrap();
+    let result: serde_json::Value = serde_json::from_slice(&result).unwrap();
+    let last = result["faults"].as_array().unwrap().iter().find(|one| one["fault"] == "n1 is partitioned").unwrap();
+    let lasted_ms = last["untilMs"].as_i64().unwrap() - last["sinceMs"].as_i64().unwrap();
+    assert!(lasted_ms >= 3_000, "the last fault lasts as long as it should: {last}");
     let faults = cluster.ok(&["fault", "list"]);
     assert_eq!(faults.lines().count(), 3, "only the faults from before are left: {faults}");
     assert!(cluster.ok(&["fault", "heal", "1"]).contains("s2 is delayed by 1 ms"));

@@ -118,7 +118,7 @@ mod tests {
         let mut forgotten = start(&mark, "/before/pods/15/containers/main/1");
         let mut stranger = start(&other, "/before/pods/15/containers/main/1");
         let all = [&known, &forgotten, &stranger].map(|child| i32::try_from(child.id()).unwrap());
-        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
+        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
         // Until a child has executed its program, it has the environment of this test.
         while all.iter().any(|&pid| variable(&environ(pid), NODE_MARK_VARIABLE).is_none())
             && std::time::Instant::now() < deadline

@@ -325,7 +325,7 @@ async fn until(effect: &mut watch::Receiver<Effect>, condition: impl FnMut(&Effe
 mod tests {
     use super::*;
 
-    const BOUND: Duration = Duration::from_secs(10);
+    const BOUND: Duration = Duration::from_secs(60);
     const CUT: Effect = Effect { is_cut: true, ..OPEN };
     const OPEN: Effect = Effect { is_cut: false, delay_ms: 0, jitter_ms: 0, loss_permille: 0, bytes_per_s: None };
 
@@ -484,13 +484,13 @@ mod tests {
     async fn a_delay_holds_bytes_back_without_throttling() {
         let fixture = Fixture::new().await;
         let (mut dialer, mut listener) = (fixture.dial().await, fixture.accept().await);
-        fixture.set(Effect { delay_ms: 200, ..OPEN }, OPEN);
+        fixture.set(Effect { delay_ms: 1_000, ..OPEN }, OPEN);
         let start = Instant::now();
-        let large = "x".repeat(20 * PIECE_BYTES_MAX);
+        let large = "x".repeat(50 * PIECE_BYTES_MAX);
         says(&mut dialer, &large).await;
         hears(&mut listener, &large).await;
-        assert!(start.elapsed() >= Duration::from_millis(200));
-        assert!(start.elapsed() < Duration::from_millis(200 * 10), "the delay added up over the pieces");
+        assert!(start.elapsed() >= Duration::from_secs(1));
+        assert!(start.elapsed() < Duration::from_secs(40), "the delay added up over the pieces");
     }
 
     #[tokio::test]

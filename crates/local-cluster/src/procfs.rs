@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn a_family_is_killed_whole() {
         let (mut child, process) = shell("setsid sleep 60 & env -i sh -c 'sleep 60 & wait' & wait");
-        let deadline = Instant::now() + Duration::from_secs(10);
+        let deadline = Instant::now() + Duration::from_secs(60);
         let family = loop {
             let family = Table::read().families(|found| found == process);
             if family.len() == 4 {

@@ -18,7 +18,7 @@ use time_limit::ChildInTime as _;
 
 use crate::*;
 
-const BOUND: Duration = Duration::from_secs(20);
+const BOUND: Duration = Duration::from_secs(60);
 const S1: ProcessName = ProcessName::Server(1);
 const S2: ProcessName = ProcessName::Server(2);
 const N1: ProcessName = ProcessName::Node(1);

@@ -9,9 +9,18 @@ use std::time::Duration;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::retry_on_intr;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use rustix::time::{ClockId, clock_gettime};
 
 /// The longest programs of the tests are experiments and benchmarks, which take some minutes on a busy machine.
 const LIMIT: Duration = Duration::from_secs(15 * 60);
+
+/// The result of some work, and the processor time that this thread has spent on it. Unlike the elapsed time, that does not grow on
+/// a busy machine.
+pub fn processor_time<T>(work: impl FnOnce() -> T) -> (T, Duration) {
+    let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).expect("invariant: it is not negative");
+    let began = now();
+    (work(), now().saturating_sub(began))
+}
 
 /// Runs a program to its end.
 pub trait CommandInTime {

@@ -42,8 +42,12 @@ fn a_red_row_names_its_setting_and_a_comparison_shows_the_mend() {
     let table = result(&place, "files-check-2");
     assert_eq!(rows(&table), ["crash-primary passed []"], "{said:#?}");
     assert_eq!(table["comparison"]["rows"][0]["change"], "mended");
-    // The rate asks for two runs, and a quick crash gets a third.
-    let odds = if table["rows"][0]["runs"] == 2 { 10 } else { 15 };
+    // The rate asks for three runs. A quick one is repeated if it ends while the others still run in other clusters.
+    let odds = match table["rows"][0]["runs"].as_u64() {
+        Some(3) => 10,
+        Some(4) => 15,
+        runs => panic!("{runs:?} runs: {said:#?}"),
+    };
     assert_eq!(table["comparison"]["rows"][0]["luck"], format!("about once in {odds} times"));
     for text in [said.stdout, read(&place, "table.md").replace('\\', "")] {
         let key = "values that differ: statefulset/files: spec.template.spec.containers[0].env[0].value\n";

@@ -6,10 +6,9 @@ use api::convert::{
     FieldError, claim_from_wire, class_from_wire, finalizers_of, marks_of, service_from_wire, set_from_wire,
 };
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-/// Far longer than it takes to read any of these objects, even on a busy machine. Code that looks at each pair of
-/// entries takes longer than this.
+/// Far more processor time than it takes to read any of these objects. Code that looks at each pair of entries takes more.
 const QUICK: Duration = Duration::from_secs(5);
 
 type Read = fn(&Value) -> Result<(), FieldError>;
@@ -166,10 +165,11 @@ fn limits_of_others() -> Vec<Limit> {
 fn an_object_at_a_limit_is_read_and_the_next_larger_one_refused() {
     for Limit { path, max, object, read } in limits_of_sets().into_iter().chain(limits_of_others()) {
         let (largest, larger) = (object(max), object(max + 1));
-        let began = Instant::now();
-        assert_eq!(read(&largest), Ok(()), "{path}");
-        let refused = read(&larger).unwrap_err();
-        assert!(began.elapsed() < QUICK, "{path} took {:?}", began.elapsed());
+        let (refused, took) = time_limit::processor_time(|| {
+            assert_eq!(read(&largest), Ok(()), "{path}");
+            read(&larger).unwrap_err()
+        });
+        assert!(took < QUICK, "{path} took {took:?}");
         assert_eq!(refused.path, path);
         assert!(refused.rule.contains(&max.to_string()), "{refused} does not name the limit {max}");
     }
@@ -191,9 +191,9 @@ fn long_lists_of_a_container_are_read_quickly() {
     ];
     for (field, entries) in table {
         let set = container(field, entries);
-        let began = Instant::now();
-        assert_eq!(read_set(&set), Ok(()), "{field}");
-        assert!(began.elapsed() < QUICK, "{field} took {:?}", began.elapsed());
+        let (read, took) = time_limit::processor_time(|| read_set(&set));
+        assert_eq!(read, Ok(()), "{field}");
+        assert!(took < QUICK, "{field} took {took:?}");
     }
 }
 

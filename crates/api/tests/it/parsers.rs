@@ -2,7 +2,7 @@
 //! memory grow with the input alone, and valid input comes back unchanged. Allocations stand for time, so the results
 //! are the same on every machine.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use allocation_counter::{AllocationInfo, measure};
 use api::manifest::{self, Object};
@@ -287,14 +287,15 @@ fn time_and_memory_grow_with_the_length_of_the_input() {
 /// Comparisons take no memory, so this is a matter of time: 200 million of them would take minutes.
 #[test]
 fn long_lists_are_merged_without_comparing_all_their_elements() {
-    let began = Instant::now();
-    let elements: Vec<Value> = (0..20_000).map(|n| json!({"name": format!("n{n}")})).collect();
-    let object = json!({"env": elements, "finalizers": elements, "$setElementOrder/env": elements});
-    let mut patched = json!({"env": elements, "finalizers": elements});
-    patch(&mut patched, &object, PatchKind::Strategic).unwrap();
-    assert_eq!(patched["env"], object["env"]);
-    assert_eq!(three_way(&patched, &patched, &patched), patched);
-    assert!(began.elapsed() < Duration::from_secs(30), "{:?}", began.elapsed());
+    let ((), took) = time_limit::processor_time(|| {
+        let elements: Vec<Value> = (0..20_000).map(|n| json!({"name": format!("n{n}")})).collect();
+        let object = json!({"env": elements, "finalizers": elements, "$setElementOrder/env": elements});
+        let mut patched = json!({"env": elements, "finalizers": elements});
+        patch(&mut patched, &object, PatchKind::Strategic).unwrap();
+        assert_eq!(patched["env"], object["env"]);
+        assert_eq!(three_way(&patched, &patched, &patched), patched);
+    });
+    assert!(took < Duration::from_secs(30), "{took:?}");
 }
 
 /// Each line could be a mistake, and only the last one is. Each guess takes as long as the whole document.

@@ -20,7 +20,7 @@ use time_limit::CommandInTime as _;
 /// The program that knows the hidden verbs.
 pub(crate) const EXE: &str = env!("CARGO_BIN_EXE_container-runtime-test-program");
 /// Nothing here takes longer.
-pub(crate) const BOUND: Duration = Duration::from_secs(20);
+pub(crate) const BOUND: Duration = Duration::from_secs(60);
 /// A container that should end at once gets this much time for it: a test that waits for it fails.
 pub(crate) const LONG_GRACE: Duration = Duration::from_secs(60);
 

@@ -2,7 +2,7 @@ use super::*;
 use crate::{Message, arbitrary};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const TIME: &str = "2024-05-01T12:00:00Z";
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
@@ -177,11 +177,12 @@ fn claim_templates_applied_twice_change_nothing() {
 #[test]
 fn long_lists_take_little_time() {
     let mut names: Vec<String> = (0..30_000).map(|number| format!("f{number}")).collect();
-    let began = Instant::now();
-    let live = created("one", &json!({"metadata": {"finalizers": names}}));
-    names.reverse();
-    try_apply(&live, "one", &json!({"metadata": {"finalizers": names[1..]}})).unwrap();
-    assert!(began.elapsed() < Duration::from_secs(30));
+    let ((), took) = time_limit::processor_time(|| {
+        let live = created("one", &json!({"metadata": {"finalizers": names}}));
+        names.reverse();
+        try_apply(&live, "one", &json!({"metadata": {"finalizers": names[1..]}})).unwrap();
+    });
+    assert!(took < Duration::from_secs(30), "{took:?}");
 }
 
 proptest! {

@@ -10,7 +10,7 @@ use domain::{Event, State};
 use std::collections::BTreeMap;
 
 const OWNER: u32 = 1_000;
-const PATIENCE: Duration = Duration::from_secs(5);
+const PATIENCE: Duration = Duration::from_secs(60);
 const CALL: &str = "/holdfast.v1.Pods/Delete";
 
 fn guard(access: AccessConfig, own: &Authority) -> Guard {

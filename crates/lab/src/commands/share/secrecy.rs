@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::Read as _;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -72,7 +72,14 @@ fn runs_with(password: &str) -> Vec<Run> {
     as_part.inputs.earlier_secrets.push(value("conf", &format!("seed {quoted} 1")));
     let config = format!("[client]\nuser=ann\npassword = {quoted}\n");
     let rule = format!("user ann on {} ~*", json!(format!(">{password}")));
+    let pod = |mut container: Value| {
+        (container["name"], container["image"]) = ("main".into(), "busybox".into());
+        let spec = json!({"containers": [container]});
+        run_of(json!({"apply": [{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "db"}, "spec": spec}]}))
+    };
     vec![
+        pod(json!({"env": [{"name": "DB_PASSWORD", "value": password}]})),
+        pod(json!({"args": ["--requirepass", password]})),
         step(create, password),
         run_of(json!({"steps": [{"do": format!("{create}={}", local_cluster::shell_word(Path::new(password)))}]})),
         step("kubectl set env sts/db", &format!("DB_PASSWORD={password}")),
@@ -236,10 +243,12 @@ fn the_time_for_a_history_does_not_grow_with_the_secrets() {
     let values = [value("release", &lines.concat().repeat(10)), value("conf", &lines.join("\n"))];
     let redaction = Redaction::new(&values.into(), &[]);
     // A search for one value after the other takes minutes.
-    let deadline = Instant::now() + Duration::from_secs(30);
+    let mut total = Duration::ZERO;
     for _ in 0..10_000 {
-        assert_eq!(redaction.text("an error with 1234-li…"), "an error with ‹hidden›…");
-        assert!(Instant::now() < deadline);
+        let (text, took) = time_limit::processor_time(|| redaction.text("an error with 1234-li…"));
+        assert_eq!(text, "an error with ‹hidden›…");
+        total += took;
+        assert!(total < Duration::from_secs(30));
     }
 }
 
