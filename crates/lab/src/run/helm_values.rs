@@ -241,6 +241,10 @@ mod tests {
         std::fs::write(chart.path().join("Chart.yaml"), "{apiVersion: v2, name: db, version: 1.0.0}").unwrap();
         std::fs::write(chart.path().join("templates/all.yaml"), "values: {{ toJson .Values }}").unwrap();
         for (helm, line) in ["helm-3", "helm-4"].into_iter().flat_map(|helm| LINES.map(|line| (helm, line))) {
+            // Only Helm 4 takes an object.
+            if helm == "helm-3" && line.starts_with("--set-json '{") {
+                continue;
+            }
             let render = |words: &[String]| {
                 let output = Command::new(helm).args(words).current_dir(chart.path()).output().unwrap();
                 assert!(output.status.success(), "{helm} {words:?}: {}", String::from_utf8_lossy(&output.stderr));

@@ -219,15 +219,14 @@ fn objects(file: &Scenario, manifests: &[Manifest]) -> Result<Vec<Operation>, St
 fn missing_part(spec: &SetSpec) -> Option<&'static str> {
     let template = &spec.template;
     let pod = serde_json::json!(template_to_wire(template).spec);
-    let is_given = |field: &str| pod[field].as_array().is_some_and(|items| !items.is_empty());
+    let is_spread = pod["topologySpreadConstraints"].as_array().is_some_and(|items| !items.is_empty());
     let has_class = |claim: &ClaimTemplate| claim.spec.class.as_ref().is_some_and(|class| class.as_str() != CLASS);
     let parts = [
         ("nodeName", !template.node_name.as_str().is_empty()),
         ("nodeSelector", !template.node_selector.is_empty()),
         ("nodeAffinity", !template.node_affinity.is_empty()),
         ("such podAffinity or podAntiAffinity", !template.pod_affinity.is_empty()),
-        ("topologySpreadConstraints", is_given("topologySpreadConstraints")),
-        ("schedulingGates", is_given("schedulingGates")),
+        ("topologySpreadConstraints", is_spread),
         ("readinessGates", !template.readiness_gates.is_empty()),
         ("finalizers of pods", !template.finalizers.is_empty()),
         ("claims outside of volumeClaimTemplates", !template.volumes.is_empty() || !template.ephemeral.is_empty()),
