@@ -591,7 +591,7 @@ impl ContainerRun {
                     self.prepare_stop(now_ms, uid, spec, grace_ms, out);
                     return self.finish_pre_stop(now_ms, uid, out);
                 }
-                self.begin_grace(now_ms.saturating_sub(since_ms), grace_ms);
+                self.begin_grace(grace_ms);
                 since_ms
             }
             State::Stopping { since_ms, .. } => since_ms,
@@ -605,10 +605,10 @@ impl ContainerRun {
         spec?.pre_stop.as_ref().filter(|_| 0 < grace_ms && !self.milestones.is_pre_stop_done)
     }
 
-    /// Records the beginning of a grace for the next agent. The attempt has run for `ran_ms` under this agent.
-    fn begin_grace(&mut self, ran_ms: u64, length_ms: u64) {
+    /// Records the beginning of a grace for the next agent.
+    const fn begin_grace(&mut self, length_ms: u64) {
         if length_ms > 0 {
-            self.milestones.grace = Some(Grace { begun_after_ms: self.ran_before_ms + ran_ms, length_ms });
+            self.milestones.grace = Some(Grace { passed_ms: 0, length_ms });
         }
     }
 
@@ -624,9 +624,8 @@ impl ContainerRun {
     ) {
         if let State::Running { since_ms } = self.state {
             let mut hook = self.due_pre_stop(spec, grace_ms).cloned();
-            let ran_ms = now_ms.saturating_sub(since_ms);
             if let Some(begun) = self.milestones.grace {
-                let passed_ms = (self.ran_before_ms + ran_ms).saturating_sub(begun.begun_after_ms);
+                let passed_ms = begun.passed_ms + now_ms;
                 // Only a grace of 0 kills the container without a signal.
                 grace_ms = grace_ms.min(begun.length_ms.min(grace_ms).saturating_sub(passed_ms).max(1));
                 // The hook has ended with the former agent, and must not run twice. Only a sleep can be continued.
@@ -635,7 +634,7 @@ impl ContainerRun {
                     _ => None,
                 };
             } else {
-                self.begin_grace(ran_ms, grace_ms);
+                self.begin_grace(grace_ms);
             }
             self.state = State::PreStop { since_ms, begun_at_ms: now_ms, grace_ms, is_over: hook.is_none() };
             if let Some(hook) = &hook {

@@ -94,8 +94,8 @@ pub struct Milestones {
 /// A grace period that has begun.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Grace {
-    /// How long the attempt had run at its beginning. Agents share no clock, but each knows the age of a process.
-    pub begun_after_ms: u64,
+    /// How much of it had passed when this agent began. The shell fills it in, from the time at which it first recorded the grace.
+    pub passed_ms: u64,
     /// Its length.
     pub length_ms: u64,
 }

@@ -25,6 +25,9 @@ struct Node {
     /// The container, as the next agent finds it.
     found: LiveContainer,
     status: PodStatus,
+    /// How long the container had run at the start of the agent, and at the beginning of its grace.
+    ran_before_ms: u64,
+    grace_begun_ms: Option<u64>,
 }
 
 fn recover(ledger: Ledger, live: Vec<LivePod>) -> AgentCore {
@@ -57,7 +60,16 @@ impl Node {
         let ledger = Ledger { boot_id: BootId::new("b1"), incarnation: Incarnation(1), ..Ledger::default() };
         let found = LiveContainer { milestones: Some(Milestones::default()), ..LiveContainer::default() };
         let core = recover(ledger.clone(), Vec::new());
-        let mut node = Self { core, now_ms: 0, pod, ledger, found, status: PodStatus::default() };
+        let mut node = Self {
+            core,
+            now_ms: 0,
+            pod,
+            ledger,
+            found,
+            status: PodStatus::default(),
+            ran_before_ms: 0,
+            grace_begun_ms: None,
+        };
         node.register();
         node.assign(1, None);
         node.started();
@@ -74,6 +86,8 @@ impl Node {
                 Output::SaveLedger(ledger) => self.ledger = Ledger::clone(&ledger),
                 Output::SaveMilestones { attempt, milestones, .. } => {
                     assert_eq!(attempt, self.found.attempt);
+                    self.grace_begun_ms =
+                        milestones.grace.and(self.grace_begun_ms.or(Some(self.ran_before_ms + self.now_ms)));
                     self.found.milestones = Some(milestones);
                 }
                 Output::Send(_) => {}
@@ -131,6 +145,10 @@ impl Node {
         if let LiveContainerState::Running { ran_ms: known_ms, .. } = &mut self.found.state {
             *known_ms = ran_ms;
         }
+        if let Some(grace) = self.found.milestones.as_mut().and_then(|milestones| milestones.grace.as_mut()) {
+            grace.passed_ms = ran_ms - self.grace_begun_ms.unwrap();
+        }
+        self.ran_before_ms = ran_ms;
         let live = LivePod { uid: UID, containers: vec![self.found.clone()], age_ms: 0 };
         self.core = recover(self.ledger.clone(), vec![live]);
         (self.now_ms, self.status) = (0, PodStatus::default());

@@ -8,6 +8,7 @@ use std::path::Path;
 
 use agent_core::{Grace, Milestones, ProbeKind};
 use container_runtime::files;
+use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
 /// The file in the directory of an attempt. A field that is added needs a default.
@@ -18,7 +19,7 @@ const MILESTONES_FILE: &str = "milestones.json";
 struct MilestonesFile {
     is_post_start_done: bool,
     is_startup_done: bool,
-    /// The age of the attempt at the beginning of its grace period, and the length of that.
+    /// The beginning of the grace period by the monotonic clock of the machine, and its length.
     grace_ms: Option<(u64, u64)>,
     is_pre_stop_done: bool,
     is_restarting: bool,
@@ -32,9 +33,21 @@ enum ProbeName {
     Startup,
 }
 
-/// Replaces the file of the attempt in this directory.
+/// Replaces the file of the attempt in this directory. A grace keeps the time at which it was first written.
 pub(crate) fn write(attempt_dir: &Path, milestones: &Milestones) -> io::Result<()> {
-    files::write_json_of_boot(&attempt_dir.join(MILESTONES_FILE), &MilestonesFile::from(milestones))
+    let path = attempt_dir.join(MILESTONES_FILE);
+    let mut file = MilestonesFile::from(milestones);
+    if file.grace_ms.is_some() {
+        let former: Option<MilestonesFile> = files::read_json_if_whole(&path)?;
+        file.grace_ms = former.and_then(|former| former.grace_ms).or(file.grace_ms);
+    }
+    files::write_json_of_boot(&path, &file)
+}
+
+/// All processes of a boot share this clock.
+fn monotonic_ms() -> u64 {
+    let now = clock_gettime(ClockId::Monotonic);
+    now.tv_sec.unsigned_abs() * 1_000 + now.tv_nsec.unsigned_abs() / 1_000_000
 }
 
 /// The milestones of the attempt in this directory; `None` if there is no whole file.
@@ -60,7 +73,7 @@ impl From<&Milestones> for MilestonesFile {
         Self {
             is_post_start_done: *is_post_start_done,
             is_startup_done: *is_startup_done,
-            grace_ms: grace.map(|grace| (grace.begun_after_ms, grace.length_ms)),
+            grace_ms: grace.map(|grace| (monotonic_ms().saturating_sub(grace.passed_ms), grace.length_ms)),
             is_pre_stop_done: *is_pre_stop_done,
             is_restarting: *is_restarting,
             failed_probe: failed_probe.as_ref().map(|(kind, message)| (name(kind), message.clone())),
@@ -84,7 +97,8 @@ impl From<MilestonesFile> for Milestones {
             failed_probe,
         } = file;
         let failed_probe = failed_probe.map(|(name, message)| (kind(name), message));
-        let grace = grace_ms.map(|(begun_after_ms, length_ms)| Grace { begun_after_ms, length_ms });
+        let grace = grace_ms
+            .map(|(begun_ms, length_ms)| Grace { passed_ms: monotonic_ms().saturating_sub(begun_ms), length_ms });
         Self { is_post_start_done, is_startup_done, grace, is_pre_stop_done, is_restarting, failed_probe }
     }
 }
@@ -92,6 +106,17 @@ impl From<MilestonesFile> for Milestones {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_grace_counts_from_its_first_record() {
+        let dir = tempfile::tempdir().unwrap();
+        for passed_ms in [1_000, 0] {
+            let grace = Some(Grace { passed_ms, length_ms: 30_000 });
+            write(dir.path(), &Milestones { grace, ..Milestones::default() }).unwrap();
+        }
+        let grace = read(dir.path()).unwrap().unwrap().grace.unwrap();
+        assert!(grace.passed_ms >= 1_000 && grace.length_ms == 30_000, "{grace:?}");
+    }
 
     #[test]
     fn a_file_of_an_earlier_release_has_no_grace() {
@@ -106,8 +131,7 @@ mod tests {
         assert_eq!(read(dir.path()).unwrap(), None);
         for kind in [ProbeKind::Readiness, ProbeKind::Liveness, ProbeKind::Startup] {
             let failed_probe = Some((kind, "it says \"no\"".to_owned()));
-            let grace = Some(Grace { begun_after_ms: 1, length_ms: 2 });
-            let milestones = Milestones { is_startup_done: true, grace, failed_probe, ..Milestones::default() };
+            let milestones = Milestones { is_startup_done: true, failed_probe, ..Milestones::default() };
             write(dir.path(), &milestones).unwrap();
             assert_eq!(read(dir.path()).unwrap(), Some(milestones));
         }

@@ -20,6 +20,8 @@ pub struct Grace {
     judged_count: u64,
     /// When each process that is being stopped may be killed.
     kills: BTreeMap<(NodeName, Uid, Name), u64>,
+    /// When the first stop of each such process began. The next agent gives only the rest of the grace.
+    beginnings: BTreeMap<(NodeName, Uid, Name), u64>,
     /// Nodes that have lost their ledger.
     forgetful: BTreeSet<NodeName>,
     /// Nodes that are being shut down, and until when pods have their time there.
@@ -41,7 +43,9 @@ impl Checker for Grace {
                 let kill_at_ms = fact.at_ms + grace_ms * CLOCK_PERCENT / 100;
                 let known = self.kills.entry((node.clone(), *uid, container.clone())).or_insert(kill_at_ms);
                 *known = kill_at_ms.min(*known);
-                self.judge_stop(scene, fact.at_ms, (node, *uid), *grace_ms)
+                let begun_at_ms = *self.beginnings.entry((node.clone(), *uid, container.clone())).or_insert(fact.at_ms);
+                let passed_ms = ((fact.at_ms - begun_at_ms) * 100).div_ceil(CLOCK_PERCENT);
+                self.judge_stop(scene, fact.at_ms, (node, *uid), grace_ms + passed_ms)
             }
             What::MountDied { uid, .. } => {
                 self.unmounted.insert(*uid);
@@ -56,11 +60,14 @@ impl Checker for Grace {
             }
             What::Killed { node, uid, container } => self.judge_kill(scene, fact.at_ms, node, *uid, container),
             What::ProcessEnded { node, uid, container, .. } => {
-                self.kills.remove(&(node.clone(), *uid, container.clone()));
+                let process = (node.clone(), *uid, container.clone());
+                self.kills.remove(&process);
+                self.beginnings.remove(&process);
                 Ok(())
             }
             What::NodeDied { node } => {
                 self.kills.retain(|(home, ..), _| home != node);
+                self.beginnings.retain(|(home, ..), _| home != node);
                 self.leaving.remove(node);
                 Ok(())
             }
@@ -267,6 +274,18 @@ mod tests {
         };
         story.commits("user", vec![event]);
         story.is_broken("was to stop within 1000 ms");
+    }
+
+    #[test]
+    fn the_next_agent_gives_the_rest_of_a_grace() {
+        let mut story = story();
+        delete(&mut story, 5_000);
+        stop_begins(&mut story, 5_000);
+        story.waits(1_500);
+        stop_begins(&mut story, 3_500);
+        story.holds_so_far();
+        stop_begins(&mut story, 2_000);
+        story.is_broken("5000 ms were promised");
     }
 
     #[test]

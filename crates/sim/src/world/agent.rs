@@ -327,6 +327,9 @@ impl World<'_> {
                 self.hand(node, uid, PodAction::Start { pod, container, attempt });
             }
             Output::StopContainer { uid, container, grace_ms } => {
+                if let Some(node) = self.machines.get(&node).map(|machine| machine.name.clone()) {
+                    self.tell(What::StopBegan { node, uid, container: container.clone(), grace_ms });
+                }
                 self.hand(node, uid, PodAction::Stop { container, grace_ms });
             }
             Output::RunProbe { uid, container, attempt, kind, probe: _ } => {
@@ -336,6 +339,7 @@ impl World<'_> {
                 let dir = self.machines.get_mut(&node).and_then(|machine| machine.pods.get_mut(&uid));
                 let known = dir.and_then(|dir| dir.attempts.get_mut(&container));
                 if let Some(known) = known.filter(|known| known.number == attempt) {
+                    known.grace_begun_at_ms = milestones.grace.and(known.grace_begun_at_ms.or(Some(self.now_ms)));
                     known.milestones = milestones;
                 }
             }

@@ -8,7 +8,7 @@ use super::mounts::Mount;
 use super::{Event, World};
 use crate::history::What;
 use crate::scenario::{Namesake, NamesakeKind, Process};
-use agent_core::{Exit, LiveContainer, LiveContainerState, LivePod, Milestones};
+use agent_core::{Exit, Grace, LiveContainer, LiveContainerState, LivePod, Milestones};
 use agent_ledger::{LedgerError, LedgerJournal};
 use domain::driver::{self, DRIVER_CEPHFS, KERNEL_BOOT};
 use domain::event::Registration;
@@ -80,6 +80,8 @@ pub(super) struct Attempt {
     /// How the container ended the last time.
     pub(super) last_exit: Option<Exit>,
     pub(super) milestones: Milestones,
+    /// The true time at which its grace was first recorded.
+    pub(super) grace_begun_at_ms: Option<u64>,
 }
 
 /// A process.
@@ -162,7 +164,14 @@ impl Machine {
             },
             last_exit: attempt.last_exit,
             exit_message: String::new(),
-            milestones: Some(attempt.milestones.clone()),
+            milestones: Some(Milestones {
+                grace: attempt
+                    .milestones
+                    .grace
+                    .zip(attempt.grace_begun_at_ms)
+                    .map(|(grace, at_ms)| Grace { passed_ms: self.clock.measured(now_ms - at_ms), ..grace }),
+                ..attempt.milestones.clone()
+            }),
         };
         let pod = |(uid, dir): (&Uid, &PodDir)| LivePod {
             uid: *uid,

@@ -235,6 +235,7 @@ impl World<'_> {
             pid: Some(pid),
             last_exit: attempts.get(&process.container).and_then(|former| former.last_exit),
             milestones: Milestones::default(),
+            grace_begun_at_ms: None,
         };
         attempts.insert(process.container.clone(), attempt);
         machine.processes.insert(pid, process);
@@ -283,7 +284,7 @@ impl World<'_> {
         let end_ms = self.chances.pods.between(END_MS.0..=END_MS.1);
         let kill_at_ms = self.now_ms + grace_ms;
         let Some(machine) = self.machines.get_mut(&node) else { return };
-        let (name, boot, life) = (machine.name.clone(), machine.boot, machine.life);
+        let (boot, life) = (machine.boot, machine.life);
         let Some(pid) = machine.pid_of(uid, container) else { return };
         let Some(process) = machine.processes.get_mut(&pid) else { return };
         let was_stopping = std::mem::replace(&mut process.is_stopping, true);
@@ -291,7 +292,6 @@ impl World<'_> {
         let due_ms = process.kill_at_ms.map_or(kill_at_ms, |at_ms| at_ms.min(kill_at_ms)).max(self.now_ms);
         process.kill_at_ms = Some(due_ms);
         let listens = !process.is_stubborn && !was_stopping;
-        self.tell(What::StopBegan { node: name, uid, container: container.clone(), grace_ms });
         if listens {
             self.after(end_ms, Event::Pod(node, boot, pid, PodEvent::End));
         }
