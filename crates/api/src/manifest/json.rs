@@ -110,6 +110,7 @@ impl<'de> Visitor<'de> for Seed<'_> {
             self.take::<A::Error>(Size::text(&name))?;
             entries.push((unplaced(Value::Text(name)), map.next_value_seed(self.part(Position::Field))?));
         }
+        entries.shrink_to_fit();
         let size = Size::values(self.position.map_values(entries.is_empty()));
         self.take(size).map(|()| unplaced(Value::Map(entries)))
     }

@@ -196,7 +196,8 @@ impl Builder<'_> {
                 items.shrink_to_fit();
                 Value::List(items)
             }
-            Content::Map(entries, _) => {
+            Content::Map(mut entries, _) => {
+                entries.shrink_to_fit();
                 let values = self.position().unwrap_or(Position::Field).map_values(entries.is_empty());
                 self.allowance.take(Size::values(values - 1))?;
                 Value::Map(without_overridden(entries, self.dialect))
@@ -215,6 +216,7 @@ impl Builder<'_> {
             return Err(Problem::Value(".inf and .nan are no numbers in JSON: write a text in quotes".to_owned()));
         }
         match self.open.last_mut().map(|open| &mut open.content) {
+            None if node.is_null() => {}
             None if self.root.is_some() => return Err(Problem::Syntax("another document begins here".to_owned())),
             None => self.root = Some(node),
             Some(Content::List(items)) => items.push(node),
