@@ -118,7 +118,9 @@ pub(crate) fn strings_in(text: &str) -> impl Iterator<Item = String> {
 fn parse_file(text: &str) -> Vec<(String, String)> {
     let Ok(documents) = api::manifest::parse_values("", text) else { return salvage(text) };
     // The parser does not keep the spelling of a number such as 0644.
-    let numbers = salvage(text).into_iter().filter(|(_, word)| word.parse::<f64>().is_ok() || word.starts_with("0x"));
+    let numbers = salvage(text)
+        .into_iter()
+        .filter(|(_, word)| word.replace('_', "").parse::<f64>().is_ok() || word.starts_with("0x"));
     documents.iter().flat_map(|document| leaves("", document)).chain(numbers).collect()
 }
 
