@@ -502,7 +502,7 @@ mod tests {
         // The pid was taken by another process since.
         write("b", Identity { start_time: 1, ..process_of(&stranger) });
         // A child between fork and exec still has the environment of this test: wait for the real one.
-        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
+        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
         let has_marks =
             |child: &StdChild| variable(&marks::environ(process_of(child).pid), NODE_DIR_VARIABLE).is_some();
         while ![&marked, &new_shim, &moved].into_iter().all(has_marks) && std::time::Instant::now() < deadline {

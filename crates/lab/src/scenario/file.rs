@@ -392,7 +392,7 @@ fn read_seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use std::time::{Duration, Instant};
+    use std::time::Duration;
 
     use faults::Injection;
     use proptest::prelude::*;
@@ -679,27 +679,28 @@ rest: 3s
         let pieces: Vec<&str> = PIECES.split('~').collect();
         let pieces = prop::sample::select(pieces);
         let texts = prop::collection::vec(pieces, 0..40).prop_map(|pieces| pieces.concat());
-        let began = Instant::now();
-        runner(500)
-            .run(&texts, |text| {
-                if let Err(error) = parse(&text, "data") {
-                    prop_assert!(!error.is_empty() && error.chars().count() <= ERROR_CHARS_MAX + 1);
-                }
-                Ok(())
-            })
-            .unwrap();
-        // Each of these would need more than the machine has if it were carried out as it is written.
-        let doubled: String = (0..60).map(|n| format!("&a{} [*a{n}, *a{n}], ", n + 1)).collect();
-        for text in [
-            format!("steps: [{{at: 0s, do: [&a0 [x], {doubled}]}}]"),
-            format!("steps: {}", "[".repeat(500_000)),
-            format!("steps: [{{at: 0s, do: [{}]}}]", "'a',".repeat(50_000)),
-            format!("steps: [{{at: 0s, do: \"cordon {}\"}}]", "n1 ".repeat(50_000)),
-            format!("steps: [{{at: {}s, do: fault clear}}]", "9".repeat(900_000)),
-        ] {
-            let outcome = parse(&text, "data");
-            assert!(outcome.is_err() || text.contains("cordon"), "{:.60}", text);
-        }
-        assert!(began.elapsed() < PATIENCE, "it took {:?}", began.elapsed());
+        let ((), took) = time_limit::processor_time(|| {
+            runner(500)
+                .run(&texts, |text| {
+                    if let Err(error) = parse(&text, "data") {
+                        prop_assert!(!error.is_empty() && error.chars().count() <= ERROR_CHARS_MAX + 1);
+                    }
+                    Ok(())
+                })
+                .unwrap();
+            // Each of these would need more than the machine has if it were carried out as it is written.
+            let doubled: String = (0..60).map(|n| format!("&a{} [*a{n}, *a{n}], ", n + 1)).collect();
+            for text in [
+                format!("steps: [{{at: 0s, do: [&a0 [x], {doubled}]}}]"),
+                format!("steps: {}", "[".repeat(500_000)),
+                format!("steps: [{{at: 0s, do: [{}]}}]", "'a',".repeat(50_000)),
+                format!("steps: [{{at: 0s, do: \"cordon {}\"}}]", "n1 ".repeat(50_000)),
+                format!("steps: [{{at: {}s, do: fault clear}}]", "9".repeat(900_000)),
+            ] {
+                let outcome = parse(&text, "data");
+                assert!(outcome.is_err() || text.contains("cordon"), "{:.60}", text);
+            }
+        });
+        assert!(took < PATIENCE, "it took {took:?}");
     }
 }

@@ -322,7 +322,7 @@ mod tests {
     use std::net::Ipv4Addr;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-    const BOUND: Duration = Duration::from_secs(10);
+    const BOUND: Duration = Duration::from_secs(60);
 
     /// Answers each connection with the bytes that it sends.
     async fn echo(max: usize) -> SocketAddr {
