@@ -31,14 +31,36 @@ fn apply(cluster: &Cluster, manifest: &str) -> String {
 fn an_object_that_breaks_a_rule_is_applied_with_a_warning_and_stays_editable() {
     let cluster = Cluster::up_with(&SMALL);
     let kubectl = Kubectl::newest(&cluster);
+    let warnings = apply(&cluster, DEPLOYMENT);
+    assert_eq!(warnings.matches("Misspelt").count(), 1, "{warnings}");
+    kubectl.ok("label deployment/a team=red");
+    kubectl.ok("delete deployment/a");
+    kubectl.fails("create -f object.yaml", "Misspelt");
+}
+
+#[test]
+fn a_custom_object_that_breaks_a_rule_of_its_definition_is_refused() {
+    let cluster = Cluster::up_with(&SMALL);
+    apply(&cluster, &DEFINITION.replace("self % 2 == 1", "'true'"));
+    apply(&cluster, STORE);
     apply(&cluster, DEFINITION);
-    for (manifest, name, rule) in [(STORE, "store/a", "must be odd"), (DEPLOYMENT, "deployment/a", "Misspelt")] {
-        let warnings = apply(&cluster, manifest);
-        assert_eq!(warnings.matches(rule).count(), 1, "{warnings}");
-        kubectl.ok(&format!("label {name} team=red"));
-        kubectl.ok(&format!("delete {name}"));
-        kubectl.fails("create -f object.yaml", rule);
-    }
+    assert_eq!(cluster.run(&["label", "store/a", "team=red"]).code, Some(0), "a stored object stays editable");
+    cluster.file("object.yaml", &STORE.replace("size: 2", "size: 4"));
+    let said = cluster.run(&["apply", "-f", "object.yaml"]);
+    assert!(said.code == Some(1) && said.stderr.contains("must be odd"), "{said:#?}");
+}
+
+#[test]
+fn a_scenario_does_not_begin_without_its_deployments() {
+    let cluster = Cluster::up_with(&SMALL);
+    let stuck = DEPLOYMENT.replace("replicas: 0", "replicas: 1, progressDeadlineSeconds: 1");
+    cluster.file(
+        "object.yaml",
+        &stuck.replace("securityContext: {fsGroupChangePolicy: Misspelt}", "nodeSelector: {a: b}"),
+    );
+    cluster.file("scenario.yaml", "{servers: 1, nodes: 1, apply: [object.yaml], steps: [], rest: 0s}");
+    let said = cluster.run(&["experiment", "run", "scenario.yaml"]);
+    assert!(said.code == Some(1) && format!("{said:?}").contains("progress deadline"), "{said:#?}");
 }
 
 #[test]

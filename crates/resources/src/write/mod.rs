@@ -398,6 +398,10 @@ impl Planning<'_> {
         let is_extension = self.write.resource.is_custom() || self.kind == ObjectKind::Stored(DEFINITION);
         if causes.is_empty() {
             causes = of.check_rules(object, self.former());
+            // An operator relies on the rules of its definition.
+            if self.write.resource.is_custom() && !causes.is_empty() {
+                return Err(self.invalid(causes));
+            }
             if is_extension {
                 causes.extend(schema::validation::check_extension(object, self.former()));
             }
