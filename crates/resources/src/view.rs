@@ -163,7 +163,8 @@ impl View {
         if resource.row.store == Store::Pods {
             self.last = Some((item.clone(), object));
         }
-        text
+        // `kubectl rollout undo` compares the bytes of a revision's data with its own JSON of the present template.
+        if resource.derived == Some(Store::Revisions) { escaped_like_go(&text) } else { text }
     }
 
     fn row(&self, object: &mut Value, with: RowObject, now_ms: u64) -> Value {
@@ -181,6 +182,12 @@ fn row_of(cells: Vec<Value>, object: &mut Value, with: RowObject) -> Value {
         RowObject::Metadata => json!({"cells": cells, "object": take_metadata(object)}),
         RowObject::Whole => json!({"cells": cells, "object": object}),
     }
+}
+
+/// Escapes the further characters that Go's encoder escapes. JSON has them only within strings.
+fn escaped_like_go(json: &str) -> String {
+    let escape = |text: String, sign: char| text.replace(sign, &format!("\\u{:04x}", u32::from(sign)));
+    ['&', '<', '>', '\u{2028}', '\u{2029}'].into_iter().fold(json.to_owned(), escape)
 }
 
 fn take_metadata(object: &mut Value) -> Value {

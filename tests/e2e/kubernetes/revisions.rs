@@ -9,7 +9,7 @@ use crate::sets::idle;
 fn an_orphaned_revision_stays_the_same_object_and_can_be_changed_adopted_and_deleted() {
     let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
     let kubectl = Kubectl::newest(&cluster);
-    let manifest = idle("web", 0, "");
+    let manifest = idle("web", 0, "").replace("100000", "a && b > c");
     kubectl.apply(&manifest);
     let identities = || ["metadata.uid", "revision", "data"].map(|field| kubectl.each("controllerrevisions", field));
     let before = identities();
@@ -26,6 +26,7 @@ fn an_orphaned_revision_stays_the_same_object_and_can_be_changed_adopted_and_del
     kubectl.shows("rollout history sts/web", &["1 first 2 <none>"]);
     kubectl.ok("rollout undo sts/web");
     kubectl.shows("rollout history sts/web", &["2 <none> 3 first"]);
+    kubectl.shows("rollout undo sts/web --to-revision=3", &["skipped rollback"]);
 
     kubectl.ok("delete sts web --cascade=orphan");
     kubectl.ok("delete controllerrevisions -l app=web");
