@@ -131,20 +131,18 @@ async fn follow_rollout(deployment: &Deployment<'_>, within_ms: u64) -> Result<(
     }
 }
 
-/// Waits for the rollouts of the Deployments in manifests that were applied. Returns the names of those that fail, after a
-/// warning with the reason for each.
+/// Waits for the rollouts of the Deployments in manifests that were applied.
 ///
 /// # Errors
-/// If the cluster does not answer.
+/// If one fails or is late, or if the cluster does not answer.
 pub fn wait_for_deployments<'a>(
     client: &'a Client,
     given: &'a [Manifest],
     within_ms: u64,
-) -> BoxFuture<'a, Result<Vec<String>, CliError>> {
+) -> BoxFuture<'a, Result<(), CliError>> {
     Box::pin(async move {
         let is_deployment = |given: &&Manifest| matches!(&given.body, Body::Untyped(one) if one.kind() == "Deployment");
         let served = Served::find(client, given.iter().filter(is_deployment)).await?;
-        let mut unready = Vec::new();
         for deployment in deployments_among(client, &served.entries) {
             if deployment.is_paused().await? {
                 print::note(format!(
@@ -153,15 +151,9 @@ pub fn wait_for_deployments<'a>(
                 ));
                 continue;
             }
-            match follow_rollout(&deployment, within_ms).await {
-                Err(error) if error.is_refusal() => {
-                    print::note(format!("warning: {}; see: {}", error.message, deployment.why_command()));
-                    unready.push(deployment.name.to_owned());
-                }
-                followed => followed?,
-            }
+            follow_rollout(&deployment, within_ms).await?;
         }
-        Ok(unready)
+        Ok(())
     })
 }
 

@@ -129,23 +129,16 @@ impl Preparation<'_> {
         let client = &self.steps.client;
         let within_ms = self.plan.ready_ms.unwrap_or(SETS_READY_MS_MAX);
         until_all_pulled(client).await?;
+        let with_time = |mut error: CliError| {
+            let within = duration::format_ms(within_ms);
+            error.details.push(format!(
+                "the run has waited {within}; `ready` in a scenario, or --timeout of a check, changes that"
+            ));
+            error
+        };
         for (namespace, name) in sets {
-            wait_ready(client, namespace, name, within_ms).await.map_err(|mut error| {
-                let within = duration::format_ms(within_ms);
-                error.details.push(format!(
-                    "the run has waited {within}; `ready` in a scenario, or --timeout of a check, changes that"
-                ));
-                error
-            })?;
+            wait_ready(client, namespace, name, within_ms).await.map_err(with_time)?;
         }
-        let unready = wait_for_deployments(client, given, within_ms).await?;
-        if self.plan.ready_ms.is_none() || unready.is_empty() {
-            return Ok(());
-        }
-        let (names, within) = (print::some_names(unready), duration::format_ms(within_ms));
-        Err(CliError::in_file(
-            &self.experiment.source.path,
-            format!("ready: these Deployments are not ready within {within}: {names}"),
-        ))
+        wait_for_deployments(client, given, within_ms).await.map_err(with_time)
     }
 }
