@@ -13,22 +13,31 @@ async fn confirm_after(cluster: &LocalCluster, client: &Client, fault: &[&str]) 
     let get = |name: &str| v1::GetRequest { name: name.to_owned(), ..Default::default() };
     let mut pods = PodsClient::new(plain(client).await);
     let mut nodes = NodesClient::new(plain(client).await);
-    let name = pods.get(get("web-0")).await.unwrap().into_inner().object.unwrap().spec.unwrap().node_name;
-    let node = nodes.get(get(&name)).await.unwrap().into_inner().object.unwrap();
-    let ended_boot_id = node.status.unwrap().node_info.unwrap().boot_id;
+    let name = pods
+        .get(get("web-0"))
+        .await
+        .expect("it responds")
+        .into_inner()
+        .object
+        .expect("it is set")
+        .spec
+        .expect("it is set")
+        .node_name;
+    let node = nodes.get(get(&name)).await.expect("it responds").into_inner().object.expect("it is set");
+    let ended_boot_id = node.status.expect("it is set").node_info.expect("it is set").boot_id;
 
     cluster.run(&[&["fault", fault[0], &name], &fault[1..]].concat());
     cluster.run(&["wait", "pod/web-0", "--for=condition=Held", "--timeout=60s"]);
     let unnamed = v1::ConfirmRestartRequest { name, ..Default::default() };
     assert!(refusal(nodes.confirm_restart(unnamed.clone()).await, reason::INVALID).contains("endedBootId"));
     let request = v1::ConfirmRestartRequest { ended_boot_id, ..unnamed };
-    let warnings = nodes.confirm_restart(request).await.unwrap().into_inner().warnings;
+    let warnings = nodes.confirm_restart(request).await.expect("it responds").into_inner().warnings;
 
     cluster.run(&["wait", "pod/web-0", "--for=condition=Ready", "--timeout=60s"]);
     cluster.run(&["experiment", "judge"]);
-    let successor = pods.get(get("web-0")).await.unwrap().into_inner().object.unwrap();
+    let successor = pods.get(get("web-0")).await.expect("it responds").into_inner().object.expect("it is set");
     let event = cluster.run(&["events", "--type=PodRemoved", "-o", "json"]);
-    (warnings, successor.status.unwrap().former_pods.len(), event)
+    (warnings, successor.status.expect("it is set").former_pods.len(), event)
 }
 
 #[test]

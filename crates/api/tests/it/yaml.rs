@@ -48,7 +48,7 @@ const VALUES: &[(&str, &str)] = &[
 /// Each value as the `spec` of a manifest, with the expected `spec`.
 fn cases() -> impl Iterator<Item = (String, Option<Value>)> {
     VALUES.iter().flat_map(|(values, json)| {
-        let expected = (*json != REFUSED).then(|| serde_json::from_str(json).unwrap());
+        let expected = (*json != REFUSED).then(|| serde_json::from_str(json).expect("the sample is valid"));
         let manifest = |value| format!("apiVersion: a.b/v1\nkind: X\nmetadata: {{name: a}}\nspec: {value}\n");
         values.split('|').map(move |value| (manifest(value), expected.clone()))
     })
@@ -58,10 +58,13 @@ fn cases() -> impl Iterator<Item = (String, Option<Value>)> {
 fn read_by_kubectl(manifest: &str) -> Option<Value> {
     let mut kubectl = Command::new("kubectl");
     kubectl.args("--kubeconfig /dev/null patch --local -f - --type merge -p {} -o json".split(' '));
-    let mut kubectl = kubectl.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    kubectl.stdin.take().unwrap().write_all(manifest.as_bytes()).unwrap();
-    let output = kubectl.wait_with_output().unwrap();
-    output.status.success().then(|| serde_json::from_slice::<Value>(&output.stdout).unwrap()["spec"].take())
+    let mut kubectl = kubectl.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("the sample is valid");
+    kubectl.stdin.take().expect("the sample is valid").write_all(manifest.as_bytes()).expect("the sample is valid");
+    let output = kubectl.wait_with_output().expect("the sample is valid");
+    output
+        .status
+        .success()
+        .then(|| serde_json::from_slice::<Value>(&output.stdout).expect("the sample is valid")["spec"].take())
 }
 
 #[test]
@@ -103,8 +106,8 @@ fn objects_with_odd_texts() -> [Value; 2] {
 #[track_caller]
 fn assert_texts_stay(read_spec: impl Fn(&str) -> Value) {
     for object in objects_with_odd_texts() {
-        let read = read_spec(&manifest::to_yaml(&object).unwrap());
-        for (index, written) in object["spec"].as_array().unwrap().iter().enumerate() {
+        let read = read_spec(&manifest::to_yaml(&object).expect("the sample is valid"));
+        for (index, written) in object["spec"].as_array().expect("the sample is valid").iter().enumerate() {
             assert_eq!(&read[index], written);
         }
     }
