@@ -89,7 +89,7 @@ const PRINTED_BY: &[(&str, &str, &[&str])] = &[
     ("lab/src/search/targets.rs", "needs --account", &["experiment search"]),
     ("lab/src/search/", "", SEARCHERS),
     ("lab/src/sim/mod.rs", "needs --scenario", &["sim"]),
-    ("lab/src/sim/script.rs", "--eviction-timeout", &["drain"]),
+    ("lab/src/sim/options.rs", "", &["server"]),
     ("lab/src/sim/script.rs", "--new-boot", &["fault restart"]),
     ("lab/src/sim/script.rs", "--replicas", &["scale"]),
     ("lab/src/sim/", "", &["sim", "experiment simulate"]),

@@ -182,12 +182,13 @@ mod tests {
     }
 
     /// The files that write by themselves. No user is told to publish their output.
-    const PRIVATE_WRITERS: [&str; 9] = [
+    const PRIVATE_WRITERS: [&str; 10] = [
         // The files of tests.
         "golden.rs",
         // Scenarios, which must keep their passwords to run.
         "scenario/writing.rs",
         // Temporary files.
+        "run/helm_values.rs",
         "scenario/archive/unpacking.rs",
         "search/runner.rs",
         // The logs and the volumes of a kept run.
