@@ -80,7 +80,8 @@ impl State {
     }
 }
 
-/// Whether a pod has this [revision](Workload::revision_label).
-pub(crate) fn has_revision(pod: &Pod, revision: &Name) -> bool {
+/// Whether a pod has the template of a daemon set, and its [revision](Workload::revision_label). The digest in that leaves out the token.
+pub(crate) fn has_revision(pod: &Pod, set: &Workload, revision: &Name) -> bool {
     pod.meta.labels.get(&crate::LABEL_REVISION.into()) == Some(revision)
+        && pod.template.options.has_no_token == set.spec.template.options.has_no_token
 }

@@ -218,7 +218,8 @@ pub struct Template {
 }
 
 /// The fields of a template that older servers accept and drop. They count neither in its meaning nor in its digest,
-/// because the same manifest would otherwise replace its pods after an upgrade.
+/// because the same manifest would otherwise replace its pods after an upgrade. Only `has_no_token` counts in its meaning, so that
+/// no pod keeps a token that its template declines.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PodOptions {
     /// The `imagePullPolicy` of the containers that have one, by their names.
@@ -292,6 +293,7 @@ impl Template {
             && self.ephemeral == other.ephemeral
             && self.deadline_ms == other.deadline_ms
             && self.readiness_gates == other.readiness_gates
+            && self.options.has_no_token == other.options.has_no_token
     }
 
     /// Whether both have the same spelling and options.

@@ -39,8 +39,8 @@ pub(super) fn apply(state: &State, key: &Key, template: &Arc<Template>) -> Decis
     let named = pod.claims.iter().filter(|own| !pod.template.is_ephemeral(own));
     let shown = Template { volumes: named.map(claim).collect(), ..(*pod.template).clone() };
     // A pod that is written back names the node that it was given.
-    let Template { labels, annotations, finalizers, node_name, .. } = shown.clone();
-    let mut wanted = Template { labels, annotations, finalizers, node_name, ..(**template).clone() };
+    let Template { labels, annotations, finalizers, node_name, options, .. } = shown.clone();
+    let mut wanted = Template { labels, annotations, finalizers, node_name, options, ..(**template).clone() };
     // The Kubernetes API shows these for each pod of a set, whatever its template has.
     for field in ["hostname", "subdomain"].map(Name::from).into_iter().filter(|_| !pod.is_bare()) {
         wanted.kept.remove(&field);

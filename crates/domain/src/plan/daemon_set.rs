@@ -50,7 +50,7 @@ fn outdated(set: &Workload, slots: &[Slot<'_>]) -> Vec<Event> {
     let spare = (allowed as usize).saturating_sub(wanted().filter(|slot| !slot.is_available()).count());
     let old = |is_available| {
         let daemons = wanted().filter(move |slot| slot.is_available() == is_available).filter_map(Slot::daemon);
-        daemons.filter(|(_, pod)| !has_revision(pod, &revision))
+        daemons.filter(|(_, pod)| !has_revision(pod, set, &revision))
     };
     old(false).chain(old(true).take(spare)).map(|(key, pod)| stop(key, pod)).collect()
 }

@@ -42,7 +42,7 @@ impl DaemonSetStatus {
             status.current += u32::from(!slot.pods.is_empty());
             status.ready += u32::from(daemon.is_some_and(|pod| pod.is_ready()));
             status.available += u32::from(slot.is_available());
-            status.updated += u32::from(daemon.is_some_and(|pod| has_revision(pod, &revision)));
+            status.updated += u32::from(daemon.is_some_and(|pod| has_revision(pod, set, &revision)));
         }
         status
     }

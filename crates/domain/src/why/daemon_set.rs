@@ -28,7 +28,7 @@ pub(super) fn explain(state: &State, key: &Key, set: &Workload) -> Explanation {
         return waits_for(state, &name, Reason::WaitsForPodToGo, "is gone", surplus);
     }
     let (count, revision) = (wanted().count(), set.revision_label());
-    let updated = wanted().filter_map(Slot::daemon).filter(|(_, pod)| has_revision(pod, &revision)).count();
+    let updated = wanted().filter_map(Slot::daemon).filter(|(_, pod)| has_revision(pod, set, &revision)).count();
     let (reason, sentence) = match set.spec.rollout.rolling {
         _ if updated == count => (Reason::AsWanted, format!("{name} is as wanted: {count}/{count} pods are Ready")),
         None => (

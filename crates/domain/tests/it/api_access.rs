@@ -41,3 +41,28 @@ fn the_built_in_objects_return_and_have_no_key() {
         assert_eq!(text, "-----BEGIN CERTIFICATE-----\npublic\n-----END CERTIFICATE-----\n");
     }
 }
+
+#[test]
+fn a_template_that_declines_the_token_replaces_the_pods_that_have_one() {
+    use crate::story::objects::{apply_workload, bounds, workload};
+    use domain::workload::WorkloadKind;
+
+    let mut story = Story::at_newest_level();
+    for has_no_token in [false, true] {
+        let mut of_set = crate::story::set(1);
+        std::sync::Arc::make_mut(&mut of_set.template).options.has_no_token = has_no_token;
+        story.apply("db", of_set);
+        for (kind, name) in [(WorkloadKind::Deployment, "front"), (WorkloadKind::DaemonSet, "guard")] {
+            let mut spec = workload(1, name, bounds(0, 1));
+            spec.selector = crate::story::labels(&[("app", name)]);
+            let template = std::sync::Arc::make_mut(&mut spec.template);
+            template.labels = spec.selector.clone();
+            template.options.has_no_token = has_no_token;
+            story.change(apply_workload(kind, key(name), spec));
+        }
+        story.rest();
+        let pods = &story.draft.state().pods;
+        assert!(pods.values().all(|pod| pod.template.options.has_no_token == has_no_token), "{:?}", story.names());
+        assert_eq!(pods.len(), 5);
+    }
+}

@@ -440,7 +440,6 @@ fn the_options_of_a_template_pass_through_both_apis_and_replace_no_pod() {
 
     let spec = &mut set["spec"]["template"]["spec"];
     (spec["containers"][0]["imagePullPolicy"], spec["enableServiceLinks"]) = ("Always".into(), false.into());
-    crate::json::take(spec, "automountServiceAccountToken");
     cluster.apply_typed(&set);
     assert_eq!(
         [options(&typed(&cluster)), options(&cluster.get(&set))],
