@@ -47,7 +47,7 @@ fn files_below(directory: &str, end: &str) -> Vec<String> {
 fn documents() -> Vec<String> {
     let pages = files_below("docs", ".md");
     assert!(!pages.is_empty(), "no pages were found below {}", root().display());
-    let top = ["README.md", "ARCHITECTURE.md"].map(str::to_owned);
+    let top = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md"].map(str::to_owned);
     top.into_iter().chain(pages).chain(files_below(".github", ".md")).collect()
 }
 

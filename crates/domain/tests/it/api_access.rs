@@ -1,7 +1,7 @@
 //! What pods get to call the Kubernetes API, before and after an upgrade.
 
 use crate::story::objects::object;
-use crate::story::{Story, running, set};
+use crate::story::{Story, key, running, set};
 use domain::api_access::{ApiAccess, ROOT_CONFIG, SERVICE};
 use domain::extra::Propagation;
 use domain::{Command, EventLevel, ObjectKind};

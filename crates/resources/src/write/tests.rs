@@ -443,13 +443,13 @@ fn the_options_of_a_template_pass_through_both_apis_and_replace_no_pod() {
     cluster.apply_typed(&set);
     assert_eq!(
         [options(&typed(&cluster)), options(&cluster.get(&set))],
-        [(); 2].map(|()| json!(["Always", null, false]))
+        [(); 2].map(|()| json!(["Always", false, false]))
     );
 
     // The export of each API is no new template for the other.
     cluster.apply_typed(&cluster.get(&set));
     cluster.put(&typed(&cluster)).unwrap();
-    assert_eq!((options(&cluster.get(&set)), cluster.revisions()), (json!(["Always", null, false]), 1));
+    assert_eq!((options(&cluster.get(&set)), cluster.revisions()), (json!(["Always", false, false]), 1));
 }
 
 #[test]
