@@ -104,7 +104,9 @@ fn without_spec(record: &Record) -> i64 {
         Value::Config(_, config) => config.spec.contents().map(|(key, blob)| entry(key) + len(&blob.0)).sum(),
         Value::Stored(_, stored) => len(&stored.body.0) + len(&stored.status.0),
         Value::Claim(claim) => claim_bytes(&claim.spec),
-        Value::Revision { .. } => return OBJECT_BYTES,
+        Value::Revision { revision, .. } => {
+            return OBJECT_BYTES + pairs(&revision.own_labels) + pairs(&revision.own_annotations);
+        }
         // These are derived from other objects.
         Value::Endpoints { .. } | Value::Attachment { .. } => return 0,
         _ => 0,

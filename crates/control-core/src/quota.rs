@@ -184,6 +184,23 @@ mod tests {
     }
 
     #[test]
+    fn the_annotations_that_revisions_keep_count() {
+        let mut leader = Leader::new(4 * MIB);
+        leader.draft.submit(&request(Command::RaiseEventLevel { level: domain::EventLevel::NEWEST }), 0).unwrap();
+        leader.committed = leader.draft.state().clone();
+        let is_taken = |number: u32| {
+            let mut command = set_of(1, 0);
+            let Command::ApplySet { annotations, spec, .. } = &mut command else { panic!("{command:?}") };
+            annotations.insert("note".into(), "x".repeat(MIB).into());
+            Arc::make_mut(&mut spec.template).annotations.insert("version".into(), number.to_string().into());
+            let is_taken = leader.is_taken(command);
+            leader.commit();
+            is_taken
+        };
+        assert_eq!([0, 1, 2, 3].map(is_taken), [true, true, true, false]);
+    }
+
+    #[test]
     fn a_cluster_beyond_its_quota_can_shrink() {
         let mut leader = Leader::new(1);
         assert!(!leader.is_taken(scale(11)) && !leader.is_taken(map(0, 1)));
