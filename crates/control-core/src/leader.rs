@@ -223,6 +223,7 @@ impl Leader {
         let share = self.share(at.now_ms);
         let draft = self.draft.as_mut().expect("invariant: asked only when it may decide");
         draft.set_share(share);
+        self.quota.inform(draft);
         let outcome = known.and_then(|request| {
             // A later call with the same id may have taken effect.
             let is_in_log = || request.id.as_ref().is_some_and(|id| draft.state().requests.contains(id));

@@ -1,11 +1,13 @@
 //! Limits the [size](crate::footprint) of all objects, because every server has them in its memory. At the quota, clients can
-//! neither create nor enlarge an object. Everything else goes on: deletions, exits, the changes of nodes, agents and planners.
+//! neither create nor enlarge an object, and cron jobs make no jobs. Everything else goes on: deletions, exits, the changes of nodes,
+//! agents and planners.
 
 use crate::footprint;
 use domain::change::Change;
 use domain::id::{Key, Revision};
 use domain::record::{Store, StoreExt as _, store_of};
 use domain::status::NOTED_SINCE;
+use domain::workload::WorkloadKind;
 use domain::{Command, Draft, ObjectKind, Outcome, Rejection, Request, State};
 use std::collections::VecDeque;
 
@@ -55,6 +57,14 @@ impl Quota {
             usage.estimates.push_back((draft.state().revision, growth));
         }
         Ok(outcome)
+    }
+
+    /// Tells the planners whether the quota is reached. Only cron jobs add objects without end, so nothing is measured without them.
+    pub(crate) fn inform(&mut self, draft: &mut Draft) {
+        if !draft.state().workloads[WorkloadKind::CronJob].is_empty() {
+            let usage = self.usage.get_or_insert_with(|| Usage::of(draft.state()));
+            draft.set_full(u64::try_from(usage.bytes).is_ok_and(|used_bytes| used_bytes >= self.max_bytes));
+        }
     }
 
     /// Counts the changes of the batch that ends at a revision; `None` if they are not known.

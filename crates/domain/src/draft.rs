@@ -45,6 +45,8 @@ pub struct Draft {
     /// The turn of the object that is being planned.
     turn: usize,
     pub(crate) share: Share,
+    /// Whether the objects have reached their quota.
+    pub(crate) is_full: bool,
     pub(crate) memo: Memo,
     rosters: Rosters,
     /// When the objects that wait for time were last marked.
@@ -95,6 +97,11 @@ impl Draft {
     /// Sets how much planning the next batches take.
     pub const fn set_share(&mut self, share: Share) {
         self.share = share;
+    }
+
+    /// Sets whether the objects have reached their quota. Cron jobs then skip their times.
+    pub const fn set_full(&mut self, is_full: bool) {
+        self.is_full = is_full;
     }
 
     /// Replaces the state by an equal one that was built elsewhere: the two share their memory until one of them is

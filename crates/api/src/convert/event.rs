@@ -393,7 +393,7 @@ fn step_sentence(object: &str, step: &Step) -> String {
         Step::Scheduled { at_ms } => format!("{object} made its job for {}", crate::time::format_ms(*at_ms)),
         Step::Skipped { at_ms } => {
             format!(
-                "{object} makes no job for {}: it is too late, or the name is taken",
+                "{object} makes no job for {}: it is too late, the name is taken, or the objects have reached their quota",
                 crate::time::format_ms(*at_ms)
             )
         }

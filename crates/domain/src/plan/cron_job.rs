@@ -31,7 +31,7 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     let jobs = state.jobs_of(key, cron);
     let events = match beyond_history(&cron.spec.cron, &jobs) {
         Some(old) => delete(state, old, Propagation::Background),
-        None => start(state, key, cron, &jobs),
+        None => start(state, key, cron, &jobs, draft.is_full),
     };
     draft.count_work(CALL_WORK * jobs.len() as u64);
     draft.record_all(events);
@@ -52,14 +52,14 @@ fn beyond_history<'a>(spec: &CronSpec, jobs: &Jobs<'a>) -> Option<&'a Key> {
 }
 
 /// Of several times that have passed, only the last one gets a job.
-fn start(state: &State, key: &Key, cron: &Workload, jobs: &Jobs<'_>) -> Vec<Event> {
+fn start(state: &State, key: &Key, cron: &Workload, jobs: &Jobs<'_>, is_full: bool) -> Vec<Event> {
     let spec = &cron.spec.cron;
     let is_due = cron.next_start_at_ms().is_some_and(|at_ms| at_ms <= state.at_ms);
     let Some(at_ms) = is_due.then(|| spec.schedule.last_until(state.at_ms)).flatten() else { return Vec::new() };
     let advance = |step| Event::RunAdvanced { kind: WorkloadKind::CronJob, workload: key.clone(), step };
     let job = Key { namespace: key.namespace.clone(), name: format!("{}-{}", key.name, at_ms / MINUTE_MS).into() };
     let is_late = spec.starting_deadline_ms.is_some_and(|deadline_ms| state.at_ms - at_ms > deadline_ms);
-    if is_late || state.workloads[WorkloadKind::Job].contains_key(&job) {
+    if is_late || is_full || state.workloads[WorkloadKind::Job].contains_key(&job) {
         return if is_on(Mutant::CronFiresTwice) { Vec::new() } else { vec![advance(Step::Skipped { at_ms })] };
     }
     let active: Vec<_> = jobs.iter().filter(|(_, job)| job.run.finished_at_ms.is_none()).collect();

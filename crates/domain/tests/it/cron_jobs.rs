@@ -47,6 +47,16 @@ fn jobs_are_named_after_their_minutes_and_the_oldest_are_deleted() {
 }
 
 #[test]
+fn at_the_quota_a_time_is_skipped() {
+    let mut story = ticking(|_| {});
+    for is_full in [true, false] {
+        story.draft.set_full(is_full);
+        story.pass(MINUTE_MS);
+    }
+    assert_eq!(jobs(&story), ["tick-1", "tick-3"]);
+}
+
+#[test]
 fn a_new_leader_does_not_repeat_a_minute_whose_job_is_gone() {
     let mut story = ticking(|cron| cron.completed_max = 0);
     story.finish(Phase::Succeeded);
