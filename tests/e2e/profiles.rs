@@ -53,6 +53,24 @@ fn a_cluster_keeps_its_profile_until_another_is_named() {
 }
 
 #[test]
+fn no_rollout_is_done_on_a_silent_node() {
+    let cluster = Cluster::up_with(&KUBERNETES);
+    let set = crate::sets::idle("web", 1, "");
+    let deployment =
+        "{apiVersion: apps/v1, kind: Deployment, metadata: {name: front}, spec: {selector: {matchLabels: {app: front}},
+        template: {metadata: {labels: {app: front}}, spec: {containers: [{name: main, image: pause}]}}}}";
+    cluster.file("both.yaml", &format!("{set}---\n{deployment}"));
+    cluster.ok(&["apply", "--wait", "-f", "both.yaml"]);
+    cluster.ok(&["fault", "partition", "n1"]);
+    cluster.wait("the node is not ready", || cluster.status()["nodesReady"].as_u64().unwrap_or(0) == 0);
+    assert_eq!(cluster.status()["podsReady"].as_u64().unwrap_or(0), 0);
+    for target in ["statefulset/web", "deployment/front"] {
+        let said = cluster.run(&["rollout", "status", target, "--timeout=200ms"]);
+        assert!(matches!(said.code, Some(1 | 3)), "{said:#?}");
+    }
+}
+
+#[test]
 fn a_new_volume_gets_lost_and_found_only_with_the_flag() {
     for (flag, is_there) in [("--lost-and-found", true), ("--lost-and-found=false", false)] {
         let cluster = Cluster::up_with(&[&KUBERNETES[..], &[flag]].concat());

@@ -1,5 +1,6 @@
 //! The rollouts of Deployments and DaemonSets: how far one is, and a restart. The rules are those of `kubectl rollout status`,
-//! but a rollout also waits for its surplus pods, which the status does not count once they are being deleted.
+//! but a rollout also waits for its surplus pods, which the status does not count once they are being deleted, and for pods on
+//! a silent node.
 
 use std::time::Duration;
 
@@ -16,6 +17,8 @@ use crate::kinds::Kind;
 
 /// The pause between two reads of a rollout that is followed.
 const READ_PAUSE: Duration = Duration::from_millis(100);
+/// The reasons for which a rollout is not done, although its status says so.
+const UNCOUNTED: [Reason; 2] = [Reason::WaitsForPodToGo, Reason::NodeSilent];
 
 /// One Deployment of a cluster, or one DaemonSet.
 #[derive(Clone, Copy, Debug)]
@@ -49,7 +52,11 @@ impl Deployment<'_> {
         let kind = Kind::Dynamic(self.resource.clone());
         let why = why::ask(self.client, &kind, self.namespace, self.name).await?;
         let why = why.ok_or_else(|| kind.not_found(self.name))?;
-        Ok(if why.reason == Reason::WaitsForPodToGo.word() { Progress::Waiting(why.sentence) } else { counted })
+        Ok(if UNCOUNTED.iter().any(|reason| reason.word() == why.reason) {
+            Progress::Waiting(why.sentence)
+        } else {
+            counted
+        })
     }
 
     pub(crate) async fn is_paused(&self) -> Result<bool, CliError> {
@@ -119,7 +126,7 @@ impl Deployment<'_> {
 
 /// Whether the rollout of a Deployment or a DaemonSet is complete. `why` is the reason in its explanation.
 pub fn is_rolled_out(workload: &Value, why: Reason) -> bool {
-    progress(workload) == Progress::Done && why != Reason::WaitsForPodToGo
+    progress(workload) == Progress::Done && !UNCOUNTED.contains(&why)
 }
 
 fn progress(deployment: &Value) -> Progress {

@@ -82,7 +82,11 @@ pub(super) fn explain_node(state: &State, name: &NodeName) -> Option<Explanation
 
 /// Adds to the explanation of a pod that the reports of its node do not arrive.
 pub(super) fn with_node_of_pod(state: &State, key: &Key, pod: &Pod, found: Explanation) -> Explanation {
-    let Some((node, cause)) = Cause::of_pod(state, pod) else { return found };
+    let Some((node, mut cause)) = Cause::of_pod(state, pod) else { return found };
+    let force = Exit::ForceDelete(key.clone());
+    if cause.reason == Reason::NodeSilent && !found.exits.contains(&force) {
+        cause.exits.push(force);
+    }
     let sentence = if found.reason == Reason::AsWanted {
         format!("pod {} was Ready at its last report, but may have ended since: {}", display_name(key), cause.clause)
     } else {

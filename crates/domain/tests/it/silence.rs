@@ -17,6 +17,8 @@ fn why_names_the_silence_and_the_node_gets_no_pods() {
         let why = domain::explain(story.draft.state(), kind, &key(name)).unwrap();
         assert!(why.reason == Reason::NodeSilent && why.sentence.contains("node n1 is silent"), "{why:?}");
     }
+    let of_pod = domain::explain(story.draft.state(), ObjectKind::Pod, &key("web-0")).unwrap();
+    assert!(of_pod.exits.contains(&domain::why::Exit::ForceDelete(key("web-0"))), "{of_pod:?}");
     let listed: Vec<_> = problems(story.draft.state(), None).iter().map(|one| (one.kind, one.reason)).collect();
     assert_eq!(listed, [(ObjectKind::Node, Reason::NodeSilent)]);
 

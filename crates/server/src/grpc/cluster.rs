@@ -115,7 +115,9 @@ impl Api {
                     .count(),
             ),
             pods: count(state.pods.len()),
-            pods_ready: count(state.pods.values().filter(|pod| pod.is_ready()).count()),
+            pods_ready: count(
+                state.pods.values().filter(|pod| pod.is_ready() && !state.is_on_silent_node(pod)).count(),
+            ),
             warnings: self.forward.core().metrics().observed().warnings.clone(),
             pods_held: count(state.held().count()),
             version: VERSION.to_owned(),

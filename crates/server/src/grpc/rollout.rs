@@ -7,7 +7,7 @@ use domain::object::{Pod, Set};
 use domain::spec::UpdateStrategy;
 use domain::{ObjectKind, State};
 
-/// The progress of the rollout of the current template. It is not done while the set has a surplus pod.
+/// The progress of the rollout of the current template. It is not done while the set has a surplus pod, or one on a silent node.
 #[must_use]
 pub fn rollout_of(state: &State, key: &Key, set: &Set) -> RolloutStatusReply {
     let first = match set.spec.update {
@@ -15,7 +15,8 @@ pub fn rollout_of(state: &State, key: &Key, set: &Set) -> RolloutStatusReply {
         // Under `OnDelete`, a pod keeps its template until it is replaced for another reason.
         UpdateStrategy::OnDelete => None,
     };
-    let is_serving = |pod: &Pod| pod.is_ready() && pod.is_available && pod.deletion.is_none();
+    let is_serving =
+        |pod: &Pod| pod.is_ready() && pod.is_available && pod.deletion.is_none() && !state.is_on_silent_node(pod);
     let member = |ordinal| state.pods.get(&key.pod(ordinal)).filter(|pod| pod.owner == Some(set.meta.uid));
     let pods = || set.spec.kept().map(|ordinal| (ordinal, member(ordinal)));
     let target_count = pods().filter(|(ordinal, _)| first.is_some_and(|first| first <= *ordinal)).count();

@@ -54,6 +54,10 @@ impl Monitor {
         if let Some(sentence) = (leader == Some(self.id)).then(|| unreachable_nodes(&state)).flatten() {
             problems.note("unreachable-nodes", now, sentence);
         }
+        if let Some(sentence) = silent_nodes(&state) {
+            warnings.push(sentence.clone());
+            problems.note("silent-nodes", now, sentence);
+        }
         if let Some(sentence) = (leader == Some(self.id)).then(|| stalled_nodes(&state)).flatten() {
             problems.note("stalled-nodes", now, sentence);
         }
@@ -86,6 +90,13 @@ fn unreachable_nodes(state: &State) -> Option<String> {
     let first = names.chunks(NAMES_MAX).next()?.join(", ");
     let (count, held) = (names.len(), state.held().count());
     Some(format!("unreachable nodes: {count} ({}); held pods: {held}; see holdfast why", first.escape_debug()))
+}
+
+fn silent_nodes(state: &State) -> Option<String> {
+    let nodes = state.nodes.iter().filter(|(_, node)| node.silence.is_some());
+    let names: Vec<&str> = nodes.map(|(name, _)| name.as_str()).collect();
+    let first = names.chunks(NAMES_MAX).next()?.join(", ");
+    Some(format!("silent nodes that still show as Ready: {} ({}); see holdfast why", names.len(), first.escape_debug()))
 }
 
 fn stalled_nodes(state: &State) -> Option<String> {
