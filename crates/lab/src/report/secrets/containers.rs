@@ -9,11 +9,13 @@ use trace::facts::Trace;
 use trace::kept::SecretValue;
 
 use super::passwords::{
-    is_password_name, passwords_in, passwords_in_command, passwords_in_script, passwords_in_setting,
+    is_literal_word, is_password_name, passwords_in, passwords_in_command, passwords_in_script, passwords_in_setting,
 };
 
 /// For `--public`, the passwords in commands have this key. That of a variable is its name.
 pub(super) const COMMAND_KEY: &str = "command";
+/// This variable has `USER/PASSWORD`.
+const LOGIN_OF_NEO4J: &str = "NEO4J_AUTH";
 
 /// The passwords of all containers, probes and hooks within a document, at any depth, so also in a custom object.
 pub(super) fn passwords_in_document(document: &Value) -> Vec<SecretValue> {
@@ -49,6 +51,10 @@ fn passwords_in_variable(name: &str, value: &str) -> Vec<String> {
         // A switch such as ALLOW_EMPTY_PASSWORD may have any case.
         let is_switch = ["true", "false"].iter().any(|word| value.eq_ignore_ascii_case(word));
         return if is_switch { Vec::new() } else { passwords_in_setting(name, value) };
+    }
+    if name == LOGIN_OF_NEO4J {
+        let password = value.split_once('/').map(|(_, password)| password.to_owned());
+        return Vec::from_iter(password.filter(|password| is_literal_word(password)));
     }
     if serde_json::from_str::<Value>(value).is_ok_and(|json| json.is_object()) {
         return passwords_in(value);
@@ -97,6 +103,9 @@ mod tests {
             ("env: [{name: POSTGRES_PASSWORD, value: 'open sesame'}, {name: USER, value: anna}]", "open sesame"),
             ("env: [{name: REDISCLI_AUTH, value: 123456}]", "123456"),
             ("env: [{name: URL, value: 'db://ann:sesame@db/shop'}]", "sesame"),
+            ("env: [{name: DSN, value: 'ann:sesame@tcp(db:3306)/shop'}]", "sesame"),
+            ("args: ['--dsn=ann:sesame@(db:3306)/']", "sesame"),
+            ("env: [{name: NEO4J_AUTH, value: neo4j/sesame}]", "sesame"),
             ("env: [{name: JAVA_OPTS, value: -Xmx1g -Ddb.password=sesame}]", "sesame"),
             ("env: [{name: REDIS_ARGS, value: --requirepass sesame --port 6379}]", "sesame"),
             (r#"env: [{name: CONFIG, value: '{"db": {"password": "sesame"}}'}]"#, "sesame"),

@@ -107,6 +107,12 @@ fn in_urls(line: &str) -> impl Iterator<Item = &str> {
     authorities.filter_map(|authority| Some(authority.rsplit_once('@')?.0.split_once(':')?.1))
 }
 
+/// The password in `USER:PASSWORD@tcp(HOST)/DATABASE`, which Go's driver for MySQL takes.
+fn in_mysql_address(word: &str) -> Option<&str> {
+    let (login, _) = ["@tcp(", "@unix(", "@("].iter().find_map(|start| word.rsplit_once(start))?;
+    Some(login.split_once(':')?.1).filter(|_| !login.contains(char::is_whitespace))
+}
+
 pub(super) fn passwords_in_urls(text: &str) -> Vec<String> {
     in_urls(text).filter(|word| is_searchable(word) && !is_placeholder(word)).map(str::to_owned).collect()
 }
@@ -155,7 +161,7 @@ pub(super) fn passwords_in_script(script: &str) -> Vec<String> {
 
 fn passwords_in_word(word: &str) -> Vec<String> {
     let mut found = passwords_in_sql(word);
-    found.extend(in_urls(word).map(str::to_owned));
+    found.extend(in_urls(word).chain(in_mysql_address(word)).map(str::to_owned));
     match word.split_once('=').filter(|(name, _)| is_password_name(name) && !name.contains([' ', '?'])) {
         Some((_, value)) => found.push(value.to_owned()),
         None => found.extend(passwords_in_connection_string(word)),
