@@ -5,7 +5,7 @@ use super::options::{refuse, refuse_all};
 use super::query::{Query, conflicting};
 use super::route::Target;
 use super::{Call, Response, media};
-use crate::registry::{At, Snapshot};
+use crate::registry::{At, Snapshot, check_not_withdrawn};
 use api::kinds::Verb;
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -36,6 +36,14 @@ pub(super) async fn list(call: Call, target: &Target, form: Form) -> Result<Resp
     let snapshot = call.snapshot(Verb::List, resource, at).await?;
     let (metadata, items) =
         kube.renderer.run(move || page(&snapshot, &filter, &first, limit.unwrap_or(usize::MAX))).await;
+    if let At::Exactly(revision) = at {
+        let present = kube.registry.forward().core().state();
+        for item in &items {
+            if let Item::Record(record) = item {
+                check_not_withdrawn(&present, record, revision)?;
+            }
+        }
+    }
 
     Ok(call.send(media::JSON, read, texts(View::new(resource, form, &kube.registry.cluster()), metadata, items)))
 }

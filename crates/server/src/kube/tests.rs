@@ -246,6 +246,30 @@ async fn a_watch_ends_with_a_bookmark_in_time_and_with_an_error_without_a_leader
     assert_eq!(long.next().await.unwrap()["object"]["code"], 503);
 }
 
+#[tokio::test]
+async fn no_earlier_revision_shows_a_former_value_of_a_secret() {
+    let kube = start().await;
+    let secret = |labels, value| {
+        format!(
+            "{{apiVersion: v1, kind: Secret, metadata: {{name: db, labels: {labels}}}, stringData: {{word: {value}}}}}"
+        )
+    };
+    let before = kube.revision();
+    kube.apply(&secret("{}", "first")).await;
+    let list = format!("/api/v1/secrets?resourceVersionMatch=Exact&resourceVersion={}", kube.revision());
+    let watch = format!("/api/v1/secrets?watch=1&resourceVersion={before}");
+    let code_of = async |path: &str| kube.send(Role::Admin, request("GET", path, "")).await.status().as_u16();
+
+    kube.apply(&secret("{tier: back}", "first")).await;
+    assert_eq!(code_of(&list).await, 200);
+    assert_eq!(kube.watch(&watch).await.next().await.unwrap()["type"], "ADDED");
+
+    kube.apply(&secret("{tier: back}", "second")).await;
+    assert_eq!(code_of(&list).await, 410);
+    assert_eq!(code_of(&format!("{list}&fieldSelector=metadata.name=settings")).await, 200);
+    assert_eq!(kube.watch(&watch).await.next().await.unwrap()["object"]["code"], 410);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_request_that_is_not_served_gets_a_status() {
     let kube = start().await;

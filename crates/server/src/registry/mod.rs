@@ -30,6 +30,7 @@ mod versions;
 mod watch;
 mod watchers;
 mod webhook;
+mod withdrawn;
 mod write;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
@@ -64,6 +65,7 @@ pub use template_warnings::LocalImages;
 pub(crate) use versions::{At, Follower, Snapshot, Update};
 pub(crate) use watch::WatchOptions;
 pub(crate) use watchers::Filter as WatchFilter;
+pub(crate) use withdrawn::check_not_withdrawn;
 pub(crate) use write::{Via, WriteError, Written};
 
 /// How many large responses of gRPC are built at a time.

@@ -2,7 +2,7 @@
 //! server.
 
 use super::notices::{self, Notices};
-use super::{Context, Registry, check_role};
+use super::{Context, Registry, check_not_withdrawn, check_role};
 use crate::engine::changes::Subscription;
 use crate::engine::core::Core;
 use crate::engine::long_work::make_room;
@@ -11,6 +11,7 @@ use api::{ApiError, reason};
 use control_core::changes::{Expired, Listing};
 use control_core::watch::Poll;
 use domain::change::{Change, Seen};
+use domain::config::ConfigKind;
 use domain::id::{Key, Name, Revision};
 use domain::record::{Store, StoreExt as _};
 use domain::status::NOTED_SINCE;
@@ -184,7 +185,18 @@ impl Registry {
         let own = feed(resource.row.store, filter.name().filter(|_| resource.derived.is_none()));
         let derived = resource.derived.map(|store| feed(store, None));
         let definitions = resource.is_custom().then(|| feed(Store::Stored(StoredKind::CustomResourceDefinition), None));
-        Ok(Follower { core, resource: Arc::clone(resource), own, derived, definitions, start: after, cursor: after })
+        let is_of_secrets = resource.row.store == Store::Configs(ConfigKind::Secret);
+        let past = is_of_secrets.then(|| (core.state().revision, filter.clone()));
+        Ok(Follower {
+            core,
+            resource: Arc::clone(resource),
+            own,
+            derived,
+            definitions,
+            past,
+            start: after,
+            cursor: after,
+        })
     }
 }
 
@@ -197,6 +209,8 @@ pub(crate) struct Follower {
     derived: Option<Feed>,
     /// Only wakes the follower of a custom resource.
     definitions: Option<Feed>,
+    /// For Secrets: the revision at which the follower began, and its filter.
+    past: Option<(Revision, Filter)>,
     /// The revision that the client has asked for.
     start: Revision,
     cursor: Revision,
@@ -270,6 +284,7 @@ impl Follower {
     /// Takes the next updates. Returns `None` if there are no more for now.
     pub(crate) fn take(&mut self) -> Result<Option<Vec<Update>>, ApiError> {
         let (mut until, mut updates) = self.next_in(&self.own)?;
+        self.check_past(&updates)?;
         let mut has_more = !updates.is_empty();
         // The response to a creation has the version before the first status. A client that watches from there has the object.
         for update in &mut updates {
@@ -291,6 +306,20 @@ impl Follower {
         }
         self.cursor = until;
         Ok(has_more.then_some(updates))
+    }
+
+    /// Refuses to repeat a change from before the follower began, if it would show a former value of a Secret.
+    fn check_past(&self, updates: &[Update]) -> Result<(), ApiError> {
+        let Some((began_at, filter)) = &self.past else { return Ok(()) };
+        let present = self.core.state();
+        for update in updates.iter().take_while(|update| update.revision() <= *began_at) {
+            if let Update::Change(change) = update
+                && let Some((_, record)) = change.seen_by(|record| filter.selects(&Item::Record(record.clone())))
+            {
+                check_not_withdrawn(&present, record, self.start)?;
+            }
+        }
+        Ok(())
     }
 
     /// The next updates of one feed, and the revision up to which they are all.
