@@ -249,7 +249,8 @@ fn complete_set(object: &mut Value, set: &Set) {
     }
     // The planner of the set may have been postponed. Until it has run, the revisions are those of the former template.
     let is_planned = set.template(&set.update_revision).is_some_and(|planned| planned.means_same(&set.spec.template));
-    status["observedGeneration"] = (set.meta.generation.0 - u64::from(!is_planned && !set.spec.is_paused)).into();
+    status["observedGeneration"] =
+        set.meta.generation.0.saturating_sub(u64::from(!is_planned && !set.spec.is_paused)).into();
     if 0 < counts.held {
         let message = format!("{} of its pods are held, and not replaced until their holds end", counts.held);
         status["conditions"] = json!([condition(pod::HELD, true, None, "NodeUnreachable", &message)]);

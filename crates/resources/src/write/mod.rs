@@ -392,7 +392,7 @@ impl Planning<'_> {
     fn validate(&self, object: &Value, warnings: &mut Vec<String>) -> Result<(), Refusal> {
         let of = self.write.resource.object_type();
         let mut causes = of.validate(object, self.former());
-        if !causes.is_empty() && self.is_respelled(object) {
+        if !causes.is_empty() && (self.is_respelled(object) || self.is_same_mutated_pod(object)) {
             return Ok(());
         }
         let is_extension = self.write.resource.is_custom() || self.kind == ObjectKind::Stored(DEFINITION);

@@ -118,6 +118,16 @@ impl Planning<'_> {
         spec
     }
 
+    /// Whether a webhook has made the template of the stored pod again. A pod from gRPC lacks the node and the token of that one.
+    pub(super) fn is_same_mutated_pod(&self, object: &Value) -> bool {
+        let Some(Typed::Pod(known)) = self.live.as_ref().map(|live| &live.record.value) else { return false };
+        let is_same = |new: Converted| matches!(new.value, Typed::Pod(new) if new.template.means_same(&known.template));
+        self.mutated.is_some()
+            && !self.write.is_of_kubernetes()
+            && validation::check_essential(object, None).is_empty()
+            && self.convert(object, &mut Vec::new()).is_ok_and(is_same)
+    }
+
     /// Whether an object that came over gRPC gets its first spelling, and its fixed fields differ only in that.
     pub(super) fn is_respelled(&self, object: &Value) -> bool {
         let Some(live) = &self.live else { return false };
