@@ -34,7 +34,8 @@ fn a_rollout_waits_for_its_surplus_pods() {
         let name = cluster.list("pods")[0]["metadata"]["name"].as_str().expect("a pod has a name").to_owned();
 
         cluster.file("after.yaml", &manifest(kind, after, pod));
-        cluster.refused(&["apply", "--wait", "--timeout=200ms", "-f", "after.yaml"]);
+        let said = cluster.run(&["apply", "--wait", "--timeout=200ms", "-f", "after.yaml"]);
+        assert_eq!(said.code, Some(1), "{said:#?}");
         let said = cluster.run(&["rollout", "status", &target, "--timeout=200ms"]);
         assert!(said.code == Some(1) && said.stdout.contains(&format!("until pod {name} is gone")), "{said:#?}");
 

@@ -23,8 +23,8 @@ fn every_text_is_applied_printed_patched_and_applied_again() {
         cluster.apply(&cluster.file("printed", &printed));
         has_data(&data, form);
     }
-    // A patch is read by the rules of manifests: `no` is a word, and 0600 would be an octal number.
-    cluster.ok(&["patch", "configmap", "texts", "-p", "data: {other: no, mode: '0600'}"]);
+    // A patch is read by the rules of manifests: without quotes, `no` would be a boolean, and 0600 an octal number.
+    cluster.ok(&["patch", "configmap", "texts", "-p", "data: {other: 'no', mode: '0600'}"]);
     data["other"] = "no".into();
     data["mode"] = "0600".into();
     has_data(&data, "patch");

@@ -4,11 +4,16 @@ use api::v1::nodes_client::NodesClient;
 use api::v1::pods_client::PodsClient;
 
 use super::*;
-use crate::sets::writers;
+use crate::sets::{idle, writers};
 
 /// Confirms that the node of web-0 is off, after this fault. Returns the warnings, the successor's former copies, and the event.
-async fn confirm_after(cluster: &LocalCluster, client: &Client, fault: &[&str]) -> (Vec<String>, usize, String) {
-    cluster.apply(&writers(1));
+async fn confirm_after(
+    cluster: &LocalCluster,
+    client: &Client,
+    set: &str,
+    fault: &[&str],
+) -> (Vec<String>, usize, String) {
+    cluster.apply(set);
     cluster.run(&["rollout", "status", "sts/web"]);
     let get = |name: &str| v1::GetRequest { name: name.to_owned(), ..Default::default() };
     let mut pods = PodsClient::new(plain(client).await);
@@ -43,7 +48,7 @@ async fn confirm_after(cluster: &LocalCluster, client: &Client, fault: &[&str]) 
 #[test]
 fn a_restart_that_only_a_person_vouches_for_warns_and_marks_the_successor() {
     on_exactly(&SHORT_LEASE, async |cluster, client| {
-        let (warnings, copies, event) = confirm_after(cluster, &client, &["partition"]).await;
+        let (warnings, copies, event) = confirm_after(cluster, &client, &writers(1), &["partition"]).await;
         assert!(warnings[0].contains("two copies may write") && warnings[1].contains("pod web-0"), "{warnings:?}");
         assert_eq!(copies, 1);
         assert!(event.contains("assertion") && !event.contains("proves"), "{event}");
@@ -53,7 +58,8 @@ fn a_restart_that_only_a_person_vouches_for_warns_and_marks_the_successor() {
 #[test]
 fn a_power_loss_by_the_launcher_is_evidence() {
     on_exactly(&SHORT_LEASE, async |cluster, client| {
-        let (warnings, copies, event) = confirm_after(cluster, &client, &["power-loss", "--for=1h"]).await;
+        let (warnings, copies, event) =
+            confirm_after(cluster, &client, &idle("web", 1, ""), &["power-loss", "--for=1h"]).await;
         assert_eq!((warnings, copies), (Vec::new(), 0));
         assert!(event.contains("evidence") && !event.contains("assertion"), "{event}");
     });

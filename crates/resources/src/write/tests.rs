@@ -76,7 +76,7 @@ const OTHERS: &str = "
 {apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {name: b},
  spec: {maxUnavailable: 1, selector: {matchExpressions: [{key: app, operator: In, values: [db]}]}}}
 ---
-{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: n}, spec: {podSelector: {}, egress: [{}]}}
+{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: open}, spec: {podSelector: {}, egress: [{}]}}
 ---
 {apiVersion: v1, kind: Endpoints, metadata: {name: e}, subsets: [{notReadyAddresses: [{ip: 10.0.0.2}], ports: [{port: 1, appProtocol: sql}],
  addresses: [{ip: 10.0.0.1, hostname: a, nodeName: n1,

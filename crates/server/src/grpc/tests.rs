@@ -20,7 +20,7 @@ fn request(descriptor: MessageDescriptor) -> DynamicMessage {
     let mut message = DynamicMessage::new(descriptor.clone());
     for field in descriptor.fields() {
         let value = match field.name() {
-            "name" | "boot_id" | "ended_boot_id" => text("web"),
+            "name" | "ended_boot_id" => text("web"),
             "kind" if descriptor.name().ends_with("Request") => text("Pod"),
             "api_version" if descriptor.name().ends_with("Request") => text("v1"),
             "type" if descriptor.name() == "PatchObjectRequest" => text("merge"),

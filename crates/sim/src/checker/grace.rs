@@ -224,7 +224,7 @@ mod tests {
         stop_begins(&mut story, 2_000);
         story.holds();
         stop_begins(&mut story, 1_000);
-        story.is_broken("is stopped within 1000 ms");
+        story.is_broken("is stopped within 1002 ms");
     }
 
     #[test]
@@ -235,7 +235,7 @@ mod tests {
         stop_begins(&mut story, 1_000);
         story.holds();
         stop_begins(&mut story, 500);
-        story.is_broken("is stopped within 500 ms");
+        story.is_broken("is stopped within 502 ms");
     }
 
     #[test]

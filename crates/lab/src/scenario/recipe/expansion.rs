@@ -160,7 +160,8 @@ mod tests {
         let lists = lists.map(|words| Words::List(words.iter().map(ToString::to_string).collect()));
         for command in lines.iter().chain(&lists) {
             let argv = command.argv(&[("VALUE", "4711".to_owned())]);
-            let printed = Command::new(&argv[0]).args(&argv[1..]).env("VALUE", "4711").output().unwrap().stdout;
+            let variable = matches!(command, Words::Text(_)).then_some(("VALUE", "4711"));
+            let printed = Command::new(&argv[0]).args(&argv[1..]).envs(variable).output().unwrap().stdout;
             let has_value = String::from_utf8_lossy(&printed).contains("4711");
             assert_eq!(check_expands(command, "VALUE").is_ok(), has_value, "{command:?}");
         }
