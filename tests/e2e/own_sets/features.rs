@@ -94,14 +94,14 @@ fn host_ports_node_ports_and_the_network_of_the_node_lead_to_pods() {
                 && ok(cluster, "get svc").contains(&format!("81:{node_port}/TCP"))
         );
 
-        apply(cluster, &set("on", 2, &format!("      hostNetwork: true\n{}", pod("{containerPort: 80}"))));
-        cluster.wait_ready(&["on-0", "on-1"]);
-        for (pod, path) in [("on-0", ".status.hostIP"), ("on-1", ".status.hostIP"), ("on-1", ".status.podIP")] {
+        apply(cluster, &set("host", 2, &format!("      hostNetwork: true\n{}", pod("{containerPort: 80}"))));
+        cluster.wait_ready(&["host-0", "host-1"]);
+        for (pod, path) in [("host-0", ".status.hostIP"), ("host-1", ".status.hostIP"), ("host-1", ".status.podIP")] {
             let ask = format!("ask {}", text(&format!("pod/{pod}"), path));
             cluster.wait(&ask, || peer(cluster, "web-0", &ask) == pod);
         }
-        let ask = format!("ask {} 80 1", text("pod/on-1", ".status.podIP"));
-        ok(cluster, "delete sts on");
+        let ask = format!("ask {} 80 1", text("pod/host-1", ".status.podIP"));
+        ok(cluster, "delete sts host");
         cluster.wait("the node gives the address back", || peer(cluster, "web-0", &ask) == "No route to host");
     });
 }

@@ -90,7 +90,7 @@ fn partitions_hold_for_host_ports_and_for_pods_in_the_network_of_their_node() {
         let free = crate::free_port::free_port();
         let command = serde_json::json!([PYTHON, "-Sc", PEER, "serve"]);
         for (name, field, port) in
-            [("port", "", format!(", hostPort: {free}")), ("on", "hostNetwork: true", String::new())]
+            [("port", "", format!(", hostPort: {free}")), ("host", "hostNetwork: true", String::new())]
         {
             let pod = format!(
                 "      {field}
@@ -100,11 +100,11 @@ fn partitions_hold_for_host_ports_and_for_pods_in_the_network_of_their_node() {
             );
             cluster.apply(&cluster.file("set.yaml", &set(name, 1, &pod)));
         }
-        cluster.wait_ready(&["port-0", "on-0"]);
-        select(cluster, "on-0");
-        let node = text(cluster, "pod/on-0", ".status.hostIP");
+        cluster.wait_ready(&["port-0", "host-0"]);
+        select(cluster, "host-0");
+        let node = text(cluster, "pod/host-0", ".status.hostIP");
         let ways =
-            [("port-0", format!("{node} {free}")), ("on-0", format!("{node} 80")), ("on-0", "front 80".to_owned())];
+            [("port-0", format!("{node} {free}")), ("host-0", format!("{node} 80")), ("host-0", "front 80".to_owned())];
         for ((pod, to), caller) in ways.iter().flat_map(|way| [(way, "web-0"), (way, "web-1")]) {
             wait_answer(cluster, caller, &format!("ask {to}"), pod);
             for target in [caller, pod] {
@@ -114,24 +114,24 @@ fn partitions_hold_for_host_ports_and_for_pods_in_the_network_of_their_node() {
             }
         }
 
-        for caller in ["web-0", "web-1", "on-0"] {
-            assert_eq!(peer(cluster, caller, "ask front 80 30 datagram"), "on-0");
+        for caller in ["web-0", "web-1", "host-0"] {
+            assert_eq!(peer(cluster, caller, "ask front 80 30 datagram"), "host-0");
         }
-        let on_machine = format!("ask {} 0.5 datagram", reached_at(cluster, "on-0", "80/UDP"));
-        cluster.wait("the machine gets an answer", || peer_here(&on_machine) == "on-0");
+        let on_machine = format!("ask {} 0.5 datagram", reached_at(cluster, "host-0", "80/UDP"));
+        cluster.wait("the machine gets an answer", || peer_here(&on_machine) == "host-0");
 
-        assert_eq!(peer(cluster, "on-0", "ask second"), "web-1");
-        fault(cluster, "partition pod/on-0");
+        assert_eq!(peer(cluster, "host-0", "ask second"), "web-1");
+        fault(cluster, "partition pod/host-0");
         for pod in ["web-0", "web-1"] {
             let to = address(cluster, pod);
-            assert_eq!(peer(cluster, "on-0", &format!("ask {to} 80 0.3")), "silence");
-            assert_eq!(peer(cluster, "on-0", &format!("shout {to} leak")), "");
+            assert_eq!(peer(cluster, "host-0", &format!("ask {to} 80 0.3")), "silence");
+            assert_eq!(peer(cluster, "host-0", &format!("shout {to} leak")), "");
             assert_eq!(received(cluster, pod, "leak"), 0);
         }
         assert_eq!(peer(cluster, "web-0", "ask web-2.web"), "web-2", "other pods of the node are not affected");
-        let uid = cluster.uid("on-0");
-        cluster.ok(&["delete", "pod", "on-0"]);
-        cluster.wait("its probes pass the partition", || cluster.is_replaced("on-0", &uid));
+        let uid = cluster.uid("host-0");
+        cluster.ok(&["delete", "pod", "host-0"]);
+        cluster.wait("its probes pass the partition", || cluster.is_replaced("host-0", &uid));
     });
 }
 
