@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 150
     # .ci/run needs root on Debian. Its tests use namespaces, loop devices, and overlays, which cannot be on the container's own.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init --privileged --cgroupns=host --volume /dev:/dev --volume /tmp
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0

@@ -13,7 +13,7 @@ jobs:
     timeout-minutes: 90
     # The runner's own glibc is too new for .ci/archive.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0

@@ -83,6 +83,7 @@ impl Rule {
 }
 
 fn tokens(glob: &str) -> Option<Vec<Token>> {
+    #[expect(clippy::single_range_in_vec_init, reason = "a class is a list of ranges")]
     let single = |one: char, is_negated| Token::Class { ranges: vec![one..=one], is_negated };
     let mut tokens = Vec::new();
     let mut rest = glob.chars().peekable();

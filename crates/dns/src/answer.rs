@@ -115,7 +115,7 @@ fn in_zone(names: &Names, question: &Message, below: &str) -> Message {
     if below == "dns-version" {
         match query.query_type() {
             RecordType::TXT => {
-                let version = RData::TXT(TXT::new(vec![SCHEMA_VERSION.to_owned()]));
+                let version = RData::TXT(TXT::try_from(SCHEMA_VERSION.to_owned()).expect("invariant: it is short"));
                 message.add_answer(Record::from_rdata(query.name().clone(), TTL_SECONDS, version))
             }
             _ => message.add_authority(start_of_authority(names)),

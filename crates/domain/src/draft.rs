@@ -192,6 +192,7 @@ impl Draft {
             at_ms,
             actor: request.actor.clone(),
             request: request.id.clone(),
+            #[expect(clippy::drain_collect, reason = "the allocation is kept for the next batch")]
             events: self.events.drain(..).collect(),
             planned,
             caller: request.caller.clone(),

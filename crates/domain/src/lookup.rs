@@ -49,7 +49,6 @@ impl State {
     }
 
     /// The keys of the objects of a kind in a namespace, or in all, in order.
-    #[must_use]
     pub fn keys<'a>(&'a self, kind: ObjectKind, namespace: Option<&Name>) -> Keys<'a> {
         fn from<'a, V>(map: &'a OrdMap<Key, V>, first: Key) -> Keys<'a> {
             Box::new(map.range(first..).map(|(key, _)| key.clone()))

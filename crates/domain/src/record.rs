@@ -80,11 +80,9 @@ pub trait StoreExt {
     fn find(self, state: &State, key: &Key) -> Option<Record>;
 
     /// The objects in the order of their keys, from `first` on.
-    #[must_use]
     fn by_key<'a>(self, state: &'a State, first: &Key) -> Records<'a>;
 
     /// The objects in the order of their positions, from the namespace and the name of `first` on.
-    #[must_use]
     fn range<'a>(self, state: &'a State, first: &Key) -> Records<'a>;
 }
 

@@ -10,6 +10,5 @@ use mimalloc::MiMalloc;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
-    sys::allocator::disallow_arenas();
     holdfast::main()
 }

@@ -55,7 +55,7 @@ impl Default for Settings {
             mirrors: Vec::new(),
             insecure: Vec::new(),
             allowed: None,
-            proxies: Matcher::builder().build(),
+            proxies: Matcher::builder().build_lossy(),
             authorities: Authorities::default(),
             silence_max: SILENCE_MAX,
         }

@@ -1,7 +1,6 @@
 //! Safe interfaces to the few calls that no library offers to safe code. This is the only crate of the workspace with
 //! unsafe code, and it contains nothing else.
 
-pub mod allocator;
 pub mod ext4;
 pub mod namespaces;
 pub mod process;

@@ -47,7 +47,7 @@ pub fn close_files_on_exec() -> io::Result<()> {
 }
 
 /// The directory of a process's threads has two links, and one more for each thread.
-pub(crate) fn is_single_threaded() -> bool {
+fn is_single_threaded() -> bool {
     rustix::fs::stat(c"/proc/self/task").is_ok_and(|tasks| tasks.st_nlink == 3)
 }
 

@@ -85,7 +85,7 @@ fn tags(xml: &str) -> Vec<Vec<String>> {
         let tag = text.split('>').next().unwrap_or_default();
         let (name, attributes) = tag.split_once(' ').unwrap_or((tag, ""));
         let parts: Vec<&str> = attributes.split('"').collect();
-        let attributes = parts.chunks_exact(2).map(|pair| match pair[0].trim() {
+        let attributes = parts.as_chunks::<2>().0.iter().map(|pair| match pair[0].trim() {
             key @ ("time=" | "message=") => key.to_owned(),
             key => format!("{key}{}", pair[1]),
         });

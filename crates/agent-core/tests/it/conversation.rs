@@ -686,11 +686,11 @@ fn failing_liveness_stops_with_grace_and_starts_again() {
 #[test]
 fn what_a_probe_found_outlives_the_restart_that_it_caused() {
     let message_of = |out: Vec<Output>| {
-        let reports = out.into_iter().filter_map(|out| match out {
+        let mut reports = out.into_iter().filter_map(|out| match out {
             Output::Send(FromAgent::Report { pods, .. }) => pods.first().map(|pod| pod.status.message.to_string()),
             _ => None,
         });
-        reports.last().unwrap()
+        reports.next_back().unwrap()
     };
     let mut agent = Agent::running(&probed(web(7, 0), None, Some(probe(1))));
     let found = "liveness probe of main fails: refused";

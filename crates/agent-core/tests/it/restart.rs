@@ -146,7 +146,7 @@ impl Node {
             *known_ms = ran_ms;
         }
         if let Some(grace) = self.found.milestones.as_mut().and_then(|milestones| milestones.grace.as_mut()) {
-            grace.passed_ms = ran_ms - self.grace_begun_ms.unwrap();
+            grace.passed_ms = ran_ms - self.grace_begun_ms.expect("the stop has begun");
         }
         self.ran_before_ms = ran_ms;
         let live = LivePod { uid: UID, containers: vec![self.found.clone()], age_ms: 0 };

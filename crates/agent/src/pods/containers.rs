@@ -105,6 +105,7 @@ impl Drop for Container {
 
 /// Starts an attempt. The core gets an input for its start and its end. An error is the input that the caller has to
 /// send instead.
+#[expect(clippy::result_large_err, reason = "the error is sent on as it is, once for each start")]
 pub(crate) async fn start(
     context: &Arc<NodeContext>,
     pod_dir: &Path,

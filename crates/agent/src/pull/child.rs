@@ -34,7 +34,6 @@ fn has_power_over_files() -> bool {
 }
 
 /// The process must have one thread.
-#[must_use]
 pub fn run(_: Vec<OsString>) -> ExitCode {
     let failed = |error: io::Error| PullState::Failed { message: error.to_string(), is_unavailable: false };
     write(&pull().unwrap_or_else(failed));

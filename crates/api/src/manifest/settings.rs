@@ -51,7 +51,7 @@ pub fn parse_as<T: DeserializeOwned>(text: &str) -> Result<T, String> {
 /// The first mistake, with its line, its field, and the example for that field or for the nearest one around it.
 pub fn parse_with_examples<T: DeserializeOwned>(text: &str, examples: &Examples) -> Result<T, String> {
     let mut track = Track::new();
-    let mut options = serde_saphyr::options! { with_snippet: false };
+    let mut options = serde_saphyr::options! { with_snippet: false, coerce_quoted_scalars: true };
     // An escape such as \L is shorter than the character that it stands for.
     options.budget = serde_saphyr::budget! { max_total_scalar_bytes: text.len() * 3 / 2 + (ALIASED_MIB_MAX << 20) };
     let parsed = serde_saphyr::with_deserializer_from_str_with_options(text, options, |yaml| {

@@ -119,15 +119,17 @@ struct Entry {
 impl Builder<'_> {
     fn on_event(&mut self, event: Event<'_>, mut place: Place) -> Result<(), YamlError> {
         let outcome = match event {
-            Event::Scalar(text, style, anchor, tag) => self.on_scalar(&text, style, tag.as_deref(), anchor, place),
-            Event::Alias(anchor) => self.on_alias(anchor, place),
-            Event::SequenceStart(_, anchor, _) => {
+            Event::Scalar { value, style, anchor_id, tag, .. } => {
+                self.on_scalar(&value, style, tag.as_deref(), anchor_id, place)
+            }
+            Event::Alias { anchor_id, .. } => self.on_alias(anchor_id, place),
+            Event::SequenceStart { anchor_id: anchor, .. } => {
                 self.begin(Open { place, anchor, content: Content::List(Vec::new()) })
             }
-            Event::MappingStart(_, anchor, _) => {
+            Event::MappingStart { anchor_id: anchor, .. } => {
                 self.begin(Open { place, anchor, content: Content::Map(Vec::new(), None) })
             }
-            Event::SequenceEnd | Event::MappingEnd => {
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => {
                 let open = self.open.pop().expect("invariant: each end has a beginning");
                 place = open.place;
                 self.end(open)
@@ -154,7 +156,7 @@ impl Builder<'_> {
         place: Place,
     ) -> Result<(), Problem> {
         let tag = tag.map(|tag| tag.suffix_in_namespace(YAML_TAGS).unwrap_or_default());
-        let is_plain = tag.is_none() && style == ScalarStyle::Plain;
+        let is_plain = tag.is_none() && matches!(style, ScalarStyle::Plain { .. });
         if text == "<<"
             && (is_plain || tag.as_deref() == Some("merge"))
             && let Some(Open { content: Content::Map(_, key @ None), .. }) = self.open.last_mut()

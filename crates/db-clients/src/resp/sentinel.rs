@@ -39,7 +39,7 @@ fn only_name(primaries: &Reply) -> Result<String> {
     let [primary] = items(primaries) else {
         return Err(Error::failed(format!("the Sentinel watches {} primaries, not one", items(primaries).len())));
     };
-    let field = items(primary).chunks_exact(2).find(|field| text(&field[0]).is_ok_and(|key| key == "name"));
+    let field = items(primary).as_chunks::<2>().0.iter().find(|field| text(&field[0]).is_ok_and(|key| key == "name"));
     text(&field.ok_or_else(|| Error::failed("the primary of the Sentinel has no name"))?[1])
 }
 

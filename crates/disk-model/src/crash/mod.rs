@@ -64,7 +64,7 @@ pub fn crash_states(recording: &Recording, acknowledged_ms: u64, seed: u64) -> R
     }
     let with_kinds = distinct.into_values().map(|state| {
         let is_early = state.at_ms < acknowledged_ms;
-        let surroundings = Some(&points[&state.moment.point]).filter(|_| !is_early);
+        let surroundings = (!is_early).then(|| &points[&state.moment.point]);
         ((is_early, state.is_posix_only, state.choice.rule, state.moment.is_committed, surroundings), state)
     });
     Ok(CrashStates { states: in_turns(with_kinds, &mut rng), points: points.len(), taken_points: taken.len() })

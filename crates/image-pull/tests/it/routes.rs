@@ -61,7 +61,8 @@ fn a_proxy_is_used_for_all_but_loopback_and_plain_http_only_where_that_is_allowe
             },
         );
     let mut site = Site::new();
-    site.settings.proxies = Matcher::builder().all(format!("http://ann:sesame@{}", proxy.address)).build();
+    site.settings.proxies =
+        Matcher::builder().all(format!("http://ann:sesame@{}", proxy.address)).build_strict().unwrap();
     site.settings.allowed = Some(vec!["127.0.0.1".to_owned(), "registry.invalid".to_owned()]);
 
     let error = site

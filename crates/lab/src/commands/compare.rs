@@ -34,7 +34,7 @@ pub struct Compare {
 fn parse_lengths(text: &str) -> Result<(u64, u64), String> {
     let (from, to) = text.split_once("..").unwrap_or((text, text));
     let (from_ms, to_ms) = (duration::parse_ms(from)?, duration::parse_ms(to)?);
-    Some((from_ms, to_ms)).filter(|_| from_ms <= to_ms).ok_or_else(|| "the range ends before it begins".to_owned())
+    (from_ms <= to_ms).then_some((from_ms, to_ms)).ok_or_else(|| "the range ends before it begins".to_owned())
 }
 
 pub(crate) fn run(dir: &Path, args: &Compare) -> Result<(), CliError> {

@@ -187,7 +187,7 @@ impl Followed {
                     observations.add(&self.container.pod, Seen::line(&line.text), printed_ms);
                 }
                 news.add(&String::from_utf8_lossy(&line.text), duration::now_ms());
-                self.text.extend(format!("{} ", line.at).bytes().chain(line.text).chain([b'\n']));
+                self.text.extend(format!("{} ", line.at).bytes().chain(line.text).chain(*b"\n"));
             }
         }
         Ok(())

@@ -105,7 +105,7 @@ async fn read_log(output: impl AsyncRead + Unpin) -> io::Result<Arc<[u8]>> {
     while (&mut output).take(LINE_BYTES_MAX).read_until(b'\n', &mut line).await? > 0 {
         line.pop_if(|last| *last == b'\n');
         let time = api::time::format_with_ms(duration::now_ms());
-        text.extend(time.bytes().chain([b' ']).chain(line.drain(..)).chain([b'\n']));
+        text.extend(time.bytes().chain(*b" ").chain(line.drain(..)).chain(*b"\n"));
     }
     Ok(text.finish())
 }

@@ -26,17 +26,22 @@ impl Yaml {
         let mut open: Vec<(usize, Vec<Self>)> = Vec::new();
         for event in Parser::new_from_str(text) {
             let (anchor, value) = match event.map_err(|error| error.to_string())?.0 {
-                Event::Scalar(text, style, anchor, tag) => (anchor, Self::scalar(&text, style, tag.as_deref())),
-                Event::Alias(anchor) => {
+                Event::Scalar { value, style, anchor_id, tag, .. } => {
+                    (anchor_id, Self::scalar(&value, style, tag.as_deref()))
+                }
+                Event::Alias { anchor_id: anchor, .. } => {
                     (0, anchors.get(&anchor).ok_or("an alias is inside of its own anchor")?.clone())
                 }
-                Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _) => {
+                Event::SequenceStart { anchor_id: anchor, .. } | Event::MappingStart { anchor_id: anchor, .. } => {
                     open.push((anchor, Vec::new()));
                     continue;
                 }
-                end @ (Event::SequenceEnd | Event::MappingEnd) => {
+                end @ (Event::SequenceEnd { .. } | Event::MappingEnd { .. }) => {
                     let (anchor, values) = open.pop().expect("invariant: each end has a beginning");
-                    (anchor, if end == Event::SequenceEnd { Self::List(values) } else { Self::map(values)? })
+                    (
+                        anchor,
+                        if matches!(end, Event::SequenceEnd { .. }) { Self::List(values) } else { Self::map(values)? },
+                    )
                 }
                 _ => continue,
             };
@@ -50,15 +55,14 @@ impl Yaml {
     }
 
     fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Self {
+        let is_plain = matches!(style, ScalarStyle::Plain { .. });
         let is_word = text.chars().all(|char| char.is_ascii_alphanumeric() || "+-._~<".contains(char));
         match tag {
             Some(tag) if !tag.is_yaml_core_schema_tag("str") => {
                 Self::Bare(format!("{} {}", tag.original(), Value::from(text)))
             }
-            None if style == ScalarStyle::Plain && text.is_empty() => Value::Null.into(),
-            None if style == ScalarStyle::Plain && is_word && (text == MERGE_KEY || !is_read_as_text(text)) => {
-                Self::Bare(text.to_owned())
-            }
+            None if is_plain && text.is_empty() => Value::Null.into(),
+            None if is_plain && is_word && (text == MERGE_KEY || !is_read_as_text(text)) => Self::Bare(text.to_owned()),
             _ => Self::Text(text.to_owned()),
         }
     }
@@ -159,8 +163,9 @@ fn is_read_as_text(text: &str) -> bool {
 
 /// The comments in a part of a file, each on a line of its own.
 pub(super) fn comment_lines(text: &str, indent: &str) -> String {
-    let line =
-        |(event, _)| if let Event::Comment(comment, _) = event { Some(format!("{indent}#{comment}\n")) } else { None };
+    let line = |(event, _)| {
+        if let Event::Comment { value: comment, .. } = event { Some(format!("{indent}#{comment}\n")) } else { None }
+    };
     // The part may end early, at an alias without its anchor.
     Parser::new_from_str(text).map_while(Result::ok).filter_map(line).collect()
 }

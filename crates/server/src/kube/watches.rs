@@ -262,7 +262,8 @@ impl Watch {
         while let Some(first) = sights.front() {
             let is_new = || self.lines.cached(first).is_none();
             // Another watch may render the line while this one waits for its turn.
-            let turn = if is_new() { Some(self.renderer.turn().await).filter(|_| is_new()) } else { None };
+            let turn = if is_new() { Some(self.renderer.turn().await) } else { None };
+            let turn = turn.filter(|_| is_new());
             let piece;
             if let Some(turn) = turn {
                 let lines = Arc::clone(&self.lines);

@@ -44,7 +44,7 @@ pub(crate) async fn run(
     args: &Describe,
     namespace: &str,
 ) -> Result<(), CliError> {
-    let (client, address) = (&view.client, Some(address).filter(|_| !view.is_past));
+    let (client, address) = (&view.client, (!view.is_past).then_some(address));
     let objects = match Targets::resolve(client, &args.targets).await? {
         Targets::Objects(objects) => objects,
         Targets::Kinds(kinds) => {

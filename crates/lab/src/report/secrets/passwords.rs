@@ -110,7 +110,7 @@ fn in_urls(line: &str) -> impl Iterator<Item = &str> {
 /// The password in `USER:PASSWORD@tcp(HOST)/DATABASE`, which Go's driver for MySQL takes.
 fn in_mysql_address(word: &str) -> Option<&str> {
     let (login, _) = ["@tcp(", "@unix(", "@("].iter().find_map(|start| word.rsplit_once(start))?;
-    Some(login.split_once(':')?.1).filter(|_| !login.contains(char::is_whitespace))
+    (!login.contains(char::is_whitespace)).then_some(login.split_once(':')?.1)
 }
 
 pub(super) fn passwords_in_urls(text: &str) -> Vec<String> {
