@@ -11,19 +11,14 @@ use crate::text::quoted;
 pub(super) fn plain(text: &str, dialect: Dialect) -> Value {
     match (text, dialect) {
         ("" | "~" | "null" | "Null" | "NULL", _) => Value::Null,
-        ("true" | "True" | "TRUE", _)
-        | ("y" | "Y" | "yes" | "Yes" | "YES" | "on" | "On" | "ON", Dialect::Kubectl | Dialect::Scenario) => {
+        ("true" | "True" | "TRUE", _) | ("y" | "Y" | "yes" | "Yes" | "YES" | "on" | "On" | "ON", Dialect::Kubectl) => {
             Value::Bool(true)
         }
         ("false" | "False" | "FALSE", _)
-        | ("n" | "N" | "no" | "No" | "NO" | "off" | "Off" | "OFF", Dialect::Kubectl | Dialect::Scenario) => {
-            Value::Bool(false)
-        }
-        (".inf" | ".Inf" | ".INF" | "+.inf" | "+.Inf" | "+.INF", Dialect::Kubectl | Dialect::Kustomize) => {
-            Value::Float(f64::INFINITY)
-        }
-        ("-.inf" | "-.Inf" | "-.INF", Dialect::Kubectl | Dialect::Kustomize) => Value::Float(f64::NEG_INFINITY),
-        (".nan" | ".NaN" | ".NAN", Dialect::Kubectl | Dialect::Kustomize) => Value::Float(f64::NAN),
+        | ("n" | "N" | "no" | "No" | "NO" | "off" | "Off" | "OFF", Dialect::Kubectl) => Value::Bool(false),
+        (".inf" | ".Inf" | ".INF" | "+.inf" | "+.Inf" | "+.INF", _) => Value::Float(f64::INFINITY),
+        ("-.inf" | "-.Inf" | "-.INF", _) => Value::Float(f64::NEG_INFINITY),
+        (".nan" | ".NaN" | ".NAN", _) => Value::Float(f64::NAN),
         _ => number(text).unwrap_or_else(|| Value::Text(text.to_owned())),
     }
 }

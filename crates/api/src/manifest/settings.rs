@@ -65,7 +65,7 @@ pub fn parse_with_examples<T: DeserializeOwned>(text: &str, examples: &Examples)
 /// # Errors
 /// The first value that kubectl refuses, or the limit that the file exceeds, with the line.
 pub fn parse_as_kubectl(text: &str) -> Result<serde_json::Value, String> {
-    let node = super::yaml::read(text, Dialect::Scenario, &mut Allowance::default());
+    let node = super::yaml::read(text, Dialect::Kubectl, &mut Allowance::default());
     let node = node.map_err(|error| format!("line {}: {}", error.place.line, error.problem))?;
     serde_json::to_value(&node).map_err(|error| error.to_string())
 }

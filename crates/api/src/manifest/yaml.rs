@@ -20,8 +20,6 @@ pub enum Dialect {
     Kubectl,
     /// Kustomize, for resources and strategic merge patches. `no` is a string, and `<<` overrides no field.
     Kustomize,
-    /// As kubectl, but `.inf` and `.nan` are strings, because they may be words of a command beside the manifests.
-    Scenario,
 }
 
 /// Why a document cannot be read.
