@@ -41,3 +41,30 @@ fn every_text_is_applied_printed_patched_and_applied_again() {
         assert_eq!((wrong.code, wrong.stderr.contains("closing brace")), (Some(2), true), "{}", wrong.stderr);
     }
 }
+
+#[test]
+fn a_boolean_in_place_of_a_string_is_refused_with_its_place_in_any_kind() {
+    let cluster = Cluster::up_with(&SMALL);
+    for kind in ["StatefulSet", "Deployment"] {
+        let manifest = format!(
+            "apiVersion: apps/v1
+kind: {kind}
+metadata: {{name: web}}
+spec:
+  selector: {{matchLabels: {{app: web}}}}
+  template:
+    metadata: {{labels: {{app: web}}}}
+    spec:
+      containers:
+      - name: main
+        image: pause
+        env:
+        - name: DEBUG
+          value: yes
+"
+        );
+        cluster.file("web.yaml", &manifest);
+        let error = cluster.refused(&["apply", "-f", "web.yaml"]);
+        assert!(error.contains("web.yaml:14:") && error.contains("write it in quotes"), "{error}");
+    }
+}

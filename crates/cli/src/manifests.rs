@@ -284,9 +284,12 @@ pub(crate) fn class_commands() -> Vec<domain::Command> {
 /// Kubernetes.
 pub(crate) fn with_location(given: &Manifest, error: CliError) -> CliError {
     let after = |mark: &str| error.message.split_once(mark).filter(|_| given.object().is_none()).map(|(_, rest)| rest);
-    let rest = after(" is invalid: ").or_else(|| after("unknown field ")).unwrap_or(&error.message);
+    let of_wrong_type = || Some(after("this is no ")?.split_once(": ")?.1);
+    let rest =
+        after(" is invalid: ").or_else(|| after("unknown field ")).or_else(of_wrong_type).unwrap_or(&error.message);
     let path = rest.trim_start_matches(['[', '"']).split([':', ' ', '"']).next().unwrap_or_default();
-    CliError { message: given.located(path, &error.message), ..error }
+    let error = CliError { message: given.located(path, &error.message), ..error };
+    if error.message.ends_with(": expected a string") { error.hint(manifest::QUOTING_HINT) } else { error }
 }
 
 /// The given files, with each directory replaced by the manifests in it, sorted by name.

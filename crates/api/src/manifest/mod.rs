@@ -87,6 +87,9 @@ fn nearest_place(places: &BTreeMap<String, Place>, line: u64, mut path: &str) ->
     }
 }
 
+/// The advice for a value that must be a string.
+pub const QUOTING_HINT: &str = "write it in quotes: without them, yes, no, on, off, y and n are booleans, too";
+
 /// One mistake in a manifest.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct ManifestError {

@@ -99,9 +99,7 @@ impl<'a> Reader<'a> {
         let message = format!("{} must be {wanted}, not {}", field_of(&self.path), self.node.describe());
         let hint = match (&self.node.value, wanted) {
             (Value::Integer(_) | Value::Float(_), "a string") => Some("write it in quotes".to_owned()),
-            (Value::Bool(_), "a string") => {
-                Some("write it in quotes: without them, yes, no, on, off, y and n are booleans, too".to_owned())
-            }
+            (Value::Bool(_), "a string") => Some(super::QUOTING_HINT.to_owned()),
             (Value::Text(text), "a number") if text.parse::<i64>().is_ok() => {
                 Some(format!("write it without quotes: {text}"))
             }

@@ -202,6 +202,9 @@ fn wrong_value(error: &Error) -> Option<Finding> {
         Error::NullIntoString { .. } => "`null` and `~` are texts only in quotes: expected a text".to_owned(),
         Error::SerdeMissingField { field, .. } => format!("missing field `{field}`"),
         Error::Eof { .. } => "the file is empty: expected fields".to_owned(),
+        Error::Message { msg, .. } if msg == "JSON number out of range" => {
+            "expected a number of at most 64 bits, or a text in quotes".to_owned()
+        }
         Error::Message { msg, .. } => msg.clone(),
         _ => return None,
     };

@@ -236,8 +236,10 @@ fn render(resource: &Resource, state: &State, record: &Record) -> Value {
         Typed::Pod(pod) if pod.incarnation == Incarnation::default() => {
             object["spec"] = objects::template(&pod.template)["spec"].take();
         }
-        // A service whose address is still to be chosen is rendered as a headless one.
+        // Without any address, a service whose address is still to be chosen would get the defaults of a headless one.
         Typed::Service(service) if service.spec.has_address && service.address == 0 => {
+            let value = Typed::Service(Arc::new(Service { address: 1, ..Service::clone(service) }));
+            object = objects::object(resource, &empty, &Item::Record(Record { key: record.key.clone(), value }));
             take(&mut object["spec"], "clusterIP");
             take(&mut object["spec"], "clusterIPs");
         }
