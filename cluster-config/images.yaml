@@ -108,6 +108,7 @@ images:
     entrypoints: [httpd-foreground]
     run:
       - builtin: httpd
+        unlessMounted: ["/usr/local/apache2/conf*"]
         args: [--root, "${ROOT}/usr/local/apache2/htdocs"]
 
   - match: [holdfast/pause, pause, "*/pause"]

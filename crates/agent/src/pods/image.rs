@@ -123,6 +123,10 @@ pub enum ImageNotFound {
     Unknown { image: String },
     #[error("image {image} needs {} on this node, in a directory that pods see (holdfast up --show DIR)", needs.join(" or "))]
     ProgramMissing { image: String, needs: Vec<String> },
+    #[error(
+        "image {image} is not loaded, and the built-in one cannot read the mounted configuration: use `holdfast image load FILE` or `holdfast up --pull`"
+    )]
+    Configured { image: String },
 }
 
 /// The data that the command depends on, besides the image.
@@ -259,9 +263,12 @@ impl Catalogue {
             return Ok(on_host(&own, context));
         };
         let resolved = entry.resolve(&own, !command.is_empty(), context).or_else(stand_in).ok_or_else(|| {
-            ImageNotFound::ProgramMissing {
-                image: image.to_owned(),
-                needs: entry.candidates.iter().filter_map(Candidate::needs).collect(),
+            let image = image.to_owned();
+            let needs: Vec<_> = entry.candidates.iter().filter_map(Candidate::needs).collect();
+            if needs.is_empty() {
+                ImageNotFound::Configured { image }
+            } else {
+                ImageNotFound::ProgramMissing { image, needs }
             }
         })?;
         // The working directory of an image applies to every command that runs in it.
@@ -629,6 +636,20 @@ mod tests {
         assert_eq!(servers("/etc/nginx/conf.d/"), included("*.conf"));
         assert_eq!(servers("/etc/nginx/conf.d/default.conf"), included("default.conf"), "and none of the host's");
         assert!(servers("/usr/share/nginx/html").contains("listen 127.64.0.3"));
+    }
+
+    #[test]
+    fn the_built_in_httpd_does_not_ignore_a_configuration() {
+        let dir = tempfile::tempdir().unwrap();
+        let error = |mounted: &str| {
+            let context = ImageContext { mounts: vec![mounted.to_owned()], ..context(dir.path()) };
+            Catalogue::builtin().resolve("httpd:2.4", &[], &[], &context).err()
+        };
+        assert_eq!(error("/usr/local/apache2/htdocs"), None);
+        assert_eq!(
+            error("/usr/local/apache2/conf/httpd.conf"),
+            Some(ImageNotFound::Configured { image: "httpd:2.4".to_owned() })
+        );
     }
 
     #[test]
