@@ -136,6 +136,24 @@ fn a_pod_of_root_sees_no_private_file_of_etc() {
 
 #[test]
 #[ignore = "needs root"]
+fn a_pod_sees_opt_only_with_host_programs() {
+    needs::root();
+    let dir = tempfile::tempdir_in("/opt").unwrap();
+    fs::set_permissions(dir.path(), Permissions::from_mode(0o755)).unwrap();
+    let file = dir.path().join(".env").display().to_string();
+    fs::write(&file, MARKER).unwrap();
+    for (flag, expected) in [("--host-programs=false", ""), ("--host-programs", MARKER)] {
+        let cluster = crate::sandbox::sandboxes_with(&[SMALL[0], SMALL[1], flag]);
+        start_pod(&cluster, "first", json!({"containers": [{}]}));
+        assert_eq!(
+            cluster.ok(&["exec", "first", "--", "sh", "-c", &format!("cat {file} 2>/dev/null; true")]),
+            expected
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs root"]
 fn a_home_is_hidden_in_a_directory_that_cannot_carry_an_overlay() {
     needs::root();
     let files = Files::new();

@@ -21,7 +21,7 @@ use crate::layout;
 use crate::network::names;
 use crate::network::pod_names::PodNames;
 use crate::pods::image::Catalogue;
-use crate::pods::machine_view::{MachineView, dir_to_show};
+use crate::pods::machine_view::{ADD_ON_PROGRAMS, MachineView, dir_to_show};
 use crate::pods::tokens::Signer;
 use crate::pods::user_dirs::UserDirs;
 use crate::pull::Pulls;
@@ -104,7 +104,10 @@ impl NodeContext {
             .shown
             .iter()
             .map(|dir| dir_to_show(dir).map_err(|source| AgentError::Show { path: dir.clone(), source }));
-        let shown = shown.collect::<Result<_, _>>()?;
+        let shown: Vec<PathBuf> = shown.collect::<Result<_, _>>()?;
+        if !config.has_host_programs && !shown.iter().any(|dir| dir == Path::new(ADD_ON_PROGRAMS)) {
+            hidden.push(ADD_ON_PROGRAMS.into());
+        }
         let is_confined = config.confinement.is_some();
         let images = if is_confined { confinement::store(&storage_root) } else { Store::of_user() };
         // An agent that is started by hand serves other people than its user, who must not get their logins.

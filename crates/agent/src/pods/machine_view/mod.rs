@@ -16,6 +16,8 @@ use super::user_dirs;
 
 /// The settings and tokens of servers and agents that are started by hand.
 const SETTINGS_DIR: &str = "/etc/holdfast";
+/// People also keep their projects there, and no built-in image needs it. So it is shown only with `--host-programs` or `--show`.
+pub(crate) const ADD_ON_PROGRAMS: &str = "/opt";
 /// A sandbox has its own.
 const OF_KERNEL: [&str; 3] = ["/dev", "/proc", "/sys"];
 
