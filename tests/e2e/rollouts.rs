@@ -21,6 +21,14 @@ spec:
 }
 
 #[test]
+fn up_waits_for_a_daemon_set() {
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
+    cluster.file("daemons.yaml", &manifest("DaemonSet", "minReadySeconds: 2", ""));
+    cluster.ok(&["up", "--data-dir", &cluster.data_dir(), "-f", "daemons.yaml"]);
+    assert_eq!(cluster.field("daemonset", "web", "/status/numberAvailable"), Some(1.into()));
+}
+
+#[test]
 fn a_rollout_waits_for_its_surplus_pods() {
     let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
     for (kind, before, after, pod) in [

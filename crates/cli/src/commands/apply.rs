@@ -131,7 +131,7 @@ async fn follow_rollout(deployment: &Deployment<'_>, within_ms: u64) -> Result<(
     }
 }
 
-/// Waits for the rollouts of the Deployments in manifests that were applied.
+/// Waits for the rollouts of the Deployments and DaemonSets in manifests that were applied.
 ///
 /// # Errors
 /// If one fails or is late, or if the cluster does not answer.
@@ -141,8 +141,8 @@ pub fn wait_for_deployments<'a>(
     within_ms: u64,
 ) -> BoxFuture<'a, Result<(), CliError>> {
     Box::pin(async move {
-        let is_deployment = |given: &&Manifest| matches!(&given.body, Body::Untyped(one) if one.kind() == "Deployment");
-        let served = Served::find(client, given.iter().filter(is_deployment)).await?;
+        let is_rolling = |given: &&Manifest| matches!(&given.body, Body::Untyped(one) if matches!(one.kind(), "Deployment" | "DaemonSet"));
+        let served = Served::find(client, given.iter().filter(is_rolling)).await?;
         for deployment in deployments_among(client, &served.entries) {
             if deployment.is_paused().await? {
                 print::note(format!(

@@ -386,7 +386,7 @@ pub(super) async fn wait_until_ready(running: &mut Running) -> Result<(), CliErr
     running.wait_ready(is_ready, READY_MS_MAX).await.map_err(CliError::from)
 }
 
-/// Applies the manifests, and waits until their sets and Deployments are ready. Returns the namespaces and names of these sets.
+/// Applies the manifests, and waits until their sets, Deployments and DaemonSets are ready. Returns the namespaces and names of the sets.
 async fn apply_manifests(
     client: &Client,
     data_dir: &Path,
