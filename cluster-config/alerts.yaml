@@ -29,7 +29,7 @@ groups:
         expr: max without (instance) (holdfast_former_pods and holdfast_raft_has_leader == 1) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} force-deleted pods may still run beside their successors, and write to the same volumes. Run holdfast why."
+          summary: "{{ $value }} former copies of pods may still run beside their successors, and write to the same volumes. Run holdfast why."
       - alert: HoldfastNodesUnreachable
         expr: max without (instance) (holdfast_unreachable_nodes and holdfast_raft_has_leader == 1) > 0
         for: 5m

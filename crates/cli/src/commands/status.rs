@@ -26,7 +26,7 @@ pub struct Status {
     /// always 3.
     #[arg(long)]
     check: bool,
-    /// With --check: exit with code 6 if a force-deleted pod may still run, even if pods are held, too.
+    /// With --check: exit with code 6 if the former copy of a pod may still run, even if pods are held, too.
     #[arg(long, requires = "check")]
     fail_on_two_copies: bool,
 }

@@ -209,7 +209,7 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
     }
     if options.nodes.pulls == Some(false) && has_pulled(data_dir) {
         print::note(
-            "warning: programs of this machine may now run in place of the images that were pulled, on the same volumes",
+            "warning: built-in images, or with --host-programs any programs of this machine, may now run in place of the images that were pulled, on the same volumes",
         );
     }
     if args.detach {
