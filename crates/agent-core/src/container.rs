@@ -3,6 +3,7 @@
 //! A grace period or a `sleep` hook of 9223372036854775807 seconds never ends.
 
 use crate::check::{Check, startup_ms_max};
+use crate::expansion::expand_probe;
 use crate::message::{
     Exit, Failure, Grace, HookKind, LiveContainer, LiveContainerState, Milestones, Output, ProbeKind, ProbeResult,
 };
@@ -527,10 +528,10 @@ impl ContainerRun {
             return self.stop(now_ms, uid, Some(spec), probe.grace_ms.unwrap_or(grace_ms), out);
         }
         if !self.has_started(Some(spec)) {
-            return self.probe(now_ms, uid, ProbeKind::Startup, spec.startup.as_ref(), out);
+            return self.probe(now_ms, uid, ProbeKind::Startup, spec, out);
         }
-        self.probe(now_ms, uid, ProbeKind::Readiness, spec.readiness.as_ref(), out);
-        self.probe(now_ms, uid, ProbeKind::Liveness, spec.liveness.as_ref(), out);
+        self.probe(now_ms, uid, ProbeKind::Readiness, spec, out);
+        self.probe(now_ms, uid, ProbeKind::Liveness, spec, out);
     }
 
     pub(crate) fn on_hook_done(&mut self, attempt: u32, kind: HookKind, result: Result<(), String>) {
@@ -747,16 +748,20 @@ impl ContainerRun {
         }
     }
 
-    fn probe(&mut self, now_ms: u64, uid: Uid, kind: ProbeKind, probe: Option<&Probe>, out: &mut Vec<Output>) {
-        let Some(probe) = probe else { return };
-        let check = match kind {
-            ProbeKind::Readiness => &mut self.readiness,
-            ProbeKind::Liveness => &mut self.liveness,
-            ProbeKind::Startup => &mut self.startup,
+    fn probe(&mut self, now_ms: u64, uid: Uid, kind: ProbeKind, spec: &Container, out: &mut Vec<Output>) {
+        let (check, probe) = match kind {
+            ProbeKind::Readiness => (&mut self.readiness, &spec.readiness),
+            ProbeKind::Liveness => (&mut self.liveness, &spec.liveness),
+            ProbeKind::Startup => (&mut self.startup, &spec.startup),
         };
-        if check.begin(now_ms, probe) {
-            let (container, attempt) = (self.name.clone(), self.attempt);
-            out.push(Output::RunProbe { uid, container, attempt, kind, probe: probe.clone() });
+        let Some(probe) = probe.as_ref().filter(|probe| check.begin(now_ms, probe)) else { return };
+        let (container, attempt) = (self.name.clone(), self.attempt);
+        match expand_probe(probe, &spec.env) {
+            Some(probe) => out.push(Output::RunProbe { uid, container, attempt, kind, probe }),
+            None => {
+                let message = "its command is too long with the values of its variables".to_owned();
+                self.on_probed(now_ms, attempt, kind, ProbeResult { is_ok: false, message }, spec);
+            }
         }
     }
 }

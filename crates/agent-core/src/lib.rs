@@ -9,6 +9,7 @@ mod check;
 mod container;
 mod core;
 mod csi_calls;
+mod expansion;
 mod ledger;
 mod limits;
 mod local;
@@ -30,6 +31,7 @@ pub use container::{
     AFTER_HOOK_MS_MIN, BACK_OFF_MS_FIRST, BACK_OFF_MS_MAX, POST_START_MS_MAX, REASON_POST_START, STEADY_AFTER_MS,
 };
 pub use csi_calls::{CsiCall, CsiEvent, CsiResponse, only_waiting_helps};
+pub use expansion::expand;
 pub use ledger::{FORMER_BOOTS_MAX, Ledger};
 pub use limits::{EVICTION_GRACE_MS, MEASURE_EVERY_MS, REASON_DEADLINE, REASON_EVICTED, WHOLE_POD};
 pub use local::PLACE_RETRY_MS;

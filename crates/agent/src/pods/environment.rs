@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Component, Path, PathBuf};
 
-use agent_core::VARIABLES_BYTES_MAX;
+use agent_core::{VARIABLES_BYTES_MAX, expand};
 use container_runtime::marks::NODE_DIR_VARIABLE;
 
 /// Facts about a pod that a container in Kubernetes has only if its manifest asks for them.
@@ -151,41 +151,6 @@ pub fn mount_variable(mount: &str) -> String {
     format!("HOLDFAST_MOUNT_{}", mount.to_ascii_uppercase().replace(['-', '.'], "_"))
 }
 
-/// Expands `$(NAME)` as Kubernetes does in `env`, `command` and `args`. `None` if the result has more than `bytes_max`
-/// bytes.
-fn expand(text: &str, env: &BTreeMap<String, String>, bytes_max: usize) -> Option<String> {
-    let mut expanded = String::with_capacity(text.len().min(bytes_max));
-    let mut push = |part: &str| {
-        expanded.push_str(part);
-        (expanded.len() <= bytes_max).then_some(())
-    };
-    // The next closing parenthesis. It is looked for once, and not again for each `$(` before it.
-    let mut close = text.find(')');
-    let mut at = 0;
-    while let Some(dollar) = text[at..].find('$').map(|found| at + found) {
-        push(&text[at..dollar])?;
-        at = dollar + 1;
-        if text[at..].starts_with('$') {
-            push("$")?;
-            at += 1;
-            continue;
-        }
-        if close.is_some_and(|close| close < at) {
-            close = text[at..].find(')').map(|found| at + found);
-        }
-        match close.filter(|_| text[at..].starts_with('(')) {
-            Some(close) => {
-                // An unknown name is often a command for a shell, such as `$(kill -0 $$)`. Nothing in it is replaced.
-                push(env.get(&text[at + 1..close]).map_or(&text[dollar..=close], String::as_str))?;
-                at = close + 1;
-            }
-            None => push("$")?,
-        }
-    }
-    push(&text[at..])?;
-    Some(expanded)
-}
-
 /// The path on the host, below the pod's root, for a `path` in the container's spec.
 ///
 /// `None` if the path leads out of the root.
@@ -266,15 +231,6 @@ mod tests {
         let expanded = expand_arguments(&[argument[..12].to_owned()], &env).unwrap();
         assert_eq!(expanded[0].len(), 2 << 19);
         assert!(expand_arguments(&[argument], &env).unwrap_err().place.starts_with("argument \"$(A15)$(A15)"));
-    }
-
-    #[test]
-    fn a_text_full_of_open_references_takes_no_longer_than_another() {
-        let (env, open) = (BTreeMap::new(), "$(".repeat(1 << 20));
-        // With a search for the end of each, this would take minutes.
-        for text in [open.clone(), format!("{open})")] {
-            assert_eq!(expand(&text, &env, usize::MAX), Some(text));
-        }
     }
 
     #[test]

@@ -5,7 +5,7 @@ import statistics
 
 from api import now
 from kit import Run, case, condition, slow
-from manifests import EMPTY_DIR, PORT, container, pod, probe
+from manifests import EMPTY_DIR, PORT, action, container, field_ref, pod, probe
 
 SLOW_STOP = "trap 'note term; sleep 15; note end; exit 0' TERM; note start; idle"
 
@@ -180,3 +180,17 @@ def listener_on_localhost_is_not_ready(t: Run) -> None:
     t.launch(pod(container(f"httpd -p 127.0.0.1:{PORT}; note start; stay", readinessProbe=readiness)))
     t.sleep_until(t.noted("start") + 6)
     t.see("Ready", condition(t.get(), "Ready"))
+
+
+@case
+def variables(t: Run) -> None:
+    env = [
+        {"name": "PORT", "value": "6379"},
+        {"name": "URL", "value": "db:$(PORT)"},
+        {"name": "POD", "valueFrom": field_ref("metadata.name")},
+    ]
+    words = "'<$(PORT)><$(URL)><$(POD)><$(OTHER)><$$>'"
+    hooks = {"postStart": action(f"note hook {words}")}
+    t.start(pod(container(env=env, lifecycle=hooks, readinessProbe=probe(f"note probe {words}"))))
+    t.see("probe", t.value("probe"))
+    t.see("hook", t.value("hook"))
