@@ -58,6 +58,14 @@ impl Check {
         Self { next_at_ms: first_at_ms, period_at_ms: first_at_ms, ..Self::default() }
     }
 
+    /// Drops the checks that were due up to now, if they go by their period. A kubelet does not make up for them.
+    pub(crate) fn skip_missed(&mut self, now_ms: u64, probe: &Probe) {
+        if self.early_ms_max.is_some() && self.period_at_ms <= now_ms {
+            self.period_at_ms += (now_ms - self.period_at_ms + 1).next_multiple_of(period_ms(probe));
+            self.next_at_ms = self.period_at_ms;
+        }
+    }
+
     /// Begins a check, if one is due. Returns whether it is.
     pub(crate) fn begin(&mut self, now_ms: u64, probe: &Probe) -> bool {
         if self.is_in_flight || now_ms < self.next_at_ms {

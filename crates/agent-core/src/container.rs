@@ -444,6 +444,9 @@ impl ContainerRun {
         let Some(is_good) = count else { return };
         if is_good {
             self.milestones.is_startup_done |= kind == ProbeKind::Startup;
+            if let (ProbeKind::Startup, Some(liveness)) = (kind, &spec.liveness) {
+                self.liveness.skip_missed(now_ms, liveness);
+            }
             // The failure of another probe stays.
             if self.failed_probe == Some(kind) {
                 self.failure = Failure::default();

@@ -63,6 +63,19 @@ fn probes_go_by_their_period() {
 }
 
 #[test]
+fn the_first_liveness_probe_after_a_startup_probe_waits_for_its_period() {
+    let probe = Some(Probe { initial_delay_ms: 0, period_ms: 10_000, ..probe(3) });
+    let pod = main_with(|main| (main.startup, main.liveness) = (probe.clone(), probe.clone()));
+    let mut agent = Agent::with(Profile::Kubernetes);
+    agent.assign(&pod, &[]);
+    agent.started("main");
+    assert!(matches!(agent.after(9_000)[..], [Output::RunProbe { kind: ProbeKind::Startup, .. }]));
+    assert_eq!(agent.probed("main", ProbeKind::Startup, true), []);
+    assert_eq!(agent.after(9_999), []);
+    assert!(matches!(agent.after(1)[..], [Output::RunProbe { kind: ProbeKind::Liveness, .. }]));
+}
+
+#[test]
 fn a_post_start_hook_holds_up_the_following_containers() {
     let main = Container { post_start: Some(Hook::Sleep { ms: 4_000 }), ..named("main") };
     let pod = pod_of(Template { containers: vec![main, named("next")], ..Template::default() });
