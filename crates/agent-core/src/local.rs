@@ -52,8 +52,15 @@ impl LocalVolumes {
         self.failure = None;
         let delay_ms = if std::mem::take(&mut self.is_hurried) { 0 } else { sources.config.settings.file_delay_ms };
         for volume in &pod.template.local_volumes {
+            let content = sources.content(pod, volume);
+            let mounts = |container: &Container| container.mounts.iter().any(|mount| mount.volume == volume.name);
+            // A kubelet ignores a volume that no container mounts.
+            if content.is_err() && !pod.template.every_container().any(mounts) {
+                self.by_name.remove(&volume.name);
+                continue;
+            }
             let local = self.by_name.entry(volume.name.clone()).or_default();
-            match sources.content(pod, volume) {
+            match content {
                 Ok(content) => {
                     if let Some(content) = local.place(now_ms, delay_ms, content) {
                         let (pod, volume) = (Arc::clone(pod), volume.name.clone());

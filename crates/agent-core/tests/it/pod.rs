@@ -286,6 +286,15 @@ fn volumes_of_the_pod_are_made_before_its_containers_start_and_follow_their_obje
 }
 
 #[test]
+fn no_container_waits_for_the_object_of_a_volume_that_none_mounts() {
+    let source =
+        LocalSource::Config { config: reference(ConfigKind::ConfigMap, false), items: Vec::new(), mode: 0o644 };
+    let local_volumes = vec![LocalVolume { name: Name::new("settings"), source }];
+    let pod = pod_of(Template { containers: vec![named("main")], local_volumes, ..Template::default() });
+    assert_eq!(Agent::new().assign(&pod, &[]), [start(&pod, "main", 0)]);
+}
+
+#[test]
 fn a_container_waits_for_the_file_that_it_mounts() {
     let pod_with = |is_optional: bool, sub_path: &str| {
         let mut main = named("main");

@@ -166,3 +166,9 @@ def layout_of_a_config_map(t: Run) -> None:
             "nested": "owner /nested/a /nested/a/b",
         }
     )
+
+
+@case
+def missing_source_that_nobody_mounts(t: Run) -> None:
+    t.start(pod(container(volumeMounts=[]), volumes={"map": CONFIG_MAP, "secret": SECRET}))
+    t.see("phase", t.get()["status"]["phase"])
