@@ -86,7 +86,7 @@ impl Session {
     /// Servers before Redis 7 take only one name in a command.
     pub(crate) async fn durability(&mut self) -> Result<BTreeMap<String, String>> {
         let mut values = BTreeMap::new();
-        for name in ["appendonly", "appendfsync", "save", "min-replicas-to-write", "dir"] {
+        for name in ["appendonly", "appendfsync", "save", "min-replicas-to-write", "min-replicas-max-lag", "dir"] {
             let reply = self.link.call(command(&["CONFIG", "GET", name])).await?;
             values.extend(replies::setting(&reply).map(|value| (name.to_owned(), value)));
         }

@@ -22,7 +22,7 @@ enum Rule {
     Other(fn(&Symptoms) -> Vec<String>),
 }
 
-const RULES: [Rule; 15] = [
+const RULES: [Rule; 16] = [
     Rule::Other(|seen| {
         Vec::from_iter(seen.kill.as_ref().map(|(killer, words)| format!("{words}; {}", remedy(*killer))))
     }),
@@ -39,7 +39,7 @@ const RULES: [Rule; 15] = [
             value == "no" && forgets && seen.has_lost_own_data()
         },
         effect: "recent writes are only in memory",
-        remedy: "appendonly yes with appendfsync always usually prevents this",
+        remedy: "appendonly yes with appendfsync always usually prevents this, for a sync in each write. On a server with data, first run CONFIG SET appendonly yes and wait for the rewrite, or it starts empty",
     },
     Rule::Setting {
         name: "appendfsync",
@@ -49,13 +49,19 @@ const RULES: [Rule; 15] = [
             seen.is("appendonly", "yes") && (is_recent || value == "no" && seen.met(Hazard::PowerLoss))
         },
         effect: "a write is acknowledged before it is on the disk",
-        remedy: "appendfsync always usually prevents this",
+        remedy: "appendfsync always usually prevents this, for a sync in each write",
     },
     Rule::Setting {
         name: "min-replicas-to-write",
         explains: |seen, value| value == "0" && seen.is_cut_off && seen.met(Hazard::Failover),
         effect: "a primary without replicas goes on taking writes",
-        remedy: "min-replicas-to-write 1 limits the loss to the seconds of min-replicas-max-lag",
+        remedy: "min-replicas-to-write 1 limits the loss to the seconds of min-replicas-max-lag. It needs two replicas, or the new primary refuses writes after a failover",
+    },
+    Rule::Setting {
+        name: "min-replicas-max-lag",
+        explains: |seen, value| value == "0" && seen.is_cut_off && seen.met(Hazard::Failover),
+        effect: "min-replicas-to-write has no effect",
+        remedy: "min-replicas-max-lag 10 turns it on, and the primary then refuses writes while it lacks replicas",
     },
     Rule::Setting {
         name: "synchronous_commit",
@@ -227,6 +233,8 @@ mod tests {
             (volatile, "kill failover", ""),
             (volatile, "kill failover all", "appendonly"),
             (volatile, "cut failover", "min-replicas-to-write"),
+            ("min-replicas-to-write=1 min-replicas-max-lag=0", "cut failover", "min-replicas-max-lag"),
+            ("min-replicas-to-write=1 min-replicas-max-lag=10", "cut failover", ""),
             (lazy, "kill", "appendfsync"),
             (lazy, "power total", ""),
             ("appendonly=yes appendfsync=no", "kill", ""),
