@@ -198,7 +198,7 @@ def variables(t: Run) -> None:
 
 @slow
 def liveness_after_startup_waits_for_its_period(t: Run) -> None:
-    """The startup probe takes 3 s, so that it ends after the turn of the liveness probe."""
+    """The startup probe ends after the turn of the liveness probe. A young kubelet shifts the turns at random."""
     startup = probe("sleep 3; note startup", periodSeconds=15)
     t.launch(pod(container(startupProbe=startup, livenessProbe=probe("note liveness", periodSeconds=15))))
     t.took("startup until liveness", t.noted("liveness", limit=100) - t.noted("startup"), 6, 18)
