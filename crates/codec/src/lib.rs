@@ -20,7 +20,7 @@ use domain::spec::Template;
 use domain::{EventLevel, State};
 pub use entry::{EntryWriter, decode_entry};
 pub use history::{decode_history, encode_history};
-pub use state::{decode_state, encode_in_pieces};
+pub use state::{decode_state, decode_state_within, encode_in_pieces};
 use std::convert::Infallible;
 pub use wire::{Decoder, Encoder};
 
@@ -36,6 +36,9 @@ pub enum CodecError {
     /// Messages are nested beyond the limit.
     #[error("messages are nested too deeply")]
     TooDeep,
+    /// The records take more memory than the caller allows.
+    #[error("its records take too much memory for its size")]
+    TooLarge,
     /// A field has another wire type.
     #[error("a field has wire type {actual}, not {expected}")]
     WireType { expected: u8, actual: u8 },
@@ -77,6 +80,7 @@ impl CodecError {
             Self::Malformed(_)
             | Self::CutShort
             | Self::TooDeep
+            | Self::TooLarge
             | Self::WireType { .. }
             | Self::NumberTooLarge(_)
             | Self::NotUtf8
@@ -114,6 +118,14 @@ pub fn encode<T: Record>(value: &T) -> Vec<u8> {
     let mut out = Encoder::with_capacity(512);
     value.encode_fields(&mut out);
     out.into_bytes()
+}
+
+/// Estimates the memory of a value: four times its encoding, or more if its lists have many small elements.
+#[must_use]
+pub fn size_in_memory<T: Record>(value: &T) -> usize {
+    let mut out = Encoder::with_capacity(512);
+    value.encode_fields(&mut out);
+    (4 * out.len_bytes()).max(out.len_bytes() + out.list_bytes())
 }
 
 /// Encodes a value for another server. The server can decode it if it knows the events of the returned level.

@@ -3,7 +3,7 @@
 
 use super::texts::{RecentTexts, Texts};
 use super::wire::{Decoder, Encoder, Field, Value, write_entry};
-use super::{CodecError, Record, decode};
+use super::{CodecError, Record};
 use domain::id::Key;
 use domain::object::Pod;
 use domain::spec::Template;
@@ -174,9 +174,11 @@ impl Record for State {
         let bytes = whole.strip_prefix(RAISED).unwrap_or(whole);
         // Each thread has its own cache.
         let recent = || RecentTexts::new(Some(&texts), bytes.len());
-        let templates = templates(Decoder::new(bytes).strict().with_texts(&recent()))?;
-        let read_pods = || pods(Decoder::new(bytes).strict().with_texts(&recent()).with_templates(&templates));
-        let read_rest = || all_but_pods(Decoder::new(bytes).strict().with_texts(&recent()).with_templates(&templates));
+        let room = input.room();
+        let decoder = || Decoder::new(bytes).strict().within(room);
+        let templates = templates(decoder().with_texts(&recent()))?;
+        let read_pods = || pods(decoder().with_texts(&recent()).with_templates(&templates));
+        let read_rest = || all_but_pods(decoder().with_texts(&recent()).with_templates(&templates));
         let (pods, rest) = if bytes.len() < PARALLEL_BYTES_MIN {
             (read_pods(), read_rest())
         } else {
@@ -198,10 +200,22 @@ impl Record for State {
 /// # Errors
 /// If the bytes are not a snapshot, or were written by a newer version.
 pub fn decode_state(snapshot: &[u8], known: EventLevel) -> Result<State, CodecError> {
-    if let Some(raised) = snapshot.strip_prefix(RAISED) {
+    decode_snapshot(Decoder::new(snapshot), known)
+}
+
+/// Decodes a snapshot from outside of the cluster. A few bytes can stand for a large record, so the records may take only `bytes_max`.
+///
+/// # Errors
+/// As [`decode_state`], and if the records take more.
+pub fn decode_state_within(snapshot: &[u8], known: EventLevel, bytes_max: usize) -> Result<State, CodecError> {
+    decode_snapshot(Decoder::new(snapshot).within(Some(&bytes_max.into())), known)
+}
+
+fn decode_snapshot(mut input: Decoder<'_>, known: EventLevel) -> Result<State, CodecError> {
+    if let Some(raised) = input.rest().strip_prefix(RAISED) {
         check_level(Decoder::new(raised), known)?;
     }
-    decode(snapshot)
+    State::decode_fields(&mut input)
 }
 
 /// Reads only the level and its version, because the rest may have unknown fields.

@@ -38,6 +38,7 @@ macro_rules! record {
 
             #[deny(unreachable_patterns)]
             fn decode_fields(input: &mut Decoder<'_>) -> Result<Self, CodecError> {
+                input.reserve(size_of::<Self>())?;
                 $(let mut $field = None;)*
                 while let Some((number, wire)) = input.key()? {
                     match number {

@@ -14,6 +14,7 @@ use prost::encoding::{
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// How deeply messages may be nested.
 const DEPTH_MAX: u8 = 48;
@@ -27,6 +28,8 @@ pub struct Encoder {
     /// Fields that need a higher level than this one are omitted.
     level_max: Option<EventLevel>,
     templates: Option<TemplateTable>,
+    /// The memory of the elements of the encoded lists, without their texts.
+    list_bytes: usize,
 }
 
 /// The templates of a snapshot, numbered in the order in which they are first encoded.
@@ -68,6 +71,10 @@ impl Encoder {
 
     pub(super) fn len_bytes(&self) -> usize {
         self.bytes.len()
+    }
+
+    pub(super) const fn list_bytes(&self) -> usize {
+        self.list_bytes
     }
 
     pub(super) const fn level(&self) -> EventLevel {
@@ -179,11 +186,29 @@ pub struct Decoder<'a> {
     is_strict: bool,
     /// How many more messages may be nested. A command may contain commands.
     depth_left: u8,
+    /// How many more bytes the decoded records may take, in all threads together.
+    room: Option<&'a AtomicUsize>,
 }
 
 impl<'a> Decoder<'a> {
     pub(super) fn new(input: &'a [u8]) -> Self {
-        Self { input, templates: &[], texts: None, is_strict: false, depth_left: DEPTH_MAX }
+        Self { input, templates: &[], texts: None, is_strict: false, depth_left: DEPTH_MAX, room: None }
+    }
+
+    /// Continues at the same position, and counts the decoded records against this room.
+    pub(super) const fn within(self, room: Option<&'a AtomicUsize>) -> Self {
+        Self { room, ..self }
+    }
+
+    pub(super) const fn room(&self) -> Option<&'a AtomicUsize> {
+        self.room
+    }
+
+    /// Counts a record that is about to be decoded.
+    pub(super) fn reserve(&self, bytes: usize) -> Result<(), CodecError> {
+        let Some(room) = self.room else { return Ok(()) };
+        let taken = room.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(bytes));
+        taken.map(drop).map_err(|_| CodecError::TooLarge)
     }
 
     /// Continues at the same position, and refuses unknown fields.
@@ -196,13 +221,7 @@ impl<'a> Decoder<'a> {
     where
         'a: 'b,
     {
-        Decoder {
-            input: self.input,
-            templates: self.templates,
-            texts: Some(texts),
-            is_strict: self.is_strict,
-            depth_left: self.depth_left,
-        }
+        Decoder { texts: Some(texts), ..*self }
     }
 
     /// Continues at the same position, and replaces template numbers by these templates.
@@ -210,13 +229,7 @@ impl<'a> Decoder<'a> {
     where
         'a: 'b,
     {
-        Decoder {
-            input: self.input,
-            templates,
-            texts: self.texts,
-            is_strict: self.is_strict,
-            depth_left: self.depth_left,
-        }
+        Decoder { templates, ..*self }
     }
 
     /// The bytes that are not decoded yet.
@@ -340,6 +353,7 @@ impl<T: Value> Field for Option<T> {
 
 impl<T: Value> Field for Vec<T> {
     fn write_field(&self, field: u32, out: &mut Encoder) {
+        out.list_bytes += size_of_val(self.as_slice());
         for value in self {
             value.write(field, out);
         }

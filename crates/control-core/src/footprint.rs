@@ -14,8 +14,6 @@ use std::sync::Arc;
 const OBJECT_BYTES: i64 = 512;
 /// An entry of a list or a map, besides its texts.
 const ENTRY_BYTES: i64 = 32;
-/// A spec takes about so many times its encoded size.
-const SPEC_FACTOR: i64 = 4;
 
 /// The size of all objects. This takes time in proportion to their number.
 pub(crate) fn total(state: &State) -> i64 {
@@ -81,16 +79,16 @@ impl<'a> Spec<'a> {
     }
 
     fn bytes(self) -> i64 {
-        let encoded = match self {
-            Self::Set(spec) => codec::encode(spec),
-            Self::Workload(spec) => codec::encode(spec),
-            Self::Template(template) => codec::encode(&**template),
-            Self::Volume(spec) => codec::encode(spec),
-            Self::Class(spec) => codec::encode(spec),
-            Self::Service(spec) => codec::encode(spec),
-            Self::Budget(spec) => codec::encode(spec),
+        let bytes = match self {
+            Self::Set(spec) => codec::size_in_memory(spec),
+            Self::Workload(spec) => codec::size_in_memory(spec),
+            Self::Template(template) => codec::size_in_memory(&**template),
+            Self::Volume(spec) => codec::size_in_memory(spec),
+            Self::Class(spec) => codec::size_in_memory(spec),
+            Self::Service(spec) => codec::size_in_memory(spec),
+            Self::Budget(spec) => codec::size_in_memory(spec),
         };
-        SPEC_FACTOR * len(&encoded)
+        i64::try_from(bytes).expect("invariant: no allocation is that large")
     }
 }
 
@@ -163,6 +161,13 @@ impl<'a> Pods<'a> {
             Value::Workload(WorkloadKind::Deployment | WorkloadKind::ReplicaSet, workload) => {
                 let spec = &workload.spec;
                 Self { wanted: spec.replicas, existing: workload.noted().replicas, template: &spec.template, set: None }
+            }
+            Value::Workload(WorkloadKind::Job, job) => {
+                let spec = &job.spec;
+                let left = spec.job.completions.map_or(u32::MAX, |all| all.saturating_sub(job.run.succeeded));
+                let wanted =
+                    if job.run.verdict.is_some() || spec.job.is_suspended { 0 } else { spec.replicas.min(left) };
+                Self { wanted, existing: job.noted_of_job().active, template: &spec.template, set: None }
             }
             _ => return None,
         })

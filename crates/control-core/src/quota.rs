@@ -118,6 +118,7 @@ mod tests {
     use domain::change::Pending;
     use domain::config::{ConfigKind, ConfigSpec};
     use domain::extra::Propagation;
+    use domain::workload::WorkloadSpec;
     use std::sync::Arc;
 
     const MIB: usize = 1 << 20;
@@ -191,6 +192,21 @@ mod tests {
         assert_eq!([1, 2].map(|number| leader.is_taken(set_of(number, 2_000))), [true, false]);
         leader.commit();
         assert!(!leader.is_taken(set_of(2, 1)));
+    }
+
+    #[test]
+    fn the_pods_of_a_job_count_before_they_are_created() {
+        let mut leader = Leader::new(2 * MIB);
+        leader.draft.submit(&request(Command::RaiseEventLevel { level: domain::EventLevel::NEWEST }), 0).unwrap();
+        leader.committed = leader.draft.state().clone();
+        let is_taken = |name: &str| {
+            let Command::ApplySet { spec: set, labels, annotations, .. } = set_of(1, 0) else { unreachable!() };
+            let spec = WorkloadSpec { replicas: 5_000, template: set.template, ..WorkloadSpec::default() };
+            let (kind, object) = (WorkloadKind::Job, Key::new("default", name));
+            let apply = Command::ApplyWorkload { kind, workload: object.clone(), labels, annotations, spec };
+            leader.is_taken(Command::Put { kind: ObjectKind::Job, object, commands: vec![apply] })
+        };
+        assert_eq!(["first", "second"].map(is_taken), [true, false]);
     }
 
     #[test]

@@ -569,3 +569,16 @@ proptest! {
         prop_assert_eq!(&event, &decode::<Event>(&encode(&event)).unwrap());
     }
 }
+
+#[test]
+fn small_records_count_with_their_memory() {
+    let container = domain::spec::Container::default();
+    let template = Arc::new(Template { containers: vec![container.clone(); 1_000], ..Template::default() });
+    let memory = 1_000 * size_of_val(&container);
+    assert!(encode(&*template).len() < memory / 32 && codec::size_in_memory(&*template) >= memory);
+
+    let mut state = State::default();
+    state.pods.insert(Key::new("default", "one"), Arc::new(Pod { template, ..Pod::default() }));
+    let within = |room| codec::decode_state_within(&encode(&state), EventLevel::NEWEST, room).map(drop);
+    assert_eq!([within(memory / 2), within(4 * memory)], [Err(CodecError::TooLarge), Ok(())]);
+}

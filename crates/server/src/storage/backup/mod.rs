@@ -17,6 +17,9 @@ const HEAD: &[u8] = b"holdfast backup 1\n";
 const KIND: &[u8] = b"holdfast backup ";
 /// The largest backup. A restore reads it into memory.
 const BYTES_MAX: u64 = 8 << 30;
+/// The records of a backup may take so many times its size in memory, and [`SPARE_BYTES`] more.
+const EXPANSION_MAX: usize = 32;
+const SPARE_BYTES: usize = 512 << 20;
 
 /// Why a backup cannot be read or restored.
 #[derive(Debug, thiserror::Error)]
@@ -91,7 +94,8 @@ pub fn read(path: &Path) -> Result<State, BackupError> {
     file.take(BYTES_MAX).read_to_end(&mut bytes)?;
     verify(bytes.chunks(1 << 20).map(Ok))?;
     let body = bytes.get(HEAD.len()..bytes.len() - SHA256_OUTPUT_LEN).ok_or(BackupError::Checksum)?;
-    let state = codec::decode_state(body, EventLevel::NEWEST).map_err(unusable)?;
+    let room = body.len().saturating_mul(EXPANSION_MAX).saturating_add(SPARE_BYTES);
+    let state = codec::decode_state_within(body, EventLevel::NEWEST, room).map_err(unusable)?;
     if state.cluster.as_str().is_empty() {
         return Err(unusable("its cluster had not begun"));
     }
