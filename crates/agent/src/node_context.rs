@@ -104,9 +104,9 @@ impl NodeContext {
             .shown
             .iter()
             .map(|dir| dir_to_show(dir).map_err(|source| AgentError::Show { path: dir.clone(), source }));
-        let shown: Vec<PathBuf> = shown.collect::<Result<_, _>>()?;
-        if !config.has_host_programs && !shown.iter().any(|dir| dir == Path::new(ADD_ON_PROGRAMS)) {
-            hidden.push(ADD_ON_PROGRAMS.into());
+        let mut shown: Vec<PathBuf> = shown.collect::<Result<_, _>>()?;
+        if config.has_host_programs {
+            shown.push(ADD_ON_PROGRAMS.into());
         }
         let is_confined = config.confinement.is_some();
         let images = if is_confined { confinement::store(&storage_root) } else { Store::of_user() };

@@ -7,25 +7,16 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 /// The directories that every such sandbox shows, if the machine has them.
-pub const SHOWN: [&str; 11] = [
-    "/bin",
-    "/sbin",
-    "/lib",
-    "/lib32",
-    "/lib64",
-    "/libx32",
-    "/usr",
-    "/opt",
-    "/etc",
-    "/nix/store",
-    "/var/lib/ca-certificates",
-];
+pub const SHOWN: [&str; 10] =
+    ["/bin", "/sbin", "/lib", "/lib32", "/lib64", "/libx32", "/usr", "/etc", "/nix/store", "/var/lib/ca-certificates"];
 /// Links into `/run`. They are shown without their targets.
 pub(super) const LINKS: [&str; 2] = ["/var/run", "/var/lock"];
 /// People keep their projects there.
 const SOURCES: [&str; 2] = ["/usr/src", "/usr/local/src"];
-/// The directories that are searched for private files, each with the number of levels. Programs in `/opt` have too many files for more.
-const SEARCHED: [(&str, usize); 3] = [("/etc", usize::MAX), ("/usr/local/etc", usize::MAX), ("/opt", 2)];
+/// The directories that are searched for private files, each with the number of levels. Installed programs have too many files
+/// for more. `/opt` is here for a sandbox that adds it.
+const SEARCHED: [(&str, usize); 4] =
+    [("/etc", usize::MAX), ("/usr/local/etc", usize::MAX), ("/usr/local", 3), ("/opt", 2)];
 const READABLE_BY_ALL: u32 = 0o004;
 const LISTABLE_BY_ALL: u32 = 0o005;
 

@@ -492,6 +492,7 @@ mod tests {
         Sandbox {
             files: BTreeMap::from([("/etc/hosts".into(), "127.0.0.1 localhost\n".to_owned())]),
             volumes: vec![volume("/var/run/db"), volume("/usr/share/nginx/html")],
+            shown: vec!["/opt".into()],
             hidden: vec!["/opt/n1".into(), "/tmp/secret".into()],
             ..Sandbox::new(SandboxKind { has_user_namespace, root }, "web-0".to_owned())
         }
@@ -521,14 +522,14 @@ mod tests {
     fn the_nearest_directory_that_is_shown_or_hidden_decides() {
         let dir = tempfile::tempdir().unwrap();
         let host = host(dir.path(), &["/"]);
-        for below in ["opt/anna/bin", "opt/locked", "srv/tools", "etc/ssl/private"] {
+        for below in ["opt/anna/bin", "opt/locked", "srv/tools", "etc/ssl/private", "usr/local/share/keys"] {
             fs::create_dir_all(dir.path().join(below)).unwrap();
         }
-        for below in ["opt/locked", "etc/ssl/private"] {
+        for below in ["opt/locked", "etc/ssl/private", "usr/local/share/keys"] {
             fs::set_permissions(dir.path().join(below), fs::Permissions::from_mode(0o710)).unwrap();
         }
         symlink("/srv/tools", dir.path().join("home/me/tools")).unwrap();
-        let shown = ["/opt/anna/bin", "/home/me/tools", "/home/me/work"].map(PathBuf::from).into();
+        let shown = ["/opt", "/opt/anna/bin", "/home/me/tools", "/home/me/work"].map(PathBuf::from).into();
         let hidden = ["/opt/anna", "/home/me/work/.holdfast"].map(PathBuf::from).into();
         let plan = plan(&host, &Sandbox { shown, hidden, ..sandbox(false, RootKind::Overlay) }).unwrap();
         for (path, is_shown) in [
@@ -537,6 +538,7 @@ mod tests {
             ("/etc/shadow", false),
             ("/etc/ssl/private/key", false),
             ("/usr/src/app/.env", false),
+            ("/usr/local/share/keys/key", false),
             ("/opt/locked/.env", false),
             ("/opt/anna/.env", false),
             ("/opt/anna/bin/tool", true),

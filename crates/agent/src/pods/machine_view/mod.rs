@@ -23,7 +23,7 @@ const OF_KERNEL: [&str; 3] = ["/dev", "/proc", "/sys"];
 
 #[derive(Debug)]
 pub(crate) struct MachineView {
-    /// The directories of `--show`.
+    /// The directories of `--show` and `--host-programs`.
     pub(crate) added: Vec<PathBuf>,
     /// All directories that are shown, without links.
     shown: Vec<PathBuf>,
