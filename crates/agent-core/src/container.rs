@@ -427,13 +427,10 @@ impl ContainerRun {
         if self.attempt != attempt || !matches!(self.state, State::Running { .. }) {
             return;
         }
-        let (check, probe) = match kind {
-            ProbeKind::Readiness => (&mut self.readiness, &spec.readiness),
-            ProbeKind::Liveness => (&mut self.liveness, &spec.liveness),
-            ProbeKind::Startup => (&mut self.startup, &spec.startup),
-        };
+        let (check, probe) = self.check_of(kind, spec);
         let Some(probe) = probe else { return };
         let count = check.end(now_ms, kind, result.is_ok, probe);
+        let failure_count = check.failure_count;
         let is_checked = match kind {
             ProbeKind::Readiness => count.is_some(),
             ProbeKind::Liveness => false,
@@ -453,7 +450,7 @@ impl ContainerRun {
                 self.failed_probe = None;
                 self.milestones.failed_probe = None;
             }
-        } else if check.failure_count == probe.failure_threshold.max(1) {
+        } else if failure_count == probe.failure_threshold.max(1) {
             // Only the check that reaches the threshold changes the message. Later ones may differ in every detail, and
             // each difference would be reported.
             let message = format!("{kind} of {} fails: {}", self.name, result.message);
@@ -751,13 +748,17 @@ impl ContainerRun {
         }
     }
 
+    const fn check_of<'a>(&mut self, kind: ProbeKind, spec: &'a Container) -> (&mut Check, Option<&'a Probe>) {
+        match kind {
+            ProbeKind::Readiness => (&mut self.readiness, spec.readiness.as_ref()),
+            ProbeKind::Liveness => (&mut self.liveness, spec.liveness.as_ref()),
+            ProbeKind::Startup => (&mut self.startup, spec.startup.as_ref()),
+        }
+    }
+
     fn probe(&mut self, now_ms: u64, uid: Uid, kind: ProbeKind, spec: &Container, out: &mut Vec<Output>) {
-        let (check, probe) = match kind {
-            ProbeKind::Readiness => (&mut self.readiness, &spec.readiness),
-            ProbeKind::Liveness => (&mut self.liveness, &spec.liveness),
-            ProbeKind::Startup => (&mut self.startup, &spec.startup),
-        };
-        let Some(probe) = probe.as_ref().filter(|probe| check.begin(now_ms, probe)) else { return };
+        let (check, probe) = self.check_of(kind, spec);
+        let Some(probe) = probe.filter(|probe| check.begin(now_ms, probe)) else { return };
         let (container, attempt) = (self.name.clone(), self.attempt);
         match expand_probe(probe, &spec.env) {
             Some(probe) => out.push(Output::RunProbe { uid, container, attempt, kind, probe }),
