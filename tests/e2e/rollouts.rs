@@ -1,4 +1,4 @@
-//! A rollout is not done while a surplus pod is left.
+//! A wait for applied objects ends only when they are done.
 
 use crate::harness::{Cluster, SMALL_WITHOUT_HOLDS};
 
@@ -51,4 +51,41 @@ fn a_rollout_waits_for_its_surplus_pods() {
         cluster.ok(&["rollout", "status", &target, "--timeout=60s"]);
         assert!(cluster.list("pods").is_empty());
     }
+}
+
+#[test]
+fn a_wait_has_the_result_of_jobs_and_bare_pods() {
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
+    let pod = |script: &str, more: &str| {
+        format!(
+            "{{restartPolicy: Never, containers: [{{name: main, image: busybox, command: [sh, -c, '{script}'], {more}}}]}}"
+        )
+    };
+    let job = |name: &str, script: &str, spec: &str| {
+        let spec = format!("{{backoffLimit: 0, {spec} template: {{spec: {}}}}}", pod(script, ""));
+        format!("{{apiVersion: batch/v1, kind: Job, metadata: {{name: {name}}}, spec: {spec}}}")
+    };
+    let bare = |name: &str, script: &str, more: &str| {
+        format!("{{apiVersion: v1, kind: Pod, metadata: {{name: {name}}}, spec: {}}}", pod(script, more))
+    };
+    let unready = "readinessProbe: {exec: {command: ['false']}}";
+    for (manifest, timeout, code, words) in [
+        (job("good", "exit 0", ""), "60s", 0, ""),
+        (job("bad", "exit 1", ""), "60s", 1, "job/bad has failed"),
+        (job("long", "exec sleep 1000", ""), "200ms", 1, "job/long is not done after"),
+        (job("later", "exit 1", "suspend: true,"), "60s", 0, "job/later is suspended"),
+        (bare("once", "exit 0", unready), "60s", 0, ""),
+        (bare("broken", "exit 1", unready), "60s", 1, "pod/broken has failed"),
+        (bare("server", "exec sleep 1000", ""), "60s", 0, ""),
+    ] {
+        cluster.file("one.yaml", &manifest);
+        let said = cluster.run(&["apply", "--wait", "--timeout", timeout, "-f", "one.yaml"]);
+        assert!(said.code == Some(code) && said.stderr.contains(words), "{manifest}: {said:#?}");
+    }
+
+    cluster.file("one.yaml", &job("worse", "exit 1", ""));
+    let said = cluster.run(&["up", "--data-dir", &cluster.data_dir(), "-f", "one.yaml"]);
+    assert!(said.code == Some(1) && said.stderr.contains("job/worse has failed"), "{said:#?}");
+    let said = cluster.run(&["down", "--data-dir", &cluster.data_dir()]);
+    assert!(said.stderr.contains("will not start again: server\n"), "{said:#?}");
 }

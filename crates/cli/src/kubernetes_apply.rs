@@ -10,7 +10,7 @@ use hyper::{Method, StatusCode};
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::commands::apply::wait_for_deployments;
+use crate::commands::apply::wait_for_rollouts;
 use crate::kubernetes_api::KubernetesApi;
 use crate::manifests::{Manifest, with_location};
 use crate::served::{Entry, Served, as_request};
@@ -31,7 +31,7 @@ pub(crate) async fn run(address: &ClusterAddress, mut all: Vec<Manifest>, within
     let (built_in, custom) = all.split_at(all.partition_point(|given| !given.is_custom()));
     apply_all(client, api, built_in).await?;
     if !custom.is_empty() && built_in.iter().any(Manifest::is_of_webhooks) {
-        wait_for_deployments(client, built_in, within_ms).await?;
+        wait_for_rollouts(client, built_in, within_ms).await?;
     }
     apply_all(client, api, custom).await
 }

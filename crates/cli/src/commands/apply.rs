@@ -10,6 +10,7 @@ use console::{duration, print};
 use futures_util::future::BoxFuture;
 
 use crate::any_object::{self, AnyObject};
+use crate::commands::completion::{self, LongJob};
 use crate::commands::missing_images::MissingImages;
 use crate::commands::pulls::Pulls;
 use crate::commands::readiness::Waiting;
@@ -42,7 +43,8 @@ pub struct Apply {
     #[arg(long, num_args = 0..=1, require_equals = true, default_value = "none", default_missing_value = "server",
         hide_default_value = true, value_enum)]
     dry_run: DryRun,
-    /// Wait until all StatefulSets, Deployments and DaemonSets in the manifests are rolled out.
+    /// Wait until all StatefulSets, Deployments and DaemonSets in the manifests are rolled out, their Jobs are complete, and their
+    /// bare pods are ready.
     #[arg(long)]
     wait: bool,
     /// Time after which --wait gives up, or --kubernetes-api stops waiting for the Deployments of webhooks.
@@ -101,7 +103,7 @@ pub(crate) async fn run(
             for deployment in deployments_among(client, given) {
                 follow_rollout(&deployment, args.timeout).await?;
             }
-            Ok(())
+            completion::wait(client, given, args.timeout, LongJob::Error).await
         };
         missing_images.guard(ready).await?;
     }
@@ -135,7 +137,7 @@ async fn follow_rollout(deployment: &Deployment<'_>, within_ms: u64) -> Result<(
 ///
 /// # Errors
 /// If one fails or is late, or if the cluster does not answer.
-pub fn wait_for_deployments<'a>(
+pub fn wait_for_rollouts<'a>(
     client: &'a Client,
     given: &'a [Manifest],
     within_ms: u64,

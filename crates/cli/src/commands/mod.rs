@@ -6,6 +6,7 @@ pub(crate) mod attach;
 pub mod backup;
 pub mod changes;
 pub(crate) mod clusters;
+mod completion;
 pub(crate) mod cordon;
 pub(crate) mod cp;
 pub(crate) mod create;

@@ -27,6 +27,7 @@ use local_cluster::{ClusterFile, Layout, NetworkChoice, Request, Response, Runni
 pub use self::default_class::StorageClass;
 use crate::commands::agent::Runtime;
 use crate::commands::apply::{Report, apply_all};
+use crate::commands::completion::{self, LongJob};
 use crate::commands::missing_images::MissingImages;
 use crate::commands::readiness::Waiting;
 use crate::commands::up::node_flags::NodeFlags;
@@ -35,6 +36,7 @@ use crate::kubeconfig::local::{IfRevoked, LocalCluster, refresh_or_warn};
 use crate::local::local_dir;
 use crate::manifests::{Manifest, STORAGE_CLASSES, Sources, read_classes};
 use crate::privileged::PrivilegedFlag;
+use crate::served::Served;
 
 /// The line of `storage-classes.yaml` that names the class for volumes of a CSI driver.
 const CSI_CLASS: &str = "name: csi-fs-sc";
@@ -411,7 +413,9 @@ async fn apply_manifests(
             waiting.until_ready(namespace, name, SETS_READY_MS_MAX).await?;
             print::note(format!("statefulset/{name} is ready"));
         }
-        crate::commands::apply::wait_for_deployments(client, given, SETS_READY_MS_MAX).await
+        crate::commands::apply::wait_for_rollouts(client, given, SETS_READY_MS_MAX).await?;
+        let served = Served::find(client, given).await?;
+        completion::wait(client, &served.entries, SETS_READY_MS_MAX, LongJob::Warning).await
     };
     missing_images.guard(ready).await?;
     Ok(sets)

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cli::commands::apply::{Report, apply_all, wait_for_deployments};
+use cli::commands::apply::{Report, apply_all, wait_for_rollouts};
 use cli::commands::fault::accounts::check_exists;
 use cli::commands::missing_images::MissingImages;
 use cli::commands::pulls::until_all_pulled;
@@ -139,6 +139,6 @@ impl Preparation<'_> {
         for (namespace, name) in sets {
             wait_ready(client, namespace, name, within_ms).await.map_err(with_time)?;
         }
-        wait_for_deployments(client, given, within_ms).await.map_err(with_time)
+        wait_for_rollouts(client, given, within_ms).await.map_err(with_time)
     }
 }

@@ -54,6 +54,9 @@ pub(crate) async fn run(args: &Down, address: &ClusterAddress) -> Result<(), Cli
         Stopped::ByLauncher => "the cluster is stopped",
         Stopped::WithoutLauncher => "the cluster is stopped; its launcher had already exited",
     };
+    if !args.purge && stopped != Stopped::NothingRan {
+        tokio::task::block_in_place(|| note_bare_pods(data_dir));
+    }
     let data = if args.purge { "its data is removed" } else { "its data is kept" };
     print::line(format!("{what}; {data}"));
     Ok(())
@@ -76,6 +79,22 @@ pub fn purge(data_dir: &Path) -> BoxFuture<'_, Result<Stopped, CliError>> {
         local_cluster::down(data_dir, removed.is_ok()).await?;
         removed.map(|()| stopped)
     })
+}
+
+/// Lists the pods that have no controller to replace them after the next start.
+fn note_bare_pods(data_dir: &Path) {
+    match newest_state(data_dir) {
+        Ok(state) => {
+            let ended = state.pods.iter().filter(|(_, pod)| {
+                pod.is_bare() && pod.meta.controller().is_none() && pod.binding.is_some() && !pod.has_finished()
+            });
+            let names: Vec<String> = ended.map(|(key, _)| trace::spans::short(&key.to_string()).to_owned()).collect();
+            if !names.is_empty() {
+                print::note(format!("these bare pods will not start again: {}", print::some_names(&names)));
+            }
+        }
+        Err(error) => print::note(format!("warning: bare pods will not start again; listing them: {error:#}")),
+    }
 }
 
 /// Lists the volumes of CSI drivers. Only their provisioners can delete them, and these stop with the cluster.
