@@ -50,6 +50,18 @@ pub enum PowerLoss {
     Torn { seed: u64 },
 }
 
+/// Decides the cases in which ext4 may do either.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Timing {
+    /// A writeback that nobody waits for ends before the next commit.
+    Usual,
+    /// It ends at once, and is committed.
+    Eager,
+    /// The next commit has only the file's length, so new blocks read as zeros. The sync of an unchanged file commits nothing.
+    /// ext4 journals no append into a hole, of which the model does not know.
+    Lazy { journals_appends: bool },
+}
+
 /// The result of a power loss.
 #[derive(Debug)]
 pub struct Rollback<C, D> {
@@ -63,6 +75,7 @@ pub struct Rollback<C, D> {
 #[derive(Clone, Debug)]
 pub struct Disk<C, D> {
     now: Duration,
+    timing: Timing,
     files: BTreeMap<FileId, Tracked<C>>,
     /// The files that wait for their writeback, by its time.
     queue: BTreeSet<(Duration, FileId)>,
@@ -91,7 +104,14 @@ struct Transaction<D> {
 
 impl<C, D> Default for Disk<C, D> {
     fn default() -> Self {
-        Self { now: Duration::ZERO, files: BTreeMap::new(), queue: BTreeSet::new(), range_count: 0, transaction: None }
+        Self::new(Timing::Usual)
+    }
+}
+
+impl<C, D> Disk<C, D> {
+    pub(crate) fn new(timing: Timing) -> Self {
+        let (files, queue) = (BTreeMap::new(), BTreeSet::new());
+        Self { now: Duration::ZERO, timing, files, queue, range_count: 0, transaction: None }
     }
 }
 
@@ -122,11 +142,13 @@ impl<C: Content, D> Disk<C, D> {
             return apply();
         }
         let delay = if mode == WriteMode::Mapped { COMMIT_AFTER } else { WRITEBACK_AFTER };
+        let journals_append = self.timing != Timing::Lazy { journals_appends: false }
+            && matches!(mode, WriteMode::Buffered | WriteMode::Overwrite);
         let Tracked { content, file, is_only_overwritten, .. } = self.track(id, delay, open)?;
         *is_only_overwritten &= mode == WriteMode::Overwrite;
         file.preserve(content, range.clone())?;
         apply()?;
-        if matches!(mode, WriteMode::Buffered | WriteMode::Overwrite) && file.note_append(&range) {
+        if journals_append && file.note_append(&range) {
             self.transaction().resized.insert(id);
         }
         self.update(id, |file| file.note_write(range));
@@ -160,7 +182,9 @@ impl<C: Content, D> Disk<C, D> {
         self.update(id, |file| file.note_resize(len));
         self.transaction().resized.insert(id);
         // ext4 writes the page at the new end with the commit, and may write the others, too.
-        self.order(id);
+        if self.timing == Timing::Usual {
+            self.order(id);
+        }
         if is_large {
             self.commit();
         }
@@ -172,17 +196,38 @@ impl<C: Content, D> Disk<C, D> {
         self.transaction().changes.push(change);
     }
 
-    /// Lets the data of a file reach the disk with the next commit. ext4 does that for a file that is renamed over another.
+    /// Starts to write a file without waiting, as ext4 does for one that is renamed over another.
+    pub fn start_writeback(&mut self, id: FileId) {
+        match self.timing {
+            _ if !self.is_dirty(id) => {}
+            Timing::Usual => self.order(id),
+            Timing::Eager => self.sync(id),
+            Timing::Lazy { .. } => {
+                self.update(id, |file| file.note_resize(file.len()));
+                self.transaction().resized.insert(id);
+            }
+        }
+    }
+
+    /// Whether a sync of this file does nothing, provided that the open transaction has not changed its inode.
+    pub(crate) fn skips_sync(&self, id: FileId) -> bool {
+        let waits = |open: &Transaction<D>| open.resized.contains(&id) || !open.ordered.is_empty();
+        matches!(self.timing, Timing::Lazy { .. })
+            && !self.is_dirty(id)
+            && !self.transaction.as_ref().is_some_and(waits)
+    }
+
+    /// Lets the data of a file reach the disk with the next commit.
     pub fn order(&mut self, id: FileId) {
         if self.is_dirty(id) {
             self.transaction().ordered.insert(id);
         }
     }
 
-    /// Notes the closing of a file. If it was truncated to nothing, ext4 writes its new data with the next commit.
+    /// Notes the closing of a file. If it was truncated to nothing, ext4 starts to write its new data.
     pub fn close(&mut self, id: FileId) {
         if self.files.get(&id).is_some_and(|tracked| tracked.was_emptied) {
-            self.order(id);
+            self.start_writeback(id);
         }
     }
 

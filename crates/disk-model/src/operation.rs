@@ -19,7 +19,7 @@ pub enum Verb {
     Create,
     Sync,
     Write,
-    /// A change of the mode or the owner.
+    /// A change of the mode, the owner or an extended attribute.
     Setattr,
     FailedSync,
 }

@@ -16,11 +16,14 @@ use thiserror::Error;
 use self::choice::Choice;
 use self::replay::Replay;
 pub use self::state::{CrashState, Explanation, StateEntry};
+use crate::disk::Timing;
 use crate::{Operation, Pattern, Recording};
 
 /// The most crash points that are taken before the first acknowledged write, and after it.
 const EARLY_POINTS_MAX: usize = 30;
 const POINTS_MAX: usize = 300;
+const TIMINGS: [Timing; 4] =
+    [Timing::Usual, Timing::Eager, Timing::Lazy { journals_appends: true }, Timing::Lazy { journals_appends: false }];
 
 #[derive(Debug)]
 pub struct CrashStates<'a> {
@@ -48,18 +51,20 @@ pub fn crash_states(recording: &Recording, acknowledged_ms: u64, seed: u64) -> R
         let of_phase = points.iter().filter(|(point, _)| (time_of(**point) < acknowledged_ms) == is_early);
         taken.extend(in_turns(of_phase.map(|(point, kind)| (kind, *point)), &mut rng).into_iter().take(count));
     }
-    let [mut ext4, mut posix] = [true, false].map(Replay::new);
+    let (mut ext4, mut posix) = (TIMINGS.map(Replay::of_ext4), Replay::of_posix());
     let mut distinct = BTreeMap::new();
     for point in 0..=recording.steps.len() {
         let at_ms = time_of(point);
-        ext4.advance(at_ms);
-        posix.advance(at_ms);
+        ext4.iter_mut().chain([&mut posix]).for_each(|replay| replay.advance(at_ms));
         if taken.contains(&point) {
             // The same state at a later time must have more writes, and so replaces the earlier one.
             distinct.extend(states_at(recording, (point, at_ms), &ext4, &posix));
         }
         if let Some(step) = recording.steps.get(point) {
-            ext4.apply(point, step).and(posix.apply(point, step)).ok_or(UnknownFile(point))?;
+            ext4.iter_mut()
+                .chain([&mut posix])
+                .try_for_each(|replay| replay.apply(point, step))
+                .ok_or(UnknownFile(point))?;
         }
     }
     let with_kinds = distinct.into_values().map(|state| {
@@ -90,12 +95,14 @@ fn crash_points(recording: &Recording) -> BTreeMap<usize, Surroundings> {
 fn states_at<'a>(
     recording: &'a Recording,
     (point, at_ms): (usize, u64),
-    ext4: &Replay,
+    ext4: &[Replay],
     posix: &Replay,
 ) -> BTreeMap<(u64, bool), CrashState<'a>> {
     let mut states = BTreeMap::new();
     let mut choices = Vec::new();
-    for moment in [false, true].map(|is_committed| Arc::new(ext4.moment(point, is_committed))) {
+    for moment in
+        ext4.iter().flat_map(|replay| [false, true].map(|is_committed| Arc::new(replay.moment(point, is_committed))))
+    {
         choices.extend(Choice::all(&moment).into_iter().map(|choice| (Arc::clone(&moment), choice)));
     }
     choices.sort_by_key(|(_, choice)| choice.rule);

@@ -5,22 +5,32 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::image::{Bytes, Listed, Node, Tree, Versions};
+use crate::disk::Timing;
 use crate::file::UnsyncedFile;
-use crate::{Change, Disk, FileId, Name, Step};
+use crate::{Change, Disk, FileId, Name, NodeKind, Step};
 
 pub(super) const IN_MEMORY: &str = "invariant: a file in memory has no errors";
 
 #[derive(Debug)]
 pub(super) struct Replay {
-    /// Whether the data of a file is written before a rename or a truncation that replaces another's, as on ext4.
-    orders_replacements: bool,
+    /// Whether a rename or a truncation that replaces a file's data starts a writeback, as on ext4.
+    writes_replacements: bool,
     nodes: BTreeMap<FileId, Node>,
     tree: Arc<Tree>,
     /// The tree before the first change that is not committed.
     committed_tree: Arc<Tree>,
     files: Vec<Arc<Bytes>>,
+    /// Of each regular file.
+    inode_steps: BTreeMap<Node, InodeSteps>,
     /// Its directory changes are the indexes of steps.
     disk: Disk<Versions, usize>,
+}
+
+/// `fdatasync` waits for the commit of the first of these steps, and `fsync` for that of the second.
+#[derive(Clone, Copy, Debug)]
+struct InodeSteps {
+    created: usize,
+    changed: usize,
 }
 
 /// A volume at the moment of a power loss.
@@ -43,14 +53,19 @@ const fn id_of(node: Node) -> FileId {
 }
 
 impl Replay {
-    pub(super) fn new(orders_replacements: bool) -> Self {
+    pub(super) fn of_posix() -> Self {
+        Self { writes_replacements: false, ..Self::of_ext4(Timing::Usual) }
+    }
+
+    pub(super) fn of_ext4(timing: Timing) -> Self {
         Self {
-            orders_replacements,
+            writes_replacements: true,
             nodes: BTreeMap::new(),
             tree: Arc::default(),
             committed_tree: Arc::default(),
             files: Vec::new(),
-            disk: Disk::default(),
+            inode_steps: BTreeMap::new(),
+            disk: Disk::new(timing),
         }
     }
 
@@ -65,6 +80,9 @@ impl Replay {
                 let node = self.change_tree(index).add_node(kind.clone(), *attributes);
                 self.files.push(Arc::default());
                 self.nodes.insert(*id, node);
+                if *kind == NodeKind::File {
+                    self.inode_steps.insert(node, InodeSteps { created: index, changed: index });
+                }
                 if let Some(name) = name {
                     self.replace(name, Some(node))?;
                 }
@@ -72,10 +90,12 @@ impl Replay {
             Change::Link { id, name } => {
                 self.change_tree(index);
                 self.replace(name, Some(self.node(*id)?))?;
+                self.touch(self.node(*id), index);
             }
             Change::Remove(name) => {
                 self.change_tree(index);
-                self.replace(name, None)?;
+                let removed = self.replace(name, None)?;
+                self.touch(removed, index);
             }
             Change::Rename { from, to, is_exchange } => {
                 self.change_tree(index);
@@ -84,13 +104,15 @@ impl Replay {
                 if *is_exchange {
                     self.replace(from, replaced)?;
                 }
-                if replaced.is_some() && self.orders_replacements {
-                    self.disk.order(id_of(node));
+                self.touch(replaced.into_iter().chain([node]), index);
+                if replaced.is_some() && self.writes_replacements {
+                    self.disk.start_writeback(id_of(node));
                 }
             }
             Change::SetAttributes { id, attributes } => {
                 let node = self.node(*id)?;
                 self.change_tree(index).set_attributes(node, *attributes);
+                self.touch([node], index);
             }
             Change::Resize { id, len } => {
                 let (node, open) = self.open(*id)?;
@@ -102,9 +124,11 @@ impl Replay {
                 self.disk.write(id_of(node), range.clone(), *mode, || Ok(open), || Ok(())).expect(IN_MEMORY);
                 Arc::make_mut(&mut self.files[node]).write(range.clone(), index);
             }
-            Change::Close(_) if !self.orders_replacements => {}
+            Change::Close(_) if !self.writes_replacements => {}
             Change::Close(id) => self.disk.close(id_of(self.node(*id)?)),
             Change::Order(id) => self.disk.order(id_of(self.node(*id)?)),
+            Change::Sync(id) if self.skips_sync(self.node(*id)?, |steps| steps.changed) => {}
+            Change::SyncData(id) if self.skips_sync(self.node(*id)?, |steps| steps.created) => {}
             Change::Sync(id) => self.disk.sync(id_of(self.node(*id)?)),
             Change::SyncData(id) => self.disk.sync_data(id_of(self.node(*id)?)),
             Change::SyncAll => self.disk.sync_all(),
@@ -127,6 +151,17 @@ impl Replay {
             Some((listed.node, (Arc::clone(&versions.synced), (*file).clone())))
         });
         Moment { point, is_committed, unsynced: unsynced.collect(), listing, files: self.files.clone(), undone }
+    }
+
+    fn touch(&mut self, nodes: impl IntoIterator<Item = Node>, index: usize) {
+        for node in nodes {
+            self.inode_steps.entry(node).and_modify(|steps| steps.changed = index);
+        }
+    }
+
+    fn skips_sync(&self, node: Node, awaited: fn(&InodeSteps) -> usize) -> bool {
+        let is_committed = |step| self.disk.uncommitted_changes().first().is_none_or(|first| step < *first);
+        self.inode_steps.get(&node).map(awaited).is_some_and(is_committed) && self.disk.skips_sync(id_of(node))
     }
 
     fn node(&self, id: FileId) -> Option<Node> {

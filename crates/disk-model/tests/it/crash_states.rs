@@ -1,6 +1,7 @@
 //! Lists the crash states of short programs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use disk_model::{
     Attributes, Change, CrashState, FileId, Name, NodeKind, Operation, Recording, Step, Verb, WriteMode, crash_states,
@@ -10,10 +11,11 @@ const ROOT: FileId = FileId(0);
 const ATTRIBUTES: Attributes = Attributes { mode: 0o600, uid: 1, gid: 1 };
 
 /// A program has one operation for each millisecond, with commas between them. Those before `|` have made the volume.
-fn record(program: &str) -> Recording {
+pub(crate) fn record(program: &str) -> Recording {
     let root = Change::Create { id: ROOT, name: None, kind: NodeKind::Directory, attributes: ATTRIBUTES };
     let mut steps = vec![Step { at_ms: 0, change: root, operation: None, data: Vec::new() }];
     let mut ids = BTreeMap::from([(".", ROOT)]);
+    let mut modes = BTreeMap::new();
     let name = |name: &str| Name { dir: ROOT, name: name.into() };
     let (before, after) = program.split_once('|').expect("the program has both parts");
     let lines = before.split(',').chain(["sync-all"]).map(|line| (line, false));
@@ -39,7 +41,20 @@ fn record(program: &str) -> Recording {
                 (Verb::Write, Change::Write { id: ids[file], range, mode })
             }
             ["truncate", file] => (Verb::Truncate, Change::Resize { id: ids[file], len: 0 }),
+            ["truncate", file, len] => (Verb::Truncate, Change::Resize { id: ids[file], len: number(len) }),
+            ["close", file] => (Verb::Write, Change::Close(ids[file])),
+            ["chmod", file, mode] => {
+                let attributes = Attributes { mode: u32::from_str_radix(mode, 8).unwrap(), ..ATTRIBUTES };
+                modes.insert(ids[file], attributes);
+                (Verb::Setattr, Change::SetAttributes { id: ids[file], attributes })
+            }
+            // A crash state has no extended attributes.
+            ["setxattr", file] => {
+                let attributes = modes.get(&ids[file]).copied().unwrap_or(ATTRIBUTES);
+                (Verb::Setattr, Change::SetAttributes { id: ids[file], attributes })
+            }
             ["rename", from, to] => {
+                ids.insert(to, ids[from]);
                 (Verb::Rename, Change::Rename { from: name(from), to: name(to), is_exchange: false })
             }
             ["remove", file] => (Verb::Remove, Change::Remove(name(file))),
@@ -54,15 +69,21 @@ fn record(program: &str) -> Recording {
     Recording { ended_ms: steps.len() as u64, steps }
 }
 
-/// Such as `log=a2+_3`, for two letters and three zeros.
-fn describe(state: &CrashState<'_>) -> String {
+/// Such as `log=a2+_3`, for two letters and three zeros. A mode other than the usual one follows a colon.
+pub(crate) fn describe_file(name: &Path, mode: u32, bytes: &[u8]) -> String {
+    let letter = |byte: u8| if byte == 0 { '_' } else { char::from(byte) };
+    let runs = bytes.chunk_by(|a, b| a == b).map(|run| format!("{}{}", letter(run[0]), run.len()));
+    let mode = if mode == ATTRIBUTES.mode { String::new() } else { format!(":{mode:o}") };
+    format!("{}{mode}={}", name.display(), runs.collect::<Vec<_>>().join("+"))
+}
+
+pub(crate) fn describe(state: &CrashState<'_>) -> String {
     let files = state.entries().into_iter().filter(|entry| *entry.kind == NodeKind::File).map(|entry| {
-        let mut bytes = vec![b'_'; entry.len as usize];
+        let mut bytes = vec![0; entry.len as usize];
         for (offset, data) in entry.data {
             bytes[offset as usize..][..data.len()].copy_from_slice(data);
         }
-        let runs = bytes.chunk_by(|a, b| a == b).map(|run| format!("{}{}", char::from(run[0]), run.len()));
-        format!("{}={}", entry.path.display(), runs.collect::<Vec<_>>().join("+"))
+        describe_file(entry.path, entry.attributes.mode, &bytes)
     });
     let mark = if state.is_posix_only { "posix: " } else { "" };
     mark.to_owned() + &Vec::from_iter(files.collect::<BTreeSet<_>>()).join(" ")
@@ -79,7 +100,7 @@ fn each_state_is_listed_once() {
         ),
         (
             "create f, write f 0 2 a | create t, write t 0 3 b, rename t f",
-            "f=a2; f=a2 t=; f=a2 t=_3; f=a2 t=b3; f=b3; posix: f=",
+            "f=_3; f=a2; f=a2 t=; f=a2 t=_3; f=a2 t=b3; f=b3; posix: f=",
         ),
         (
             "create f, write f 0 1 a, create g, write g 0 1 a | write f 0 1 b, write g 0 1 b",
@@ -125,6 +146,21 @@ fn a_rename_can_be_undone_after_a_sync_of_overwritten_data() {
         let states = crash_states(&recording, 0, 1).unwrap().states;
         let mut last = states.iter().filter(|state| state.at_ms == recording.ended_ms);
         assert_eq!(last.any(|state| describe(state).starts_with("t=")), can_be_undone, "{operations}");
+    }
+}
+
+#[test]
+fn both_outcomes_are_listed_where_ext4_may_do_either() {
+    for (operations, outcomes) in [
+        ("create t, write t 0 3 b, rename t f, sync .", ["f=b3", "f=_3"]),
+        ("truncate f, write f 0 3 b, close f, sync .", ["f=b3", "f=_3"]),
+        ("create t, write t 0 3 b, sync t, rename t f, sync-data f", ["f=b3", "f=a2 t=b3"]),
+        ("create t, sync f", ["f=a2 t=", "f=a2"]),
+    ] {
+        let recording = record(&format!("create f, write f 0 2 a | {operations}"));
+        let states = crash_states(&recording, 0, 1).unwrap().states;
+        let last: Vec<_> = states.iter().filter(|state| state.at_ms == recording.ended_ms).map(describe).collect();
+        assert!(outcomes.iter().all(|outcome| last.iter().any(|one| one == outcome)), "{operations}: {last:?}");
     }
 }
 

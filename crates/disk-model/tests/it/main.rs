@@ -3,5 +3,6 @@
 #![cfg(test)]
 
 mod crash_states;
+mod long;
 mod patterns;
 mod survival;
