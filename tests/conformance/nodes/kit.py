@@ -125,6 +125,10 @@ class Run:
         """Creates a pod without waiting. Its label `app` is its name by default."""
         self.create("pods", name, {"labels": {"app": app or name}, **metadata}, spec=self.with_journal(spec))
 
+    def attempt(self, spec: Json, name: str = "main", query: str = "") -> int:
+        """Returns the status code for the creation of a pod without the journal."""
+        return self.api.request("POST", self.path("pods") + query, {"metadata": {"name": name}, "spec": spec})[0]
+
     def start(self, spec: Json, name: str = "main", app: str = "", **metadata: Any) -> Json:
         """Creates a pod, and returns it when it is ready."""
         self.launch(spec, name, app, **metadata)
@@ -183,6 +187,15 @@ class Run:
             return next((each for each in statuses if each["name"] == container and test(each)), None)
 
         return wait(f"a status of the container {container}", find)
+
+    def starts(self, name: str = "main") -> bool:
+        """Waits until the container `main` is ready, or has failed to start."""
+
+        def is_decided(status: Json) -> bool:
+            reason = status["state"].get("waiting", {}).get("reason", "")
+            return bool(status["ready"] or "terminated" in status["state"] or reason.endswith(("Error", "BackOff")))
+
+        return bool(self.status(is_decided, name=name)["ready"])
 
     def last_state(self, name: str = "main") -> str:
         """Waits for it, because the first status after a restart may lack it."""
