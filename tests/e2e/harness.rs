@@ -248,6 +248,8 @@ impl Cluster {
         command.env("HOLDFAST_REGISTRIES", "127.0.0.1,localhost");
         // Tests have few images, and run programs of the machine under the names of others.
         command.env(local_cluster::HOST_PROGRAMS_VARIABLE, "true");
+        // The other tests load the machine.
+        command.env("HOLDFAST_OVERLOAD_AT", "1000");
         command.current_dir(self.dir.path()).stdin(Stdio::null());
         if let Some(user) = self.user {
             command.uid(user).gid(user);

@@ -29,6 +29,18 @@ fn up_waits_for_a_daemon_set() {
 }
 
 #[test]
+fn a_wait_ends_for_a_rollout_that_only_a_user_continues() {
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
+    for (kind, spec) in [("DaemonSet", "updateStrategy: {type: OnDelete}"), ("Deployment", "paused: true")] {
+        for pod in ["", "terminationGracePeriodSeconds: 1"] {
+            cluster.file("one.yaml", &manifest(kind, spec, pod));
+            cluster.ok(&["apply", "--wait", "-f", "one.yaml"]);
+        }
+    }
+    assert_eq!(cluster.list("pods").len(), 1);
+}
+
+#[test]
 fn a_rollout_waits_for_its_surplus_pods() {
     let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
     for (kind, before, after, pod) in [
@@ -73,6 +85,8 @@ fn a_wait_has_the_result_of_jobs_and_bare_pods() {
         (job("good", "exit 0", ""), "60s", 0, ""),
         (job("bad", "exit 1", ""), "60s", 1, "job/bad has failed"),
         (job("long", "exec sleep 1000", ""), "200ms", 1, "job/long is not done after"),
+        (job("brief", "exit 0", "ttlSecondsAfterFinished: 0,"), "60s", 0, ""),
+        (job("gone", "exit 1", "ttlSecondsAfterFinished: 0,"), "60s", 1, "job/gone has failed"),
         (job("later", "exit 1", "suspend: true,"), "60s", 0, "job/later is suspended"),
         (bare("once", "exit 0", unready), "60s", 0, ""),
         (bare("broken", "exit 1", unready), "60s", 1, "pod/broken has failed"),

@@ -27,6 +27,7 @@ pub use monitor::Monitor;
 pub use network::ports;
 pub use network::service_proxy::ServiceProxy;
 pub use node::run;
+pub use pods::IMAGE_PREFIX;
 pub use pods::cleanup::{remains_of_node, remove_cgroups_of_node};
 pub use pods::machine_view::dir_to_show;
 pub use pods::milestones::is_restarting;

@@ -11,6 +11,7 @@ use container_runtime::sandbox_probe::Probed;
 use domain::address::{AddressRange, PODS, PRIVATE_FEATURE};
 use domain::driver;
 use domain::id::Name;
+use domain::network_policy::OWN_NETWORKS;
 use domain::spec::{Labels, Resources};
 use pod_network::node::NodeNetwork;
 
@@ -139,7 +140,7 @@ fn architecture(machine: &str) -> String {
 /// Describes the network and the addresses of the pods.
 fn network(pod_range: Option<AddressRange>, has_pod_networks: bool) -> String {
     match pod_range {
-        Some(range) if has_pod_networks => format!("each pod's own: pods have addresses of {range}"),
+        Some(range) if has_pod_networks => format!("{OWN_NETWORKS}: pods have addresses of {range}"),
         Some(range) => format!("the node's own: pods have addresses of {range}"),
         None => SHARED_NETWORK.to_owned(),
     }

@@ -259,6 +259,8 @@ fn serve_names(
             Ok(dns::Listener::open(&listen))
         };
         in_node = network.namespace.within(open).map_err(|source| AgentError::Machine { source })??;
+        let filters = network.policies().map_err(|source| AgentError::Services { source })?;
+        tasks.spawn(crate::network::policies::enforce(known.names.clone(), filters));
         if config.service_proxy != ServiceProxy::Off {
             let redirects = network.services().map_err(|source| AgentError::Services { source })?;
             tasks.spawn(services::redirect(of_services.clone(), servers, network.addresses, redirects));

@@ -162,6 +162,7 @@ const fn reason_of(rejection: &Rejection) -> &'static str {
         Rejection::ServersOutdated { .. } => reason::SERVERS_OUTDATED,
         Rejection::NamespaceEnding { .. } => reason::NAMESPACE_ENDING,
         Rejection::QuotaExceeded { .. } => reason::QUOTA_EXCEEDED,
+        Rejection::NotAdmitted(_) => reason::NOT_ADMITTED,
         Rejection::Invalid { .. } => reason::INVALID,
     }
 }

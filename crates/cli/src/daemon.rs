@@ -59,7 +59,7 @@ impl LogFormat {
 
 /// Writes a line in the form of the JSON log. The log itself may not have started, and `RUST_LOG` must not hide this line.
 fn write_error(fields: &Value) {
-    let timestamp = api::time::format_ms(duration::now_ms());
+    let timestamp = api::time::format_ms(duration::wall_ms());
     let line = json!({"timestamp": timestamp, "level": "ERROR", "fields": fields, "target": "holdfast"});
     print::error_data(format!("{line}\n").as_bytes());
 }

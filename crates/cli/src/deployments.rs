@@ -139,7 +139,7 @@ fn progress(deployment: &Value) -> Progress {
     if observed < deployment["metadata"]["generation"].as_u64().unwrap_or(0) {
         Progress::Waiting("the change has not been observed yet".to_owned())
     } else if deployment["kind"] == "DaemonSet" {
-        progress_of_daemons(status)
+        progress_of_daemons(status, deployment["spec"]["updateStrategy"]["type"] == "OnDelete")
     } else if conditions.any(|condition| condition["reason"] == "ProgressDeadlineExceeded") {
         Progress::DeadlineExceeded
     } else if updated < wanted {
@@ -153,10 +153,11 @@ fn progress(deployment: &Value) -> Progress {
     }
 }
 
-fn progress_of_daemons(status: &Value) -> Progress {
+/// With `is_on_delete`, nothing replaces the pods of a former template.
+fn progress_of_daemons(status: &Value, is_on_delete: bool) -> Progress {
     let [wanted, updated, available] = ["desiredNumberScheduled", "updatedNumberScheduled", "numberAvailable"]
         .map(|field| status[field].as_u64().unwrap_or(0));
-    if updated < wanted {
+    if updated < wanted && !is_on_delete {
         Progress::Waiting(format!("{updated} out of {wanted} new pods have been updated"))
     } else if available < wanted {
         Progress::Waiting(format!("{available} of {wanted} updated pods are available"))

@@ -20,8 +20,9 @@ pub(crate) struct Entry<'a> {
     pub(crate) kind: Kind,
     /// The object of the manifest.
     pub(crate) object: AnyObject,
-    /// Whether it is a volume whose class is among the earlier manifests.
-    follows_its_class: bool,
+    /// Whether earlier manifests may decide about it: the class of a volume, or the account or the limits of a pod. A dry run does
+    /// not see those.
+    needs_earlier: bool,
 }
 
 impl Entry<'_> {
@@ -39,9 +40,12 @@ impl Entry<'_> {
         before: Option<&AnyObject>,
         options: &ApplyOptions,
     ) -> Result<(AnyObject, Vec<String>), CliError> {
-        let assumed = (options.dry_run && self.follows_its_class).then(|| object.clone());
+        let assumed = (options.dry_run && self.needs_earlier).then(|| object.clone());
         match (send(client, object, before, options).await, assumed) {
-            (Err(error), Some(object)) if error.invalid_field.as_deref() == Some("spec.storageClassName") => {
+            (Err(error), Some(object))
+                if error.invalid_field.as_deref() == Some("spec.storageClassName")
+                    || error.cause == console::error::Cause::NotAdmitted =>
+            {
                 Ok((object, Vec::new()))
             }
             (sent, _) => sent,
@@ -97,7 +101,7 @@ impl<'a> Served<'a> {
                     let json = as_request(document.json.clone(), resource, manifest.namespace.as_deref());
                     let object = AnyObject::Dynamic(json.into());
                     let kind = Kind::Dynamic(resource.clone());
-                    served.entries.push(Entry { manifest, kind, object, follows_its_class: false });
+                    served.entries.push(Entry { manifest, kind, object, needs_earlier: false });
                 }
                 None if document.is_needless() => print::note(format!("warning: {}", left_out())),
                 None => served.skipped.push(left_out()),
@@ -123,9 +127,15 @@ impl<'a> Served<'a> {
                 return Ok(());
             }
         };
-        let follows_its_class =
-            resource == Resource::Volume && self.entries.iter().any(|earlier| is_class_of(&earlier.object, &object));
-        self.entries.push(Entry { manifest, kind, object, follows_its_class });
+        let admits = |kind: &Kind| {
+            domain::admission::KINDS.iter().any(|one| domain::ObjectKind::Stored(*one).word() == kind.word())
+        };
+        let needs_earlier = match resource {
+            Resource::Volume => self.entries.iter().any(|earlier| is_class_of(&earlier.object, &object)),
+            Resource::Pod => self.entries.iter().any(|earlier| admits(&earlier.kind)),
+            _ => false,
+        };
+        self.entries.push(Entry { manifest, kind, object, needs_earlier });
         Ok(())
     }
 

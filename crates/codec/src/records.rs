@@ -22,6 +22,7 @@ use domain::facts::{Backend, Backends, Facts};
 use domain::id::Key;
 use domain::job::{IndexRange, JobSpec, Run, Step, Verdict};
 use domain::names::{Endpoint, NamedPod, NamedService, NamesUpdate};
+use domain::network_policy::{Isolation, Permit, Ports, Span};
 use domain::notice::PodNotice;
 use domain::object::{
     Attachment, Binding, Budget, Claim, Class, ContainerStatus, Deletion, Growth, Hold, LeftBehind, Meta, Namespace,
@@ -480,7 +481,7 @@ record! {
     Place { 1: pod, 2: owner, 3: template_hash, 4: node, 5: boot_id }
     Rules {
         1: silence_patience_ms, 2: default_toleration_ms, 3: waits_for_stuck_pods, 4: has_fixed_claim_templates,
-        5: keeps_places, 6: hides_unstarted_pods,
+        5: keeps_places, 6: hides_unstarted_pods, 7: admits_pods since 6,
     }
     PodEnd { 1: cause, 2: at_ms, 3: node }
     PodClaim { 1: volume, 2: claim }
@@ -594,10 +595,16 @@ record! {
     VolumeWait { 1: reason, 2: message }
     FormerClient { 1: address, 2: is_fenced, 3: has_ended }
     VolumeRemoval { 1: volume, 2: driver, 3: handle, 4: parameters, 5: unfenced }
-    NamesUpdate { 1: revision, 2: is_whole, 3: services, 4: removed, 5: has_more, 6: pods, 7: gone_pods }
-    NamedService { 1: address, 2: ports, 3: pods, 4: selector, 5: publish_not_ready }
+    NamesUpdate { 1: revision, 2: is_whole, 3: services, 4: removed, 5: has_more, 6: pods, 7: gone_pods, 8: isolations, 9: gone_isolations }
+    Isolation {
+        1: pods, 2: isolates_ingress, 3: isolates_egress, 4: ingress, 5: egress, 6: permits_dns_udp, 7: permits_dns_tcp, 8: permits_api,
+    }
+    Permit { 1: peers, 2: ports }
+    Ports { 1: protocol, 2: numbers, 3: address }
+    Span { 1: first, 2: last }
+    NamedService { 1: address, 2: ports, 3: pods, 4: selector, 5: publish_not_ready, 6: has_client_affinity }
     NamedPod { 1: uid, 2: address, 3: node, 4: is_ready, 5: service_name, 6: labels, 7: ports, 8: is_draining, 9: has_node_network, 10: hostname }
     Endpoint { 1: uid, 2: address, 3: node, 4: is_named, 5: is_member, 6: ports, 7: is_draining, 8: has_node_network, 9: hostname }
 }
 
-shared! { Backends, Binding, CronSpec, CsiVolume, Extra, Stored, Workload, Noted, Namespace, Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedPod, NamedService, Token }
+shared! { Backends, Binding, CronSpec, CsiVolume, Extra, Stored, Workload, Noted, Namespace, Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedPod, NamedService, Isolation, Token }

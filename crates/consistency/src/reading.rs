@@ -14,6 +14,8 @@ use crate::micro_op::{self, MicroOp};
 const OPERATIONS_MAX: usize = 2_000_000;
 /// How many different values a history may have. Each takes about 100 bytes of memory.
 const SYMBOLS_MAX: usize = 10_000_000;
+/// The most text of all different values together.
+const SYMBOL_BYTES_MAX: usize = 512 << 20;
 /// Floating-point numbers beyond this one have gaps between them.
 const EXACT_MAX: f64 = (1_u64 << 53) as f64;
 /// A longer value is cut off in sentences.
@@ -255,6 +257,7 @@ struct Reader {
     open: HashMap<Symbol, usize>,
     /// For each key, the number of the entry that has appended each value.
     appended: HashMap<Symbol, HashMap<Symbol, usize>>,
+    symbol_bytes: usize,
     /// The place of the latest entry.
     place: Place,
 }
@@ -275,7 +278,14 @@ impl Reader {
             places: Vec::new(),
         };
         let symbols = [(Value::Null.to_string(), NULL)].into_iter().collect();
-        Self { history, symbols, open: HashMap::default(), appended: HashMap::default(), place: Place::default() }
+        Self {
+            history,
+            symbols,
+            symbol_bytes: 0,
+            open: HashMap::default(),
+            appended: HashMap::default(),
+            place: Place::default(),
+        }
     }
 
     fn finish(mut self) -> History {
@@ -288,7 +298,10 @@ impl Reader {
 
     fn symbol(&mut self, value: &Value) -> Symbol {
         let next = Symbol::try_from(self.symbols.len()).expect("invariant: memory ends before the numbers do");
-        *self.symbols.entry(value.to_string()).or_insert(next)
+        *self.symbols.entry(value.to_string()).or_insert_with_key(|text| {
+            self.symbol_bytes += text.len();
+            next
+        })
     }
 
     /// Gives the next entry its number.
@@ -305,6 +318,9 @@ impl Reader {
     fn add(&mut self, line: usize, entry: &Entry) -> Result<(), String> {
         if self.symbols.len() > SYMBOLS_MAX {
             return Err(format!("a history has at most {SYMBOLS_MAX} different values"));
+        }
+        if self.symbol_bytes > SYMBOL_BYTES_MAX {
+            return Err(format!("the different values of a history have at most {} MiB", SYMBOL_BYTES_MAX >> 20));
         }
         if self.history.operations.is_empty() {
             self.history.has_times = entry.time.is_some();

@@ -62,6 +62,8 @@ pub enum Cause {
     NotRunning,
     /// The change may have been executed, but no answer arrived.
     OutcomeUnknown,
+    /// Admission refuses a new pod or claim.
+    NotAdmitted,
 }
 
 impl CliError {
@@ -192,6 +194,7 @@ impl From<Status> for CliError {
             _ if std::error::Error::source(&status).is_some() => {
                 Self::unreachable(format!("lost the connection to the server: {message}")).inspect_with("holdfast status")
             }
+            _ if reason::of(&status) == reason::NOT_ADMITTED => Self { cause: Cause::NotAdmitted, ..Self::refused(message) },
             _ if reason::of(&status) == reason::INVALID => {
                 let field = status.metadata().get("holdfast-field").and_then(|field| field.to_str().ok());
                 Self { invalid_field: field.map(Box::from), ..Self::refused(message) }

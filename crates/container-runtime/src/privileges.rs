@@ -21,6 +21,9 @@ pub struct Privileges {
     /// Capabilities that no program has from here on, by their bits.
     pub dropped_capabilities: u64,
     pub has_no_new: bool,
+    /// Whether it loses the system calls that the default profile of a container runtime refuses.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_default_seccomp: bool,
 }
 
 impl Privileges {
@@ -37,6 +40,10 @@ impl Privileges {
     pub(crate) fn take_on(&self) -> io::Result<()> {
         // The kernel forgets it with the user.
         let tie = rustix::process::parent_process_death_signal()?;
+        if self.has_default_seccomp {
+            // This needs the capabilities that end with the change of the user.
+            sys::seccomp::refuse_like_runtime()?;
+        }
         drop_capabilities(CapabilitySet::from_bits_retain(self.dropped_capabilities))?;
         if let Some(groups) = &self.groups {
             let groups: Vec<_> = groups.iter().map(|group| Gid::from_raw(*group)).collect();

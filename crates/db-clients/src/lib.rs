@@ -24,7 +24,7 @@ mod target;
 mod tests;
 
 pub use program::run;
-pub use settings::{Data, Isolation, Settings};
+pub use settings::{Certificate, Data, Isolation, Settings};
 pub use target::{Protocol, Target};
 
 /// The statements that a client sends, each with its purpose. `$TABLE`, `$KEY`, `$VALUE` and `$OLD` stand for the parts that vary.

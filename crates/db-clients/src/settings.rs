@@ -14,6 +14,8 @@ use crate::Target;
 pub struct Settings {
     pub target: Target,
     pub password: Option<String>,
+    /// It is shown to a server that asks for one.
+    pub certificate: Option<Certificate>,
     pub data: Data,
     /// `None` leaves the level to the server. RESP has no levels.
     pub isolation: Option<Isolation>,
@@ -31,6 +33,25 @@ pub struct Settings {
     pub connect_timeout_ms: u64,
     /// Whether each request gets a new connection.
     pub reconnects: bool,
+}
+
+/// The certificate chain of a client and its private key, in PEM.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Certificate {
+    pub chain: String,
+    pub key: String,
+}
+
+impl Certificate {
+    pub(crate) fn identity(&self) -> outbound::tls::Identity<'_> {
+        outbound::tls::Identity { certificate: &self.chain, key: &self.key }
+    }
+}
+
+impl fmt::Debug for Certificate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Certificate").finish_non_exhaustive()
+    }
 }
 
 impl fmt::Debug for Settings {

@@ -11,7 +11,7 @@ const HAS_PASSWORD: &str = "the URL must not contain a password: use `password: 
 const UNKNOWN_SCHEME: &str = "expected a URL that begins with postgresql://, postgres://, mysql://, mariadb://, redis://, valkey:// or rediss://";
 /// The host that stands for the address of the client's own pod.
 pub(crate) const POD_IP: &str = "$(POD_IP)";
-/// The value of `sentinel` that stands for the only primary of a Sentinel.
+/// The value of `sentinel` that stands for the only primary of a Sentinel, or for the one with the data of the load.
 pub(crate) const ONLY_PRIMARY: &str = "*";
 /// The characters that are escaped in the name of a user or a database.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
@@ -123,7 +123,7 @@ impl Target {
             }
             ("writes", _) if value == "primary" => self.writes_at_primary = true,
             ("writes", _) => return Err("invalid writes: expected primary".into()),
-            ("sslmode", Protocol::Postgresql) => {
+            ("sslmode", Protocol::Postgresql | Protocol::Mysql) => {
                 self.tls = match value {
                     "disable" => TlsMode::Disable,
                     "prefer" => TlsMode::Prefer,
@@ -141,20 +141,14 @@ impl Target {
             }
             ("sentinel", Protocol::Resp) => self.sentinel = Some(value.to_owned()),
             ("password", _) => return Err(HAS_PASSWORD.into()),
-            ("sslmode" | "ssl-mode" | "ssl" | "tls", Protocol::Mysql) => {
-                return Err("the client of MySQL does not support TLS".into());
-            }
             ("sslmode" | "ssl" | "tls", Protocol::Resp) => {
                 return Err(format!("unknown parameter {name:?}: use rediss:// for TLS"));
             }
-            (_, Protocol::Postgresql) => {
+            (_, Protocol::Postgresql | Protocol::Mysql) => {
                 return Err(format!("unknown parameter {name:?}: expected sslmode, target_session_attrs or writes"));
             }
             (_, Protocol::Resp) => {
                 return Err(format!("unknown parameter {name:?}: expected sentinel, target_session_attrs or writes"));
-            }
-            (_, Protocol::Mysql) => {
-                return Err(format!("unknown parameter {name:?}: expected target_session_attrs or writes"));
             }
         }
         Ok(())
@@ -172,7 +166,7 @@ impl FromStr for Target {
         }
         let (protocol, default_port, tls) = match scheme {
             "postgresql" | "postgres" => (Protocol::Postgresql, 5432, TlsMode::Prefer),
-            "mysql" | "mariadb" => (Protocol::Mysql, 3306, TlsMode::Disable),
+            "mysql" | "mariadb" => (Protocol::Mysql, 3306, TlsMode::Prefer),
             "redis" | "valkey" => (Protocol::Resp, 6379, TlsMode::Disable),
             "rediss" => (Protocol::Resp, 6379, TlsMode::Require),
             _ => return Err(UNKNOWN_SCHEME.into()),
@@ -259,7 +253,7 @@ mod tests {
                 "postgresql://a%40b@[::1]:7/c?sslmode=require",
                 (Protocol::Postgresql, Some("a@b"), "::1", 7, Some("c"), TlsMode::Require),
             ),
-            ("mariadb://app@db-0.db/t", (Protocol::Mysql, Some("app"), "db-0.db", 3306, Some("t"), TlsMode::Disable)),
+            ("mariadb://app@db-0.db/t", (Protocol::Mysql, Some("app"), "db-0.db", 3306, Some("t"), TlsMode::Prefer)),
             ("valkey://127.0.0.1/", (Protocol::Resp, None, "127.0.0.1", 6379, None, TlsMode::Disable)),
             ("rediss://db/2", (Protocol::Resp, None, "db", 6379, Some("2"), TlsMode::Require)),
         ] {
@@ -286,7 +280,7 @@ mod tests {
             ("postgres://a,b/t", "invalid host"),
             ("postgres://db:70000", "invalid port"),
             ("mysql://db", "needs a database"),
-            ("mysql://db/t?ssl-mode=REQUIRED", "does not support TLS"),
+            ("mysql://db/t?ssl-mode=REQUIRED", "expected sslmode"),
             ("redis://db/t", "expected a number"),
             ("redis://db?sentinel=", "expected the name of a primary"),
             ("postgres://db?sentinel=a", "unknown parameter"),

@@ -75,7 +75,7 @@ impl State {
             if self.disk.is_dirty(inode.id) {
                 self.unsynced_rename = Some(operation.clone());
             }
-            self.disk.order(inode.id);
+            self.disk.start_writeback(inode.id);
             if is_exchange {
                 self.inodes.set_name(&target, &from);
             }

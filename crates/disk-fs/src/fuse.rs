@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use disk_model::{Change, PAGE_BYTES, WriteMode};
+use disk_model::{Change, PAGE_BYTES, Verb, WriteMode};
 use fuser::{
     FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
     KernelConfig, LockOwner, Mode, OpenAccMode, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyData, ReplyDirectory,
@@ -24,8 +24,10 @@ use crate::Fault;
 use crate::daemon::log;
 use crate::files::clear_set_ids;
 use crate::inodes::{Inode, proc_path};
+use crate::recorder::attributes_of;
 use crate::shared::Shared;
 use crate::state::State;
+use crate::undo::Undo;
 
 /// How long the kernel caches names and attributes. An agent changes them directly for `fsGroup`.
 const TTL: Duration = Duration::from_secs(1);
@@ -76,10 +78,16 @@ impl Fuse {
             if !name.as_bytes().starts_with(XATTR_PREFIX) {
                 return Err(Errno::OPNOTSUPP.into());
             }
-            change(&state.inodes.get(ino)?.file)?;
-            // This change is not undone, so all earlier ones must stay, too.
-            state.disk.commit();
-            state.record(Change::Commit);
+            let inode = state.inodes.get(ino)?;
+            let former = match xattr_bytes(|bytes| os::fgetxattr(&inode.file, name, bytes)) {
+                Err(Errno::NODATA) => None,
+                read => Some(read?),
+            };
+            change(&inode.file)?;
+            let operation = state.operation(Verb::Setattr, &inode);
+            let attributes = attributes_of(&inode.file.metadata()?);
+            state.record_operation(&operation, Change::SetAttributes { id: inode.id, attributes }, &[]);
+            state.note_change(operation, Undo::ExtendedAttribute { inode, name: name.to_owned(), former });
             Ok(())
         });
         reply_empty(reply, changed);
@@ -91,11 +99,14 @@ impl Fuse {
         read: impl FnOnce(&Path, &mut [u8]) -> Result<usize, Errno>,
     ) -> io::Result<Vec<u8>> {
         let inode = self.0.inspect(|state| state.inodes.get(ino))?;
-        let mut bytes = vec![0; XATTR_BYTES_MAX];
-        let len = read(&proc_path(&inode.file), &mut bytes)?;
-        bytes.truncate(len);
-        Ok(bytes)
+        Ok(xattr_bytes(|bytes| read(&proc_path(&inode.file), bytes))?)
     }
+}
+
+fn xattr_bytes(read: impl FnOnce(&mut [u8]) -> Result<usize, Errno>) -> Result<Vec<u8>, Errno> {
+    let mut bytes = vec![0; XATTR_BYTES_MAX];
+    let len = read(&mut bytes)?;
+    Ok(bytes[..len].to_vec())
 }
 
 impl Filesystem for Fuse {

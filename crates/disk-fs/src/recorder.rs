@@ -5,9 +5,9 @@ use std::fs::{self, File, Metadata};
 use std::io::{self, BufRead as _, BufReader, BufWriter, Read as _, Write as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use disk_model::{Attributes, Change, FileId, Name, NodeKind, Operation, Step, WriteMode};
+use fault_hooks::true_ms;
 use serde::{Deserialize, Serialize};
 
 use crate::inodes::{Entry, Inode, proc_path};
@@ -31,10 +31,6 @@ pub(crate) struct Recorder {
     bytes: u64,
     /// When it has become full, or why it has failed.
     stop: Option<io::Result<u64>>,
-}
-
-fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64)
 }
 
 pub(crate) fn attributes_of(metadata: &Metadata) -> Attributes {
@@ -81,13 +77,13 @@ impl Recorder {
     pub(crate) fn finish(mut self) -> io::Result<End> {
         self.file.flush()?;
         let full_ms = self.stop.transpose()?;
-        Ok(End { at_ms: full_ms.unwrap_or_else(now_ms), is_full: full_ms.is_some() })
+        Ok(End { at_ms: full_ms.unwrap_or_else(true_ms), is_full: full_ms.is_some() })
     }
 
     /// A program must not notice that its recording has failed.
     fn attempt(&mut self, record: impl FnOnce(&mut Self) -> io::Result<()>) {
         if self.stop.is_none() {
-            let began_ms = now_ms();
+            let began_ms = true_ms();
             self.stop = match record(self) {
                 Err(error) if error.kind() == io::ErrorKind::QuotaExceeded => Some(Ok(began_ms)),
                 recorded => recorded.err().map(Err),
@@ -105,7 +101,7 @@ impl Recorder {
         self.count(data.len() as u64)?;
         serde_json::to_writer(
             &mut self.file,
-            &(Step { at_ms: now_ms(), change, operation, data: Vec::new() }, data.len()),
+            &(Step { at_ms: true_ms(), change, operation, data: Vec::new() }, data.len()),
         )?;
         self.file.write_all(b"\n")?;
         self.file.write_all(data)

@@ -1,5 +1,6 @@
 //! The undo log: the former bytes of files, and the entries that were removed from directories.
 
+use std::ffi::OsString;
 use std::fs::{self, File, Metadata};
 use std::io;
 use std::ops::Range;
@@ -9,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use disk_model::{Content, Operation};
-use rustix::fs::{AtFlags, CWD};
+use rustix::fs::{AtFlags, CWD, XattrFlags};
 
 use crate::daemon::log;
 use crate::inodes::{Entry, Inode, proc_path};
@@ -128,6 +129,7 @@ pub(crate) enum Undo {
     Removal(Entry, Stashed),
     Rename { from: Entry, to: Entry, replaced: Option<Stashed> },
     Attributes(Arc<Inode>, Metadata),
+    ExtendedAttribute { inode: Arc<Inode>, name: OsString, former: Option<Vec<u8>> },
 }
 
 impl Undo {
@@ -147,6 +149,10 @@ impl Undo {
                 std::os::unix::fs::chown(&path, Some(former.uid()), Some(former.gid()))?;
                 if former.is_symlink() { Ok(()) } else { fs::set_permissions(path, former.permissions()) }
             }
+            Self::ExtendedAttribute { inode, name, former: Some(value) } => {
+                Ok(rustix::fs::fsetxattr(&inode.file, name, &value, XattrFlags::empty())?)
+            }
+            Self::ExtendedAttribute { inode, name, former: None } => Ok(rustix::fs::fremovexattr(&inode.file, name)?),
         }
     }
 }

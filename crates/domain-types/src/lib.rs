@@ -5,5 +5,6 @@ pub mod address;
 pub mod custom_kind;
 pub mod id;
 pub mod object_kind;
+pub mod quantity;
 pub mod role;
 pub mod store;

@@ -2,7 +2,9 @@
 //! checked; `plan::placement` applies it.
 
 use crate::id::{Name, NodeName};
+use crate::kept::{elements, text_map, texts};
 use crate::labels::Labels;
+use serde_json::Value;
 
 /// The label with the name of a node. Every node has it, whether or not it is stored.
 pub const HOSTNAME: &str = "kubernetes.io/hostname";
@@ -39,7 +41,43 @@ pub enum Operator {
     Below,
 }
 
+/// The label selector of a stored object. An empty one selects everything.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LabelSelector {
+    /// Its `matchLabels`.
+    pub labels: Labels,
+    /// Its `matchExpressions`.
+    pub conditions: Vec<Requirement>,
+}
+
+impl LabelSelector {
+    pub(crate) fn from_json(selector: &Value) -> Self {
+        let condition = |one: &Value| Requirement::from_json(&one["key"], &one["operator"], &one["values"]);
+        Self {
+            labels: text_map(&selector["matchLabels"]),
+            conditions: elements(&selector["matchExpressions"]).map(condition).collect(),
+        }
+    }
+
+    /// Whether these labels match it.
+    #[must_use]
+    pub fn selects(&self, labels: &Labels) -> bool {
+        selects(&self.labels, &self.conditions, labels)
+    }
+}
+
 impl Requirement {
+    /// Reads the fields of a valid expression.
+    pub(crate) fn from_json(key: &Value, operator: &Value, values: &Value) -> Self {
+        let operator = match operator.as_str() {
+            Some("NotIn") => Operator::NotIn,
+            Some("Exists") => Operator::Exists,
+            Some("DoesNotExist") => Operator::DoesNotExist,
+            _ => Operator::In,
+        };
+        Self { key: key.as_str().unwrap_or_default().into(), operator, values: texts(values) }
+    }
+
     /// Whether a label with this value, or an absent one, meets the condition.
     #[must_use]
     pub fn accepts(&self, found: Option<&str>) -> bool {

@@ -345,7 +345,7 @@ impl State {
     fn create_pod(&mut self, set_key: &Key, ordinal: Ordinal, revision: &RevisionName, claims: &[PodClaim]) {
         let Some(set) = self.sets.get(set_key) else { return };
         let key = set_key.pod(ordinal);
-        let template = set.template(revision).cloned().unwrap_or_default();
+        let template = self.with_default_resources(&key, &set.template(revision).cloned().unwrap_or_default());
         let own = [key.name.clone(), ordinal.to_string().into(), revision.shared().into()];
         let labels = template.labels.clone().into_iter().chain(OWN_LABELS.iter().cloned().zip(own)).collect();
         let incarnation = set.incarnations.get(&ordinal).copied().unwrap_or_default().next();
@@ -376,6 +376,7 @@ impl State {
             volume: named.volume.clone(),
             claim: Key { namespace: key.namespace.clone(), name: named.claim.clone() },
         };
+        let template = &self.with_default_resources(key, template);
         let pod = Pod {
             meta: Meta { extra, ..self.new_meta(&template.labels, &template.annotations) },
             incarnation: Incarnation::default().next(),

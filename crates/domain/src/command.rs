@@ -386,6 +386,9 @@ pub enum Rejection {
         "the objects of the cluster take {used_bytes} bytes, and their quota is {quota_bytes}: delete some, or start the servers with a higher --quota-bytes"
     )]
     QuotaExceeded { used_bytes: u64, quota_bytes: u64 },
+    /// Admission refuses a new pod or claim.
+    #[error("{0}")]
+    NotAdmitted(Box<crate::admission::Refusal>),
     /// A rule of a field, where only the state can tell.
     #[error("{kind} \"{name}\": {field}: {rule}")]
     Invalid { kind: &'static str, name: String, field: &'static str, rule: String },

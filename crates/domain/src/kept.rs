@@ -59,6 +59,48 @@ impl Template {
         json.map_or(crate::DEFAULT_ACCOUNT, |json| json.trim_matches('"'))
     }
 
+    /// The name of its priority class, or empty.
+    pub(crate) fn priority_class(&self) -> &str {
+        self.kept_json("priorityClassName").map_or("", |json| json.trim_matches('"'))
+    }
+
+    /// The name of its runtime class, or empty.
+    pub(crate) fn runtime_class(&self) -> &str {
+        self.kept_json("runtimeClassName").map_or("", |json| json.trim_matches('"'))
+    }
+
+    /// Whether it has `hostPID: true`.
+    pub(crate) fn asks_for_host_processes(&self) -> bool {
+        self.kept_json("hostPID") == Some("true")
+    }
+
+    /// A field of the security context of a container, or else of the pod. Null if it is absent.
+    pub(crate) fn security_json(&self, container: Option<&Name>, field: &str) -> Value {
+        let path = format!("securityContext/{field}");
+        let json = container.map_or_else(|| self.kept_json(&path), |name| self.kept_json_of_container(name, &path));
+        json.and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default()
+    }
+
+    /// The type of the seccomp profile that applies to a container.
+    #[must_use]
+    pub fn seccomp_type(&self, container: &Name) -> Option<String> {
+        let type_of = |container| Some(self.security_json(container, "seccompProfile")["type"].as_str()?.to_owned());
+        type_of(Some(container)).or_else(|| type_of(None))
+    }
+
+    /// Whether a probe or a hook names a host. Only the names of localhost are accepted.
+    pub(crate) fn has_probe_host(&self) -> bool {
+        self.kept.iter().any(|(path, _)| path.as_str().ends_with("/host"))
+    }
+
+    /// Whether a probe of a container names a host. `probe` is its field, such as `readinessProbe`.
+    #[must_use]
+    pub fn probes_localhost(&self, container: &Name, probe: &str) -> bool {
+        ["httpGet", "tcpSocket"]
+            .iter()
+            .any(|action| self.kept_json_of_container(container, &format!("{probe}/{action}/host")).is_some())
+    }
+
     /// The host name that it asks for.
     pub(crate) fn hostname(&self) -> Option<&str> {
         self.kept_label(HOSTNAME)
@@ -164,6 +206,11 @@ impl Template {
 }
 
 impl ServiceSpec {
+    /// Whether it has `sessionAffinity: ClientIP`.
+    pub(crate) fn has_client_affinity(&self) -> bool {
+        value(&self.kept, "sessionAffinity") == "ClientIP"
+    }
+
     /// Whether it is a load balancer with `allocateLoadBalancerNodePorts: false`.
     pub(crate) fn declines_node_ports(&self) -> bool {
         let json = self.kept.get(&"allocateLoadBalancerNodePorts".into());
@@ -253,11 +300,11 @@ fn value(kept: &KeptFields, path: &str) -> Value {
     field.and_then(|(_, json)| serde_json::from_str(json.as_str()).ok()).unwrap_or_default()
 }
 
-fn elements(list: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn elements(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-fn texts(list: &Value) -> Vec<Name> {
+pub(crate) fn texts(list: &Value) -> Vec<Name> {
     elements(list).filter_map(Value::as_str).map(Name::new).collect()
 }
 

@@ -3,6 +3,7 @@
 
 pub mod access;
 pub mod address;
+pub mod admission;
 pub mod affinity;
 pub mod agent;
 mod anti_affinity;
@@ -32,6 +33,7 @@ mod labels;
 mod level;
 mod lookup;
 pub mod names;
+pub mod network_policy;
 pub mod notice;
 pub mod object;
 pub mod places;

@@ -48,6 +48,20 @@ impl State {
         })
     }
 
+    /// The objects of a stored kind in a namespace.
+    pub(crate) fn stored_in<'a>(
+        &'a self,
+        kind: StoredKind,
+        namespace: &'a Name,
+    ) -> impl Iterator<Item = (&'a Key, &'a crate::object::Stored)> {
+        let first = Key { namespace: namespace.clone(), name: Name::default() };
+        let entries = self
+            .stored
+            .range((kind, first)..)
+            .take_while(move |((of, key), _)| *of == kind && key.namespace == *namespace);
+        entries.map(|((_, key), stored)| (key, &**stored))
+    }
+
     /// The keys of the objects of a kind in a namespace, or in all, in order.
     pub fn keys<'a>(&'a self, kind: ObjectKind, namespace: Option<&Name>) -> Keys<'a> {
         fn from<'a, V>(map: &'a OrdMap<Key, V>, first: Key) -> Keys<'a> {

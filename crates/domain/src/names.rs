@@ -15,6 +15,7 @@ pub use news::NamesUpdate;
 pub use records::{CLUSTER_DOMAIN, Found, Target, Wanted, pod_host, service_host};
 
 use crate::id::{Key, Name, Revision};
+use crate::network_policy::Isolation;
 use crate::object::Pod;
 use crate::state::State;
 use endpoint::Feature;
@@ -38,6 +39,8 @@ pub struct Names {
     by_address: OrdMap<u32, Key>,
     /// Whose each other address is: a service's own, or that of a member which a service lists.
     addresses: OrdMap<u32, (Key, Name)>,
+    /// The network policies, with the addresses that they select.
+    isolations: OrdMap<Key, Arc<Isolation>>,
 }
 
 impl Names {
@@ -90,8 +93,17 @@ impl Names {
                 DiffItem::Remove(key, _) => self.put_pod(key, None),
             };
         }
+        if let Some(isolations) = after.isolations_since(before).filter(|now| *now != self.isolations) {
+            self.isolations = isolations;
+            has_changed = true;
+        }
         self.revision = after.revision;
         has_changed
+    }
+
+    /// The network policies.
+    pub fn isolations(&self) -> impl Iterator<Item = &Isolation> {
+        self.isolations.values().map(|isolation| &**isolation)
     }
 
     /// A service.

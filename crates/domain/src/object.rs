@@ -58,6 +58,13 @@ pub struct Stored {
 }
 
 impl Stored {
+    /// Its fields, except for its kind, its metadata and its status.
+    #[must_use]
+    pub fn json(&self) -> serde_json::Value {
+        // The server that took the write has encoded it.
+        serde_json::from_slice(&self.body.0).unwrap_or_default()
+    }
+
     /// The size of its JSON.
     #[must_use]
     pub fn size_bytes(&self) -> u64 {
@@ -242,10 +249,12 @@ impl Pod {
         gates.find(|gate| !self.open_gates.contains(gate) && !IMPLIED_CONDITIONS.contains(&gate.as_str()))
     }
 
-    /// Whether it was made of this template. It may have got further tolerations since, which raises its generation.
+    /// Whether it was made of this template. It may have got further tolerations since, which raises its generation, or
+    /// resources from a limit range.
     pub(crate) fn is_made_of(&self, template: &Template) -> bool {
-        self.template.means_same(template)
-            || self.meta.generation > Generation(1) && self.template.hash == template.hash
+        let is_changed = self.meta.generation > Generation(1)
+            || self.template.annotations.contains_key(&crate::admission::LIMITED.into());
+        self.template.means_same(template) || is_changed && self.template.hash == template.hash
     }
 
     /// The key of its set, which may be gone. `key` is its own.

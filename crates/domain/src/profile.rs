@@ -42,6 +42,8 @@ pub struct Rules {
     pub keeps_places: bool,
     /// Names and services lead to a pod only after a container of it has started: a kubelet reports no address before that.
     pub hides_unstarted_pods: bool,
+    /// New pods and claims must pass [admission](crate::admission).
+    pub admits_pods: bool,
 }
 
 /// The part of a profile that nodes follow.
@@ -83,6 +85,12 @@ pub struct NodeSettings {
     pub unplugs_ended_pods: bool,
     /// Packets for a node without power get no answer.
     pub is_silent_without_power: bool,
+    /// A container that a kubelet or containerd would refuse does not start.
+    pub refuses_like_kubelet: bool,
+    /// `seccompProfile: RuntimeDefault` refuses system calls.
+    pub filters_system_calls: bool,
+    /// A probe with `host: localhost` fails, because a kubelet calls its own node.
+    pub probes_from_node: bool,
 }
 
 impl Profile {
@@ -117,6 +125,7 @@ impl Profile {
                 has_fixed_claim_templates: true,
                 keeps_places: true,
                 hides_unstarted_pods: true,
+                admits_pods: true,
             },
         }
     }
@@ -144,6 +153,9 @@ impl Profile {
                 resolves_only_by_dns: false,
                 unplugs_ended_pods: false,
                 is_silent_without_power: false,
+                refuses_like_kubelet: false,
+                filters_system_calls: false,
+                probes_from_node: false,
             },
             Self::Kubernetes => NodeSettings {
                 waits_for_grace: true,
@@ -167,6 +179,9 @@ impl Profile {
                 resolves_only_by_dns: true,
                 unplugs_ended_pods: true,
                 is_silent_without_power: true,
+                refuses_like_kubelet: true,
+                filters_system_calls: true,
+                probes_from_node: true,
             },
         }
     }

@@ -5,17 +5,18 @@
 //! records the [requests](ApiRequest) of service accounts, and follows [their faults](AccountRules). Without the variable, none of this happens.
 
 mod account_faults;
+mod clock;
 mod injected_faults;
 mod record;
 mod requests;
 
 use std::path::PathBuf;
 use std::sync::{Mutex, OnceLock, PoisonError};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
 pub use account_faults::{AccountFault, AccountRule, AccountRules, COMMAND_CALLER, FailedResponse, RequestPattern};
+pub use clock::{clock_jump, true_ms};
 pub use injected_faults::{DiskFault, InjectedFaults};
 pub use record::{Record, lengths, read_all};
 pub use requests::ApiRequest;
@@ -82,9 +83,3 @@ fn own_record() -> Option<&'static Mutex<Record>> {
 
 /// The extension of files with [observations](Observation).
 pub const FACTS: &str = "facts";
-
-/// Milliseconds since 1970, whatever is imposed on the clock of this process.
-pub fn true_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-}

@@ -26,6 +26,9 @@ pub struct Image {
     pub working_dir: String,
     /// The user and the group; `None` is root.
     pub user: Option<(u32, u32)>,
+    /// Whether its configuration has a name for the user, and not a number.
+    #[serde(default)]
+    pub has_named_user: bool,
     /// The number of the signal that asks it to end; `None` is SIGTERM.
     pub stop_signal: Option<i32>,
     /// The directories that its programs write to, even if its root is read-only.
@@ -82,6 +85,7 @@ impl Image {
         };
         self.accounts = rows(passwd).filter_map(account).collect();
         let (user, group) = wanted.split_once(':').map_or((wanted, None), |(user, group)| (user, Some(group)));
+        self.has_named_user = !user.is_empty() && user.parse::<u32>().is_err();
         let named = self.accounts.iter().find(|account| account.name == user).map(|account| account.user);
         let user = if ["", "root"].contains(&user) { Some(0) } else { named.or_else(|| user.parse().ok()) };
         let user = user.ok_or_else(|| format!("its user {wanted:?} is not in its /etc/passwd"))?;

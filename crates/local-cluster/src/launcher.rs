@@ -21,7 +21,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use container_runtime::processes::Identity;
@@ -107,7 +107,6 @@ pub(crate) struct Launcher {
     pod_changes: PodChanges,
     /// At most one for each connection, which waits for the reply.
     damages: JoinSet<DamageOutcome>,
-    clock: Clock,
     exits: mpsc::Receiver<Exit>,
     exit_sender: mpsc::Sender<Exit>,
 }
@@ -174,8 +173,9 @@ impl Launcher {
         let slot = |name| Slot { is_ending: is_lost(&parts, name), ..Slot::default() };
         let slots = parts.file.names().into_iter().map(|name| (name, slot(name))).collect();
         let (exit_sender, exits) = mpsc::channel(EXITS_MAX);
-        let (faults, clock) = (Faults::default(), Clock::start());
-        let record = FaultRecord::open(&parts.layout, clock.now_ms()).context("opening the record of the faults")?;
+        let faults = Faults::default();
+        let record =
+            FaultRecord::open(&parts.layout, fault_hooks::true_ms()).context("opening the record of the faults")?;
         let mut launcher = Self {
             record,
             injected: BTreeMap::new(),
@@ -195,7 +195,6 @@ impl Launcher {
             without_token: BTreeSet::new(),
             of_other_program: BTreeSet::new(),
             faults,
-            clock,
             exits,
             exit_sender,
         };
@@ -324,7 +323,7 @@ impl Launcher {
 
     async fn serve(mut self, mut asked: mpsc::Receiver<Asked>, control: ControlSocket) {
         loop {
-            let until_next_end = self.faults.next_end_ms().map(|at_ms| at_ms.saturating_sub(self.clock.now_ms()));
+            let until_next_end = self.faults.next_end_ms().map(|at_ms| at_ms.saturating_sub(fault_hooks::true_ms()));
             // No branch has priority: on a busy machine, periodic work is due again as soon as it is done.
             tokio::select! {
                 Some(exit) = self.exits.recv() => self.on_exit(exit),
@@ -374,7 +373,7 @@ impl Launcher {
             self.on_exit(exit);
         }
         // A timer may fire after a request that was sent later.
-        if self.faults.next_end_ms().is_some_and(|at_ms| at_ms <= self.clock.now_ms()) {
+        if self.faults.next_end_ms().is_some_and(|at_ms| at_ms <= fault_hooks::true_ms()) {
             self.end_due_faults().await;
             self.record_ends();
         }
@@ -719,24 +718,6 @@ fn check_is_awaited(client: &Client, notices: &mpsc::Sender<Notice>) -> anyhow::
         return Err(Refused::new(message).into());
     }
     Ok(())
-}
-
-/// Times in milliseconds since 1970. Faults last as long as they should even if the clock of the machine is changed.
-#[derive(Debug)]
-struct Clock {
-    started_at: Instant,
-    started_ms: u64,
-}
-
-impl Clock {
-    fn start() -> Self {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        Self { started_at: Instant::now(), started_ms: u64::try_from(since.as_millis()).unwrap_or(u64::MAX) }
-    }
-
-    fn now_ms(&self) -> u64 {
-        self.started_ms.saturating_add(u64::try_from(self.started_at.elapsed().as_millis()).unwrap_or(u64::MAX))
-    }
 }
 
 async fn needs_daemon(networks: Option<&mut PodNetworks>) {

@@ -112,7 +112,7 @@ reasons! {
         CLAIMS_COLLIDE = "ClaimsCollide",
         /// The namespace is being deleted, and takes no new object.
         NAMESPACE_ENDING = "NamespaceEnding",
-        /// An admission webhook has denied the change, or its call has failed.
+        /// An admission webhook has denied the change, or its call has failed. Or the namespace does not admit a new pod or claim.
         NOT_ADMITTED = "NotAdmitted",
         /// A server runs an older version.
         SERVERS_OUTDATED = "ServersOutdated",

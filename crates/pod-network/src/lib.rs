@@ -1,7 +1,7 @@
 //! A network for every pod of a local cluster, without root. `docs/internals/networks.md` has the picture and the reasons.
 //!
-//! * For an agent: [`node`] makes the networks of its pods, [`listeners`] finds their ports, and [`redirects`] lets the kernel
-//!   lead the addresses of services to them.
+//! * For an agent: [`node`] makes the networks of its pods, [`listeners`] finds their ports, [`redirects`] lets the kernel
+//!   lead the addresses of services to them, and [`policies`] lets it filter their connections.
 //! * [`daemon`] is the process that connects the nodes with each other and with the machine, and imposes [`faults`].
 //! * [`directory`] has the files by which the launcher, the agents and the daemon work together.
 //! * [`hits`] records whether a fault has met any traffic.
@@ -16,6 +16,7 @@ pub mod listeners;
 pub mod namespace;
 pub mod netlink;
 pub mod node;
+pub mod policies;
 pub mod redirects;
 mod refusal;
 pub mod relay;

@@ -19,6 +19,7 @@ use crate::addresses::{Addresses, private};
 use crate::directory::{Directory, Holder, PodRecord, USER_NAMESPACE};
 use crate::namespace::{Namespace, Worker, aside, enter};
 use crate::netlink::LOOPBACK;
+use crate::policies::Policies;
 use crate::redirects::{self, Redirects};
 use crate::refusal::Step;
 use crate::users;
@@ -131,6 +132,11 @@ impl NodeNetwork {
     /// The redirects for the services that the pods of this node call.
     pub fn services(&self) -> io::Result<Redirects> {
         Redirects::open(&self.namespace, "services")
+    }
+
+    /// The filters for the network policies of the pods of this node.
+    pub fn policies(&self) -> io::Result<Policies> {
+        Policies::open(&self.namespace, self.addresses, self.number)
     }
 
     /// The address of the node.

@@ -1,4 +1,4 @@
-//! How the Kubernetes API treats each kind that Holdfast stores as JSON: its columns, its subresources, and the warning for a new object.
+//! How the Kubernetes API treats each kind that Holdfast stores as JSON: its columns and its subresources.
 
 use crate::columns::Cell::{Flag, Made, Number, Text, Typed};
 use crate::columns::{AGE, Column, NAME, NONE, Row, UNSET, or, pairs, selector, some_of, text};
@@ -12,8 +12,6 @@ const METRICS_SHOWN: usize = 2;
 pub(crate) struct StoredRow {
     /// ControllerRevisions, Endpoints, Events, ReplicationControllers and VolumeAttachments share theirs with objects of other stores, in [`crate::columns`].
     pub(crate) columns: &'static [Column],
-    /// Why an object has no effect here. `None` if it has one.
-    pub(crate) why_without_effect: Option<&'static str>,
     /// Whether Kubernetes counts the changes of its spec.
     pub(crate) has_generation: bool,
     pub(crate) subresources: &'static [&'static str],
@@ -21,13 +19,8 @@ pub(crate) struct StoredRow {
     pub(crate) is_created_by_replace: bool,
 }
 
-pub(crate) const PLAIN: StoredRow = StoredRow {
-    columns: &[NAME, AGE],
-    why_without_effect: None,
-    has_generation: false,
-    subresources: &[],
-    is_created_by_replace: false,
-};
+pub(crate) const PLAIN: StoredRow =
+    StoredRow { columns: &[NAME, AGE], has_generation: false, subresources: &[], is_created_by_replace: false };
 const CREATED: &[Column] = &[NAME, ("Created At", Typed("date", |row| row.text("/metadata/creationTimestamp").into()))];
 
 #[allow(clippy::too_many_lines, reason = "a table")]
@@ -89,7 +82,6 @@ pub(crate) fn row(kind: StoredKind) -> StoredRow {
                 ("Replicas", Typed("string", |row| row.number("/status/currentReplicas").into())),
                 AGE,
             ],
-            why_without_effect: Some("nothing is scaled by its load"),
             subresources: &["status"],
             ..PLAIN
         },
@@ -107,14 +99,12 @@ pub(crate) fn row(kind: StoredKind) -> StoredRow {
                 ("Ports", Made(|row| if row.at("/spec/tls").is_null() { "80" } else { "80, 443" }.to_owned())),
                 AGE,
             ],
-            why_without_effect: Some("no controller routes requests by it"),
             has_generation: true,
             subresources: &["status"],
             ..PLAIN
         },
         StoredKind::IngressClass => StoredRow {
             columns: &[NAME, ("Controller", Text("/spec/controller", "")), ("Parameters", Made(class_parameters)), AGE],
-            why_without_effect: Some("no controller routes requests by it"),
             has_generation: true,
             ..PLAIN
         },
@@ -123,12 +113,7 @@ pub(crate) fn row(kind: StoredKind) -> StoredRow {
             is_created_by_replace: true,
             ..PLAIN
         },
-        StoredKind::LimitRange => StoredRow {
-            columns: CREATED,
-            why_without_effect: Some("no limit of a namespace is enforced"),
-            is_created_by_replace: true,
-            ..PLAIN
-        },
+        StoredKind::LimitRange => StoredRow { columns: CREATED, is_created_by_replace: true, ..PLAIN },
         StoredKind::MutatingWebhookConfiguration | StoredKind::ValidatingWebhookConfiguration => StoredRow {
             columns: &[NAME, ("Webhooks", Number(|row| row.list("/webhooks").count() as u64)), AGE],
             has_generation: true,
@@ -136,7 +121,6 @@ pub(crate) fn row(kind: StoredKind) -> StoredRow {
         },
         StoredKind::NetworkPolicy => StoredRow {
             columns: &[NAME, ("Pod-Selector", Made(|row| selector(row.at("/spec/podSelector")))), AGE],
-            why_without_effect: Some("every pod reaches every other"),
             has_generation: true,
             ..PLAIN
         },
@@ -147,7 +131,6 @@ pub(crate) fn row(kind: StoredKind) -> StoredRow {
                 ("Images", Made(|row| row.joined("/template/spec/containers", |one| text(&one["image"])))),
                 ("Pod Labels", Made(|row| or(pairs(row.at("/template/metadata/labels")), NONE))),
             ],
-            why_without_effect: Some("no pod is made of it"),
             has_generation: true,
             ..PLAIN
         },
@@ -159,27 +142,16 @@ pub(crate) fn row(kind: StoredKind) -> StoredRow {
                 AGE,
                 ("PreemptionPolicy", Text("/preemptionPolicy", "")),
             ],
-            why_without_effect: Some("no pod drives another one out"),
             has_generation: true,
             ..PLAIN
         },
-        StoredKind::ReplicationController => StoredRow {
-            why_without_effect: Some("no pod is made of it"),
-            has_generation: true,
-            subresources: &["status"],
-            ..PLAIN
-        },
+        StoredKind::ReplicationController => StoredRow { has_generation: true, subresources: &["status"], ..PLAIN },
         StoredKind::ResourceQuota => StoredRow {
             columns: &[NAME, ("Request", Made(|row| usage(row, false))), ("Limit", Made(|row| usage(row, true))), AGE],
-            why_without_effect: Some("no limit of a namespace is enforced"),
             subresources: &["status"],
             ..PLAIN
         },
-        StoredKind::RuntimeClass => StoredRow {
-            columns: &[NAME, ("Handler", Text("/handler", "")), AGE],
-            why_without_effect: Some("a node runs all pods in the same way"),
-            ..PLAIN
-        },
+        StoredKind::RuntimeClass => StoredRow { columns: &[NAME, ("Handler", Text("/handler", "")), AGE], ..PLAIN },
         StoredKind::ServiceAccount => StoredRow {
             columns: &[NAME, ("Secrets", Typed("string", |row| row.list("/secrets").count().into())), AGE],
             subresources: &["token"],
@@ -192,7 +164,6 @@ pub(crate) fn row(kind: StoredKind) -> StoredRow {
                 ("ParamKind", Made(parameter_kind)),
                 AGE,
             ],
-            why_without_effect: Some("its rules are not evaluated"),
             has_generation: true,
             subresources: &["status"],
             ..PLAIN
@@ -204,7 +175,6 @@ pub(crate) fn row(kind: StoredKind) -> StoredRow {
                 ("ParamRef", Made(parameter_reference)),
                 AGE,
             ],
-            why_without_effect: Some("its rules are not evaluated"),
             has_generation: true,
             ..PLAIN
         },

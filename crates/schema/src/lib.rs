@@ -13,7 +13,6 @@ mod normalize;
 mod object_type;
 pub mod openapi;
 pub mod protobuf;
-pub mod quantity;
 mod scalar;
 pub mod size;
 mod table;
@@ -24,3 +23,5 @@ pub use kinds::has_rules;
 pub use normalize::{Mismatch, check, normalize};
 pub use object_type::ObjectType;
 pub use table::{Message, PatchStrategy};
+
+pub use domain_types::quantity;

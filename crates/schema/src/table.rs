@@ -134,6 +134,12 @@ impl Message {
         self.field(field).map(|field| field.patch_strategy)
     }
 
+    /// Its name without its package, such as `PodSpec`.
+    #[must_use]
+    pub fn short_name(&self) -> &'static str {
+        self.name.rsplit('.').next().unwrap_or_default()
+    }
+
     /// The names of its fields.
     pub fn field_names(&self) -> impl Iterator<Item = &'static str> {
         self.fields.iter().map(|field| field.name)

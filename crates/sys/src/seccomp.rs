@@ -1,4 +1,5 @@
-//! Holds the calls `sync`, `syncfs` and `sync_file_range` until another process has seen them (`seccomp_unotify(2)`).
+//! Filters of system calls. One holds `sync`, `syncfs` and `sync_file_range` until another process has seen them
+//! (`seccomp_unotify(2)`). The other is the default profile of container runtimes.
 
 use std::io;
 use std::os::fd::{AsRawFd as _, BorrowedFd, FromRawFd as _, OwnedFd};
@@ -31,9 +32,6 @@ pub fn catch_syncs() -> io::Result<OwnedFd> {
     if !cfg!(any(target_arch = "x86_64", target_arch = "aarch64")) {
         return Err(io::ErrorKind::Unsupported.into());
     }
-    let statement = |code: u32, k: u32| sock_filter { code: code as u16, jt: 0, jf: 0, k };
-    let load = |offset: usize| statement(BPF_LD | BPF_W | BPF_ABS, offset as u32);
-    let compare = |k, jt, jf| sock_filter { jt, jf, ..statement(BPF_JMP | BPF_JEQ | BPF_K, k) };
     let mut filter = Vec::new();
     for (architecture, [sync, syncfs]) in CALLS {
         filter.extend([
@@ -61,20 +59,75 @@ pub fn catch_syncs() -> io::Result<OwnedFd> {
     filter.push(statement(BPF_RET | BPF_K, libc::SECCOMP_RET_ALLOW));
     let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
     // Signals do not interrupt a real `sync`. Linux has the flag for that since 5.19.
-    match install(&mut filter, flags | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV) {
+    let listener = match install(&mut filter, flags | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV) {
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => install(&mut filter, flags),
         installed => installed,
-    }
+    }?;
+    // SAFETY: with these flags, the kernel returns a new descriptor, which nothing else owns.
+    Ok(unsafe { OwnedFd::from_raw_fd(listener) })
 }
 
-fn install(filter: &mut [sock_filter], flags: libc::c_ulong) -> io::Result<OwnedFd> {
+/// Refuses the calls that containerd's default profile refuses, as far as a container without further capabilities could make them.
+/// It applies to the calling thread and its future children, and to programs of the machine's own architecture.
+///
+/// # Errors
+/// `EACCES` without `CAP_SYS_ADMIN` or `no_new_privs`.
+pub fn refuse_like_runtime() -> io::Result<()> {
+    const REFUSED: [libc::c_long; 15] = [
+        libc::SYS_add_key,
+        libc::SYS_bpf,
+        libc::SYS_get_mempolicy,
+        libc::SYS_kcmp,
+        libc::SYS_keyctl,
+        libc::SYS_mbind,
+        libc::SYS_migrate_pages,
+        libc::SYS_move_pages,
+        libc::SYS_name_to_handle_at,
+        libc::SYS_perf_event_open,
+        libc::SYS_request_key,
+        libc::SYS_set_mempolicy,
+        libc::SYS_setns,
+        libc::SYS_unshare,
+        libc::SYS_userfaultfd,
+    ];
+    let own = if cfg!(target_arch = "aarch64") { CALLS[2].0 } else { CALLS[0].0 };
+    let allow = statement(BPF_RET | BPF_K, libc::SECCOMP_RET_ALLOW);
+    let fail = |errno: libc::c_int| statement(BPF_RET | BPF_K, libc::SECCOMP_RET_ERRNO | errno.cast_unsigned());
+    let mut filter = vec![load(std::mem::offset_of!(libc::seccomp_data, arch)), compare(own, 1, 0), allow];
+    filter.push(load(std::mem::offset_of!(libc::seccomp_data, nr)));
+    filter.extend(REFUSED.into_iter().flat_map(|call| [compare(call as u32, 0, 1), fail(libc::EPERM)]));
+    filter.extend([
+        // A filter cannot read its flags. Libraries then use `clone`.
+        compare(libc::SYS_clone3 as u32, 0, 1),
+        fail(libc::ENOSYS),
+        compare(libc::SYS_clone as u32, 0, 3),
+        load(std::mem::offset_of!(libc::seccomp_data, args)),
+        sock_filter { jf: 1, ..statement(BPF_JMP | BPF_JSET | BPF_K, libc::CLONE_NEWUSER.cast_unsigned()) },
+        fail(libc::EPERM),
+        allow,
+    ]);
+    install(&mut filter, libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW).map(drop)
+}
+
+const fn statement(code: u32, k: u32) -> sock_filter {
+    sock_filter { code: code as u16, jt: 0, jf: 0, k }
+}
+
+const fn load(offset: usize) -> sock_filter {
+    statement(BPF_LD | BPF_W | BPF_ABS, offset as u32)
+}
+
+/// Skips `jt` statements if the loaded word is `k`, and otherwise `jf`.
+const fn compare(k: u32, jt: u8, jf: u8) -> sock_filter {
+    sock_filter { jt, jf, ..statement(BPF_JMP | BPF_JEQ | BPF_K, k) }
+}
+
+fn install(filter: &mut [sock_filter], flags: libc::c_ulong) -> io::Result<libc::c_int> {
     let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_mut_ptr() };
-    // SAFETY: the kernel copies the program during the call. On success it returns a new descriptor, which nothing else owns.
-    unsafe {
-        match libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, &raw const program) {
-            -1 => Err(io::Error::last_os_error()),
-            listener => Ok(OwnedFd::from_raw_fd(listener as libc::c_int)),
-        }
+    // SAFETY: the kernel copies the program during the call.
+    match unsafe { libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, &raw const program) } {
+        -1 => Err(io::Error::last_os_error()),
+        result => Ok(result as libc::c_int),
     }
 }
 

@@ -194,10 +194,10 @@ impl Trace {
         silences
     }
 
-    /// The containers of one pod count as one copy as long as any of them runs.
+    /// The containers of one pod count as one copy as long as any of them runs. Holdfast's own processes in it do not count.
     pub fn copies(&self) -> Vec<Copy> {
         let (mut copies, mut latest) = (Vec::<Copy>::new(), BTreeMap::<_, usize>::new());
-        for process in &self.facts.processes {
+        for process in self.facts.processes.iter().filter(|process| is_of_user(&process.container)) {
             let span = process.since_ms..process.until_ms.unwrap_or(self.facts.ended_ms).min(self.facts.ended_ms);
             let key = (&process.pod, process.uid, &process.node);
             match latest.get(&key).map(|index| &mut copies[*index].span) {
@@ -294,7 +294,8 @@ mod tests {
             ("web-1", 3, "n1", 20, None),
             ("web-0", 4, "n3", 30, None),
         ];
-        let facts = Facts { ended_ms: 100, processes: processes.map(process).into(), ..Facts::default() };
+        let mut facts = Facts { ended_ms: 100, processes: processes.map(process).into(), ..Facts::default() };
+        facts.processes.push(Process { container: "_client".into(), ..process(("web-0", 1, "n1", 0, Some(80))) });
         let found: Vec<_> =
             Trace { facts, ..Trace::default() }.overlaps().into_iter().map(|o| (o.pod, o.nodes, o.span)).collect();
         assert_eq!(found, [("web-0".to_owned(), ["n1", "n3"].map(str::to_owned), 30..50)]);

@@ -20,6 +20,7 @@ mod page;
 mod past;
 mod pod_faults;
 mod power_loss;
+mod releases;
 mod runs;
 mod search;
 mod secrecy;

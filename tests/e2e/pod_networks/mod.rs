@@ -5,6 +5,7 @@ mod fallback;
 mod faults;
 mod long;
 pub(crate) mod outside;
+mod policies;
 mod reaching;
 mod services;
 

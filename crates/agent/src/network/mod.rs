@@ -4,6 +4,7 @@ pub(crate) mod api_service;
 pub(crate) mod host_ports;
 pub(crate) mod names;
 pub(crate) mod pod_names;
+pub(crate) mod policies;
 pub mod ports;
 pub(crate) mod service_proxy;
 pub(crate) mod services;

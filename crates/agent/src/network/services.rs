@@ -40,7 +40,11 @@ pub(super) fn ports(names: &Names) -> Vec<ServicePort> {
     let number = |port: u32| u16::try_from(port).ok().filter(|port| *port != 0);
     let with_address = names.services().filter(|(_, service)| service.address != 0);
     let all = with_address.flat_map(|(key, service)| {
-        let serving: Vec<_> = names.serving(key).take(PODS_MAX).collect();
+        let mut serving: Vec<_> = names.serving(key).take(PODS_MAX).collect();
+        if service.has_client_affinity {
+            // The oldest pod stays the same while others come and go.
+            serving = Vec::from_iter(serving.into_iter().min_by_key(|pod| pod.uid));
+        }
         service.ports.iter().enumerate().filter_map(move |(index, port)| {
             let pods = serving.iter().filter_map(|pod| {
                 let address = SocketAddrV4::new(pod.address.into(), number(*pod.ports.get(index)?)?);

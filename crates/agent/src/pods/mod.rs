@@ -17,6 +17,7 @@ mod local_volume;
 pub(crate) mod machine_view;
 pub(crate) mod milestones;
 mod mounts;
+mod nested_mounts;
 mod privileges;
 mod run_spec;
 mod service_links;
@@ -26,6 +27,8 @@ mod termination;
 pub(crate) mod tokens;
 pub mod used_images;
 pub(crate) mod user_dirs;
+
+pub use self::run_spec::IMAGE_PREFIX;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
@@ -280,6 +283,8 @@ struct PodTask {
     /// The volumes with tokens, and their other files.
     with_tokens: BTreeMap<Name, (Arc<AssignedPod>, VolumeContent)>,
     probes: JoinSet<()>,
+    /// Known from the first start of a container on.
+    template: Option<Arc<domain::spec::Template>>,
 }
 
 impl PodTask {
@@ -300,6 +305,7 @@ impl PodTask {
             image_waits: ImageWaits::default(),
             with_tokens: BTreeMap::new(),
             probes: JoinSet::new(),
+            template: None,
         }
     }
 
@@ -597,6 +603,7 @@ impl PodTask {
         if self.containers.is_empty() && attempt == 0 {
             self.context.names.wait_for_routes().await;
         }
+        self.template = Some(Arc::clone(&pod.template));
         self.grow_between_runs(&pod).await;
         let prepared = async {
             self.mounts.prepare(&self.context, &pod).await?;
@@ -639,8 +646,22 @@ impl PodTask {
         let (context, uid) = (Arc::clone(&self.context), self.uid);
         let dir = layout::attempt_dir(&self.dir, container.as_str(), attempt);
         let address = self.containers.get(&container).map(Container::address);
+        let field = match kind {
+            ProbeKind::Readiness => "readinessProbe",
+            ProbeKind::Liveness => "livenessProbe",
+            ProbeKind::Startup => "startupProbe",
+        };
+        let calls_node = context.settings.probes_from_node
+            && self
+                .template
+                .as_ref()
+                .is_some_and(|template| !template.has_node_network && template.probes_localhost(&container, field));
         self.probes.spawn(async move {
-            let tried = containers::probe(&context, uid, &dir, address, &probe).await;
+            let tried = if calls_node {
+                Err("its `host` is the node of the kubelet, and not the pod: remove that field".to_owned())
+            } else {
+                containers::probe(&context, uid, &dir, address, &probe).await
+            };
             let result = match tried {
                 Ok(()) => ProbeResult { is_ok: true, message: String::new() },
                 Err(message) => ProbeResult { is_ok: false, message },

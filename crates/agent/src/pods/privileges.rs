@@ -64,7 +64,14 @@ impl Powers {
             }
             let is_other = user.is_some() || group.is_some() || !groups.is_empty();
             let (group, groups) = (group.or(user.map(|_| ROOT)), is_other.then_some(groups));
-            return Ok(Privileges { user, group, groups, dropped_capabilities, has_no_new });
+            return Ok(Privileges {
+                user,
+                group,
+                groups,
+                dropped_capabilities,
+                has_no_new,
+                has_default_seccomp: false,
+            });
         };
         let asked = [
             ("runAsUser", user.filter(|user| *user != own_user)),

@@ -34,12 +34,12 @@ use crate::pods::local_volume;
 use crate::pods::privileges::Powers;
 use crate::pods::stored_images::{self, no_image};
 use crate::pods::user_dirs::{self, UserDirs};
-use crate::pods::{containers, fake_clock, service_links, sysctls};
+use crate::pods::{containers, fake_clock, nested_mounts, service_links, sysctls};
 use crate::privacy;
 use crate::volume::RUN_ROOT;
 
 /// The beginning of the description of a container that runs a loaded image.
-pub(crate) const IMAGE_PREFIX: &str = "sha256:";
+pub const IMAGE_PREFIX: &str = "sha256:";
 /// The file of a stand-in, in its first claim.
 const STAND_IN_FILE: &str = "stand-in.log";
 /// The search path of an image that has none.
@@ -73,6 +73,11 @@ fn privileges(
     };
     let (mut container, of_pod) = (container.clone(), &pod.template.security);
     let wanted = container.security.run_as_user.or(of_pod.run_as_user);
+    let is_root_refused = container.security.run_as_non_root.or(of_pod.run_as_non_root) == Some(true);
+    if context.settings.refuses_like_kubelet && is_root_refused && wanted.is_none() && image.has_named_user {
+        let message = "container has runAsNonRoot and image has non-numeric user, so a kubelet cannot verify that it is not root: set runAsUser";
+        return Err(failure(REASON_CONFIG, message.to_owned()));
+    }
     // Root, too, has the groups of the image, and not those of the agent.
     let user = wanted.or(image.user.map(|(user, _)| user)).or(Some(0));
     let account = user.and_then(|user| image.account(user));
@@ -235,6 +240,11 @@ pub(crate) fn run_spec(
         privileges.dropped_capabilities = 0;
         privileges.has_no_new = false;
     }
+    privileges.has_default_seccomp = context.settings.filters_system_calls
+        && context.sandbox.is_some()
+        && name != FIRST_PROCESS
+        && !container.security.is_privileged
+        && pod.template.seccomp_type(&container.name).as_deref() == Some("RuntimeDefault");
     let container = &*with_sub_paths(container, &expandable)?;
     let io = |error: io::Error| failure("StartFailed", format!("preparing container {name}: {error}"));
     let (cwd, mut sandbox) = match context.sandbox {
@@ -255,6 +265,11 @@ pub(crate) fn run_spec(
                 sandbox.files.extend(user_dirs::users_without_passwords());
                 sandbox.shown.clone_from(&context.view.added);
                 sandbox.hidden = context.view.hidden().map_err(io)?;
+            }
+            if context.settings.refuses_like_kubelet
+                && let Some(message) = nested_mounts::refusal(&pod.template, container, &sandbox)
+            {
+                return Err(failure("RunContainerError", message));
             }
             (cwd, Some(sandbox))
         }

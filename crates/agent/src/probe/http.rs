@@ -89,7 +89,7 @@ async fn request(network: Network, target: &Target, http: &HttpOptions) -> Resul
         request.body(Empty::new()).map_err(|error| format!("the request to {address} is invalid: {error}"))?;
     let stream = network.connect(*address).await?;
     let response = if http.has_tls {
-        let stream = Box::pin(tls::connect_unverified(stream))
+        let stream = Box::pin(tls::connect_unverified(stream, None))
             .await
             .map_err(|error| format!("beginning TLS with {address}: {error}"))?;
         exchange(Box::new(stream), request).await

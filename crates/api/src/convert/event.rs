@@ -468,7 +468,13 @@ fn details(event: &Event) -> BTreeMap<String, String> {
         Event::DaemonPodCreated { owner, node, .. } => {
             vec![("daemonSet", owner.to_string()), ("node", node.to_string())]
         }
-        Event::RunAdvanced { step, .. } => vec![("step", codec::Variants::variant_name(step).to_owned())],
+        Event::RunAdvanced { step, .. } => {
+            let mut details = vec![("step", codec::Variants::variant_name(step).to_owned())];
+            if let Step::Decided { verdict } | Step::Finished { verdict } = step {
+                details.push(("verdict", verdict.as_str().to_owned()));
+            }
+            details
+        }
         Event::ReplicaSetScaled { replicas, deployment, .. } => {
             vec![("replicas", replicas.to_string()), ("deployment", deployment.to_string())]
         }

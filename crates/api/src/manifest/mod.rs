@@ -9,6 +9,7 @@ mod allowance;
 mod body;
 mod count;
 mod default;
+mod effects;
 mod encoding;
 mod json;
 mod known;
@@ -20,7 +21,7 @@ mod reader;
 mod scalar;
 pub mod settings;
 mod syntax;
-mod unsupported;
+mod treatments;
 mod untyped;
 mod value;
 mod yaml;
@@ -30,13 +31,14 @@ use std::fmt;
 
 pub use allowance::{Allowance, Size, TooLarge};
 pub use body::{BodyError, parse_body};
+pub use effects::{WithoutEffect, kind_without_effect, without_effect};
 pub use encoding::{EncodingError, decode};
 pub use known::is_kind_elsewhere;
 pub use kubernetes::{check_kept_types, objections_to_change};
 pub use messages::object::{KINDS, Kind, Object, Typed};
 pub use node::Place;
 pub use output::{ListWriter, list_to_json, list_to_yaml, to_json, to_yaml};
-pub use unsupported::kept_field_names;
+pub use treatments::kept_field_names;
 pub use untyped::UntypedDocument;
 pub use value::{parse_value, parse_values, parse_values_within};
 pub use yaml::Dialect;
@@ -427,7 +429,7 @@ impl Found {
         let mut object = read.expect("invariant: every kind in KINDS can be read");
         self.findings.extend(notes.findings.take());
         for mut kept in notes.kept.take() {
-            if unsupported::is_used_by_driver(&object, &kept.path) {
+            if treatments::is_used_by_driver(&object, &kept.path) {
                 kept.warning = None;
             }
             self.keep(crate::kept::kept_fields(&mut object, &kept.path), &kept);

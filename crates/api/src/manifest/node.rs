@@ -144,16 +144,26 @@ impl Node {
         matches!(self.value, Value::List(_) | Value::Map(_))
     }
 
-    /// The type of the value, for messages.
+    /// The type of the value, for messages that must not show it.
+    pub(super) const fn type_name(&self) -> &'static str {
+        match &self.value {
+            Value::Null => "nothing",
+            Value::Bool(_) => "a boolean",
+            Value::Integer(_) | Value::Float(_) => "a number",
+            Value::Text(_) => "a string",
+            Value::List(_) => "a list",
+            Value::Map(_) => "a map",
+        }
+    }
+
+    /// The value with its type, for messages.
     pub(super) fn describe(&self) -> String {
         match &self.value {
-            Value::Null => "nothing".to_owned(),
             Value::Bool(flag) => format!("the boolean {flag}"),
             Value::Integer(number) => format!("the number {number}"),
             Value::Float(number) => format!("the number {number}"),
             Value::Text(text) => format!("the string {}", quoted(text)),
-            Value::List(_) => "a list".to_owned(),
-            Value::Map(_) => "a map".to_owned(),
+            Value::Null | Value::List(_) | Value::Map(_) => self.type_name().to_owned(),
         }
     }
 }

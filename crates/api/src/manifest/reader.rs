@@ -12,7 +12,7 @@ use serde::forward_to_deserialize_any;
 use super::default::is_harmless;
 use super::known::{closest, has_field_elsewhere};
 use super::node::{Node, Place, Value};
-use super::unsupported::{Treatment, treatment};
+use super::treatments::{Treatment, treatment};
 use super::value::to_json;
 use super::{ERRORS_MAX, NAME_BYTES_MAX};
 use crate::text::shown;
@@ -96,7 +96,10 @@ impl<'a> Reader<'a> {
     }
 
     fn note_wrong_type(&self, wanted: &str) {
-        let message = format!("{} must be {wanted}, not {}", field_of(&self.path), self.node.describe());
+        // The value may be that of a Secret.
+        let is_data = self.path.split(['.', '[']).any(|field| ["data", "stringData"].contains(&field));
+        let found = if is_data { self.node.type_name().to_owned() } else { self.node.describe() };
+        let message = format!("{} must be {wanted}, not {found}", field_of(&self.path));
         let hint = match (&self.node.value, wanted) {
             (Value::Integer(_) | Value::Float(_), "a string") => Some("write it in quotes".to_owned()),
             (Value::Bool(_), "a string") => Some(super::QUOTING_HINT.to_owned()),
@@ -119,10 +122,12 @@ impl<'a> Reader<'a> {
         let Entry { key, name, path, value } = entry;
         let text = if has_field_elsewhere(message, name) {
             match treatment(message, name, value) {
-                Some(Treatment::Keep(reason)) => return self.keep(entry, Some(reason)),
+                Some(Treatment::Keep(reason) | Treatment::MayStop(reason)) => return self.keep(entry, Some(reason)),
                 Some(Treatment::Follow) => return self.keep(entry, None),
                 Some(Treatment::Refuse(reason)) => format!("`{name}` is not supported here: {reason}"),
-                None => format!("`{name}` is known to Kubernetes, not supported here"),
+                Some(Treatment::Acts | Treatment::Within) | None => {
+                    format!("`{name}` is known to Kubernetes, not supported here")
+                }
             }
         } else if name.contains(super::mend::is_blank_of_web_pages) {
             super::syntax::NO_BREAK_SPACE.to_owned()

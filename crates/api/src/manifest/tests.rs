@@ -516,10 +516,19 @@ fn what_another_cluster_gave_out_is_accepted_and_other_values_are_named() {
         ("terminationMessagePolicy: File", "terminationMessagePolicy: FallbackToLogsOnError", (0, 0)),
         ("volumeMode: Filesystem", "volumeMode: Block", (1, 0)),
         ("ipFamilies: [IPv4]", "ipFamilies: [IPv4, IPv6]", (0, 1)),
-        ("sessionAffinity: None", "sessionAffinity: ClientIP", (0, 1)),
+        ("sessionAffinity: None", "sessionAffinity: ClientIP", (0, 0)),
     ];
     for (from, to, expected) in table {
         let Content { mistakes, warnings, .. } = read("f.yaml", &GIVEN_OUT.replacen(from, to, 1));
         assert_eq!((mistakes.len(), warnings.len()), expected, "{to}: {mistakes:?} {warnings:?}");
+    }
+}
+
+#[test]
+fn a_mistake_in_the_data_of_a_secret_does_not_show_the_value() {
+    for data in ["stringData: {pin: 98765432}", "stringData: x98765432", "data: {pin: 98765432}"] {
+        let text = format!("{{apiVersion: v1, kind: Secret, metadata: {{name: a}}, {data}}}");
+        let errors = format!("{:?}", parse("a.yaml", &text).unwrap_err());
+        assert!(!errors.contains("98765432"), "{errors}");
     }
 }

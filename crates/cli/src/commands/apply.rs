@@ -121,8 +121,12 @@ fn deployments_among<'a>(client: &'a Client, given: &'a [Entry<'_>]) -> impl Ite
     })
 }
 
-/// Waits for a rollout. The time begins anew after the pull of an image.
+/// Waits for a rollout, unless it is paused. The time begins anew after the pull of an image.
 async fn follow_rollout(deployment: &Deployment<'_>, within_ms: u64) -> Result<(), CliError> {
+    if deployment.is_paused().await? {
+        print::note(format!("warning: deployment {:?} is paused, so its rollout is not waited for", deployment.name));
+        return Ok(());
+    }
     let mut pulls = Pulls::default();
     pulls.wait(deployment.client, deployment.namespace).await?;
     loop {
@@ -146,13 +150,6 @@ pub fn wait_for_rollouts<'a>(
         let is_rolling = |given: &&Manifest| matches!(&given.body, Body::Untyped(one) if matches!(one.kind(), "Deployment" | "DaemonSet"));
         let served = Served::find(client, given.iter().filter(is_rolling)).await?;
         for deployment in deployments_among(client, &served.entries) {
-            if deployment.is_paused().await? {
-                print::note(format!(
-                    "warning: deployment {:?} is paused, so its rollout is not waited for",
-                    deployment.name
-                ));
-                continue;
-            }
             follow_rollout(&deployment, within_ms).await?;
         }
         Ok(())

@@ -333,7 +333,9 @@ fn a_snapshot_keeps_rules_places_and_notices() {
     let (pod, uid) =
         state.pods.iter().find(|(_, pod)| pod.binding.is_some()).map(|(key, pod)| (key.clone(), pod.meta.uid)).unwrap();
     let events = vec![
-        Event::RulesChanged { rules: domain::profile::Profile::Kubernetes.rules() },
+        Event::RulesChanged {
+            rules: domain::profile::Rules { admits_pods: false, ..domain::profile::Profile::Kubernetes.rules() },
+        },
         Event::PodPlaceTaken { pod: pod.clone(), uid, predecessor: domain::id::Uid(1) },
         Event::PodPlaceKept { pod: pod.clone(), uid },
         Event::PodNoticed { pod, uid, notice: domain::notice::PodNotice::default() },

@@ -517,6 +517,7 @@ const fn rules() -> domain::profile::Rules {
         has_fixed_claim_templates: true,
         keeps_places: true,
         hides_unstarted_pods: true,
+        admits_pods: false,
     }
 }
 

@@ -13,8 +13,13 @@ use crate::print;
 /// A time may be this far in the future and still count as now.
 const AHEAD_MS_MAX: u64 = 5_000;
 
-/// Milliseconds since 1970.
+/// Milliseconds since 1970, on a monotonic clock.
 pub fn now_ms() -> u64 {
+    fault_hooks::true_ms()
+}
+
+/// Milliseconds since 1970, on the clock of the machine.
+pub fn wall_ms() -> u64 {
     unix_ms(SystemTime::now())
 }
 
@@ -22,7 +27,7 @@ static SHOWN_MS: OnceLock<u64> = OnceLock::new();
 
 /// The time up to which ages count: the present, or the moment of the past that this process shows.
 pub fn shown_ms() -> u64 {
-    SHOWN_MS.get().copied().unwrap_or_else(now_ms)
+    SHOWN_MS.get().copied().unwrap_or_else(wall_ms)
 }
 
 /// From now on, ages count up to this stamp of the cluster.

@@ -395,6 +395,7 @@ async fn a_process_of_the_host_is_who_its_security_context_says_and_so_is_what_j
         user: Some(1_000),
         group: Some(1_001),
         groups: Some(vec![1_002]),
+        has_default_seccomp: false,
         dropped_capabilities: u64::MAX,
         has_no_new: true,
     };

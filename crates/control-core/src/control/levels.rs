@@ -43,7 +43,9 @@ impl Control {
 
     /// The request that gives the cluster the rules of this server, as soon as the level allows it.
     fn rules_to_set(&self) -> Option<Call> {
-        let (draft, rules) = (self.leader.as_ref()?.draft()?, self.config.rules);
+        let draft = self.leader.as_ref()?.draft()?;
+        let mut rules = self.config.rules;
+        rules.admits_pods &= draft.event_level >= domain::admission::ADMISSION_SINCE;
         let is_due = draft.rules != rules && draft.event_level >= RULES_SINCE;
         is_due.then(|| Call::own(self.config.id, "server", Command::SetRules { rules }))
     }

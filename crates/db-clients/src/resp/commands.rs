@@ -60,6 +60,11 @@ impl Commands {
         self.write("prepared", 1)
     }
 
+    /// Its reply is 1 after [`Self::prepare`].
+    pub(super) fn is_prepared(&self) -> Command {
+        command(&["EXISTS", &self.key("prepared")])
+    }
+
     pub(super) fn append(&self, key: impl Display, value: impl Display) -> Command {
         command(&["RPUSH", &self.key(key), &value.to_string()])
     }

@@ -30,7 +30,9 @@ impl Link {
         if settings.target.tls != TlsMode::Require {
             return Self::new(stream).await;
         }
-        let stream = outbound::tls::connect_unverified(stream).await;
+        let stream =
+            outbound::tls::connect_unverified(stream, settings.certificate.as_ref().map(crate::Certificate::identity))
+                .await;
         Self::new(Box::new(stream.map_err(|error| Error::failed(error).context("beginning TLS"))?)).await
     }
 

@@ -6,12 +6,13 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use mysql_async::prelude::Queryable as _;
-use mysql_async::{Conn, OptsBuilder, Row, Value};
+use mysql_async::{ClientIdentity, Conn, DriverError, OptsBuilder, Row, SslOpts, Value};
 
 use super::{Dialect, Driver, Output};
 use crate::Settings;
 use crate::error::{Error, ErrorKind, Result, ServerRole};
 use crate::response::Status;
+use crate::target::TlsMode;
 
 /// MariaDB's serialization failure under `innodb_snapshot_isolation`.
 const ER_CHECKREAD: u16 = 1020;
@@ -49,16 +50,42 @@ impl Mysql {
             .client_found_rows(true)
             .user(Some(settings.target.user.as_deref().unwrap_or("root")))
             .pass(settings.password.as_deref());
-        let mut missing_database = None;
-        let mut connected = Conn::new(options.clone().db_name(settings.target.database.as_deref())).await;
-        if matches!(&connected, Err(mysql_async::Error::Server(error)) if error.code == ER_BAD_DB_ERROR) {
-            missing_database.clone_from(&settings.target.database);
-            connected = Conn::new(options).await;
-        }
-        match connected {
-            Ok(connection) => Ok(Self { connection, missing_database }),
-            Err(mysql_async::Error::Io(error)) => Err(Error::new(ErrorKind::Unreachable, error)),
-            Err(error) => Err(error.into()),
+        let identity = settings
+            .certificate
+            .clone()
+            .map(|own| ClientIdentity::new(own.chain.into_bytes().into(), own.key.into_bytes().into()));
+        let tls = SslOpts::default().with_danger_accept_invalid_certs(true).with_client_identity(identity);
+        let with_tls = || Self::log_in(options.clone().ssl_opts(tls.clone()), settings);
+        let connected = match settings.target.tls {
+            TlsMode::Require => with_tls().await,
+            TlsMode::Disable => Self::log_in(options.clone(), settings).await,
+            // MariaDB demands TLS with the error of a wrong password. A server without TLS counts each attempt at it against the host.
+            TlsMode::Prefer => match Self::log_in(options.clone(), settings).await {
+                Err(refusal) if may_demand_tls(&refusal) => match with_tls().await {
+                    Err(mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer)) => Err(refusal),
+                    secured => secured,
+                },
+                plain => plain,
+            },
+        };
+        connected.map_err(|error| match error {
+            mysql_async::Error::Io(error) => Error::new(ErrorKind::Unreachable, error),
+            mysql_async::Error::Driver(
+                error @ (DriverError::UnknownAuthPlugin { .. }
+                | DriverError::CleartextPluginDisabled
+                | DriverError::MysqlOldPasswordDisabled),
+            ) => Error::unsupported(error).context("the client lacks this way to log in"),
+            error => error.into(),
+        })
+    }
+
+    async fn log_in(options: OptsBuilder, settings: &Settings) -> mysql_async::Result<Self> {
+        let database = settings.target.database.clone();
+        match Conn::new(options.clone().db_name(database.as_deref())).await {
+            Err(mysql_async::Error::Server(error)) if error.code == ER_BAD_DB_ERROR => {
+                Ok(Self { connection: Conn::new(options).await?, missing_database: database })
+            }
+            connected => Ok(Self { connection: connected?, missing_database: None }),
         }
     }
 
@@ -141,6 +168,10 @@ impl Driver for Mysql {
     }
 }
 
+fn may_demand_tls(error: &mysql_async::Error) -> bool {
+    matches!(error, mysql_async::Error::Server(error) if [ER_ACCESS_DENIED_ERROR, ER_SECURE_TRANSPORT_REQUIRED].contains(&error.code))
+}
+
 /// In the text protocol, each cell is a string or NULL.
 fn cells(row: &Row) -> Vec<String> {
     (0..row.len())
@@ -162,7 +193,7 @@ impl From<mysql_async::Error> for Error {
     fn from(error: mysql_async::Error) -> Self {
         match error {
             mysql_async::Error::Server(error) if error.code == ER_SECURE_TRANSPORT_REQUIRED => {
-                Self::unsupported(error).context("the client of MySQL has no TLS")
+                Self::unsupported(error).context("the URL has sslmode=disable")
             }
             mysql_async::Error::Server(error) => Self::new(classify(error.code, &error.message), error),
             mysql_async::Error::Io(error) => Self::unknown(error),

@@ -37,7 +37,8 @@ impl Postgresql {
         });
         // With an empty password, a server that wants one rejects the login with its own code.
         config.password(settings.password.as_deref().unwrap_or_default());
-        let (client, mut connection) = Box::pin(config.connect_raw(stream, Connector)).await?;
+        let (client, mut connection) =
+            Box::pin(config.connect_raw(stream, Connector(settings.certificate.clone()))).await?;
 
         let (sender, warning) = mpsc::channel(1);
         tokio::spawn(async move {

@@ -8,7 +8,9 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_postgres::tls::{ChannelBinding, TlsConnect, TlsStream};
 
-pub(super) struct Connector;
+use crate::Certificate;
+
+pub(super) struct Connector(pub(super) Option<Certificate>);
 
 pub(super) struct Stream(tokio_rustls::client::TlsStream<TcpStream>);
 
@@ -18,7 +20,9 @@ impl TlsConnect<TcpStream> for Connector {
     type Future = Pin<Box<dyn Future<Output = io::Result<Stream>> + Send>>;
 
     fn connect(self, stream: TcpStream) -> Self::Future {
-        Box::pin(async move { outbound::tls::connect_unverified(stream).await.map(Stream) })
+        Box::pin(async move {
+            outbound::tls::connect_unverified(stream, self.0.as_ref().map(Certificate::identity)).await.map(Stream)
+        })
     }
 }
 

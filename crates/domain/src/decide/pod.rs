@@ -31,8 +31,13 @@ fn find<'a>(state: &'a State, key: &Key, uid: Option<&Name>) -> Result<&'a Arc<P
 /// Creates a bare pod. Of an existing pod, only labels, annotations and finalizers can change.
 pub(super) fn apply(state: &State, key: &Key, template: &Arc<Template>) -> Decision {
     let Some(pod) = state.pods.get(key) else {
+        if let Some(refusal) = state.pod_refusal(&key.namespace, template) {
+            return Err(Rejection::NotAdmitted(Box::new(refusal)));
+        }
         return Ok(vec![Event::BarePodCreated { pod: key.clone(), template: Arc::clone(template) }]);
     };
+    let was_limited = pod.template.annotations.contains_key(&crate::admission::LIMITED.into());
+    let template = &if was_limited { state.with_default_resources(key, template) } else { Arc::clone(template) };
     let invalid = |field, rule| Err(Rejection::Invalid { kind: "pod", name: key.name.to_string(), field, rule });
     // A pod is shown with its claims in place of the volumes of its template.
     let claim = |own: &PodClaim| NamedClaim { volume: own.volume.clone(), claim: own.claim.name.clone() };

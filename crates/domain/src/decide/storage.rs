@@ -3,6 +3,7 @@
 use super::pod::refuse_new_finalizers;
 use super::{Decision, not_found};
 use crate::address;
+use crate::admission::Admission;
 use crate::command::Rejection;
 use crate::config::Blob;
 use crate::draft::{class_of, class_or_default};
@@ -32,6 +33,9 @@ pub(super) fn apply_claim(
     let finalized = || Event::ClaimFinalizersChanged { claim: key.clone(), finalizers: finalizers.to_vec() };
     let Some(claim) = state.claims.get(key) else {
         let spec = ClaimSpec { class: class_or_default(state, spec.class.as_ref()), ..spec.clone() };
+        if let Some(mut admission) = Admission::of(state, &key.namespace) {
+            admission.admit_claim(&spec).map_err(|refusal| Rejection::NotAdmitted(Box::new(refusal)))?;
+        }
         let mut events = vec![Event::ClaimCreated { claim: key.clone(), labels, spec, annotations }];
         events.extend((!finalizers.is_empty()).then(finalized));
         return Ok(events);

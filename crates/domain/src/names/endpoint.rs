@@ -52,6 +52,8 @@ pub struct NamedService {
     pub selector: Labels,
     /// Whether the selected pods are named even if they are not ready.
     pub publish_not_ready: bool,
+    /// Whether a client stays with one pod.
+    pub has_client_affinity: bool,
 }
 
 /// The data of a pod that its endpoints depend on.
@@ -167,6 +169,7 @@ impl NamedService {
             pods: OrdMap::new(),
             selector: service.spec.selector.clone(),
             publish_not_ready: service.spec.publish_not_ready,
+            has_client_affinity: service.spec.has_client_affinity(),
         }
     }
 

@@ -2,6 +2,7 @@
 
 use super::{NamedPod, NamedService, Names};
 use crate::id::{Key, Revision};
+use crate::network_policy::Isolation;
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use std::sync::Arc;
@@ -23,6 +24,10 @@ pub struct NamesUpdate {
     pub pods: Vec<(Key, Arc<NamedPod>)>,
     /// Pods that are gone, or that no service asks for any more.
     pub gone_pods: Vec<Key>,
+    /// Network policies that are new or different.
+    pub isolations: Vec<(Key, Arc<Isolation>)>,
+    /// Network policies that are gone.
+    pub gone_isolations: Vec<Key>,
 }
 
 impl Names {
@@ -37,6 +42,10 @@ impl Names {
         for (key, pod) in as_changes(update.gone_pods, update.pods) {
             self.put_pod(&key, pod);
         }
+        for key in &update.gone_isolations {
+            self.isolations.remove(key);
+        }
+        self.isolations.extend(update.isolations);
         self.revision = update.revision;
         !update.has_more
     }
@@ -51,6 +60,9 @@ impl Names {
         news.extend(gone_pods.chunks(objects_max).map(|keys| NamesUpdate { gone_pods: keys.to_vec(), ..none() }));
         news.extend(services.chunks(objects_max).map(|some| NamesUpdate { services: some.to_vec(), ..none() }));
         news.extend(pods.chunks(objects_max).map(|some| NamesUpdate { pods: some.to_vec(), ..none() }));
+        let (isolations, gone) = changes(known.map(|known| &known.isolations), &self.isolations);
+        news.extend(gone.chunks(objects_max).map(|keys| NamesUpdate { gone_isolations: keys.to_vec(), ..none() }));
+        news.extend(isolations.into_iter().map(|one| NamesUpdate { isolations: vec![one], ..none() }));
         numbered(news.into_iter(), self.revision, known.is_none())
     }
 

@@ -25,7 +25,9 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
         events.extend(slots.iter().flat_map(surplus).chain(outdated(set, &slots)));
     }
     let is_empty = |slot: &&Slot<'_>| slot.fit == Fit::Wanted && slot.pods.is_empty() && events.is_empty();
-    let missing: Vec<NodeName> = slots.iter().filter(is_empty).take(pods_max).map(|slot| slot.node.clone()).collect();
+    let mut missing: Vec<NodeName> =
+        slots.iter().filter(is_empty).take(pods_max).map(|slot| slot.node.clone()).collect();
+    missing.truncate(state.admitted_pods(&key.namespace, &set.spec.template, missing.len()));
     events.truncate(pods_max);
     draft.count_work(CALL_WORK * slots.len() as u64);
     draft.record_all(events);

@@ -157,6 +157,7 @@ impl<'a> Attempts<'a> {
         if count == 0 || is_draining || is_resting || self.state.predecessors(self.key).next().is_some() {
             return Vec::new();
         }
+        let count = self.state.admitted_pods(&self.key.namespace, &self.job.spec.template, count);
         if !spec.is_indexed {
             return vec![None; count];
         }

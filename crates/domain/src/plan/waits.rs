@@ -63,6 +63,8 @@ pub(crate) enum Awaited {
     Strays(Name),
     /// The labels, the taints or the state of any node.
     NodeFacts,
+    /// The objects that decide about the admission of pods in a namespace, or in all if that is empty.
+    Admission(Name),
 }
 
 /// The objects that planners have to check again.
@@ -84,6 +86,7 @@ pub(crate) struct Dirty {
 #[allow(clippy::too_many_lines, reason = "a table")]
 pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Awaited>) {
     note_relatives(state, event, changes);
+    changes.extend(changed_admission(state, event).map(Awaited::Admission));
     match event {
         Event::EventLevelRaised { .. } => changes.push(Awaited::Level),
         Event::SetUpdated { set, spec, .. } => note_set(state, set, spec, changes),
@@ -234,6 +237,25 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
     }
 }
 
+/// The namespace in which an event may let a pod or a claim be admitted.
+fn changed_admission(state: &State, event: &Event) -> Option<Name> {
+    let with_quota = |key: &Key| state.has_quota(&key.namespace).then(|| key.namespace.clone());
+    match event {
+        _ if !state.rules.admits_pods => None,
+        Event::RulesChanged { .. } => Some(Name::default()),
+        Event::NamespaceApplied { namespace, .. } => Some(namespace.clone()),
+        Event::StoredApplied { kind, object, .. } | Event::StoredRemoved { kind, object } => {
+            crate::admission::KINDS.contains(kind).then(|| object.namespace.clone())
+        }
+        Event::PodReported { pod, status, .. } if matches!(status.phase, Phase::Failed | Phase::Succeeded) => {
+            with_quota(pod)
+        }
+        Event::PodRemoved { pod, .. } | Event::PodEnded { pod, .. } => with_quota(pod),
+        Event::ClaimRemoved { claim, .. } => with_quota(claim),
+        _ => None,
+    }
+}
+
 fn csi_attachments_of(state: &State, volume: &VolumeName) -> Option<Awaited> {
     state.volumes.get(volume)?.is_csi().then(|| Awaited::CsiAttachments(volume.clone()))
 }
@@ -363,9 +385,19 @@ impl Dirty {
             Awaited::NodeFacts => {
                 self.workloads[WorkloadKind::DaemonSet].extend(state.workloads[WorkloadKind::DaemonSet].keys().cloned())
             }
+            Awaited::Admission(namespace) => self.wake_creators(state, &namespace),
             Awaited::Level => *self = Self::all(state),
             Awaited::Object(kind, key, before) => self.wake_relatives(state, kind, &key, before.as_deref()),
             Awaited::Owner(uid) => self.collected.extend(state.dependents(uid).map(|(_, key)| key.clone())),
+        }
+    }
+
+    /// Wakes the objects that create pods in a namespace, or in all if that is empty.
+    fn wake_creators(&mut self, state: &State, namespace: &Name) {
+        let only = Some(namespace).filter(|namespace| !namespace.as_str().is_empty());
+        self.sets.extend(state.keys(ObjectKind::StatefulSet, only));
+        for kind in [WorkloadKind::ReplicaSet, WorkloadKind::DaemonSet, WorkloadKind::Job] {
+            self.workloads[kind].extend(state.keys(kind.kind(), only));
         }
     }
 

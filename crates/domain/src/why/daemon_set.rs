@@ -1,6 +1,6 @@
 //! Why a daemon set is as it is.
 
-use super::workload::waits_for;
+use super::workload::{not_admitted, waits_for};
 use super::{Explanation, Reason, pod};
 use crate::daemon_set::{Fit, Slot, has_revision};
 use crate::draft::display_name;
@@ -26,6 +26,11 @@ pub(super) fn explain(state: &State, key: &Key, set: &Workload) -> Explanation {
     let surplus = pods.filter(|(fit, (_, pod))| *fit == Fit::Unfit || pod.deletion.is_some());
     if let Some((_, surplus)) = surplus.min_by_key(|(_, (_, pod))| pod.hold.is_none()) {
         return waits_for(state, &name, Reason::WaitsForPodToGo, "is gone", surplus);
+    }
+    if wanted().any(|slot| slot.pods.is_empty())
+        && let Some(refusal) = state.pod_refusal(&key.namespace, &set.spec.template)
+    {
+        return not_admitted(&name, &refusal);
     }
     let (count, revision) = (wanted().count(), set.revision_label());
     let updated = wanted().filter_map(Slot::daemon).filter(|(_, pod)| has_revision(pod, set, &revision)).count();

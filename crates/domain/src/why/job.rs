@@ -1,6 +1,6 @@
 //! Why a job or a cron job is as it is.
 
-use super::workload::waits_for;
+use super::workload::{not_admitted, waits_for};
 use super::{Exit, Explanation, Reason, pod, seconds};
 use crate::cron::{ACTIVE_JOBS_MAX, Concurrency, time_text};
 use crate::draft::display_name;
@@ -41,7 +41,10 @@ pub(super) fn explain_job(state: &State, key: &Key, job: &Workload) -> Explanati
             let sentence = format!("{name} waits for {pause} after a failure before it makes a pod: {counts}");
             Explanation { since_ms: run.backs_off_since_ms, exits, ..said(Reason::WaitsToMakePod, sentence) }
         }
-        (None, None, None) => said(Reason::AsWanted, format!("{name} is active: {counts}")),
+        (None, None, None) => match state.pod_refusal(&key.namespace, &job.spec.template) {
+            Some(refusal) if live().next().is_none() => not_admitted(&name, &refusal),
+            Some(_) | None => said(Reason::AsWanted, format!("{name} is active: {counts}")),
+        },
     }
 }
 

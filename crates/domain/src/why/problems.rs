@@ -107,6 +107,7 @@ fn summary(state: &State, key: &Key, explanation: &Explanation) -> Option<String
             return (!is_listed).then(|| "waits until a pod is gone".to_owned());
         }
         Reason::WaitsToMakePod => "waits before it creates a pod".to_owned(),
+        Reason::PodNotAdmitted => "admission refuses its next pod".to_owned(),
         Reason::NameIsTaken => "the name of one of its pods belongs to another pod".to_owned(),
         Reason::RolloutPaused => "its rollout is paused".to_owned(),
         Reason::ClaimInUse => "not deleted yet: a pod uses it".to_owned(),

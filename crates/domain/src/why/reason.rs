@@ -61,6 +61,8 @@ reasons! {
     RolloutPartitioned,
     /// Pods that are made anew by hand get the new revision, as it was told.
     RolloutByHand,
+    /// Admission refuses its next pod, or a claim of that.
+    PodNotAdmitted,
 
     // Jobs and cron jobs.
     /// Too many of its pods have failed, or it was active for too long.

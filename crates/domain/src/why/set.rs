@@ -1,6 +1,6 @@
 //! Why a set is as it is, and why a pod that it wants is not there.
 
-use super::workload::waits_for;
+use super::workload::{not_admitted, waits_for};
 use super::{Exit, Explanation, Reason, claim, pod};
 use crate::draft::display_name;
 use crate::driver::REASON_VOLUME_PENDING;
@@ -71,7 +71,7 @@ pub fn obstacle(state: &State, key: &Key, set: &Set) -> Option<Explanation> {
             None
         }
         (Reason::WaitsToMakePod, inner) => inner,
-        (Reason::NameIsTaken | Reason::RolloutPaused, _) => Some(why),
+        (Reason::NameIsTaken | Reason::RolloutPaused | Reason::PodNotAdmitted, _) => Some(why),
         _ => None,
     }
 }
@@ -110,6 +110,9 @@ fn explain_kept(state: &State, key: &Key, set: &Set, ordinal: Ordinal) -> Option
         None => {
             let waits = format!("statefulset {name} waits before it creates pod {}", pod_key.name);
             let Some(claim) = going_claim(state, key, set, ordinal) else {
+                if let Some(refusal) = crate::plan::stateful_set::refusal(state, key, set, ordinal) {
+                    return Some(not_admitted(&format!("statefulset {name}"), &refusal));
+                }
                 return Some(Explanation { reason: Reason::WaitsToMakePod, sentence: waits, ..Explanation::default() });
             };
             let inner = claim::explain(state, &claim).unwrap_or_default();

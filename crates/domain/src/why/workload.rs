@@ -38,7 +38,14 @@ pub(super) fn explain_replica_set(state: &State, key: &Key, set: &Workload) -> E
     let name = format!("replicaset {}", display_name(key));
     let pods: Vec<_> = state.pods_of(key, set).collect();
     let strays: Vec<_> = state.strays_of_set(key, set).into_iter().collect();
-    explain_pods(state, &name, set, &pods, &strays, state.silent_place_keeper(key, state.governing_spec(key, set)))
+    explain_pods(
+        state,
+        &name,
+        (key, set),
+        &pods,
+        &strays,
+        state.silent_place_keeper(key, state.governing_spec(key, set)),
+    )
 }
 
 pub(super) fn explain_deployment(state: &State, key: &Key, deployment: &Workload) -> Explanation {
@@ -58,7 +65,7 @@ pub(super) fn explain_deployment(state: &State, key: &Key, deployment: &Workload
         return Explanation { reason: Reason::RolloutPaused, sentence, ..Explanation::default() };
     }
     old.extend(strays);
-    explain_pods(state, &name, deployment, &new, &old, state.silent_place_keeper(key, &deployment.spec))
+    explain_pods(state, &name, (key, deployment), &new, &old, state.silent_place_keeper(key, &deployment.spec))
 }
 
 /// Explains a workload by a pod that it waits for.
@@ -74,6 +81,12 @@ pub(super) fn waits_for(
     Explanation { reason, sentence, blocking: Some((ObjectKind::Pod, key.clone())), ..inner }
 }
 
+/// Explains a workload whose next pod admission refuses.
+pub(super) fn not_admitted(name: &str, refusal: &crate::admission::Refusal) -> Explanation {
+    let sentence = format!("{name} cannot create its next pod: {refusal}");
+    Explanation { reason: Reason::PodNotAdmitted, sentence, ..Explanation::default() }
+}
+
 type Pods<'a> = [(&'a Key, &'a Arc<Pod>)];
 
 /// Explains a workload by its first pod that is in the way. `old` has those of former templates and replica sets.
@@ -81,7 +94,7 @@ type Pods<'a> = [(&'a Key, &'a Arc<Pod>)];
 fn explain_pods(
     state: &State,
     name: &str,
-    workload: &Workload,
+    (key, workload): (&Key, &Workload),
     new: &Pods<'_>,
     old: &Pods<'_>,
     silent: Option<(&Key, &Arc<Pod>)>,
@@ -98,6 +111,11 @@ fn explain_pods(
         return waits(Reason::WaitsForPod, "is available", unwell);
     }
     let count = new.iter().filter(|(_, pod)| pod.is_replica()).count();
+    if count < wanted as usize
+        && let Some(refusal) = state.pod_refusal(&key.namespace, &workload.spec.template)
+    {
+        return not_admitted(name, &refusal);
+    }
     if let Some(silent) = silent.filter(|_| count < wanted as usize) {
         return waits(Reason::WaitsForPod, "returns or is gone", &silent);
     }

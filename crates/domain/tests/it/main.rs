@@ -2,6 +2,7 @@
 //! compiled faster than many.
 
 mod access;
+mod admission;
 mod affinity;
 mod api_access;
 mod bare_pods;
@@ -24,6 +25,7 @@ mod leaving;
 mod limits;
 mod names;
 mod namespaces;
+mod network_policies;
 mod node_ports;
 mod notes;
 mod precondition;

@@ -85,6 +85,7 @@ fn report(story: &mut Story, pod: &str, status: PodStatus) {
 fn case(reason: Reason) -> Case {
     match reason {
         Reason::AsWanted => (running(set(3)), ObjectKind::StatefulSet, "web"),
+        Reason::PodNotAdmitted => (crate::admission::without_account(), ObjectKind::StatefulSet, "web"),
         Reason::RollCall => (crate::roll_call::restored(&running(set(3))), ObjectKind::Node, "n1"),
         Reason::FormerCopyMayRun => {
             let mut story = force_deleted("web-2");

@@ -111,7 +111,9 @@ pub(super) fn hold(trace: &Trace, pods: &DataPods) -> Option<(Hold, [String; 2])
     };
     let sentences = [
         format!("while {node} was away, {held} stayed on hold{during}"),
-        format!("after {node} was deleted, {after}{back}"),
+        format!(
+            "after {node} was deleted, {after}{back}; Kubernetes waits at least 40 s before it deletes such pods, and 6 minutes before it detaches their volumes"
+        ),
     ];
     Some((Hold { writes_went_on: times.map(|_| went_on), until_ready: ready }, sentences))
 }

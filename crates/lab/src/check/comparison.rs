@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use clap::ValueEnum as _;
 use console::error::CliError;
 use console::print::some_names;
 use serde::{Deserialize, Serialize};
@@ -14,12 +15,13 @@ use super::row::Row;
 use super::values::Values;
 use crate::rate::Rate;
 use crate::report::RESULT_FILE;
+use crate::verdict::Status;
 
 pub(super) const COLUMNS: [&str; 4] = ["Event", "Before", "After", "Change"];
 /// An outage is slower if it is half as long again, and so much longer besides. Less is the noise of probes and of the machine.
 const SLOWER_BY_MS: u64 = 2_000;
-/// So few failed runs do not show that an event always fails, so its mend needs as many passes.
-const SHORT_COUNT: u32 = 3;
+/// The passes that prove a fix for an event whose result depends on the last flush.
+const PASSES_BY_CHANCE: u32 = 3;
 const KEYS_NAMED_MAX: usize = 20;
 
 /// The results of an earlier check.
@@ -48,6 +50,8 @@ struct Outcome {
     runs: u16,
     #[serde(default)]
     failed_runs: u16,
+    #[serde(default)]
+    earlier_events: Vec<String>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -148,11 +152,26 @@ impl Earlier {
     /// How many passes show that an event is mended. It is 0 unless the event has failed or was undecided.
     pub(super) fn runs_to_prove(&self, event: Event) -> u32 {
         let is_open = |row: &&Outcome| matches!(row.conclusion.as_str(), "wrong" | "undecided");
-        let times = |row: &Outcome| match row.has_failed() && u32::from(row.runs) <= SHORT_COUNT {
-            true => row.rate().times().max(SHORT_COUNT),
-            false => row.rate().times(),
+        // One failed run does not show that a crash or a power loss always fails.
+        let least = |row: &Outcome| {
+            if row.has_failed() && row.runs <= 1 && event.quick_runs() > 1 { PASSES_BY_CHANCE } else { 1 }
         };
-        self.row(event).filter(is_open).map_or(0, times)
+        self.row(event).filter(is_open).map_or(0, |row| row.rate().times().max(least(row)))
+    }
+
+    /// The events that the installation had passed before this one failed.
+    pub(super) fn events_before(&self, event: Event) -> impl Iterator<Item = Event> {
+        let names = self.row(event).into_iter().flat_map(|row| &row.earlier_events);
+        names.filter_map(|name| Event::from_str(name, false).ok())
+    }
+
+    /// Whether a row has failed, so that a change may be a fix.
+    pub(super) fn has_failure(&self) -> bool {
+        self.rows.iter().any(Outcome::has_failed)
+    }
+
+    pub(super) fn has_other_values(&self, target: &Target) -> bool {
+        self.values.as_ref().is_some_and(|earlier| !earlier.differing_keys(&target.values).is_empty())
     }
 
     pub(super) fn compare(&self, rows: &[Row], target: &Target, profile: &str) -> serde_json::Result<Comparison> {
@@ -184,6 +203,12 @@ impl Earlier {
             |one: &&Outcome| one.conclusion != "notTried" && rows.iter().all(|row| row.event.to_string() != one.event);
         let left_out: Vec<&str> = self.rows.iter().filter(is_left_out).map(|one| one.event.as_str()).collect();
         notes.extend((!left_out.is_empty()).then(|| format!("not tried again: {}", some_names(left_out))));
+        let mut failed = rows.iter().filter(|row| row.status() == Status::WRONG).map(|row| row.event);
+        if target.adopts_fix && failed.next() == Some(Event::Upgrade) && failed.next().is_none() {
+            notes.push(
+                "only the upgrade from the earlier values fails, so the fix is one for new installations".to_owned(),
+            );
+        }
         let earlier_profile = self.profile.as_deref().unwrap_or("quick");
         notes.extend(
             (earlier_profile != profile).then(|| format!("the earlier check had the profile {earlier_profile}")),

@@ -5,7 +5,7 @@
 //! The stage begins with a scenario that only installs the chart. It then gets one with a load and picks, which saves a second
 //! installation.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,16 +22,18 @@ use trace::kept::SecretValue;
 use super::entrance::{self, Entrance};
 use super::logins::{self, Login};
 use super::operator::Operator;
-use super::pods::{self, DataPods};
+use super::pods::{self, Companion, DataPods};
 use super::scenario_builder::{self, OWN_SECRET, ScenarioBuilder};
 use super::stages::{READY_MS_DEFAULT, Stages, once_settled};
+use super::untried::{self, Untried};
 use super::values::Values;
-use super::{Job, liveness, progress};
+use super::{Job, liveness, progress, transports};
 use crate::report::output;
 use crate::report::secrets::{credentials_among, values_in_state};
 use crate::run::disks::DiskFaults;
-use crate::run::installed::{Installed, Probe};
+use crate::run::installed::{Installed, Probe, Refusal};
 use crate::run::objects::{Objects, POD, name, namespace, workload_name};
+use crate::scenario::entrance::ApplicationPod;
 use crate::scenario::planned::PlannedStep;
 use crate::scenario::words::Words;
 use crate::scenario::writing;
@@ -61,6 +63,8 @@ pub(super) struct Target {
     pub(super) pods: DataPods,
     pub(super) operator: Option<Operator>,
     pub(super) login: Login,
+    /// That of the clients, with the name of its Secret.
+    pub(super) certificate: Option<(String, db_clients::Certificate)>,
     /// `None` if the roles are unknown.
     pub(super) primaries: Option<Vec<String>>,
     /// Whether each primary has only a part of the data.
@@ -72,6 +76,16 @@ pub(super) struct Target {
     /// Whether pods have networks of their own.
     pub(super) has_networks: bool,
     pub(super) entrance: Option<Entrance>,
+    pub(super) application: ApplicationPod,
+    /// The pods of the entrance, if it is a proxy or a Sentinel.
+    pub(super) proxies: Vec<String>,
+    /// The other workloads that the events for all pods hit.
+    pub(super) companions: Vec<Companion>,
+    /// All pods that are meant to run for good, by [their lasting names](untried::lasting_pods).
+    pub(super) lasting_pods: BTreeSet<String>,
+    pub(super) untried: Vec<Untried>,
+    /// Whether the upgrade begins with the values of the check of `--compare`.
+    pub(super) adopts_fix: bool,
     /// The time by which a liveness probe that is not known to work would have ended its container.
     pub(super) liveness_deadline: Option<liveness::Deadline>,
     pub(super) found: Vec<Found>,
@@ -95,15 +109,30 @@ impl Target {
         self.primaries.as_ref().unwrap_or(&self.pods.names)
     }
 
-    /// The target after an upgrade to `release`. `new` is that of an installation of it.
-    pub(super) fn after_upgrade(&self, new: &Self, release: &Stages) -> Result<Self, CliError> {
+    /// The target after an upgrade to `release`. `new` is that of an installation of it. The application keeps its entrance, unless
+    /// the user has named the new one.
+    pub(super) fn after_upgrade(
+        &self,
+        new: &Self,
+        release: &Stages,
+        is_entrance_named: bool,
+    ) -> Result<Self, CliError> {
         let protocol =
             |target: &Self| target.pods.protocol.as_ref().map(|(protocol, _)| protocol.name.replace("rediss", "redis"));
         if protocol(self) != protocol(new) {
             return Err(CliError::refused("the database has another protocol after the upgrade"));
         }
-        // An application keeps its way in if the new release shows it no other.
-        let mut next = Self { entrance: new.entrance.clone().or_else(|| self.entrance.clone()), ..new.clone() };
+        let (first, second) = if is_entrance_named { (new, self) } else { (self, new) };
+        let entrance = first.entrance.clone().or_else(|| second.entrance.clone());
+        let mut next = Self { entrance, application: self.application.clone(), ..new.clone() };
+        if let Some(fresh) = new.entrance.as_ref().filter(|fresh| next.entrance.as_ref() != Some(fresh)) {
+            next.notes = vec![format!(
+                "the application kept its entrance, although a new installation has {}; --entrance moves it there",
+                fresh.words()
+            )];
+        } else {
+            next.notes.clear();
+        }
         // A chart may have drawn it at random for each installation.
         if let Some((password, old)) = next.login.password.as_mut().zip(self.login.password.as_ref())
             && password.secret.is_none()
@@ -124,7 +153,10 @@ impl Target {
                 some_names(left_out),
                 "they may have data, too; --selector checks them",
             ));
-            self.notes.push(format!("these pods may have data, too, and were not checked: {}", some_names(left_out)));
+            self.notes.push(format!(
+                "these pods may have data of their own, which was not checked: {}",
+                some_names(left_out)
+            ));
         }
         if !other_servers.is_empty() {
             self.found.push(Found::new("left out", some_names(other_servers), "another database; --port checks it"));
@@ -149,6 +181,7 @@ impl Discovery<'_> {
         let state = self.state()?;
         let objects = self.installed.objects_of(&state);
         let mut target = Target {
+            adopts_fix: self.job.adopts_fix,
             has_volumes: !state.volumes.is_empty(),
             has_networks: self.installed.has_networks(),
             disk_faults: DiskFaults::from_state(&state),
@@ -178,7 +211,10 @@ impl Discovery<'_> {
         }
         match (&client, self.first.filter(|_| !self.is_former())) {
             // All rows must measure the same way in.
-            (_, Some(first)) => target.entrance.clone_from(&first.entrance),
+            (_, Some(first)) => {
+                target.entrance.clone_from(&first.entrance);
+                target.application.clone_from(&first.application);
+            }
             (Some((load, probe)), None) => Box::pin(entrance::find(self, &objects, (load, probe), &mut target)).await?,
             (None, None) if !target.pods.has_service => {
                 target
@@ -187,7 +223,13 @@ impl Discovery<'_> {
             }
             (None, None) => {}
         }
+        target.companions = match self.first.filter(|_| !self.is_former()) {
+            Some(first) => first.companions.clone(),
+            None => pods::companions(&objects, &target.pods, &target.proxies),
+        };
         if self.first.is_none() {
+            target.lasting_pods = untried::lasting_pods(&state);
+            target.untried.extend(untried::of_installation(&state));
             target.values = Values::of(&objects, self.release.manifests())?;
             target.liveness_deadline = Box::pin(liveness::deadline(self.installed, &state, &target)).await;
             let latest_ms = duration::now_ms() + liveness::WAIT_MS_MAX;
@@ -266,32 +308,61 @@ impl Discovery<'_> {
             bytes: password.value.clone().into(),
         }));
         let began = Instant::now();
-        let mut reasons = BTreeMap::new();
-        let mut open: Vec<usize> = (0..attempts.len()).collect();
-        while !open.is_empty() && began.elapsed() < HANDSHAKE_WITHIN {
-            for index in std::mem::take(&mut open) {
-                let (login, pod, container) = &attempts[index];
+        let transports = transports::candidates(objects, &pods.namespace, protocol);
+        let mut refusals = BTreeMap::<(usize, usize), Refusal>::new();
+        // The numbers of the transport and of the login.
+        let mut open: Vec<(usize, usize)> =
+            (0..transports.len()).flat_map(|way| (0..attempts.len()).map(move |index| (way, index))).collect();
+        // The server is up when it has rejected all logins of one transport.
+        let is_decided =
+            |open: &[(usize, usize)]| (0..transports.len()).any(|way| open.iter().all(|(own, _)| *own != way));
+        while !is_decided(&open) && began.elapsed() < HANDSHAKE_WITHIN {
+            for (way, index) in std::mem::take(&mut open) {
+                let (transport, (login, pod, container)) = (&transports[way], &attempts[index]);
+                let has_plain_answer = refusals.iter().any(|((way, _), refusal)| *way == 0 && refusal.is_final);
+                if has_plain_answer && transport.protocol != protocol.name {
+                    open.push((way, index));
+                    continue;
+                }
                 target.login = login.clone();
+                target.certificate.clone_from(&transport.certificate);
+                target.pods.protocol.iter_mut().for_each(|(own, _)| own.name.clone_from(&transport.protocol));
                 let (load, probe) = self.probe(target)?;
                 match self.installed.greet(&probe, &format!("{}/{pod}", pods.namespace), container).await {
                     Ok(status) => {
                         target.is_sharded = status["sharded"] == true;
                         target.found.extend(describe(login, pod, &status));
+                        target.found.extend(
+                            (way > 0)
+                                .then(|| Found::new("transport", transport.words(protocol), "the server needs it")),
+                        );
                         return Ok((load, probe));
                     }
                     Err(refusal) => {
-                        open.extend((!refusal.is_final).then_some(index));
-                        reasons.insert(index, format!("{}: {}", login.describe(), refusal.reason));
+                        open.extend((!refusal.is_final).then_some((way, index)));
+                        refusals.insert((way, index), refusal);
                     }
                 }
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }
-        let mut details: Vec<String> = reasons.into_values().collect();
-        let error = if open.is_empty() {
+        let line = |((way, index), refusal): (&(usize, usize), &Refusal)| {
+            let transport = transports[*way].words(protocol);
+            let comma = if transport.is_empty() { "" } else { ", " };
+            format!("{}{comma}{transport}: {}", attempts[*index].0.describe(), refusal.reason)
+        };
+        let mut details: Vec<String> = refusals.iter().map(line).collect();
+        let error = if let Some(refusal) = refusals.values().find(|refusal| refusal.is_of_client) {
+            CliError::usage(format!(
+                "the client of {} cannot check {}: {}",
+                protocol.name, pods.names[0], refusal.reason
+            ))
+            .hint("--recipe uses a client of the image")
+        } else if is_decided(&open) {
             details.extend(logins::secret_keys(objects, &pods.namespace));
-            CliError::usage(format!("{} rejected every login", pods.names[0]))
-                .hint("name one with --user, --password-secret SECRET/KEY or --password, and --database")
+            CliError::usage(format!("{} rejected every login", pods.names[0])).hint(
+                "name one with --user, --password-secret SECRET/KEY or --password, and --database; a certificate must be in a Secret, as tls.crt and tls.key",
+            )
         } else {
             CliError::usage(format!("{} does not respond to the protocol {}", pods.names[0], protocol.name))
                 .hint("--protocol, --port and --recipe name another; with --protocol none, no data is checked")
@@ -304,7 +375,7 @@ impl Discovery<'_> {
         let source = ScenarioBuilder { job: self.job, release: self.release, target, next: None }.of_stage()?;
         let load = Scenario::parse(&source, "", &BTreeMap::new()).map_err(CliError::usage)?.loads.remove(0);
         let probe = Probe::new(&load, target.login.password.as_ref().map(|password| password.value.clone()))?;
-        Ok((load, probe))
+        Ok((load, probe.with_certificate(target.certificate.clone().map(|(_, certificate)| certificate))))
     }
 
     async fn find_primaries(&self, probe: Option<&Probe>, target: &mut Target) -> Result<(), CliError> {

@@ -15,7 +15,9 @@ use tokio::time::Instant;
 
 use super::discovery::{Discovery, Found, LOOK_EVERY, Target};
 use super::flags::NamedEntrance;
+use super::peer::{Closed, Policies};
 use super::services::{Candidate, Kind, candidates};
+use super::untried::Untried;
 use crate::run::installed::{Application, Probe, Refusal, TRIAL_VALUES};
 use crate::run::objects::Objects;
 use crate::scenario::Load;
@@ -40,13 +42,19 @@ pub(super) struct Entrance {
 
 impl Entrance {
     fn of(candidate: &Candidate, target: &Target) -> Self {
+        let domain =
+            target.application.namespace.as_ref().map(|_| format!(".{}", target.pods.namespace)).unwrap_or_default();
         let parameters = match candidate.kind {
             Kind::Sentinel => "sentinel=*&target_session_attrs=primary",
             // A proxy may send the question about the role to a replica, and a shard passes writes on.
             _ if candidate.kind == Kind::Proxy || target.is_sharded => "",
             _ => "target_session_attrs=primary",
         };
-        Self { hosts: candidate.hosts.clone(), port: candidate.port, parameters }
+        Self {
+            hosts: candidate.hosts.iter().map(|host| format!("{host}{domain}")).collect(),
+            port: candidate.port,
+            parameters,
+        }
     }
 
     /// With the protocol and the login of `target`.
@@ -76,13 +84,22 @@ pub(super) async fn find(
     let mut candidates = candidates(objects, target);
     let recipe = target.pods.protocol.as_ref().and_then(|(protocol, _)| protocol.recipe.as_ref());
     let ignores_address = recipe.is_some_and(|recipe| !recipe.takes_address());
+    let (state, data) = (discovery.installed.state()?, target.pods.clone());
+    let policies = Policies::of(&state, &data, target.has_networks);
+    let trial = Trial { discovery, load, probe, policies: &policies, next_value: TRIAL_VALUES.start };
     let chosen = match &discovery.job.args.database.entrance {
         Some(NamedEntrance::None) => Err("--entrance is none".to_owned()),
         Some(_) if ignores_address => return Err(CliError::usage("--entrance: the recipe does not write to $POD_IP")),
         Some(NamedEntrance::Host { name, port }) => match named(&candidates, name, *port) {
-            Some(candidate) => Ok((candidate, "--entrance")),
+            Some(candidate) => {
+                target.application = policies.choose(std::slice::from_ref(&candidate));
+                match policies.closed(&candidate, &target.application) {
+                    Some(closed) => settle_for_closed(candidate, &closed, target),
+                    None => Ok((candidate, "--entrance")),
+                }
+            }
             // The release before an upgrade may have other Services.
-            None if discovery.is_former() => Trial::new(discovery, load, probe).choose(candidates, target).await,
+            None if discovery.is_former() => trial.choose(candidates, target).await,
             None => {
                 let details = candidates
                     .iter()
@@ -97,7 +114,7 @@ pub(super) async fn find(
         None if ignores_address => Err("the recipe does not write to $POD_IP".to_owned()),
         None => {
             candidates.truncate(CANDIDATES_MAX);
-            Trial::new(discovery, load, probe).choose(candidates, target).await
+            trial.choose(candidates, target).await
         }
     };
     match chosen {
@@ -105,10 +122,13 @@ pub(super) async fn find(
             let entrance = Entrance::of(&candidate, target);
             target.found.push(Found::new(SUBJECT, entrance.words(), source));
             target.entrance = Some(entrance);
-            target
-                .pods
-                .left_out
-                .retain(|pod| !candidate.pods.contains(pod) || !matches!(candidate.kind, Kind::Proxy | Kind::Sentinel));
+            let source = "the network policies and the limits of the namespace";
+            target.found.extend(target.application.words().map(|words| Found::new("client", words, source)));
+            target.notes.extend(target.application.words().map(|words| format!("the application ran in {words}")));
+            if matches!(candidate.kind, Kind::Proxy | Kind::Sentinel) {
+                target.pods.left_out.retain(|pod| !candidate.pods.contains(pod));
+                target.proxies = candidate.pods;
+            }
         }
         Err(reason) => {
             target.notes.push(format!("there is no entrance, so the outage of an application is unknown: {reason}"));
@@ -116,6 +136,25 @@ pub(super) async fn find(
         }
     }
     Ok(())
+}
+
+/// The outcome if a network policy closes the best candidate, and no other one works.
+fn settle_for_closed(
+    candidate: Candidate,
+    closed: &Closed,
+    target: &mut Target,
+) -> Result<(Candidate, &'static str), String> {
+    let sentence = closed.sentence(&candidate);
+    match closed {
+        Closed::ToAll(_) => {
+            target.notes.push(sentence);
+            Ok((candidate, "it is meant for applications, but a NetworkPolicy admits none"))
+        }
+        Closed::ToApplication(_) => {
+            target.untried.push(Untried { sentence: format!("the way of an application: {sentence}"), can_stop: true });
+            Err("a NetworkPolicy does not admit the application".to_owned())
+        }
+    }
 }
 
 /// The candidate that `--entrance` names: `SERVICE`, or `POD.SERVICE`.
@@ -134,14 +173,11 @@ struct Trial<'a> {
     discovery: &'a Discovery<'a>,
     load: &'a Load,
     probe: &'a Probe,
+    policies: &'a Policies<'a>,
     next_value: u64,
 }
 
-impl<'a> Trial<'a> {
-    const fn new(discovery: &'a Discovery<'a>, load: &'a Load, probe: &'a Probe) -> Self {
-        Self { discovery, load, probe, next_value: TRIAL_VALUES.start }
-    }
-
+impl Trial<'_> {
     /// The first candidate that takes writes, with the reason for it. The error says why there is none.
     async fn choose(
         mut self,
@@ -164,7 +200,12 @@ impl<'a> Trial<'a> {
         if candidates.is_empty() {
             return Err("no Service leads to the primary alone".to_owned());
         }
-        let starting = self.discovery.installed.start_application(self.load, self.probe, POD_WITHIN_MS);
+        target.application = self.policies.choose(&candidates);
+        let closed = |candidate: &Candidate| self.policies.closed(candidate, &target.application);
+        let first_closed = candidates.iter().find_map(|candidate| Some((candidate.clone(), closed(candidate)?)));
+        candidates.retain(|candidate| closed(candidate).is_none());
+        let starting =
+            self.discovery.installed.start_application((self.load, &target.application), self.probe, POD_WITHIN_MS);
         let application = starting.await.map_err(|error| error.message)?;
         // An application would use a broken one rather than go around it, so the release fails by it.
         let mut broken: Option<Candidate> = None;
@@ -195,6 +236,9 @@ impl<'a> Trial<'a> {
                     return Ok((candidate, source));
                 }
             }
+        }
+        if let Some((candidate, closed)) = first_closed.filter(|_| broken.is_none()) {
+            return settle_for_closed(candidate, &closed, target);
         }
         let broken = broken.map(|candidate| (candidate, "it is meant for applications, but takes no write"));
         broken.ok_or_else(|| "no Service takes a write; --entrance names one".to_owned())

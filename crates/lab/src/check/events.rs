@@ -109,7 +109,8 @@ impl Event {
 
     pub(super) fn title(self, target: &Target) -> String {
         let pod = match &target.primaries {
-            _ if target.pods.names.len() == 1 => "the only pod",
+            _ if target.pods.names.len() == 1 && target.companions.is_empty() => "the only pod",
+            _ if target.pods.names.len() == 1 => "the database's pod",
             Some(primaries) if primaries.len() == 1 => "the primary",
             Some(_) => "a primary",
             None => "one pod",
@@ -126,6 +127,7 @@ impl Event {
             Self::PausePrimary => format!("pause of {pod}"),
             Self::PartitionPrimary => format!("partition of {pod}"),
             Self::PowerLoss => "power loss of a node".to_owned(),
+            Self::Upgrade if target.adopts_fix => "upgrade from the earlier values".to_owned(),
             Self::Upgrade => "upgrade".to_owned(),
             Self::LosePrimaryVolume => format!("loss of {pod}'s volume"),
             Self::LoseReplicaVolume => "loss of a replica's volume".to_owned(),
@@ -158,8 +160,9 @@ impl Event {
             Self::CrashStates if pods.protocol.is_none() => "there is no client",
             Self::CrashStates if pods.are_bare => "nothing would replace a pod without a controller",
             LosePrimaryVolume if is_alone => "no other pod has the data",
-            CrashReplica | CrashAll | DeleteAll | PartitionPrimary | LoseReplicaVolume | StartCutOff | Scale
-            | PowerLossAll | LaggingFailover | OperatorCrash
+            CrashAll | DeleteAll | PowerLossAll if is_alone && target.companions.is_empty() => "there is only one pod",
+            CrashReplica | PartitionPrimary | LoseReplicaVolume | StartCutOff | Scale | LaggingFailover
+            | OperatorCrash
                 if is_alone =>
             {
                 "there is only one pod"

@@ -41,6 +41,9 @@ pub struct Check {
     /// Try only the events that failed or were undecided in that check, as often as their rates demand.
     #[arg(long, requires = "compare")]
     pub(super) only_failed: bool,
+    /// Load average for each processor from which the machine counts as overloaded, so that a failed recovery is undecided.
+    #[arg(long, value_name = "LOAD", env = "HOLDFAST_OVERLOAD_AT", default_value_t = 10)]
+    pub(super) overload_at: u32,
     /// Number of clusters that try events in parallel [default: two for each processor, at most 4, as far as the memory allows].
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=32))]
     pub(super) jobs: Option<u8>,

@@ -3,6 +3,7 @@
 use api::selector::Selector;
 use consistency::{Function, Kind};
 use domain::id::Key;
+use domain::object::Pod;
 use domain::{ObjectKind, State};
 use faults::FaultKind;
 use serde::{Deserialize, Serialize};
@@ -65,19 +66,19 @@ pub(super) fn longest_gap(times: &[u64], event_ms: u64, end_ms: u64) -> Measure 
     let moments = [&[earlier.last().copied().unwrap_or(event_ms)], later].concat();
     let ms = moments.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0);
     let last_ms = end_ms.saturating_sub(moments[moments.len() - 1]);
-    let has_ended = last_ms < STALLED_MS_MIN;
-    Measure { ms: if has_ended { ms } else { ms.max(last_ms) }, has_ended }
+    let has_ended = last_ms < STALLED_MS_MIN.max(ms);
+    Measure { ms: if has_ended { ms } else { last_ms }, has_ended }
 }
 
 /// The time from `since_ms` until all pods with data were ready for good. It is 0 if none stopped being ready.
 pub(super) fn until_ready(trace: &Trace, pods: &DataPods, since_ms: u64) -> Option<Measure> {
     let selector = Selector::parse(&pods.labels).ok()?;
     let renderer = Renderer::default();
+    let is_own = |key: &Key, pod: &Pod| {
+        key.namespace.as_str() == pods.namespace && selector.selects(&pod.meta.labels) && !pod.has_finished()
+    };
     let is_ready = |state: &State| {
-        let own = state.pods.iter().filter(|(key, pod)| {
-            key.namespace.as_str() == pods.namespace && selector.selects(&pod.meta.labels) && !pod.has_finished()
-        });
-        let own: Vec<_> = own.collect();
+        let own: Vec<_> = state.pods.iter().filter(|(key, pod)| is_own(key, pod)).collect();
         // An upgrade may leave fewer pods, but a missing one has a workload that waits for it.
         let is_complete =
             pods.workloads.keys().all(|workload| has_all_pods(state, &renderer, &pods.namespace, workload));
@@ -86,8 +87,25 @@ pub(super) fn until_ready(trace: &Trace, pods: &DataPods, since_ms: u64) -> Opti
     };
     let states = trace.states();
     let ready_from = states.iter().rposition(|(_, state)| !is_ready(state)).map_or(0, |index| index + 1);
-    let (at_ms, has_ended) = states.get(ready_from).map_or((trace.facts.ended_ms, false), |(at_ms, _)| (*at_ms, true));
-    Some(Measure { ms: at_ms.saturating_sub(since_ms), has_ended })
+    let ready_ms = states.get(ready_from).and_then(|(at_ms, _)| {
+        // A node may never report that a container was dead for a while.
+        let last = states.last().into_iter().flat_map(|(_, state)| state.pods.iter());
+        let mut containers = last
+            .filter(|(key, pod)| is_own(key, pod))
+            .flat_map(|(_, pod)| pod.template.containers.iter().map(|one| (pod.meta.uid.0, one.name.as_str())));
+        containers.try_fold(*at_ms, |at_ms, container| Some(at_ms.max(running_since_ms(&trace.facts, container)?)))
+    });
+    Some(Measure {
+        ms: ready_ms.unwrap_or(trace.facts.ended_ms).saturating_sub(since_ms),
+        has_ended: ready_ms.is_some(),
+    })
+}
+
+/// The last start of a container, by the uid of its pod and its name. `None` if it is dead at the end.
+fn running_since_ms(facts: &Facts, (uid, name): (u64, &str)) -> Option<u64> {
+    let own = facts.processes.iter().filter(|process| process.uid == uid && process.container == name);
+    let Some(last) = own.max_by_key(|process| process.since_ms) else { return Some(0) };
+    last.until_ms.is_none_or(|until_ms| until_ms >= facts.ended_ms).then_some(last.since_ms)
 }
 
 /// `workload` is `sts/NAME` or `deployment/NAME`. One that is gone lacks no pods.
@@ -121,11 +139,31 @@ mod tests {
     }
 
     #[test]
+    fn a_container_runs_since_its_last_start_unless_it_is_dead() {
+        for (periods, since_ms) in
+            [(&[(5, None)][..], Some(5)), (&[(5, Some(20)), (30, None)], Some(30)), (&[(5, Some(20))], None)]
+        {
+            let process = |&(since_ms, until_ms)| trace::facts::Process {
+                pod: "default/db-0".into(),
+                uid: 1,
+                node: "n1".into(),
+                container: "db".into(),
+                attempt: None,
+                since_ms,
+                until_ms,
+            };
+            let facts = Facts { ended_ms: 100, processes: periods.iter().map(process).collect(), ..Facts::default() };
+            assert_eq!(running_since_ms(&facts, (1, "db")), since_ms);
+        }
+    }
+
+    #[test]
     fn an_outage_counts_from_the_last_write_before_the_event() {
         for (times, end_ms, ms, has_ended) in [
             (&[0, 90, 95, 130, 135][..], 200, 35, true),
             (&[110, 115], 200, 10, true),
             (&[95, 105], 5_000, 4_895, false),
+            (&[95, 22_095], 26_000, 22_000, true),
             (&[], 5_000, 4_900, false),
         ] {
             assert_eq!(longest_gap(times, 100, end_ms), Measure { ms, has_ended });

@@ -1,11 +1,13 @@
 //! `check` tries a fixed list of events on a chart, and sums them up in a table. docs/reference/check.md has the rules.
 //!
 //! It has no runner and no verdict of its own. Each of the `stages.rs` is a `release.rs`. `discovery.rs` then finds the `pods.rs` with
-//! data, their `operator.rs`, their `protocols.rs`, their `logins.rs`, and the `entrance.rs` among their `services.rs`. `schedule.rs` hands the `events.rs` to
+//! data, their `operator.rs`, their `protocols.rs`, their `logins.rs` and `transports.rs`, and the `entrance.rs` among their `services.rs`. `schedule.rs` hands the `events.rs` to
 //! several clusters, in which `runner.rs` plays the `script/` of each as an episode of a stage, and `scenario_builder.rs` writes its
 //! scenario. Each gives a `row.rs` with its `measures.rs`, and `table/` prints them. `comparison.rs` sets them and the
-//! `values.rs` beside those of an earlier check.
+//! `values.rs` beside those of an earlier check, and `adoption.rs` keeps that release for an upgrade. `peer.rs` takes the application
+//! through network policies, and `untried.rs` lists the parts of a release that the table does not cover.
 
+mod adoption;
 mod application;
 mod comparison;
 mod discovery;
@@ -16,6 +18,7 @@ mod liveness;
 mod logins;
 mod measures;
 mod operator;
+mod peer;
 mod pods;
 mod protocols;
 mod release;
@@ -27,6 +30,8 @@ mod script;
 mod services;
 mod stages;
 mod table;
+mod transports;
+mod untried;
 mod values;
 
 use std::collections::BTreeSet;
@@ -77,6 +82,8 @@ struct Job<'a> {
     release: Stages,
     /// The stages before the upgrade.
     former: Option<Stages>,
+    /// Whether these are the stages of the check of `--compare`.
+    adopts_fix: bool,
     /// The namespace of `-n`.
     namespace: Option<&'a str>,
     /// The protocols among which the ports decide.
@@ -160,6 +167,10 @@ impl<'a> Job<'a> {
                 return Err(CliError::usage("--only-failed: the upgrade has failed, and needs --upgrade-from"));
             }
         }
+        let has_fix = former.is_none() && earlier.as_ref().is_some_and(Earlier::has_failure);
+        let before_fix = args.compare.as_deref().filter(|_| has_fix).and_then(|dir| release.as_checked_in(dir));
+        let adopts_fix = before_fix.is_some();
+        let former = former.or(before_fix);
         args.save.as_deref().map_or(Ok(()), save::check_private_place)?;
         let out = args.out.out.as_deref();
         for release in former.iter().chain([&release]) {
@@ -177,6 +188,7 @@ impl<'a> Job<'a> {
             earlier,
             release,
             former,
+            adopts_fix,
             namespace,
         })
     }
@@ -189,6 +201,7 @@ impl<'a> Job<'a> {
             named => named.contains(event),
         };
         let times = |event: &Event| match self.earlier.as_ref().filter(|_| self.args.only_failed) {
+            _ if *event == Event::Upgrade && self.adopts_fix => 1,
             Some(_) if !self.args.events.is_empty() && !is_wanted(event) => 0,
             Some(earlier) if earlier.runs_to_prove(*event) > 0 => {
                 self.args.times.unwrap_or_else(|| earlier.runs_to_prove(*event))
@@ -262,6 +275,7 @@ impl<'a> Job<'a> {
     /// Writes the values, the rates of failed rows, and one scenario with all events that were tried. Returns the path of that.
     fn save(&self, target: &Target, table: &Table) -> Result<PathBuf, CliError> {
         target.values.save(&self.dir)?;
+        adoption::save(&self.dir, target.values.given.as_ref(), &self.release.last_manifests())?;
         for (rate, source) in
             table.rows.iter().filter(|row| row.runs > 1).filter_map(|row| row.rate().zip(row.source.clone()))
         {

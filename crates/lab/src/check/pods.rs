@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::selector::Selector;
 use console::error::CliError;
 use console::print::some_names;
-use domain::ObjectKind;
+use domain::job::{Step, Verdict};
 use domain::object::Phase;
 use domain::spec::RestartPolicy;
+use domain::{Event, ObjectKind};
 use serde_json::Value;
 use trace::facts::Trace;
 use trace::spans::short;
@@ -58,6 +59,17 @@ pub(super) struct SetMember {
     /// `sts/NAME`.
     pub(super) set: String,
     pub(super) replicas: u64,
+}
+
+/// A workload beside the database that may have data, or that stands in front of it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Companion {
+    /// They select its pods.
+    pub(super) labels: String,
+    /// `KIND/NAME`, if it replaces its pods after a change.
+    pub(super) rolling: Option<String>,
+    /// Whether a controller replaces a deleted pod.
+    pub(super) has_controller: bool,
 }
 
 impl SetMember {
@@ -120,7 +132,6 @@ pub(super) fn find(
         (None, Some((_, port))) => port.container.to_owned(),
         (None, None) => first_container(pod),
     };
-    let is_rolling = |workload: &Value| workload["spec"]["updateStrategy"]["type"] != "OnDelete";
     let grace_s = |pod: &&Value| pod["spec"]["terminationGracePeriodSeconds"].as_u64().unwrap_or(GRACE_S_DEFAULT);
     let data_pods = DataPods {
         namespace: namespace(pods[0]).to_owned(),
@@ -367,6 +378,20 @@ pub(super) fn failed_hooks(trace: &Trace) -> Vec<String> {
     sentences
 }
 
+/// A sentence about the first Job without an owner that has failed. The log has it even if it was deleted at once.
+pub(super) fn failed_job(trace: &Trace) -> Option<String> {
+    let mut events = trace.batches().flat_map(|(at_ms, batch)| batch.events.iter().map(move |event| (at_ms, event)));
+    events.find_map(|(at_ms, event)| {
+        let Event::RunAdvanced { workload, step: Step::Decided { verdict }, .. } = event else { return None };
+        if *verdict == Verdict::CompletionsReached {
+            return None;
+        }
+        let before = trace.state_at(at_ms.saturating_sub(1));
+        let is_owned = before.meta(ObjectKind::Job, workload).is_some_and(|job| !job.owners().is_empty());
+        (!is_owned).then(|| format!("job {} has failed, because {}", workload.name, verdict.meaning()))
+    })
+}
+
 /// Those of the claims that its set or its operator would make again.
 fn claim_prefixes(objects: &Objects, pod: &Value) -> Vec<String> {
     if let Some(workload) = objects.workload_of(pod) {
@@ -392,6 +417,34 @@ pub(super) fn is_behind(service: &Value, pod: &Value) -> bool {
 fn is_stateful(pod: &Value) -> bool {
     pod["metadata"]["labels"][OF_SETS].is_string()
         || items(&pod["spec"]["volumes"]).iter().any(|volume| volume["persistentVolumeClaim"].is_object())
+}
+
+/// The workloads in the namespace of the database whose pods have state or a `hostPath`, or are among the `proxies`.
+pub(super) fn companions(objects: &Objects, data: &DataPods, proxies: &[String]) -> Vec<Companion> {
+    let is_among = |names: &[String], pod: &Value| names.iter().any(|one| one == name(pod));
+    let has_host_path =
+        |pod: &Value| items(&pod["spec"]["volumes"]).iter().any(|volume| volume["hostPath"].is_object());
+    let mut groups = BTreeMap::<String, Vec<&Value>>::new();
+    for pod in objects.lasting_pods().filter(|pod| namespace(pod) == data.namespace && !is_among(&data.names, pod)) {
+        if is_stateful(pod) || has_host_path(pod) || is_among(proxies, pod) {
+            let owner = pod["metadata"]["ownerReferences"][0]["name"].as_str().unwrap_or_else(|| name(pod));
+            groups.entry(owner.to_owned()).or_default().push(pod);
+        }
+    }
+    let finder = Finder { objects, flags: &DatabaseFlags::default(), protocols: &[] };
+    // The table names the pods that no labels select alone, because no event hits them.
+    let companion = |pods: &Vec<&Value>| {
+        Some(Companion {
+            labels: finder.labels_of(pods).ok()?,
+            rolling: objects.workload_of(pods[0]).filter(|workload| is_rolling(workload)).map(workload_name),
+            has_controller: !items(&pods[0]["metadata"]["ownerReferences"]).is_empty(),
+        })
+    };
+    groups.values().filter_map(companion).collect()
+}
+
+fn is_rolling(workload: &Value) -> bool {
+    workload["spec"]["updateStrategy"]["type"] != "OnDelete"
 }
 
 /// The names of the pods that may have data, and are not chosen.

@@ -155,6 +155,21 @@ impl Release {
         Ok(Some(former))
     }
 
+    /// The same release with the values or the manifests of the check in `dir`, if that has kept them.
+    pub(super) fn as_checked_in(&self, dir: &Path) -> Option<Self> {
+        let file = super::adoption::earlier_file(dir, self.form.is_chart())?.to_str()?.to_owned();
+        if !self.form.is_chart() {
+            return Some(Self { reference: file, form: Form::Manifests, ..self.clone() });
+        }
+        let mut helm = HelmFlags { values: vec![file], ..self.helm.clone() };
+        for settings in
+            [&mut helm.set, &mut helm.set_string, &mut helm.set_json, &mut helm.set_literal, &mut helm.set_file]
+        {
+            settings.clear();
+        }
+        Some(Self { helm, ..self.clone() })
+    }
+
     /// The release of `--upgrade-from`, with the same values.
     fn former(&self, given: &str) -> Result<Self, CliError> {
         let HelmFlags { upgrade_from_version: own_version, upgrade_from_repo: own_repo, .. } = &self.helm;

@@ -1,5 +1,7 @@
 //! One row of the table: the case of an episode, and its measures. Of several episodes with the same event, the worst one counts.
 
+use std::collections::BTreeSet;
+
 use console::error::CliError;
 use console::print::some_names;
 use serde::ser::SerializeStruct as _;
@@ -11,11 +13,12 @@ use super::application::{self, Hold};
 use super::discovery::Target;
 use super::events::{Event, TriedEvent};
 use super::measures::{self, Measure};
-use super::pods::failed_hooks;
+use super::pods::{failed_hooks, failed_job};
 use crate::rate::Rate;
 use crate::report::{Outcome, PAGE_FILE};
+use crate::scenario::expectation::RECOVERS;
 use crate::verdict::evidence::NO_FAULT;
-use crate::verdict::{Case, Cases, Conclusion, Judgement, Status};
+use crate::verdict::{Case, Cases, Conclusion, FailureKind, Judgement, Status};
 
 /// The text of a cell without a value.
 const EMPTY: &str = "-";
@@ -44,6 +47,12 @@ pub(super) struct Row {
     hold: Option<Hold>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     causes: Vec<String>,
+    /// The events that its installation had passed before a failure. That may have needed them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) earlier_events: Vec<Event>,
+    /// The pods that any of its runs has hit, by their lasting names.
+    #[serde(skip)]
+    pub(super) hit_pods: BTreeSet<String>,
     /// The runs of its event that were decided. The other fields are those of the worst run.
     pub(super) runs: u32,
     failed_runs: u32,
@@ -77,6 +86,8 @@ impl Row {
             event,
             title: event.title(target),
             causes: Vec::new(),
+            earlier_events: Vec::new(),
+            hit_pods: BTreeSet::new(),
             runs: matches!(case.status(), Status::PASSED | Status::WRONG).into(),
             failed_runs: (case.status() == Status::WRONG).into(),
             shows_runs: false,
@@ -106,6 +117,10 @@ impl Row {
             let miss = reason.and_then(|reason| Case::from_miss(name, judgement, reason));
             miss.unwrap_or_else(|| Case::from_run(name, judgement, &event.scopes()))
         });
+        let failed_job = failed_job(&trace).filter(|_| matches!(event, Event::NoFault | Event::Upgrade));
+        if failed_job.is_some() && row.status() != Status::WRONG {
+            row = Self::new(event, target, |name| Case::failed(name, &event.scopes(), FailureKind::Rejected));
+        }
         row.report = Some(format!("{event}/{PAGE_FILE}"));
         row.scenario = Some(format!("{event}.yaml"));
         if row.status() == Status::NotTried {
@@ -114,6 +129,8 @@ impl Row {
         }
         row.title.extend(event.lasts().then(|| format!(", {}s", (measures::length_of_fault(&trace) + 500) / 1_000)));
         let mut details: Vec<String> = judgement.refuted().iter().map(|one| one.sentence.clone()).collect();
+        let recovery = judgement.findings().filter(|one| !one.is_met && one.text.ends_with(RECOVERS));
+        details.extend(recovery.flat_map(|one| &one.details).map(|line| consistency::shorten(line, LINE_CHARS_MAX)));
         let (application_lost_writes, whose) = application::losses(judgement, &trace).unzip();
         let outage = application::outage(&trace);
         let (hold, course) =
@@ -121,6 +138,7 @@ impl Row {
         details.extend(whose.flatten());
         details.extend(outage.filter(|outage| !outage.has_ended).and_then(|_| application::last_error(&trace)));
         details.extend(course.into_iter().flatten());
+        details.extend(crate::verdict::notes::probe_kills(&trace));
         details.extend(step_errors.iter().map(|error| format!("a step has failed: {error}")));
         details.extend(outcome.last_lines_of_failed_steps().map(|line| consistency::shorten(line, LINE_CHARS_MAX)));
         if !step_errors.is_empty() {
@@ -132,7 +150,7 @@ impl Row {
         details.extend(outcome.notes_of_run().iter().cloned());
         let writes = judgement.findings().find_map(|one| one.history.as_ref()?.verdict.writes);
         let first_ms = trace.facts.steps.get(tried.first_step).map_or(trace.facts.began_ms, |step| step.at_ms);
-        let mut sentence = sentence(&outcome.title, judgement);
+        let mut sentence = failed_job.unwrap_or_else(|| sentence(&outcome.title, judgement));
         sentence.extend(outage.map(|outage| format!("; the application's outage was {outage}")));
         Ok(Self {
             case: row.case.described(sentence, details),
@@ -144,6 +162,7 @@ impl Row {
             longest_without_write: measures::longest_without_write(&trace),
             until_ready: measures::until_ready(&trace, &target.pods, first_ms),
             causes: judgement.causes.clone(),
+            hit_pods: super::untried::hit_pods(&trace),
             tried: Some(tried),
             source: Some(run.source.clone()),
             ..row
@@ -152,6 +171,16 @@ impl Row {
 
     pub(super) const fn status(&self) -> Status {
         self.case.status()
+    }
+
+    /// Makes the row undecided if only its recovery has failed, because the machine may be the cause.
+    pub(super) fn excuse_for_overload(&mut self) {
+        if self.status() == Status::WRONG && self.case.kinds().iter().eq([&FailureKind::NoRecovery]) {
+            let reason = format!("the machine was overloaded, so this proves nothing: {}", self.case.message);
+            let case = Case::undecided(&self.case.name, "").described(reason, std::mem::take(&mut self.case.details));
+            self.case = case.lasting(self.case.took);
+            (self.runs, self.failed_runs) = (0, 0);
+        }
     }
 
     /// Adds another run of the same event. Returns whether that is the worst one. `cases` know the accepted failures.
@@ -169,6 +198,7 @@ impl Row {
         let milder = if is_worse { std::mem::replace(self, other) } else { other };
         (self.runs, self.failed_runs) = counts;
         self.case.took = took;
+        self.hit_pods.extend(milder.hit_pods.iter().cloned());
         let further: Vec<_> = milder.case.kinds().difference(self.case.kinds()).map(|kind| kind.words()).collect();
         let note = (!further.is_empty()).then(|| format!("another run has failed otherwise: {}", some_names(further)));
         self.case.details.extend(note.filter(|note| !self.case.details.contains(note)));

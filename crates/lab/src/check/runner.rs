@@ -5,8 +5,8 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use console::duration::{self, now_ms};
@@ -15,10 +15,11 @@ use console::print;
 use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 use trace::kept::Run;
+use trace::logs::newest_state;
 use trace::objects::Renderer;
 
 use super::discovery::{Discovery, Target};
-use super::events::Event;
+use super::events::{Event, TriedEvent};
 use super::pods::failed_hooks;
 use super::row::Row;
 use super::scenario_builder::{self, REST_MS, SEED, ScenarioBuilder, WRITING_MS};
@@ -31,12 +32,16 @@ use crate::run::installed::Installed;
 use crate::run::objects::Objects;
 use crate::run::stage::{self, Stage};
 use crate::scenario::writing;
-use crate::verdict::{Cases, FailureKind, Status};
+use crate::verdict::notes::why_waiting;
+use crate::verdict::{Case, Cases, FailureKind, Status};
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// The time between two lines about an episode that has not ended.
+const REPORT_EVERY: Duration = Duration::from_secs(30);
 /// A run that takes no longer is cheap to repeat.
 const QUICK_MS: u64 = 60_000;
 const OUTPUT_LINES_MAX: usize = 10;
+const INTERRUPTED_RUN: &str = "interrupted";
 const INTERRUPTED: &str = "the check was interrupted";
 const MUST_PASS_QUIETLY: &str = "the installation must pass without a fault first";
 /// As much as the main thread has.
@@ -49,7 +54,8 @@ struct Common<'a> {
     /// It is held while a run is written, because a worse run of another cluster may replace it.
     keeping: Mutex<()>,
     is_interrupted: AtomicBool,
-    has_warned_of_overload: AtomicBool,
+    /// The first warning that the machine is overloaded.
+    overload: OnceLock<String>,
     jobs: usize,
     /// The available memory before the first installation.
     available_kib: Option<u64>,
@@ -67,6 +73,8 @@ struct Installing<'a> {
     present: Option<Event>,
     /// With their numbers. They are kept when the logs are complete.
     runs: BTreeMap<Event, (usize, Run)>,
+    /// The events that it has passed, each once.
+    passed: Vec<TriedEvent>,
 }
 
 /// Fills the table. An error means that the first installation has failed, so there is no table.
@@ -79,7 +87,7 @@ pub(super) fn run_events(job: &Job<'_>, table: &mut Table) -> Result<Target, Cli
         schedule: Mutex::new(schedule),
         keeping: Mutex::default(),
         is_interrupted: AtomicBool::new(false),
-        has_warned_of_overload: AtomicBool::new(false),
+        overload: OnceLock::new(),
         jobs: schedule::wanted_jobs(job.args.jobs),
         available_kib: schedule::available_kib(),
     };
@@ -102,6 +110,7 @@ pub(super) fn run_events(job: &Job<'_>, table: &mut Table) -> Result<Target, Cli
     };
     schedule.close(if table.is_interrupted { INTERRUPTED } else { &error.message });
     table.describe(&target, job.args.events.is_empty() && !job.args.thorough && !job.args.only_failed);
+    table.notes.extend(common.overload.into_inner());
     table.rows = schedule.rows;
     table.rows.retain(|row| !row.event.hits_operator() || target.operator.is_some() || !job.args.events.is_empty());
     table.rows.iter_mut().for_each(|row| row.shows_runs = job.args.times.is_some() || job.args.only_failed);
@@ -117,12 +126,43 @@ impl Common<'_> {
         self.is_interrupted.load(Ordering::Relaxed)
     }
 
-    async fn warn_of_overload(&self) {
-        if let Some(warning) = schedule::overload()
-            && !self.has_warned_of_overload.swap(true, Ordering::Relaxed)
-        {
+    /// Whether the machine is overloaded now. The first time, it warns.
+    async fn is_overloaded(&self) -> bool {
+        let Some(warning) = schedule::overload(self.job.args.overload_at) else { return false };
+        if self.overload.set(warning.clone()).is_ok() {
             progress(format!("warning: {warning}")).await;
         }
+        true
+    }
+
+    /// Plays an episode. Meanwhile it watches the load of the machine, and says why pods are not ready.
+    async fn episode(
+        &self,
+        stage: &mut Stage<'_>,
+        builder: &ScenarioBuilder<'_>,
+        event: Event,
+        quiet_until_ms: Option<u64>,
+    ) -> Result<(Row, Run), CliError> {
+        let (dir, began) = (stage.dir().to_owned(), Instant::now());
+        let mut playing = Box::pin(episode(stage, builder, event, quiet_until_ms));
+        let mut was_overloaded = false;
+        let (mut row, run) = loop {
+            let played = tokio::time::timeout(REPORT_EVERY, &mut playing).await;
+            was_overloaded |= self.is_overloaded().await;
+            if let Ok(played) = played {
+                break played?;
+            }
+            let state = block_in_place(|| newest_state(&dir))?;
+            let reason = why_waiting(&state).next().unwrap_or_else(|| {
+                "all pods are ready, so it waits for the clients or the end of the fault".to_owned()
+            });
+            progress(format!("  {}, after {}s: {reason}", event.title(builder.target), began.elapsed().as_secs()))
+                .await;
+        };
+        if was_overloaded {
+            row.excuse_for_overload();
+        }
+        Ok((row, run))
     }
 
     /// Installs releases and tries events on them, as long as any is left.
@@ -156,6 +196,7 @@ impl Common<'_> {
                 is_ready: &is_ready,
                 present: None,
                 runs: BTreeMap::new(),
+                passed: Vec::new(),
             };
             let outcome = Box::pin(installing.run(stop)).await;
             let mut schedule = self.schedule();
@@ -220,7 +261,7 @@ impl Installing<'_> {
             let next = first
                 .as_deref()
                 .filter(|_| former.is_some())
-                .map(|first| target.after_upgrade(first, &job.release))
+                .map(|first| target.after_upgrade(first, &job.release, job.args.database.entrance.is_some()))
                 .transpose()?;
             if let Some(step) = next.as_ref().and_then(scenario_builder::next_password_step) {
                 installed.execute(&step).await?;
@@ -228,6 +269,9 @@ impl Installing<'_> {
             let source = ScenarioBuilder { job, release, target: &target, next: next.as_ref() }.of_stage()?;
             if first.is_none() {
                 let jobs = common.allowed_jobs(&target).await;
+                if job.adopts_fix && !job.earlier.as_ref().is_some_and(|earlier| earlier.has_other_values(&target)) {
+                    common.schedule().remove(Event::Upgrade);
+                }
                 common.schedule().open(Arc::new(target.clone()), jobs);
             }
             discovered.replace(Some((target, next)));
@@ -241,6 +285,8 @@ impl Installing<'_> {
         };
         let options = stage::Options {
             records_volumes: false,
+            // Only a signal stops the first installation.
+            records_interrupted: first.is_none(),
             seed: SEED,
             allows_privileged: job.allows_privileged,
             shows_setup: first.is_none(),
@@ -253,6 +299,10 @@ impl Installing<'_> {
         for (event, (number, mut run)) in std::mem::take(&mut self.runs) {
             run.facts.container_logs.clone_from(&closed.container_logs);
             block_in_place(|| common.keep_if_shown(event, number, &run))?;
+        }
+        if let Some(run) = &closed.interrupted {
+            block_in_place(|| keep(job, INTERRUPTED_RUN, run))?;
+            print::command(format!("report: {}", job.dir.join(INTERRUPTED_RUN).join(PAGE_FILE).display()));
         }
         let Err(mut error) = closed.outcome else { return Ok(()) };
         if common.is_interrupted() {
@@ -270,13 +320,14 @@ impl Installing<'_> {
 
     async fn try_events(&mut self, stage: &mut Stage<'_>, builder: &ScenarioBuilder<'_>) -> Result<(), CliError> {
         let (common, target) = (self.common, builder.target);
-        let (quiet, run) = episode(stage, builder, Event::NoFault, None).await?;
+        let (quiet, run) = common.episode(stage, builder, Event::NoFault, None).await?;
         if self.installation == Installation::Former {
             if quiet.status() == Status::PASSED {
                 self.try_event(stage, builder, Event::Upgrade).await?;
             } else {
                 let reason = format!("the previous release does not pass without a fault: {}", quiet.case.message);
-                common.schedule().add_undecided(Event::Upgrade, &reason);
+                let case = if common.job.adopts_fix { Case::not_tried } else { Case::undecided };
+                common.schedule().add(Row::new(Event::Upgrade, target, |name| case(name, &reason)));
             }
             self.is_ready.set(true);
             return Ok(());
@@ -301,7 +352,7 @@ impl Installing<'_> {
             ))
             .await;
             self.present = Some(Event::NoFault);
-            let (quiet, run) = episode(stage, builder, Event::NoFault, Some(now_ms() + wait_ms)).await?;
+            let (quiet, run) = common.episode(stage, builder, Event::NoFault, Some(now_ms() + wait_ms)).await?;
             self.present = None;
             if quiet.status() != Status::PASSED {
                 self.note_failure_without_fault(quiet, run, target).await;
@@ -310,6 +361,9 @@ impl Installing<'_> {
         }
         loop {
             let Some(event) = common.schedule().next_event() else { return Ok(()) };
+            if !self.repeat_earlier_events(stage, builder, event).await? {
+                return Ok(());
+            }
             loop {
                 let began_ms = now_ms();
                 if !self.try_event(stage, builder, event).await? {
@@ -322,6 +376,28 @@ impl Installing<'_> {
                 }
             }
         }
+    }
+
+    /// Before the first run of an event, repeats the events after which it failed in the check of `--compare`. Returns whether the
+    /// installation is still fit for it; otherwise the event waits for the next one.
+    async fn repeat_earlier_events(
+        &mut self,
+        stage: &mut Stage<'_>,
+        builder: &ScenarioBuilder<'_>,
+        event: Event,
+    ) -> Result<bool, CliError> {
+        let Some(earlier) = self.common.job.earlier.as_ref().filter(|_| self.common.schedule().is_first_turn(event))
+        else {
+            return Ok(true);
+        };
+        for before in earlier.events_before(event) {
+            let is_due = before.obstacle(builder.target).is_none() && self.passed.iter().all(|one| one.event != before);
+            if is_due && !self.try_event(stage, builder, before).await? {
+                self.common.schedule().put_back(event);
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Only the first installation that fails so gets a row.
@@ -345,7 +421,6 @@ impl Installing<'_> {
             self.runs.insert(Event::NoFault, (schedule.add(row), run));
         }
         progress(line).await;
-        self.common.warn_of_overload().await;
     }
 
     /// Returns whether the installation is fit for another event.
@@ -358,10 +433,23 @@ impl Installing<'_> {
         self.present = Some(event);
         let waiting = self.common.schedule().waiting();
         progress(format!("trying the {} ({waiting} more to come)", event.title(builder.target))).await;
-        let (row, run) = episode(stage, builder, event, None).await?;
+        let (mut row, run) = self.common.episode(stage, builder, event, None).await?;
         self.present = None;
+        if let Some(tried) = row.tried.clone() {
+            if row.status() == Status::WRONG && self.passed.iter().any(|one| one.event != event) {
+                row.earlier_events =
+                    self.passed.iter().map(|one| one.event).filter(|before| *before != event).collect();
+                let path = self.common.job.dir.join(format!("{event}-in-sequence.yaml"));
+                writing::save_privately(&builder.of_all(&path, &[self.passed.as_slice(), &[tried]].concat())?)?;
+                let names = print::some_names(row.earlier_events.iter().map(Event::to_string));
+                row.case.details.push(format!(
+                    "the installation had passed {names} before; {event}-in-sequence.yaml repeats that, too"
+                ));
+            } else if self.passed.iter().all(|one| one.event != event) {
+                self.passed.push(tried);
+            }
+        }
         progress(format!("  {}: {}", row.title, row.summary())).await;
-        self.common.warn_of_overload().await;
         let is_fit = matches!(row.status(), Status::PASSED | Status::NotTried);
         let mut schedule = self.common.schedule();
         let number = schedule.add(row);

@@ -191,7 +191,8 @@ impl ScenarioBuilder<'_> {
         {
             then[field] = next[field].clone();
         }
-        Ok((next != *first).then_some(then))
+        // An upgrade may renew the certificate.
+        Ok((next != *first || first["certificate"].is_string()).then_some(then))
     }
 
     fn fields(
@@ -277,6 +278,9 @@ fn load(target: &Target, own_secret: &str, dir: &Path) -> Result<Option<Value>, 
     };
     load["name"] = LOAD.into();
     load["in"] = place.into();
+    if let Some((secret, _)) = &target.certificate {
+        load["certificate"] = secret.as_str().into();
+    }
     if let Some(password) = &login.password {
         let own = SecretKey { secret: own_secret.to_owned(), key: OWN_KEY.to_owned() };
         let SecretKey { secret, key } = password.secret.clone().unwrap_or(own);
@@ -285,6 +289,9 @@ fn load(target: &Target, own_secret: &str, dir: &Path) -> Result<Option<Value>, 
     if let Some(entrance) = &target.entrance {
         let mut addresses: Vec<String> = entrance.addresses(target)?.iter().map(ToString::to_string).collect();
         load["entrance"] = if addresses.len() == 1 { addresses.remove(0).into() } else { addresses.into() };
+        if target.application.words().is_some() {
+            load["application"] = serde_json::to_value(&target.application)?;
+        }
     }
     Ok(Some(load))
 }

@@ -1,6 +1,6 @@
 //! Hands the events of a check to its clusters, and collects their rows.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use console::error::CliError;
@@ -13,8 +13,6 @@ use crate::verdict::{Case, Cases, Status};
 const JOBS_MAX_DEFAULT: usize = 4;
 /// A cluster mostly waits.
 const JOBS_PER_PROCESSOR: usize = 2;
-/// With so many waiting threads for each processor, probes and writes time out by themselves.
-const LOAD_PER_PROCESSOR_MAX: f64 = 10.0;
 
 /// The next work of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +34,8 @@ pub(super) struct Schedule {
     /// How many runs have ended, and the number of the one that each row shows.
     added: usize,
     shown: BTreeMap<Event, usize>,
+    /// The events that an installation has begun with.
+    begun: BTreeSet<Event>,
     /// How many jobs are installing the release.
     installing: usize,
     /// How many jobs may work. It is 0 until the first installation is known.
@@ -60,16 +60,16 @@ pub(super) fn available_kib() -> Option<u64> {
 }
 
 /// A warning, if the machine is too busy for true times.
-pub(super) fn overload() -> Option<String> {
+pub(super) fn overload(per_processor: u32) -> Option<String> {
     let processors = std::thread::available_parallelism().ok()?.get();
-    overload_in_words(&std::fs::read_to_string("/proc/loadavg").ok()?, processors)
+    overload_in_words(&std::fs::read_to_string("/proc/loadavg").ok()?, processors, per_processor)
 }
 
-fn overload_in_words(load_averages: &str, processors: usize) -> Option<String> {
+fn overload_in_words(load_averages: &str, processors: usize, per_processor: u32) -> Option<String> {
     let load: f64 = load_averages.split_whitespace().next()?.parse().ok()?;
-    (load > LOAD_PER_PROCESSOR_MAX * processors as f64).then(|| {
+    (load >= f64::from(per_processor) * processors as f64).then(|| {
         format!(
-            "the machine is overloaded (load {load:.0}, processors: {processors}), which can lengthen outages and fail \
+            "the machine was overloaded (load {load:.0}, processors: {processors}), which can lengthen outages and fail \
              recoveries; fewer --jobs may help"
         )
     })
@@ -136,11 +136,26 @@ impl Schedule {
         self.pending.remove(self.pending.iter().position(|event| *event != Event::Upgrade)?)
     }
 
+    /// Whether no installation has asked this for the event before.
+    pub(super) fn is_first_turn(&mut self, event: Event) -> bool {
+        self.begun.insert(event)
+    }
+
+    /// Returns an event that its installation cannot run any more.
+    pub(super) fn put_back(&mut self, event: Event) {
+        self.pending.push_front(event);
+    }
+
+    /// Drops all waiting runs of an event.
+    pub(super) fn remove(&mut self, event: Event) {
+        self.pending.retain(|other| *other != event);
+    }
+
     /// Adds a run to the row of its event, and returns its number.
     pub(super) fn add(&mut self, row: Row) -> usize {
         let event = row.event;
         if self.stops_at_failure && self.cases.apply_accepted(row.case.clone()).status() == Status::WRONG {
-            self.pending.retain(|other| *other != event);
+            self.remove(event);
         }
         self.added += 1;
         let is_shown = match self.rows.iter_mut().find(|known| known.event == event) {
@@ -230,8 +245,8 @@ mod tests {
 
     #[test]
     fn only_a_very_high_load_gives_a_warning() {
-        assert_eq!(overload_in_words("19.50 99.00 99.00 1/200 300", 2), None);
-        assert!(overload_in_words("53.10 1.00 1.00 1/200 300", 2).unwrap().contains("load 53, processors: 2"));
+        assert_eq!(overload_in_words("19.50 99.00 99.00 1/200 300", 2, 10), None);
+        assert!(overload_in_words("53.10 1.00 1.00 1/200 300", 2, 10).unwrap().contains("load 53, processors: 2"));
     }
 
     #[test]

@@ -57,6 +57,18 @@ impl Stages {
         self.all.last().expect("invariant: there is a stage")
     }
 
+    /// The same stages, with the database as the check in `dir` had it.
+    pub(super) fn as_checked_in(&self, dir: &Path) -> Option<Self> {
+        let mut earlier = self.clone();
+        *earlier.all.last_mut()? = self.last().as_checked_in(dir)?;
+        Some(earlier)
+    }
+
+    /// The manifests of the database, unless it is a chart.
+    pub(super) fn last_manifests(&self) -> Vec<Manifest> {
+        self.last().manifests()
+    }
+
     pub(super) fn name(&self) -> String {
         self.last().name()
     }

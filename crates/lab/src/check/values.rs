@@ -23,7 +23,13 @@ const RELEASE_TYPE: &str = "helm.sh/release.v1";
 const RELEASE_BYTES_MAX: u64 = 64 << 20;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Values(BTreeMap<String, Value>);
+#[serde(transparent)]
+pub(super) struct Values {
+    leaves: BTreeMap<String, Value>,
+    /// Those that the user has given to the chart of the database.
+    #[serde(skip)]
+    pub(super) given: Option<Value>,
+}
 
 impl Values {
     pub(super) fn of(objects: &Objects, manifests: impl Iterator<Item = Manifest>) -> Result<Self, CliError> {
@@ -35,12 +41,15 @@ impl Values {
             let prefix = if name.starts_with("stage-") { format!("{name}: ") } else { String::new() };
             values.add(&prefix, &release["chart"]["values"]);
             values.add(&prefix, &release["config"]);
+            if prefix.is_empty() {
+                values.given = Some(release["config"].as_object().cloned().unwrap_or_default().into());
+            }
         }
         for manifest in manifests {
             let (object, key) =
                 (manifest.to_json()?, format!("{}/{}", manifest.kind().to_lowercase(), manifest.name()));
             if manifest.kind() == "CustomResourceDefinition" {
-                values.0.insert(key, object);
+                values.leaves.insert(key, object);
             } else {
                 values.add(&format!("{key}: "), &object);
             }
@@ -58,14 +67,14 @@ impl Values {
             Value::Array(items) if items.iter().any(Value::is_object) => {
                 items.iter().enumerate().for_each(|(index, item)| self.add(&format!("{path}[{index}]"), item));
             }
-            Value::Null => drop(self.0.remove(path)),
-            leaf => drop(self.0.insert(path.to_owned(), leaf.clone())),
+            Value::Null => drop(self.leaves.remove(path)),
+            leaf => drop(self.leaves.insert(path.to_owned(), leaf.clone())),
         }
     }
 
     pub(super) fn differing_keys(&self, other: &Self) -> Vec<String> {
-        let keys: BTreeSet<&String> = self.0.keys().chain(other.0.keys()).collect();
-        keys.into_iter().filter(|key| self.0.get(*key) != other.0.get(*key)).cloned().collect()
+        let keys: BTreeSet<&String> = self.leaves.keys().chain(other.leaves.keys()).collect();
+        keys.into_iter().filter(|key| self.leaves.get(*key) != other.leaves.get(*key)).cloned().collect()
     }
 
     pub(super) fn save(&self, dir: &Path) -> Result<(), CliError> {

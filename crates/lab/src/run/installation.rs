@@ -1,5 +1,6 @@
 //! Waits until all that has been installed is settled, and says why if it is not.
 
+use std::path::Path;
 use std::time::Duration;
 
 use cli::commands::missing_images::MissingImages;
@@ -7,28 +8,55 @@ use cli::commands::pulls::until_all_pulled;
 use console::duration;
 use console::error::CliError;
 use console::print::{self, some_names};
+use domain::id::Key;
+use domain::spec::RestartPolicy;
+use domain::{ObjectKind, StoredKind};
 use serde_json::Value;
 use tokio::task::block_in_place;
 use tokio::time::Instant;
 use trace::logs::newest_state;
 
-use super::objects::{Objects, items, name};
-use super::settling::{OPERATOR_CALM, Settling};
+use super::objects::{Objects, items, name, namespace};
+use super::settling::{OPERATOR_CALM, Settling, failed_jobs};
 use super::steps::Steps;
 use crate::report::output;
 use crate::report::secrets::{credentials_among, values_in_state};
 use crate::verdict::causes;
-use crate::verdict::notes::why_unready;
+use crate::verdict::notes::{refused_pods, why_waiting};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// The least time between two notes about the pods that are not ready.
 const REPORT_EVERY: Duration = Duration::from_secs(10);
+/// A refusal of a pod counts when two looks so far apart have found it.
+const REFUSAL_LASTS: Duration = Duration::from_secs(3);
 /// A container that has been restarted so often during the installation will not start.
 const RESTARTS_MAX: u64 = 4;
 
 /// Pulls do not count towards `within_ms`. The Secrets of the cluster are hidden from now on, also if the wait is interrupted.
 pub(super) async fn wait_until_settled(steps: &Steps, within_ms: u64) -> Result<(), CliError> {
-    MissingImages::of_cluster(&steps.client).guard(until_settled(steps, within_ms)).await
+    MissingImages::of_cluster(&steps.client).guard(unless_refused(&steps.dir, until_settled(steps, within_ms))).await
+}
+
+/// Runs a wait. It fails early if admission keeps refusing a pod, and no operator or Job is there to change that.
+pub(super) async fn unless_refused(
+    dir: &Path,
+    waiting: impl Future<Output = Result<(), CliError>>,
+) -> Result<(), CliError> {
+    let mut waiting = Box::pin(waiting);
+    let mut former = Vec::new();
+    loop {
+        if let Ok(done) = tokio::time::timeout(REFUSAL_LASTS, &mut waiting).await {
+            return done;
+        }
+        let state = block_in_place(|| newest_state(dir))?;
+        let has_operator = state.stored.keys().any(|(kind, _)| matches!(kind, StoredKind::Custom(_)));
+        let has_task = state.pods.values().any(|pod| pod.template.restart != RestartPolicy::Always && pod.may_run());
+        let refusals: Vec<String> = refused_pods(&state).filter(|_| !has_operator && !has_task).collect();
+        if let Some(lasting) = refusals.iter().find(|refusal| former.contains(*refusal)) {
+            return Err(CliError::refused(format!("the installation fails: {lasting}")));
+        }
+        former = refusals;
+    }
 }
 
 async fn until_settled(steps: &Steps, within_ms: u64) -> Result<(), CliError> {
@@ -48,11 +76,16 @@ async fn until_settled(steps: &Steps, within_ms: u64) -> Result<(), CliError> {
             return Ok(());
         }
         let refusal = |reason: String| CliError {
-            details: why_unready(&state).chain(causes::of_absent_pods(&state)).collect(),
+            details: why_waiting(&state).chain(causes::of_absent_pods(&state)).collect(),
             ..CliError::refused(reason)
         };
         if let Some(pod) = objects.lasting_pods().find(|pod| restarts(pod) >= RESTARTS_MAX) {
             return Err(refusal(format!("the installation fails: {} keeps exiting", name(pod))));
+        }
+        if let Some(job) = failed_jobs(&objects).next() {
+            let key = Key::new(namespace(job), name(job));
+            let why = domain::explain(&state, ObjectKind::Job, &key).map(|why| why.sentence).unwrap_or_default();
+            return Err(refusal(format!("the installation fails: {why}")));
         }
         let calm = if objects.has_operator() { OPERATOR_CALM } else { Duration::ZERO };
         if deadline.is_some_and(|at| Instant::now() >= at + calm) {
@@ -61,7 +94,8 @@ async fn until_settled(steps: &Steps, within_ms: u64) -> Result<(), CliError> {
             return Err(refusal(reason).hint("--timeout of a check, or `within` in a scenario, gives it more time"));
         }
         if reported.elapsed() >= REPORT_EVERY {
-            print::note(format!("waiting for {}", some_names(&awaited)));
+            let why = why_waiting(&state).next().map(|why| format!(": {why}")).unwrap_or_default();
+            print::note(format!("waiting for {}{why}", some_names(&awaited)));
             reported = Instant::now();
         }
         tokio::time::sleep(LOOK_EVERY).await;

@@ -23,7 +23,7 @@ pub(crate) use super::model_load::probe::{Probe, Refusal};
 use super::objects::Objects;
 use super::picking::COMMAND_WITHIN;
 use super::steps::Steps;
-use crate::scenario::entrance::Address;
+use crate::scenario::entrance::{Address, ApplicationPod};
 use crate::scenario::planned::PlannedStep;
 use crate::scenario::step::SETUP;
 use crate::scenario::words::Words;
@@ -45,12 +45,12 @@ impl Installed<'_> {
 
     pub(crate) async fn start_application(
         &self,
-        load: &Load,
+        (load, pod): (&Load, &ApplicationPod),
         probe: &Probe,
         within_ms: u64,
     ) -> Result<Application, CliError> {
         let Steps { client, containers, .. } = self.steps;
-        Box::pin(application::start_pod(client, containers, &load.name, probe, within_ms)).await.map(Application)
+        Box::pin(application::start_pod(client, containers, (&load.name, pod), probe, within_ms)).await.map(Application)
     }
 
     /// Writes the values to an address, and finds them in a container of the pod `NAMESPACE/NAME`.

@@ -47,6 +47,9 @@ use crate::scenario::own_options::OwnOptions;
 use crate::scenario::{Scenario, Step, WARM_UP_MS};
 use crate::verdict::checks::Checks;
 
+/// A run is undecided after a larger jump of the machine's clock.
+const CLOCK_JUMP_MAX: Duration = Duration::from_secs(1);
+
 /// Ends when a signal asks this process to end. It must not be polled after that.
 pub(super) type Interrupt<'a> = Pin<&'a mut dyn Future<Output = u8>>;
 
@@ -460,6 +463,14 @@ impl Experiment<'_> {
                 None
             }
         };
+        // Processes that started after the jump have other times, as have the logs of containers.
+        let jump = fault_hooks::clock_jump();
+        if jump > CLOCK_JUMP_MAX {
+            course.failure = Some(CliError::refused(format!(
+                "the machine was suspended, or its clock has jumped, by {}; start the command again",
+                duration::format_ms(jump.as_millis() as u64)
+            )));
+        }
         let failure = course.abort.as_ref().or(course.failure.as_ref());
         run.failure = failure.map(|error| [std::slice::from_ref(&error.message), &error.details].concat().join("; "));
         Recorded { run, logs }

@@ -19,6 +19,7 @@ use tokio::task::block_in_place;
 use tokio::time::Instant;
 use trace::logs::newest_state;
 
+use super::installation::unless_refused;
 use super::needs;
 use super::one_run::Experiment;
 use super::operator_command::OperatorCommand;
@@ -108,9 +109,11 @@ impl Preparation<'_> {
         let early = self.apply_all(custom).await;
         if !built_in.iter().any(Manifest::is_of_webhooks) {
             early?;
-            return missing_images.guard(self.wait_until_ready(&sets, built_in)).await;
+            return missing_images
+                .guard(unless_refused(&self.experiment.dir, self.wait_until_ready(&sets, built_in)))
+                .await;
         }
-        missing_images.guard(self.wait_until_ready(&sets, built_in)).await?;
+        missing_images.guard(unless_refused(&self.experiment.dir, self.wait_until_ready(&sets, built_in))).await?;
         let began = Instant::now();
         let mut applied = early;
         while applied.is_err() && began.elapsed() < WEBHOOK_WITHIN {

@@ -27,6 +27,8 @@ pub(crate) struct Settling {
     /// The uids of the outdated pods of operators before the faults. `None` in an installation.
     outdated: Option<BTreeSet<String>>,
     leases: BTreeMap<String, Lease>,
+    /// The Jobs of the release that have failed. They may be deleted soon afterwards.
+    failed_jobs: BTreeSet<String>,
     disturbed_ms: Option<u64>,
 }
 
@@ -65,7 +67,11 @@ impl Settling {
     /// Empty if all is settled.
     pub(crate) fn look(&mut self, objects: &Objects, now_ms: u64) -> Vec<Unsettled> {
         let reason = |is_progress| move |sentence| Unsettled { sentence, is_progress };
-        let missing = missing_pods(objects).chain(self.unready_owners(objects)).map(reason(false));
+        self.failed_jobs.extend(failed_jobs(objects).map(|job| format!("job/{} (failed)", name(job))));
+        let missing = missing_pods(objects)
+            .chain(self.unready_owners(objects))
+            .chain(self.failed_jobs.clone())
+            .map(reason(false));
         let mut all: Vec<Unsettled> = missing.chain(work(objects).map(reason(true))).collect();
         let is_due = |pod: &&Value| self.outdated.as_ref().is_some_and(|before| !before.contains(&uid(pod)));
         all.extend(
@@ -174,6 +180,13 @@ fn own_jobs(objects: &Objects) -> impl Iterator<Item = &Value> {
     objects.all(JOB).filter(|job| items(&job["metadata"]["ownerReferences"]).iter().all(|one| one["kind"] != "CronJob"))
 }
 
+/// Those that have an owner are left out: an operator may try again.
+pub(super) fn failed_jobs(objects: &Objects) -> impl Iterator<Item = &Value> {
+    objects
+        .all(JOB)
+        .filter(|job| condition(job, "Failed") == Some(true) && items(&job["metadata"]["ownerReferences"]).is_empty())
+}
+
 /// The unfinished Jobs, and the terminating pods.
 fn work(objects: &Objects) -> impl Iterator<Item = String> {
     let runs = |job: &&Value| {
@@ -225,7 +238,16 @@ mod tests {
             (with("{kind: StatefulSet, metadata: {name: x}, spec: {replicas: 2}}"), "sts/x (0 of 2 pods)"),
             (with("{kind: Job, metadata: {name: x}}"), "job/x (unfinished)"),
             (with("{kind: Job, metadata: {name: x, ownerReferences: [{kind: CronJob}]}}"), ""),
-            (with("{kind: Job, metadata: {}, status: {conditions: [{type: Failed, status: 'True'}]}}"), "the operator"),
+            (
+                with("{kind: Job, metadata: {name: x}, status: {conditions: [{type: Failed, status: 'True'}]}}"),
+                "job/x (failed)",
+            ),
+            (
+                with(
+                    "{kind: Job, metadata: {ownerReferences: [{uid: s}]}, status: {conditions: [{type: Failed, status: 'True'}]}}",
+                ),
+                "the operator",
+            ),
             (vec![pod("a").replace("uid: a", "uid: a, deletionTimestamp: now")], "pod/a (terminating)"),
         ] {
             let mut settling = Settling::after(&Objects::of_yaml(&before.concat()));

@@ -43,6 +43,7 @@ pub(crate) struct Closed {
     pub(crate) outcome: Result<(), CliError>,
     /// The run, if it has failed before the first episode. A scenario that is refused or stopped has none.
     pub(crate) not_started: Option<kept::Run>,
+    pub(crate) interrupted: Option<kept::Run>,
     pub(crate) container_logs: Vec<ContainerLog>,
     pub(crate) left_behind: Option<LeftBehind>,
 }
@@ -71,6 +72,8 @@ pub(crate) struct Options {
     pub(crate) watches_events: bool,
     /// Whether the volumes of the class `fuse` record their changes from the start.
     pub(crate) records_volumes: bool,
+    /// Whether an interrupt leaves a run, from the start of the cluster.
+    pub(crate) records_interrupted: bool,
 }
 
 /// Starts a cluster and the loads of a scenario without steps, calls `execute`, and removes the cluster. `stop` cancels everything but
@@ -87,7 +90,8 @@ pub(crate) async fn open(
     complete: impl AsyncFnOnce(&Installed<'_>) -> Result<Option<Source>, CliError>,
     execute: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
 ) -> Closed {
-    let mut closed = Closed { outcome: Ok(()), not_started: None, container_logs: Vec::new(), left_behind: None };
+    let mut closed =
+        Closed { outcome: Ok(()), not_started: None, interrupted: None, container_logs: Vec::new(), left_behind: None };
     let running = Box::pin(run_in_own_cluster(source, options, stop, complete, execute, &mut closed));
     let (outcome, _) = print::recording(running, 0, false).await;
     Closed { outcome: outcome.map_err(CliError::without_cluster), ..closed }
@@ -95,7 +99,7 @@ pub(crate) async fn open(
 
 async fn run_in_own_cluster(
     source: &Source,
-    Options { seed, allows_privileged, shows_setup, watches_events, records_volumes }: Options,
+    Options { seed, allows_privileged, shows_setup, watches_events, records_volumes, records_interrupted }: Options,
     stop: impl Future<Output = u8>,
     complete: impl AsyncFnOnce(&Installed<'_>) -> Result<Option<Source>, CliError>,
     execute: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
@@ -160,6 +164,10 @@ async fn run_in_own_cluster(
     let early_error = course.abort.clone().or_else(|| Some(experiment.in_file(course.failure.clone()?)));
     if early_error.is_some() && !is_stopped.get() {
         closed.not_started = Some(block_in_place(|| experiment.record(&mut course)).run);
+    }
+    if records_interrupted && is_stopped.get() {
+        course.abort = early_error.clone().or_else(|| outcome.clone().err());
+        closed.interrupted = Some(block_in_place(|| experiment.record(&mut course)).run);
     }
     closed.left_behind = Box::pin(own.remove()).await.err();
     early_error.map_or(outcome, Err)
@@ -286,6 +294,11 @@ impl Stage<'_> {
 
     pub(crate) fn objects(&self) -> Result<Objects, CliError> {
         Ok(self.prepared.steps.containers.objects()?)
+    }
+
+    /// The directory of its cluster.
+    pub(crate) fn dir(&self) -> &std::path::Path {
+        &self.experiment.dir
     }
 
     /// The recorded requests of all accounts.

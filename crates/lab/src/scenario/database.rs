@@ -7,6 +7,9 @@ use serde::Deserialize;
 use super::file::Reader;
 use super::load::FileLoad;
 
+/// The keys of a certificate chain and of its private key in a Secret.
+pub(crate) const CERTIFICATE_KEYS: [&str; 2] = ["tls.crt", "tls.key"];
+
 /// A key of a Secret in the namespace of the load's pods.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -29,6 +32,8 @@ impl SecretKey {
 pub(crate) struct Database {
     pub(crate) target: Target,
     pub(crate) password: Option<SecretKey>,
+    /// The Secret with the certificate of the clients, under the keys of [`CERTIFICATE_KEYS`].
+    pub(crate) certificate: Option<String>,
     pub(crate) data: Data,
     pub(crate) isolation: Option<Isolation>,
     pub(crate) before: Vec<String>,
@@ -48,6 +53,7 @@ impl Database {
         Ok(Self {
             target,
             password: SecretKey::read(given, reader)?,
+            certificate: given.certificate.as_ref().map(|secret| reader.fill(secret)),
             data: match model {
                 Model::Set => Data::Set,
                 Model::Register => Data::Register,

@@ -5,9 +5,11 @@
 //! The client node has the hostname label of `n1`, so that it adds no empty domain to a spread constraint. A pod that tolerates
 //! every taint can land there, and an event that hits its node then hits the application, too.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use db_clients::Target;
+use serde::{Deserialize, Serialize};
 
 use super::file::Reader;
 use super::model_load::Way;
@@ -21,6 +23,32 @@ pub(crate) enum Address {
     Url(Target),
     /// For a recipe.
     Host { name: String, port: u16 },
+}
+
+/// The facts by which network policies know the pod of the application.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct ApplicationPod {
+    /// `None` is that of the database.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) namespace: Option<String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) namespace_labels: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) labels: BTreeMap<String, String>,
+}
+
+impl ApplicationPod {
+    /// `None` if it is a plain pod beside the database.
+    pub(crate) fn words(&self) -> Option<String> {
+        let with = |labels: &BTreeMap<String, String>| {
+            let pairs: Vec<String> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+            if pairs.is_empty() { String::new() } else { format!(" with {}", pairs.join(",")) }
+        };
+        let place =
+            self.namespace.as_ref().map(|name| format!(" in the namespace {name}{}", with(&self.namespace_labels)));
+        (*self != Self::default()).then(|| format!("a pod{}{}", with(&self.labels), place.unwrap_or_default()))
+    }
 }
 
 impl Address {

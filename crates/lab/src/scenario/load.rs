@@ -100,10 +100,12 @@ pub(super) struct FileLoad {
     pub(super) port: Option<String>,
     pub(super) user: Option<String>,
     pub(super) password: Option<serde_json::Value>,
+    pub(super) certificate: Option<String>,
     pub(super) isolation: Option<String>,
     pub(super) before: Option<serde_json::Value>,
     pub(super) operations: Option<Vec<consistency::Function>>,
     pub(super) entrance: Option<Words>,
+    pub(super) application: Option<super::entrance::ApplicationPod>,
     pub(super) then: Option<FileSuccessor>,
 }
 

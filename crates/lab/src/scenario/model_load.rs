@@ -8,7 +8,7 @@ use std::path::Path;
 use consistency::{Function, Model};
 
 use super::database::{Database, SecretKey};
-use super::entrance::Address;
+use super::entrance::{Address, ApplicationPod};
 use super::file::Reader;
 use super::load::{CLIENTS_MAX, FileLoad};
 use super::pods::Pods;
@@ -48,6 +48,8 @@ pub(crate) struct ModelLoad {
     pub(crate) settle_ms: Option<u64>,
     /// Unless it is empty, a further client writes to these addresses from the node for clients.
     pub(crate) entrance: Vec<Address>,
+    /// The pod of that client.
+    pub(crate) application: ApplicationPod,
     /// The name of a step, and the load that takes over the data when that has succeeded.
     pub(crate) then: Option<(String, Box<Self>)>,
 }
@@ -158,6 +160,7 @@ impl ModelLoad {
         Ok(Some(Self {
             size,
             entrance,
+            application: given.application.clone().unwrap_or_default(),
             then,
             model,
             pods,
@@ -262,8 +265,14 @@ fn read_size(text: &str, model: Model, way: &Way) -> Result<RangeInclusive<u64>,
 }
 
 fn check_database_fields(given: &FileLoad) -> Result<(), String> {
+    if given.application.is_some() && given.within.is_none() {
+        return Err("`application` needs `in` and `entrance`".to_owned());
+    }
     if given.recipe.is_none() && (given.user.is_some() || given.port.is_some()) {
         return Err("`user` and `port` need `recipe`".to_owned());
+    }
+    if given.client.is_none() && given.certificate.is_some() {
+        return Err("`certificate` needs `client`".to_owned());
     }
     let has_lone_password = given.password.is_some() && given.recipe.is_none();
     if given.client.is_none() && (has_lone_password || given.isolation.is_some() || given.before.is_some()) {

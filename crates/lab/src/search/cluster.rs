@@ -97,6 +97,7 @@ impl Cluster {
                 shows_setup: false,
                 watches_events: true,
                 records_volumes: false,
+                records_interrupted: false,
             };
             let closed = Box::pin(stage::open(&source, options, stop, async |_| Ok(None), execute)).await;
             closed.left_behind.iter().for_each(|cluster| cluster.warn());

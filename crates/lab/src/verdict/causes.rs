@@ -7,7 +7,7 @@ use domain::feature::Feature;
 use domain::id::Key;
 use domain::notice::PodNotice;
 use domain::object::{CRASHING, Pod};
-use domain::spec::LocalSource;
+use domain::spec::{LocalSource, PodManagement};
 use domain::workload::WorkloadKind;
 use domain::{Event, State};
 use trace::facts::{Trace, seconds};
@@ -20,6 +20,7 @@ const BACK_OFF_MS_MIN: u64 = 5_000;
 pub(super) fn of_run(trace: &Trace) -> Vec<String> {
     let last = trace.state_at(trace.facts.ended_ms);
     let mut causes = of_absent_pods(&last);
+    causes.extend(super::notes::refused_pods(&last));
     causes.extend(of_stops(trace));
     if last.rules != domain::profile::Rules::default() {
         let first = trace.state_at(trace.facts.began_ms);
@@ -63,13 +64,33 @@ pub(crate) fn of_absent_pods(state: &State) -> Vec<String> {
         }
         let modes = pod.notices.iter().filter(|notice| matches!(notice, PodNotice::ModeChanged { .. }));
         causes.extend(modes.map(|notice| {
-            format!("{}; fsGroupChangePolicy: OnRootMismatch would leave it alone", notice.sentence(name(key)))
+            format!("{}; fsGroupChangePolicy: OnRootMismatch would leave it alone, at no cost. On a volume with data, restore the mode once", notice.sentence(name(key)))
         }));
         if state.sets.get(&pod.set_key(key)).is_some_and(|set| state.blocks_rollout(set, pod)) {
             causes.push(format!("the rollout waits until {} is ready, or until somebody deletes it", name(key)));
         }
+        causes.extend(of_order(state, key, pod));
     }
     causes
+}
+
+/// The sentence for a pod that is not ready, and that keeps its ordered set from creating the next one.
+fn of_order(state: &State, key: &Key, pod: &Pod) -> Option<String> {
+    let set_key = pod.set_key(key);
+    let set =
+        state.sets.get(&set_key).filter(|set| !pod.is_ready() && set.spec.policy == PodManagement::OrderedReady)?;
+    let next = set
+        .spec
+        .kept()
+        .filter(|ordinal| *ordinal > pod.ordinal)
+        .map(|ordinal| set_key.pod(ordinal))
+        .find(|next| !state.pods.contains_key(next))?;
+    Some(format!(
+        "with podManagementPolicy: OrderedReady, {} is not created until {} is ready; if that waits for its peers, Parallel usually prevents this. \
+         Pods then start and scale together. The field is immutable, so delete an existing set with --cascade=orphan first",
+        name(&next),
+        name(key)
+    ))
 }
 
 /// The `emptyDir` volumes that have outlasted a reboot. They may break a pod, or save data that a real disk would lose.

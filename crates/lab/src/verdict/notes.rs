@@ -6,7 +6,7 @@ use agent::volume::FUSE_FEATURE;
 use console::print::some_names;
 use domain::feature::Feature;
 use domain::id::Key;
-use domain::{ObjectKind, State};
+use domain::{ObjectKind, Reason, State};
 use local_cluster::record::DiskEffect;
 use trace::facts::Trace;
 use trace::spans::short;
@@ -32,6 +32,21 @@ pub(crate) fn restarts(trace: &Trace) -> Vec<String> {
         format!("container {container} of {pod} {how} at {}, and was started again", some_names(times))
     };
     ends.into_iter().map(sentence).collect()
+}
+
+/// A sentence for each pod that has not come back, and that a probe has killed.
+pub(crate) fn probe_kills(trace: &Trace) -> Vec<String> {
+    let sentence = |absent: &trace::recovery::AbsentPod| {
+        let mut ends = own_ends(&trace.facts).filter(|(process, _)| process.pod == absent.pod);
+        let killer =
+            ends.find_map(|(process, _)| Killer::of(trace, process).filter(|killer| *killer != Killer::Memory))?;
+        Some(format!(
+            "a container of {} {}; that is the cause only if its log shows a start that needed more time",
+            short(&absent.pod),
+            killer.words()
+        ))
+    };
+    trace.facts.recovery.iter().flat_map(|recovery| &recovery.absent).filter_map(sentence).collect()
 }
 
 /// A sentence about the first container that has ended without a fault, with the words of its agent, which name a failed probe.
@@ -60,7 +75,7 @@ pub(super) fn of_run(trace: &Trace, scenario: &Scenario, never_began: bool) -> V
     }));
     let state = trace.state_at(if never_began { trace.facts.ended_ms } else { trace.facts.began_ms });
     if never_began {
-        notes.extend(why_unready(&state).take(EXPLAINED_MAX));
+        notes.extend(why_waiting(&state).take(EXPLAINED_MAX));
     } else {
         let names: Vec<String> = unready(&state).map(|key| short(&key.to_string()).to_owned()).collect();
         notes.extend(
@@ -77,7 +92,7 @@ pub(crate) fn unsynced_rename(trace: &Trace) -> Option<String> {
         _ => None,
     })?;
     Some(format!(
-        "`{rename}` came without a sync of that file; ext4 forgives that, but another file system may leave it empty"
+        "`{rename}` came without a sync of that file; its data was kept this time, but ext4 can leave it full of zeros, as `experiment search --crash-states` shows"
     ))
 }
 
@@ -97,7 +112,17 @@ fn unready(state: &State) -> impl Iterator<Item = &Key> {
     state.pods.iter().filter(|(_, pod)| !pod.is_ready() && !pod.has_finished()).map(|(key, _)| key)
 }
 
-/// The words of `why` for each pod that is not ready.
-pub(crate) fn why_unready(state: &State) -> impl Iterator<Item = String> {
-    unready(state).filter_map(|key| domain::explain(state, ObjectKind::Pod, key)).map(|one| one.sentence)
+/// The words of `why` for each workload whose next pod is refused, and for each pod that is not ready.
+pub(crate) fn why_waiting(state: &State) -> impl Iterator<Item = String> {
+    let pods = unready(state).filter_map(|key| domain::explain(state, ObjectKind::Pod, key));
+    refused_pods(state).chain(pods.map(|one| one.sentence))
+}
+
+/// The words of `why` for each workload whose next pod admission refuses.
+pub(crate) fn refused_pods(state: &State) -> impl Iterator<Item = String> {
+    let kinds = [ObjectKind::StatefulSet, ObjectKind::Deployment, ObjectKind::DaemonSet, ObjectKind::Job];
+    let all = kinds
+        .into_iter()
+        .flat_map(move |kind| state.keys(kind, None).filter_map(move |key| domain::explain(state, kind, &key)));
+    all.filter(|why| why.reason == Reason::PodNotAdmitted).map(|why| why.sentence)
 }

@@ -66,11 +66,11 @@ impl Launcher {
             AccountFault::Down => self.begin_down(account, for_ms),
             AccountFault::Isolate { .. } => {
                 let pod = self.leader_of(account)?;
-                self.add_fault(kind(AccountFault::Isolate { pod }), self.clock.now_ms(), for_ms)
+                self.add_fault(kind(AccountFault::Isolate { pod }), fault_hooks::true_ms(), for_ms)
             }
             AccountFault::Kill => self.kill_command(account),
             AccountFault::Crash { .. } | AccountFault::Lag { .. } | AccountFault::Fail { .. } => {
-                self.add_fault(kind(fault.clone()), self.clock.now_ms(), for_ms)
+                self.add_fault(kind(fault.clone()), fault_hooks::true_ms(), for_ms)
             }
         }
     }
@@ -109,7 +109,7 @@ impl Launcher {
             process.signal(Signal::KILL).context("killing the command of an account")?;
         }
         let kind = FaultKind::OfAccount { account: account.to_owned(), fault: AccountFault::Kill };
-        self.add_fault(kind, self.clock.now_ms(), None)
+        self.add_fault(kind, fault_hooks::true_ms(), None)
     }
 
     /// Kills the pods and the command of an account. Returns a message for each.
@@ -117,7 +117,7 @@ impl Launcher {
         let pods = self.running_callers(account)?;
         // Recording a fault may resume paused pods, so all are killed first.
         pods.iter().try_for_each(|pod| self.crash(pod, None, false))?;
-        let killed_ms = self.clock.now_ms();
+        let killed_ms = fault_hooks::true_ms();
         let mut lines = Vec::new();
         for target in pods {
             lines.push(self.add_fault(
@@ -134,7 +134,7 @@ impl Launcher {
 
     /// A client that runs never goes back in time. So the programs of the account are killed, once the view is in place.
     fn begin_stale(&mut self, account: &str, kind: FaultKind, for_ms: Option<u64>) -> anyhow::Result<String> {
-        let message = self.add_fault(kind, self.clock.now_ms(), for_ms)?;
+        let message = self.add_fault(kind, fault_hooks::true_ms(), for_ms)?;
         let mut lines = self.kill_callers(account)?;
         if lines.is_empty() {
             lines.push("no running pod has used the account: restart its program to show it this view".to_owned());
@@ -154,10 +154,10 @@ impl Launcher {
         }
         pods.iter().try_for_each(|pod| self.check_pauses(pod))?;
         let kind = FaultKind::OfAccount { account: account.to_owned(), fault: AccountFault::Down };
-        let message = self.add_fault(kind, self.clock.now_ms(), for_ms)?;
+        let message = self.add_fault(kind, fault_hooks::true_ms(), for_ms)?;
         self.accounts.paused.insert(account.to_owned(), pods.clone());
         for target in pods {
-            self.add_fault(FaultKind::PodPause { target }, self.clock.now_ms(), None)?;
+            self.add_fault(FaultKind::PodPause { target }, fault_hooks::true_ms(), None)?;
         }
         if has_command {
             self.kill_command(account)?;
@@ -182,7 +182,7 @@ impl Launcher {
 
     fn crash_and_record(&mut self, target: Endpoint, container: Option<String>) -> anyhow::Result<String> {
         self.crash(&target, container.as_deref(), false)?;
-        self.add_fault(FaultKind::Crash { target, container, no_backoff: false }, self.clock.now_ms(), None)
+        self.add_fault(FaultKind::Crash { target, container, no_backoff: false }, fault_hooks::true_ms(), None)
     }
 
     /// Ends the faults whose requests have come, and carries out the crashes among them.

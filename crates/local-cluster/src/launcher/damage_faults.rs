@@ -58,7 +58,7 @@ impl Launcher {
         let response = result.and_then(|Damaged { path, place }| {
             // The record names the file that the seed has chosen.
             let kind = FaultKind::Damage { target, volume, path, damage, seed };
-            let message = self.add_fault(kind, self.clock.now_ms(), None)?;
+            let message = self.add_fault(kind, fault_hooks::true_ms(), None)?;
             Ok(Response::Done { message: format!("{message}: {place}") })
         });
         // The client may have disconnected.

@@ -34,7 +34,7 @@ impl Launcher {
             }
             FaultKind::Reset { target } => self.slot(*target).map(|_| self.reset_links(*target))?,
             FaultKind::PodReset { target } => {
-                let since_ms = self.clock.now_ms();
+                let since_ms = fault_hooks::true_ms();
                 self.reset_pod(target, since_ms)?;
                 return self.add_fault(kind, since_ms, for_ms);
             }
@@ -56,7 +56,7 @@ impl Launcher {
             FaultKind::OfAccount { account, fault } => return self.begin_for_account(account, fault, for_ms),
             FaultKind::PowerLoss { target } => return self.on_power_loss(Outage::new(vec![*target], for_ms)).await,
         }
-        self.add_fault(kind, self.clock.now_ms(), for_ms)
+        self.add_fault(kind, fault_hooks::true_ms(), for_ms)
     }
 
     /// Lists, records and imposes a fault. Returns the message for the user.
@@ -129,7 +129,7 @@ impl Launcher {
 
     pub(super) async fn end_due_faults(&mut self) {
         let (stopped, ended): (Vec<Fault>, _) =
-            self.faults.end_due(self.clock.now_ms()).into_iter().partition(|fault| fault.kind.needs_restart());
+            self.faults.end_due(fault_hooks::true_ms()).into_iter().partition(|fault| fault.kind.needs_restart());
         let mut outcomes = vec![self.execute_ends(&ended)];
         for Fault { kind, .. } in stopped {
             let Some(target) = kind.stopped() else { continue };
@@ -160,7 +160,7 @@ impl Launcher {
     }
 
     pub(super) fn record_ends(&mut self) {
-        if let Err(error) = self.record.keep(&self.faults.list(), self.clock.now_ms())
+        if let Err(error) = self.record.keep(&self.faults.list(), fault_hooks::true_ms())
             // `down --purge` removes the record.
             && self.parts.layout.records().exists()
         {

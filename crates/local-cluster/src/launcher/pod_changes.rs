@@ -191,7 +191,7 @@ impl Launcher {
         };
         if self.pod_changes.announced.insert((id, volume.handle.clone())) {
             let count = counter.map(|(disk, fault)| disk.rejections(fault)).transpose()?.flatten();
-            self.note_disk(volume, id, self.clock.now_ms(), DiskEffect::Rejections(count))?;
+            self.note_disk(volume, id, fault_hooks::true_ms(), DiskEffect::Rejections(count))?;
         }
         Ok(())
     }

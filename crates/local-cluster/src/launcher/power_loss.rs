@@ -50,7 +50,7 @@ impl Launcher {
         for (_, slot) in self.slots.iter_mut().filter(|(name, _)| nodes.contains(name)) {
             slot.is_ending = true;
         }
-        let began_ms = self.clock.now_ms();
+        let began_ms = fault_hooks::true_ms();
         let (layout, file) = (self.parts.layout.clone(), self.parts.file.clone());
         let stopped = tokio::task::spawn_blocking(move || cut_power(&layout, &file, &outage)).await?;
         let stopped =
@@ -61,7 +61,7 @@ impl Launcher {
             self.renew_boot_id(target)?;
             self.faults.end(|fault| fault.kind.stopped() == Some(target));
             // The time without power counts from now, because the processes may have taken long to end.
-            let for_ms = for_ms.map(|for_ms| for_ms.saturating_add(self.clock.now_ms() - began_ms));
+            let for_ms = for_ms.map(|for_ms| for_ms.saturating_add(fault_hooks::true_ms() - began_ms));
             let id = trigger.unwrap_or(self.faults.next_id());
             self.add_fault(FaultKind::PowerLoss { target }, began_ms, for_ms)?;
             let lost = match volumes.len() {

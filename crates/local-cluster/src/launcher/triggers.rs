@@ -47,7 +47,7 @@ impl Launcher {
             _ => None,
         };
         if let Some(effect) = effect {
-            self.note_disk(volume, id, self.clock.now_ms(), effect)?;
+            self.note_disk(volume, id, fault_hooks::true_ms(), effect)?;
             self.pod_changes.confirmed.insert(id);
         }
         Ok(())
@@ -70,7 +70,7 @@ impl Launcher {
         }
         let Some(operation) = change.disk.fired(&change.fault)? else { return Ok(None) };
         if matches!(change.fault, disk_fs::Fault::FailSync { .. }) {
-            self.note_disk(&change.volume, id, self.clock.now_ms(), DiskEffect::FailedSync(operation))?;
+            self.note_disk(&change.volume, id, fault_hooks::true_ms(), DiskEffect::FailedSync(operation))?;
         }
         Ok(self.faults.end(|fault| fault.id == id).pop())
     }

@@ -37,7 +37,8 @@ impl NodeRules {
         let start = || {
             let mut table = namespace.within(|| Table::open("faults"))?;
             let actions = [Term::Untrack, Term::Snat(addresses.agent()), Term::Refuse(Protocol::Tcp)];
-            let trial = actions.map(|action| vec![Term::ToPorts(Protocol::Tcp, 0..=0), Term::OneOf(1), action]);
+            let trial =
+                actions.map(|action| vec![Term::ToPorts(Protocol::Tcp, 0..=0), Term::OneOf(1), Term::IsNotNew, action]);
             table.write(vec![Chain::new("trial", Hook::None, trial.into())])?;
             Ok(Self { addresses, node, cuts_lookups, table, host_ports: Redirects::open(namespace, "host-ports")? })
         };

@@ -46,6 +46,11 @@ const NFT_REJECT_TCP_RST: u32 = 1;
 const ICMP_PORT_UNREACH: u8 = 3;
 const NFPROTO_IPV4: u32 = 2;
 const NF_DROP: u32 = 0;
+const NF_ACCEPT: u32 = 1;
+const NFTA_CT_DREG: u16 = 1;
+const NFTA_CT_KEY: u16 = 2;
+const NFT_CT_STATE: u32 = 0;
+const CT_STATE_NEW: u32 = 8;
 
 /// A condition or an action. A rule ends at its first condition that a packet does not meet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +63,10 @@ pub(crate) enum Term {
     DoesNotLeaveBy(&'static str),
     /// The first of so many packets that come this far.
     OneOf(u32),
+    /// Any packet but the first of a tracked connection.
+    IsNotNew,
     Jump(String),
+    Accept,
     Drop,
     /// Answers as a port without a listener does. It must follow [`Term::ToPorts`].
     Refuse(Protocol),
@@ -83,6 +91,8 @@ pub(crate) enum Hook {
     Nat(InetHookNumber),
     /// Packets for the sockets of the namespace.
     Input,
+    /// Packets that the namespace routes, after the translation of their destination.
+    Forward,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -198,6 +208,7 @@ impl Hook {
             Self::Nat(point @ InetHookNumber::PostRouting) => ("nat", point, 100),
             Self::Nat(point) => ("nat", point, -100),
             Self::Input => ("filter", InetHookNumber::LocalIn, 0),
+            Self::Forward => ("filter", InetHookNumber::Forward, 0),
         };
         let hook =
             vec![HookAttribute::Number(HookNumber::Inet(point)), HookAttribute::Priority(priority.cast_unsigned())];
@@ -227,6 +238,11 @@ impl Term {
             Self::Jump(chain) => {
                 vec![verdict(vec![VerdictAttribute::Code(Verdict::Jump), VerdictAttribute::Chain(chain.clone())])]
             }
+            Self::IsNotNew => {
+                let state = [(NFTA_CT_DREG, first), (NFTA_CT_KEY, NFT_CT_STATE)];
+                vec![other("ct", state.map(number)), compare(Operator::NotEqual, &CT_STATE_NEW.to_ne_bytes())]
+            }
+            Self::Accept => vec![verdict(vec![VerdictAttribute::Code(Verdict::Other(NF_ACCEPT))])],
             Self::Drop => vec![verdict(vec![VerdictAttribute::Code(Verdict::Other(NF_DROP))])],
             Self::Refuse(Protocol::Tcp) => vec![other("reject", [number((NFTA_REJECT_TYPE, NFT_REJECT_TCP_RST))])],
             Self::Refuse(Protocol::Udp) => {

@@ -17,9 +17,8 @@ use std::sync::Arc;
 const PODS_MAX: usize = 1_000;
 
 /// The warning for a new object of a kind without an effect.
-pub(super) fn of_new(kind: ObjectKind) -> Option<String> {
-    let ObjectKind::Stored(stored) = kind else { return None };
-    let why = crate::stored_kinds::row(stored).why_without_effect?;
+pub(super) fn of_new(state: &State, kind: ObjectKind) -> Option<String> {
+    let why = api::manifest::kind_without_effect(state, kind)?.why;
     Some(format!("this {kind} is stored, and has no effect: {why}"))
 }
 
@@ -39,6 +38,11 @@ pub(super) fn of_content(kind: ObjectKind, object: &Value) -> Vec<String> {
             vec!["this EndpointSlice is stored, and has no effect: services lead only to addresses of IPv4".to_owned()]
         }
         ObjectKind::Stored(StoredKind::CSIDriver) => unserved_settings(&object["spec"]),
+        ObjectKind::Stored(StoredKind::ResourceQuota) => {
+            let keys = object["spec"]["hard"].as_object().into_iter().flatten().map(|(key, _)| key);
+            let uncounted = keys.filter(|key| !domain::admission::is_counted(key));
+            uncounted.map(|key| format!("spec.hard[{key}] has no effect: only pods and claims are counted")).collect()
+        }
         ObjectKind::Pod => repeated_variables(object),
         ObjectKind::CronJob
         | ObjectKind::DaemonSet

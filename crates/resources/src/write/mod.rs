@@ -23,7 +23,6 @@ mod identity;
 mod incoming;
 mod job;
 mod node;
-mod pod_references;
 mod refusal;
 mod size;
 mod status;
@@ -33,17 +32,17 @@ pub(crate) mod tests;
 mod typed;
 
 use crate::custom::DEFINITION;
-use crate::json::{has_same_body, put, text};
+use crate::json::{has_same_body, put};
 use crate::objects;
 use crate::resource::{Item, Resource};
 pub use advice::restart_warnings;
 use api::patch::PatchKind;
 pub use deletion::Deletion;
+use domain::admission::missing_reference;
 use domain::id::{Key, Revision};
 use domain::record::{Record, Store, Value as Typed};
 use domain::{Command, ObjectKind, State, StoredKind};
 pub use equivalent::Equivalent;
-pub use pod_references::missing_for_template;
 pub use refusal::{Class, Refusal, Subject};
 pub use schema::validation::Cause;
 use serde_json::Value;
@@ -370,13 +369,14 @@ impl Planning<'_> {
             return Ok(None);
         }
         if self.live.is_none() {
-            self.check_creation(&object, warnings)?;
+            self.check_creation()?;
         }
         self.validate(&object, warnings)?;
         let json_bytes = self.check_size(&object)?;
         let commands = self.commands(&object, warnings).map_err(|causes| self.invalid(causes))?;
         if self.live.is_none() {
-            warnings.extend(advice::of_new(self.kind));
+            self.check_references(&commands, warnings)?;
+            warnings.extend(advice::of_new(self.state, self.kind));
         }
         if self.former().is_none_or(|former| !has_same_body(former, &object)) {
             warnings.extend(advice::of_content(self.kind, &object));
@@ -420,8 +420,22 @@ impl Planning<'_> {
         Ok(())
     }
 
-    /// Refuses a new object that cannot exist now, for example because its namespace or its account is missing.
-    fn check_creation(&self, object: &Value, warnings: &mut Vec<String>) -> Result<(), Refusal> {
+    /// Refuses a new pod whose account or class is missing, in both profiles. Over gRPC, that gives only a warning.
+    fn check_references(&self, commands: &[Command], warnings: &mut Vec<String>) -> Result<(), Refusal> {
+        let missing = commands.iter().find_map(|command| match command {
+            Command::ApplyPod { template, .. } => missing_reference(self.state, &self.key.namespace, template),
+            _ => None,
+        });
+        let Some(missing) = missing else { return Ok(()) };
+        if self.write.is_of_kubernetes() {
+            return Err(Refusal::forbidden(&self.write.resource, &self.key, &missing.to_string()));
+        }
+        warnings.push(format!("Kubernetes would refuse this: {missing}"));
+        Ok(())
+    }
+
+    /// Refuses a new object that cannot exist now, for example because its namespace is missing.
+    fn check_creation(&self) -> Result<(), Refusal> {
         let resource = &self.write.resource;
         let namespace = &self.key.namespace;
         if self.kind == ObjectKind::Node {
@@ -451,18 +465,6 @@ impl Planning<'_> {
         if self.write.is_of_kubernetes() && resource.is_namespaced() && !self.state.namespaces.contains_key(namespace) {
             let namespaces = Resource::find("v1", "namespaces").expect("invariant: namespaces are built in");
             return Err(Refusal::not_found(namespaces, namespace));
-        }
-        let spec = &object["spec"];
-        if self.kind == ObjectKind::Pod
-            && let Some(why) =
-                pod_references::missing(self.state, namespace, text(&spec["serviceAccountName"]), |field| {
-                    text(&spec[field])
-                })
-        {
-            if self.write.is_of_kubernetes() {
-                return Err(Refusal::forbidden(resource, &self.key, &why));
-            }
-            warnings.push(format!("Kubernetes would refuse this: {why}"));
         }
         Ok(())
     }

@@ -184,7 +184,7 @@ impl Refusal {
                 Self::invalid(Subject::kind(resource, &key.name), vec![cause(field, rule)])
             }
             reason::NAMESPACE_ENDING => Self::ending(resource, key),
-            reason::QUOTA_EXCEEDED => Self::forbidden(resource, key, message),
+            reason::QUOTA_EXCEEDED | reason::NOT_ADMITTED => Self::forbidden(resource, key, message),
             reason::NODE_IS_ALIVE | reason::BUDGETS_OVERLAP | reason::REVISION_MOVED => {
                 Self::conflict(resource, key, message)
             }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::json::elements;
+use crate::json::text;
 use crate::{Form, View};
 use api::convert::Desired;
 use api::manifest::{self, Object};

@@ -105,7 +105,7 @@ impl Outcome {
     pub(crate) fn reference_warning(&self) -> Option<String> {
         let record = self.record()?;
         let template = super::template_warnings::template_of(&record)?;
-        let why = resources::write::missing_for_template(&self.committed.state, &self.key.namespace, template)?;
+        let why = domain::admission::missing_reference(&self.committed.state, &self.key.namespace, template)?;
         Some(format!("Kubernetes would refuse this: {why}"))
     }
 }

@@ -49,6 +49,7 @@ pub(super) fn of(record: &Record, state: &State, local: Option<&dyn LocalImages>
     let Some(template) = template_of(record) else { return Vec::new() };
     let mut warnings = state.spreads_without_effect(template);
     warnings.extend(of_group(record, template, state));
+    warnings.extend(state.pod_security_warning(&record.key.namespace, template));
     let Some(node) = state.nodes.values().find(|node| !node.pulls()) else { return warnings };
     let is_replaced = |container: &&Container| {
         !container.image.as_str().starts_with(BUILT_IN_PREFIX)

@@ -53,17 +53,10 @@ fn a_finding_names_the_missing_sync_of_a_directory() {
 
 #[test]
 #[ignore = "needs root, /dev/fuse, uidmap and python3"]
-fn a_mistake_that_ext4_forgives_fails_only_on_request() {
+fn a_file_that_replaces_another_without_a_sync_is_a_finding() {
     with_stores(|place| {
-        let texts = ["only POSIX allows", "missing sync: of all", "before `rename new to all`"];
-        let flags = "--with mistake=unsynced-rename --with size=0 --record-for 0s";
-        let search = |further: &str, code| {
-            let line = format!("experiment search stores.yaml --crash-states {flags} {further}");
-            let said = alone(place, line.trim());
-            assert!(said.code == Some(code) && texts.iter().all(|text| said.stdout.contains(text)), "{said:#?}");
-        };
-        search("", 0);
-        search("--posix", 1);
+        let texts = ["ext4 can leave", "missing sync: of all", "before `rename new to all`"];
+        search(place, "--with mistake=unsynced-rename --with size=0", 1, &texts);
     });
 }
 

@@ -212,6 +212,28 @@ create('end')
 
 #[test]
 #[ignore = "needs root, /dev/fuse, uidmap and python3"]
+fn an_extended_attribute_is_undone_and_saves_no_rename() {
+    const PROGRAM: &str = "
+import os
+os.chdir('/fuse')
+os.write(os.open('temporary', os.O_WRONLY | os.O_CREAT | os.O_DSYNC), b'value')
+os.rename('temporary', 'object')
+os.setxattr('object', 'user.writes', b'1')
+";
+    with_pod(&SMALL_WITHOUT_HOLDS, &["fuse"], |cluster| {
+        let python = |program| cluster.ok(&["exec", "web-0", "--", needs::PYTHON, "-c", program]);
+        // On a busy machine, the commit after 5 s can come first.
+        let is_undone = (0..5).any(|_| {
+            python(PROGRAM);
+            lose_power(cluster);
+            python("import os; print(os.path.exists('/fuse/temporary') and os.listxattr('/fuse/temporary'))") == "[]\n"
+        });
+        assert!(is_undone);
+    });
+}
+
+#[test]
+#[ignore = "needs root, /dev/fuse, uidmap and python3"]
 fn a_power_loss_counts_the_mapped_pages_that_it_drops() {
     const PROGRAM: &str = "
 import mmap, os, signal

@@ -48,6 +48,7 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
             events.is_empty() && !state.is_ending(&key.namespace) && state.silent_place_keeper(key, spec).is_none();
         missing = if may_create { missing.saturating_sub(places_of_strays(state, key, &set)) } else { 0 };
     }
+    let missing = state.admitted_pods(&key.namespace, &set.spec.template, pods_max.min(missing as usize));
     events.truncate(pods_max);
     draft.count_work(CALL_WORK * u64::from(census.held));
     for _ in (0..excess).take(pods_max) {
@@ -58,7 +59,7 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
         draft.record(event);
     }
     draft.record_all(events);
-    for _ in (0..missing).take(pods_max) {
+    for _ in 0..missing {
         draft.record(Event::OwnedPodCreated { pod: free_name(draft.state(), key, ""), owner: key.name.clone() });
     }
 }

@@ -12,6 +12,7 @@ use self::claim::creation;
 use self::revision::{adopt_revisions, finish_rollout, retarget};
 pub(crate) use self::roster::Roster;
 use self::stuck::{Stuck, is_being_replaced, is_unready_outdated, stuck};
+use crate::admission::{Admission, Refusal};
 use crate::draft::Draft;
 use crate::event::Event;
 use crate::id::{Key, Ordinal};
@@ -66,7 +67,32 @@ fn next_step(draft: &mut Draft, key: &Key, events_max: usize) -> Vec<Event> {
         PodManagement::Parallel => parallel,
     };
     let aspects = [owner::step, claim::missing, claim::leaving, pods, claim::growth, finish_rollout];
-    aspects.into_iter().map(|aspect| aspect(step)).find(|events| !events.is_empty()).unwrap_or_default()
+    aspects.into_iter().map(|aspect| admitted(step, aspect(step))).find(|events| !events.is_empty()).unwrap_or_default()
+}
+
+/// The events before the first pod or claim that admission refuses.
+fn admitted(Step { state, key, set, .. }: Step<'_>, mut events: Vec<Event>) -> Vec<Event> {
+    if let Some((index, _)) = first_refusal(state, key, set, &events) {
+        events.truncate(index);
+    }
+    events
+}
+
+/// The first of these events of a set that admission refuses, by its index.
+fn first_refusal(state: &State, key: &Key, set: &Set, events: &[Event]) -> Option<(usize, Refusal)> {
+    events.iter().find(|event| matches!(event, Event::PodCreated { .. } | Event::ClaimCreated { .. }))?;
+    let mut admission = Admission::of(state, &key.namespace)?;
+    let mut admit = |event: &Event| match event {
+        Event::PodCreated { revision, .. } => admission.admit_pod(set.template(revision).unwrap_or(&set.spec.template)),
+        Event::ClaimCreated { spec, .. } => admission.admit_claim(spec),
+        _ => Ok(()),
+    };
+    events.iter().enumerate().find_map(|(index, event)| Some((index, admit(event).err()?)))
+}
+
+/// Why admission keeps a set from creating the pod at an ordinal.
+pub(crate) fn refusal(state: &State, key: &Key, set: &Set, ordinal: Ordinal) -> Option<Refusal> {
+    first_refusal(state, key, set, &creation(state, key, set, ordinal)).map(|(_, refusal)| refusal)
 }
 
 /// The facts from which the next events of a set are computed.

@@ -16,17 +16,29 @@ use crate::scenario::writing;
 impl Script<'_, '_> {
     pub(super) async fn play_basic(&mut self) -> Result<(), CliError> {
         let (pods, main) = (&self.target.pods, main_pick(self.target));
-        let rolling = || pods.workloads.iter().filter(|(_, is_rolling)| **is_rolling).map(|(name, _)| name);
+        let companions = &self.target.companions;
+        let rolling = || {
+            let own = pods.workloads.iter().filter(|(_, is_rolling)| **is_rolling).map(|(name, _)| name);
+            own.chain(companions.iter().filter_map(|one| one.rolling.as_ref()))
+        };
         let (picks, mut steps): (&[&'static str], _) = match self.tried.event {
             Event::CrashPrimary => (&[main], vec![self.crash(picked_pod("", main))]),
             Event::CrashReplica => (&[main, REPLICA], vec![self.crash(picked_pod("", REPLICA))]),
             Event::CrashAll => {
-                let all = SomePods { share: Share::All, namespace: String::new(), labels: pods.labels.clone() };
-                (&[], vec![self.crash(Targets(vec![faults::Target::Selector(Selector::Pods(all))]))])
+                let all = |labels: &String| {
+                    let all = SomePods { share: Share::All, namespace: String::new(), labels: labels.clone() };
+                    self.crash(Targets(vec![faults::Target::Selector(Selector::Pods(all))]))
+                };
+                // No write is acknowledged once the database is down.
+                let others = companions.iter().map(|one| PlannedStep::new(all(&one.labels).action));
+                (&[], [all(&pods.labels)].into_iter().chain(others).collect())
             }
             Event::DeletePod => (&[main], vec![self.command(&format!("delete pod {{{main}}}"))]),
             Event::DeleteAll => {
-                (&[], vec![PlannedStep::of_words(["delete", "pods", "-l", &pods.labels, "-n", &pods.namespace])])
+                let delete =
+                    |labels: &String| PlannedStep::of_words(["delete", "pods", "-l", labels, "-n", &pods.namespace]);
+                let others = companions.iter().filter(|one| one.has_controller).map(|one| &one.labels);
+                (&[], [&pods.labels].into_iter().chain(others).map(delete).collect())
             }
             Event::RollingRestart => {
                 let restarts = rolling().map(|name| self.command(&format!("rollout restart {name}")));

@@ -1,9 +1,9 @@
 //! The steps of an upgrade. It must reach each pod with data, so the pods that it leaves with old settings are replaced.
 //!
-//! If the new release has no entrance, the application keeps the old one. If no Secret has the password by itself, and both
+//! The application keeps its entrance, unless `--entrance` names the new one. If no Secret has the password by itself, and both
 //! charts have the same values, the clients keep the old password.
 //!
-//! An upgrade takes its new pods, login and entrance from the first installation: detecting them in the upgraded cluster could
+//! An upgrade takes its new pods and its login from the first installation: detecting them in the upgraded cluster could
 //! find a login that only the old data still has.
 
 use std::collections::BTreeSet;
@@ -38,6 +38,7 @@ impl Script<'_, '_> {
         {
             self.notes.push(format!("applications must move from {} to {}", old.words(), new.words()));
         }
+        self.notes.extend(next.notes.iter().cloned());
         if !self.execute(step).await? {
             return Ok(());
         }

@@ -14,7 +14,7 @@ const LEGEND: &str = "<p class=aside>Clients in each pod added numbers to a set 
     connection through the entrance for each.</p>";
 
 pub(in crate::check) fn page(all: &Table) -> String {
-    let notes: String = all.notes.iter().map(|note| format!("<p>{}.</p>", escape(note))).collect();
+    let notes: String = all.remarks().map(|note| format!("<p>{}.</p>", escape(&note))).collect();
     let findings: String =
         all.rows.iter().filter(|row| !row.details().is_empty()).map(|row| finding(all, row)).collect();
     let found = |Found { subject, value, source }: &Found| vec![(*subject).to_owned(), escape(value), escape(source)];

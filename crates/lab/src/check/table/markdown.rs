@@ -19,7 +19,7 @@ pub(in crate::check) fn of(table: &Table) -> String {
         text += &format!("* {}\n", escape(&row.title));
         text.extend(row.details().into_iter().map(|detail| format!("  * {}\n", escape(&detail))));
     }
-    text.extend(table.notes.iter().map(|note| format!("* {}\n", escape(note))));
+    text.extend(table.remarks().map(|note| format!("* {}\n", escape(&note))));
     if let Some(comparison) = &table.comparison {
         text += &format!("\n#### {}\n\n", escape(&comparison.title()));
         text.extend(comparison.sentences().iter().map(|sentence| format!("* {}\n", escape(sentence))));

@@ -19,6 +19,7 @@ use super::comparison::{self, Comparison};
 use super::discovery::{Found, Target};
 use super::events::Event;
 use super::row::Row;
+use super::untried::Untried;
 use crate::report::{self, junit};
 use crate::verdict::{Cases, Conclusion, Status};
 
@@ -44,7 +45,14 @@ pub(super) struct Table {
     found: Vec<Found>,
     pub(super) rows: Vec<Row>,
     /// The limits of the whole table, and the accepted failures that did not occur.
-    notes: Vec<String>,
+    pub(super) notes: Vec<String>,
+    /// The parts of the release about which the table says nothing.
+    not_tried: Vec<Untried>,
+    #[serde(skip)]
+    lasting_pods: BTreeSet<String>,
+    /// Whether its upgrade is one that the user has not asked for.
+    #[serde(skip)]
+    adopts_fix: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) comparison: Option<Comparison>,
     took_ms: u64,
@@ -74,6 +82,9 @@ impl Table {
             found: Vec::new(),
             rows: Vec::new(),
             notes: Vec::from_iter((profile == Profile::Quick).then(|| LOWER_BOUNDS.to_owned())),
+            not_tried: Vec::new(),
+            lasting_pods: BTreeSet::new(),
+            adopts_fix: false,
             comparison: None,
             took_ms: 0,
             is_interrupted: false,
@@ -89,6 +100,9 @@ impl Table {
     pub(super) fn describe(&mut self, target: &Target, is_plain: bool) {
         self.found.clone_from(&target.found);
         self.notes.extend(target.notes.iter().cloned());
+        self.not_tried.clone_from(&target.untried);
+        self.lasting_pods.clone_from(&target.lasting_pods);
+        self.adopts_fix = target.adopts_fix;
         let further =
             Event::value_variants().iter().filter(|event| event.is_thorough() && event.obstacle(target).is_none());
         self.thorough_count = if is_plain { further.count() } else { 0 };
@@ -106,6 +120,11 @@ impl Table {
             let measures = columns.zip(row.measures()).map(|(column, cell)| format!("{column}: {cell}"));
             let details = measures.chain(row.causes_and_notes()).chain(self.again(row)).collect();
             cases.add(row.case.clone().described(row.summary(), details));
+        }
+        let is_spared = |pod: &&String| self.rows.iter().all(|row| !row.hit_pods.contains(*pod));
+        let spared: Vec<&str> = self.lasting_pods.iter().filter(is_spared).map(String::as_str).collect();
+        if !spared.is_empty() {
+            self.not_tried.push(Untried::note(format!("faults of {}: no event has hit them", spared.join(", "))));
         }
         if let Some(reason) = self.undecided_reason(&cases) {
             cases.add_doubt(CliError::refused(format!("The check of {} is undecided: {reason}", self.name)));
@@ -133,14 +152,19 @@ impl Table {
     /// Why the rows prove too little, whatever their conclusions are.
     fn undecided_reason(&self, cases: &Cases) -> Option<String> {
         let undecided = cases.count(Status::UNDECIDED);
+        let is_asked = |row: &&Row| !(self.adopts_fix && row.event == Event::Upgrade);
         if self.is_interrupted {
             Some("it was interrupted".to_owned())
         } else if undecided > 0 {
             Some(format!("{undecided} of {} gave too little evidence", count_tried(cases)))
-        } else if let Some(row) = self.rows.iter().find(|row| self.must_try_all && row.status() == Status::NotTried) {
+        } else if let Some(row) =
+            self.rows.iter().filter(is_asked).find(|row| self.must_try_all && row.status() == Status::NotTried)
+        {
             Some(format!("the {} could not be tried again", row.title))
         } else if !self.rows.iter().any(|row| row.event != Event::Search && row.status().is_good()) {
             Some("no event could be tried".to_owned())
+        } else if let Some(part) = self.not_tried.iter().find(|part| part.can_stop) {
+            Some(format!("Kubernetes may stop a pod or its traffic for a part that was not tried: {}", part.sentence))
         } else {
             (!self.has_load).then(|| NO_DATA.to_owned())
         }
@@ -205,8 +229,19 @@ impl Table {
         if self.rows.iter().any(|row| row.event != Event::Search && row.status() == Status::WRONG) {
             print::line(format!("to prove a fix, add: --compare {} --only-failed", shell_word(&self.dir)));
         }
+        self.not_tried().for_each(|line| print::sentence(&line));
         self.notes.iter().for_each(|note| print::sentence(&format!("note: {note}")));
         print::sentence(&self.headline);
+    }
+
+    /// A line for each part of the release that was not tried.
+    fn not_tried(&self) -> impl Iterator<Item = String> {
+        self.not_tried.iter().map(|part| format!("not tried: {}", part.sentence))
+    }
+
+    /// Those lines, and the notes.
+    fn remarks(&self) -> impl Iterator<Item = String> {
+        self.not_tried().chain(self.notes.iter().cloned())
     }
 
     pub(super) fn to_json(&self) -> serde_json::Result<String> {
@@ -224,7 +259,7 @@ impl Table {
                 ("notTried", some_names(not_tried.map(|case| &case.name))),
                 ("report", self.dir.join(report::PAGE_FILE).display().to_string()),
             ])
-            .with_properties(self.notes.iter().map(|note| ("note", note.clone())))
+            .with_properties(self.remarks().map(|note| ("note", note)))
     }
 }
 

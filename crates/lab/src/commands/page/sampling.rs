@@ -80,7 +80,7 @@ pub(super) async fn follow(subject: &Subject, film: &Film) {
                 if let Some(absence) = subject.absence_of_directory().ok().flatten().or(absence.get()) {
                     shown = Shown { absence: Some(absence.sentence()), ..Shown::default() };
                 }
-                film.add(Frame { time: api::time::format_ms(duration::now_ms()), shown });
+                film.add(Frame { time: api::time::format_ms(duration::wall_ms()), shown });
             }
             tokio::time::sleep(PAUSE).await;
         }

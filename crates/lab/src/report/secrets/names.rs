@@ -17,6 +17,8 @@ use crate::scenario::Scenario;
 /// The key of a name ends so, in any case. Any other key may have a password, which a client's command repeats.
 const NAME_ENDINGS: [&str; 10] =
     ["user", "name", "port", "database", "db", "schema", "host", "namespace", "type", "provider"];
+/// Users that everybody would guess.
+const USUAL_NAMES: [&str; 5] = ["admin", "root", "user", "guest", "postgres"];
 const CREDENTIAL_WORDS: [&str; 9] = ["pass", "pwd", "token", "secret", "key", "credential", "salt", "cookie", "licen"];
 
 /// Whether a key, or the last name of a path, says that its value is a credential.
@@ -60,7 +62,9 @@ impl<'a> OpenTexts<'a> {
         let Some(text) = as_word(value) else { return false };
         let is_in_manifests = || self.manifests.get_or_init(|| self.gather_manifests()).contains(text);
         if is_name(value) {
-            return is_in_manifests() || self.commands.get_or_init(|| self.gather_commands()).contains(text);
+            return USUAL_NAMES.contains(&text)
+                || is_in_manifests()
+                || self.commands.get_or_init(|| self.gather_commands()).contains(text);
         }
         value.key.starts_with(PART_PREFIX) && is_in_manifests()
     }

@@ -21,7 +21,7 @@ use super::clients::{LOOK_EVERY, Shared, lock, next_turn, turns};
 use super::probe::{ANSWER_WITHIN, Probe, Refusal};
 use super::recorder::Request;
 use crate::run::containers::{Container, Containers};
-use crate::scenario::entrance::Address;
+use crate::scenario::entrance::{Address, ApplicationPod};
 use crate::scenario::model_load::CLIENTS_LABEL;
 use crate::scenario::pods::Pods;
 
@@ -36,7 +36,7 @@ const ARRIVAL_WITHIN: Duration = Duration::from_secs(5);
 pub(in crate::run) async fn start_pod(
     client: &Client,
     containers: &Containers,
-    load: &str,
+    (load, pod): (&str, &ApplicationPod),
     probe: &Probe,
     within_ms: u64,
 ) -> Result<Container, CliError> {
@@ -54,9 +54,10 @@ pub(in crate::run) async fn start_pod(
         image = Some(first.ok_or_else(|| CliError::refused(format!("there is no {data}")))?.1.image);
     }
     let idle = probe.recipe.as_ref().and_then(|recipe| recipe.idle.as_ref());
-    let wanted = ClientPods { load, namespace: &data.namespace, image: image.as_deref(), idle, is_application: true };
+    let namespace = pod.namespace.as_ref().unwrap_or(&data.namespace);
+    let wanted = ClientPods { load, namespace, image: image.as_deref(), idle, application: Some(pod) };
     client_pods::create(client, &containers.dir, &wanted).await?;
-    let own = Pods { namespace: data.namespace.clone(), selector: format!("{CLIENTS_LABEL}={load}"), container: None };
+    let own = Pods { namespace: namespace.clone(), selector: format!("{CLIENTS_LABEL}={load}"), container: None };
     let began = Instant::now();
     loop {
         let pods = own.list(client).await?;

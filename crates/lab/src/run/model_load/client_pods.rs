@@ -10,14 +10,17 @@ use client::dynamic::{self, ApiResource, DeleteOptions};
 use client::objects::ApplyOptions;
 use client::{Client, ClusterAddress};
 use console::error::CliError;
+use domain::spec::{Container, Template};
 use local_cluster::CLIENT_NODE_KEY;
 use serde_json::json;
 
+use crate::scenario::entrance::ApplicationPod;
 use crate::scenario::model_load::CLIENTS_LABEL;
 use crate::scenario::words::Words;
 
 /// A ready-made client needs only the network of its pod.
 const EMPTY_IMAGE: &str = "holdfast/pause";
+const NOBODY: u32 = 65_534;
 const IDLE: &str = "trap exit TERM; while :; do sleep 3600 & wait; done";
 
 pub(super) struct ClientPods<'a> {
@@ -27,8 +30,13 @@ pub(super) struct ClientPods<'a> {
     pub(super) image: Option<&'a str>,
     /// The command of the image that keeps it running, if not a shell's.
     pub(super) idle: Option<&'a Words>,
-    /// Whether there is only one, on the node for clients.
-    pub(super) is_application: bool,
+    /// With it, there is only one, on the node for clients.
+    pub(super) application: Option<&'a ApplicationPod>,
+}
+
+/// A pod without a security context.
+fn plain_template() -> Template {
+    Template { containers: vec![Container::default()], ..Template::default() }
 }
 
 fn name(load: &str) -> String {
@@ -42,20 +50,42 @@ pub(super) async fn create(client: &Client, dir: &Path, pods: &ClientPods<'_>) -
         container["command"] = pods.idle.unwrap_or(&Words::Text(IDLE.to_owned())).argv(&[]).into();
     }
     let mut pod = json!({"terminationGracePeriodSeconds": 1, "containers": [container]});
-    if pods.is_application {
+    let state = tokio::task::block_in_place(|| trace::logs::newest_state(dir))?;
+    if state.pod_security_refusal(&pods.namespace.into(), &plain_template()).is_some() {
+        pod["securityContext"] =
+            json!({"runAsNonRoot": true, "runAsUser": NOBODY, "seccompProfile": {"type": "RuntimeDefault"}});
+        pod["containers"][0]["securityContext"] =
+            json!({"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}});
+    }
+    let metadata = json!({"name": name(pods.load), "namespace": pods.namespace});
+    let mut objects = Vec::new();
+    let mut all_labels = labels.clone();
+    if let Some(application) = pods.application {
+        for (key, value) in &application.labels {
+            all_labels[key] = value.as_str().into();
+        }
+        if !application.namespace_labels.is_empty() {
+            let metadata = json!({"name": pods.namespace, "labels": application.namespace_labels});
+            objects.push(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}));
+        }
+        // A real application brings the policy for its own connections.
+        if state.network_policies().any(|policy| policy.key.namespace.as_str() == pods.namespace) {
+            let spec = json!({"podSelector": {"matchLabels": labels}, "policyTypes": ["Egress"], "egress": [{}]});
+            objects.push(json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": metadata, "spec": spec}));
+        }
         pod["nodeSelector"] = json!({CLIENT_NODE_KEY: "true"});
         pod["tolerations"] = json!([{"key": CLIENT_NODE_KEY, "operator": "Exists"}]);
         // The database has pulled it, maybe with a login.
         pod["containers"][0]["imagePullPolicy"] = "IfNotPresent".into();
     }
-    let set = json!({
+    objects.push(json!({
         "apiVersion": "apps/v1",
         "kind": "DaemonSet",
-        "metadata": {"name": name(pods.load), "namespace": pods.namespace},
-        "spec": {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}},
-    });
-    let manifests = Manifests::of(std::iter::once(Ok(("image".to_owned(), set.to_string()))), None)?;
-    if !pods.is_application {
+        "metadata": metadata,
+        "spec": {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": all_labels}, "spec": pod}},
+    }));
+    let manifests = Manifests::of(objects.iter().map(|object| Ok(("image".to_owned(), object.to_string()))), None)?;
+    if pods.application.is_none() {
         local_images::warn(&ClusterAddress::Directory(dir.to_owned()), &manifests.objects).await;
     }
     apply_all(client, &manifests.objects, &ApplyOptions::default(), Report::Nothing).await?;

@@ -168,14 +168,15 @@ impl ModelClients {
                 namespace: &model.pods.namespace,
                 image: Some(image),
                 idle: None,
-                is_application: false,
+                application: None,
             };
             client_pods::create(&client, dir, &pods).await?;
         }
         let probe = Probe::open(load, &client).await?;
         let mut application_pod = None;
         if model.has_application() {
-            let starting = application::start_pod(&client, &containers, &load.name, &probe, within_ms);
+            let starting =
+                application::start_pod(&client, &containers, (&load.name, &model.application), &probe, within_ms);
             application_pod = Some(Box::pin(starting).await?.pod);
         }
         let (recorder, members) = (Mutex::new(Recorder::new(&load.name, model, seed)), Mutex::default());
@@ -327,6 +328,7 @@ impl ModelClients {
         let Some((_, next)) = shared.model.then.as_ref().filter(|(step, _)| step == name) else { return Ok(()) };
         let (probe, pods) = (shared.probe().handed_to(&shared.load, next)?, next.pods.list(&shared.client).await?);
         let probe = shared.with_present_password(&probe).await.unwrap_or(probe);
+        let probe = probe.with_present_certificate(&shared.client).await?;
         *lock(&shared.probe) = Arc::new(probe);
         lock(&shared.members).pods = pods;
         Ok(())

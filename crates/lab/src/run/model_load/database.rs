@@ -42,6 +42,7 @@ impl Database {
         Settings {
             target: self.target.clone(),
             password,
+            certificate: None,
             data: self.data,
             isolation: self.isolation,
             before: self.before.clone(),

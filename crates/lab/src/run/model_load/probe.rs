@@ -7,7 +7,7 @@ use client::Client;
 use consistency::Function;
 use console::error::CliError;
 use container_runtime::exec_session::EnvChanges;
-use db_clients::Settings;
+use db_clients::{Certificate, Settings};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -16,7 +16,7 @@ use super::application::TRIAL_VALUES;
 use super::recorder::{Answer, Request, Response};
 use crate::run::containers::Container;
 use crate::scenario::Load;
-use crate::scenario::database::SecretKey;
+use crate::scenario::database::{CERTIFICATE_KEYS, SecretKey};
 use crate::scenario::entrance::Address;
 use crate::scenario::model_load::{ModelLoad, Way};
 use crate::scenario::pods::Pods;
@@ -50,6 +50,8 @@ pub(crate) struct Refusal {
     pub(crate) reason: String,
     /// Whether another attempt is useless, because the server has rejected the login or cannot be tested.
     pub(crate) is_final: bool,
+    /// Whether the client lacks something that the server needs.
+    pub(crate) is_of_client: bool,
     /// Whether a working server has refused because of its role.
     pub(crate) is_of_replica: bool,
 }
@@ -57,7 +59,7 @@ pub(crate) struct Refusal {
 impl Refusal {
     /// One that another attempt may not meet.
     pub(in crate::run) fn passing(reason: impl Into<String>) -> Self {
-        Self { reason: reason.into(), is_final: false, is_of_replica: false }
+        Self { reason: reason.into(), is_final: false, is_of_client: false, is_of_replica: false }
     }
 
     pub(crate) fn lasting(reason: impl Into<String>) -> Self {
@@ -74,7 +76,29 @@ impl Probe {
             let value = key.value(client, &model.pods.namespace).await;
             password = Some(value.map_err(|error| CliError::refused(format!("password: {error}")))?);
         }
-        Self::new(load, password)
+        Self::new(load, password)?.with_present_certificate(client).await
+    }
+
+    /// Reads the certificate of its clients from its Secret, if it names one.
+    pub(super) async fn with_present_certificate(self, client: &Client) -> Result<Self, CliError> {
+        let Way::Client(database) = &self.model.way else { return Ok(self) };
+        let Some(secret) = &database.certificate else { return Ok(self) };
+        let read = async |key: &str| {
+            let key = SecretKey { secret: secret.clone(), key: key.to_owned() };
+            key.value(client, &self.model.pods.namespace)
+                .await
+                .map_err(|error| CliError::refused(format!("certificate: {error}")))
+        };
+        let certificate =
+            Certificate { chain: read(CERTIFICATE_KEYS[0]).await?, key: read(CERTIFICATE_KEYS[1]).await? };
+        Ok(self.with_certificate(Some(certificate)))
+    }
+
+    pub(crate) fn with_certificate(mut self, certificate: Option<Certificate>) -> Self {
+        if let Some(settings) = &mut self.settings {
+            settings.certificate = certificate;
+        }
+        self
     }
 
     pub(crate) fn new(load: &Load, password: Option<String>) -> Result<Self, CliError> {
@@ -194,6 +218,7 @@ impl Probe {
         Err(Refusal {
             reason: self.without_password(reason),
             is_final: is_denied || response.is_unsupported,
+            is_of_client: response.is_unsupported,
             is_of_replica: response.role.is_some(),
         })
     }

@@ -149,6 +149,7 @@ impl<'a> Review<'a> {
             readers: _,
             settle_ms: _,
             entrance: _,
+            application: _,
             // It has the same commands.
             then: _,
         }) = model

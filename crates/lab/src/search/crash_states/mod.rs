@@ -137,6 +137,7 @@ pub(super) async fn search(
         shows_setup: !args.states.is_quiet,
         watches_events: false,
         records_volumes: true,
+        records_interrupted: false,
     };
     results.properties.push(("seed", seed.to_string()));
     let execute = async |stage: &mut Stage<'_>| {

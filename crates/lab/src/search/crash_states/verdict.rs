@@ -96,7 +96,7 @@ pub(super) fn explain(
     lines.extend((left_out > 0).then(|| format!("{left_out} more files or directory changes are lost")));
     lines.push(missing_sync(failure, state, additions));
     lines.push(match is_posix_only {
-        true => "only POSIX allows this state: ext4 writes the data of a file before it replaces another".to_owned(),
+        true => "only POSIX allows this state: ext4 gives a file its length before it replaces another".to_owned(),
         false => "ext4 can leave this state".to_owned(),
     });
     lines

@@ -49,49 +49,49 @@ const RULES: [Rule; 16] = [
             seen.is("appendonly", "yes") && (is_recent || value == "no" && seen.met(Hazard::PowerLoss))
         },
         effect: "a write is acknowledged before it is on the disk",
-        remedy: "appendfsync always usually prevents this, for a sync in each write",
+        remedy: "appendfsync always usually prevents this, for a sync in each write. A server with data takes it with CONFIG SET, or at a restart",
     },
     Rule::Setting {
         name: "min-replicas-to-write",
         explains: |seen, value| value == "0" && seen.is_cut_off && seen.met(Hazard::Failover),
         effect: "a primary without replicas goes on taking writes",
-        remedy: "min-replicas-to-write 1 limits the loss to the seconds of min-replicas-max-lag. It needs two replicas, or the new primary refuses writes after a failover",
+        remedy: "min-replicas-to-write 1 limits the loss to the seconds of min-replicas-max-lag. It needs two replicas, or the new primary refuses writes after a failover. Add them before you set it",
     },
     Rule::Setting {
         name: "min-replicas-max-lag",
         explains: |seen, value| value == "0" && seen.is_cut_off && seen.met(Hazard::Failover),
         effect: "min-replicas-to-write has no effect",
-        remedy: "min-replicas-max-lag 10 turns it on, and the primary then refuses writes while it lacks replicas",
+        remedy: "min-replicas-max-lag 10 turns it on, and the primary then refuses writes while it lacks replicas. Set it when they are in sync",
     },
     Rule::Setting {
         name: "synchronous_commit",
         explains: |seen, value| value == "off" && seen.met(Hazard::Crash),
         effect: "a commit is acknowledged before its log is written",
-        remedy: "synchronous_commit = on usually prevents this",
+        remedy: "synchronous_commit = on usually prevents this, for a sync in each commit. A server with data takes it at a reload",
     },
     Rule::Setting {
         name: "synchronous_commit",
         explains: |seen, value| ["off", "local"].contains(&value) && seen.met(Hazard::Failover),
         effect: "a commit waits for no replica",
-        remedy: "synchronous_commit = on with a synchronous standby usually prevents this",
+        remedy: "synchronous_commit = on with a synchronous standby usually prevents this, for a round trip in each commit, and commits wait while no standby is there. Set it when one is in sync",
     },
     Rule::Setting {
         name: "synchronous_standby_names",
         explains: |seen, value| value.is_empty() && seen.met(Hazard::Failover),
         effect: "a commit waits for no replica",
-        remedy: "synchronous replication usually prevents this; Patroni calls it synchronous_mode, and operators have a field for it",
+        remedy: "synchronous replication usually prevents this, for a round trip in each commit, and commits wait while no standby is there. Turn it on when one is in sync; Patroni calls it synchronous_mode, and operators have a field for it",
     },
     Rule::Setting {
         name: "fsync",
         explains: |seen, value| value == "off" && seen.met(Hazard::PowerLoss),
         effect: "nothing is forced to the disk",
-        remedy: "fsync = on usually prevents this",
+        remedy: "fsync = on usually prevents this, for a sync in each commit. On a server with data, run sync after the change, because earlier writes may still be in memory",
     },
     Rule::Setting {
         name: "innodb_flush_log_at_trx_commit",
         explains: |seen, value| value == "0" && seen.met(Hazard::Crash) || value == "2" && seen.met(Hazard::PowerLoss),
         effect: "a commit is acknowledged before it is on the disk",
-        remedy: "innodb_flush_log_at_trx_commit = 1 usually prevents this",
+        remedy: "innodb_flush_log_at_trx_commit = 1 usually prevents this, for a sync in each commit. A server with data takes it with SET GLOBAL, or at a restart",
     },
     Rule::Setting {
         name: "sync_binlog",
@@ -101,7 +101,7 @@ const RULES: [Rule; 16] = [
             value != "1" && seen.is("log_bin", "ON") && (has_split || seen.met(Hazard::PowerLoss))
         },
         effect: "a power loss cuts off the binary log",
-        remedy: "sync_binlog = 1 usually prevents this",
+        remedy: "sync_binlog = 1 usually prevents this, for a further sync in each commit. A server with data takes it with SET GLOBAL, or at a restart",
     },
     Rule::Other(of_recipe),
     Rule::Other(|seen| {
@@ -157,16 +157,22 @@ impl Symptoms {
 const fn remedy(killer: Killer) -> &'static str {
     match killer {
         Killer::LivenessProbe => {
-            "if the probe can succeed at all, a higher failureThreshold or timeoutSeconds, or a startupProbe for a slow start, usually prevents this"
+            "if the probe can succeed at all, a higher failureThreshold or timeoutSeconds, or a startupProbe for a slow start, usually prevents this. A hung program is then restarted later, and the change replaces the pods"
         }
-        Killer::StartupProbe => "a higher failureThreshold usually prevents this",
-        Killer::Memory => "a higher resources.limits.memory usually prevents this",
+        Killer::StartupProbe => {
+            "if the program only starts slowly, a higher failureThreshold usually prevents this. A hung start is then ended later, and the change replaces the pods"
+        }
+        Killer::Memory => {
+            "a higher resources.limits.memory usually prevents this. The nodes need that memory, and the change replaces the pods"
+        }
     }
 }
 
 fn two_primaries(seen: &Symptoms) -> Option<String> {
     let words = seen.two_primaries.as_ref().filter(|_| seen.has_lost_writes || seen.has_broken_replica)?;
-    Some(format!("two primaries at once: {words}; a primary that waits for a replica cannot acknowledge writes alone"))
+    Some(format!(
+        "two primaries at once: {words}; a primary that waits for a replica cannot acknowledge writes alone, but then takes none while it lacks one. MariaDB and MySQL stop waiting after rpl_semi_sync_master_timeout, 10 s by default"
+    ))
 }
 
 fn storage(seen: &Symptoms) -> Option<String> {
@@ -175,13 +181,19 @@ fn storage(seen: &Symptoms) -> Option<String> {
         Storage::EmptyDir(words) if seen.is_replaced => (words, "pod"),
         Storage::NoVolume(_) | Storage::EmptyDir(_) => return None,
     };
-    Some(format!("{words}, so it goes with its {owner}; a claim that is mounted there usually prevents this"))
+    Some(format!(
+        "{words}, so it goes with its {owner}; a claim that is mounted there usually prevents this, for a volume for each pod. It begins empty, and a StatefulSet takes no new claim template: back up the data, create the set anew, and restore it"
+    ))
 }
 
 fn of_recipe(seen: &Symptoms) -> Vec<String> {
     let sentence = |(name, value): (&String, &String)| {
         let advice = seen.server.advice.get(name).filter(|advice| advice.safe != *value && seen.met(advice.against))?;
-        Some(format!("{}; the recipe's safe value is {}", seen.setting_in_words(name, value), advice.safe))
+        Some(format!(
+            "{}; the recipe's safe value is {}, which may slow writes down. Try it as an upgrade before a release with data takes it",
+            seen.setting_in_words(name, value),
+            advice.safe
+        ))
     };
     seen.server.settings.iter().filter_map(sentence).collect()
 }

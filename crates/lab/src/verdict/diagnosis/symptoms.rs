@@ -108,15 +108,18 @@ impl Symptoms {
             facts.faults.iter().filter(|fault| is_cut(&fault.kind)).flat_map(|fault| touched_pods(fault, facts));
         let absent = || facts.recovery.iter().flat_map(|recovery| &recovery.absent);
         // The writes that are missing after a failover were lost by then.
-        let explains = |pod: &str, at_ms: u64| {
+        let explains = |killer: Killer, pod: &str, at_ms: u64| {
             failures.contains(&FailureKind::Unexpected)
-                || failures.contains(&FailureKind::NoRecovery) && absent().any(|absent| absent.pod == pod)
+                // A probe also kills a program that would never become ready.
+                || failures.contains(&FailureKind::NoRecovery)
+                    && absent().any(|absent| absent.pod == pod)
+                    && killer == Killer::Memory
                 || has_lost_writes
                     && losers.contains(short(pod))
                     && successor.is_none_or(|first| at_ms <= first.ended_ms)
         };
         let kill = |(process, at_ms): (&Process, u64)| {
-            let killer = Killer::of(trace, process).filter(|_| explains(&process.pod, at_ms))?;
+            let killer = Killer::of(trace, process).filter(|killer| explains(*killer, &process.pod, at_ms))?;
             let (container, pod) = (&process.container, short(&process.pod));
             Some((killer, format!("container {container} of {pod} {} at {}", killer.words(), trace.time(at_ms))))
         };
@@ -206,7 +209,7 @@ pub(in crate::verdict) fn shared_volume(trace: &Trace) -> Option<String> {
         older.all(|process| !forced.keys().any(|uid| uid.0 == process.uid)).then_some((overlap, rival))
     })?;
     Some(format!(
-        "{} and {} ran on the same volume for {}; the strategy Recreate, or a StatefulSet, stops the old pod first",
+        "{} and {} ran on the same volume for {}; the strategy Recreate, or a StatefulSet, stops the old pod first, for an outage in each rollout. Recreate can be set on a running Deployment",
         rival.pod,
         overlap.pod,
         seconds(overlap.span.end - overlap.span.start)

@@ -71,7 +71,7 @@ impl<'a> Parts<'a> {
     }
 
     /// The approximate value, or `None` if the number is missing or the suffix is unknown.
-    pub(crate) fn to_f64(self) -> Option<f64> {
+    pub fn to_f64(self) -> Option<f64> {
         let factor = match Suffix::parse(self.suffix)? {
             Suffix::Exponent(exponent) => return format!("{}e{exponent}", self.number).parse().ok(),
             Suffix::Decimal(exponent) => 1000_f64.powi((exponent / 3).try_into().ok()?),
@@ -82,7 +82,7 @@ impl<'a> Parts<'a> {
 }
 
 /// The spelling that Kubernetes gives a quantity, or nothing if the text is none.
-pub(crate) fn canonical(text: &str) -> Option<String> {
+pub fn canonical(text: &str) -> Option<String> {
     let text = Some(text.trim()).filter(|text| !text.is_empty())?;
     let parts = Parts::split(text);
     let suffix = Suffix::parse(parts.suffix)?;
@@ -144,7 +144,7 @@ impl Amount {
     }
 
     /// Whether it is written with decimal places, as `1.0` and `1000m` are.
-    pub(crate) const fn has_places(&self) -> bool {
+    pub const fn has_places(&self) -> bool {
         self.exponent < 0
     }
 

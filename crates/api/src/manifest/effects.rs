@@ -1,0 +1,167 @@
+//! Finds the parts of a stored object that have no effect in its cluster, by the table in `treatments.rs`.
+
+use domain::admission::{is_counted, missing_reference};
+use domain::id::Key;
+use domain::record::{StoreExt as _, Value as Typed, store_of};
+use domain::{ObjectKind, State, StoredKind};
+use schema::Message;
+use serde_json::Value;
+
+use super::default::is_harmless;
+use super::node::Node;
+use super::treatments::{Treatment, WHOLE, proto_name, row, treatment};
+
+/// The fields that every kind has.
+pub(super) const COMMON: [&str; 4] = ["apiVersion", "kind", "metadata", "status"];
+
+/// A kind or a field that has no effect.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct WithoutEffect {
+    /// The name of the field; empty for the whole object.
+    pub field: String,
+    /// The reason.
+    pub why: String,
+    /// Whether it can stop a pod or its traffic in Kubernetes.
+    pub can_stop: bool,
+}
+
+impl WithoutEffect {
+    fn new(field: &str, why: &str, can_stop: bool) -> Self {
+        Self { field: field.to_owned(), why: why.to_owned(), can_stop }
+    }
+
+    fn of(field: &str, treatment: Treatment) -> Option<Self> {
+        match treatment {
+            Treatment::Keep(why) => Some(Self::new(field, why, false)),
+            Treatment::MayStop(why) => Some(Self::new(field, why, true)),
+            Treatment::Acts | Treatment::Within | Treatment::Follow | Treatment::Refuse(_) => None,
+        }
+    }
+}
+
+const QUICK: &str = "only the profile kubernetes enforces it";
+
+/// Why no object of a kind has an effect in this cluster, if that is so.
+#[must_use]
+pub fn kind_without_effect(state: &State, kind: ObjectKind) -> Option<WithoutEffect> {
+    match kind {
+        ObjectKind::Stored(StoredKind::LimitRange | StoredKind::ResourceQuota) if !state.rules.admits_pods => {
+            Some(WithoutEffect::new("", QUICK, true))
+        }
+        ObjectKind::Stored(StoredKind::NetworkPolicy) if !state.nodes.values().all(|node| node.has_pod_networks()) => {
+            Some(WithoutEffect::new("", "pods have no networks of their own here", true))
+        }
+        ObjectKind::Stored(StoredKind::Custom(_)) => None,
+        _ => WithoutEffect::of("", row(kind.as_str(), WHOLE)?),
+    }
+}
+
+/// The parts of an object that have no effect. `object` is its form in the Kubernetes API.
+#[must_use]
+pub fn without_effect(state: &State, kind: ObjectKind, key: &Key, object: &Value) -> Vec<WithoutEffect> {
+    if let Some(whole) = kind_without_effect(state, kind) {
+        return vec![whole];
+    }
+    let mut found = Vec::new();
+    let message = Message::find(object["apiVersion"].as_str().unwrap_or_default(), kind.as_str());
+    if let Some(message) = message.filter(|_| row(kind.as_str(), WHOLE).is_none()) {
+        search(message, object, &mut found);
+    }
+    match kind {
+        ObjectKind::Stored(StoredKind::ResourceQuota) => {
+            let keys = object["spec"]["hard"].as_object().into_iter().flatten().map(|(key, _)| key);
+            found.extend(
+                keys.filter(|key| !is_counted(key))
+                    .map(|key| WithoutEffect::new(key, "only pods and claims are counted", true)),
+            );
+        }
+        ObjectKind::Stored(StoredKind::MutatingWebhookConfiguration | StoredKind::ValidatingWebhookConfiguration) => {
+            let mut rules = items(&object["webhooks"]).flat_map(|hook| items(&hook["rules"]));
+            let is_any = |list: &Value, word: &str| items(list).any(|one| one == word || one == "*" || one == "*/*");
+            let has_pods = rules.any(|rule| {
+                is_any(&rule["apiGroups"], "")
+                    && is_any(&rule["resources"], "pods")
+                    && is_any(&rule["operations"], "CREATE")
+            });
+            found.extend(has_pods.then(|| WithoutEffect::new("rules", "no webhook sees the pods of a workload", true)));
+        }
+        ObjectKind::Secret
+            if object["type"] == "kubernetes.io/service-account-token" && object["data"]["token"].is_null() =>
+        {
+            found.push(WithoutEffect::new("type", "the Secret gets no token", false));
+        }
+        _ => found.extend(skipped_admission(state, kind, key)),
+    }
+    found.sort();
+    found.dedup();
+    found
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn search(message: &'static Message, object: &Value, found: &mut Vec<WithoutEffect>) {
+    let name = proto_name(message.short_name());
+    if name == "PodSpec" && object["hostNetwork"] == true && object["dnsPolicy"] == "ClusterFirst" {
+        let why = "with hostNetwork, Kubernetes resolves the names of the cluster only for ClusterFirstWithHostNet";
+        found.push(WithoutEffect::new("dnsPolicy", why, true));
+    }
+    for (field, value) in
+        object.as_object().into_iter().flatten().filter(|(field, _)| !COMMON.contains(&field.as_str()))
+    {
+        if let (Some(Treatment::Within), Some(child)) = (row(name, field), message.child(field)) {
+            let parts = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+            parts.iter().for_each(|part| search(child, part, found));
+            continue;
+        }
+        let node = Node::of_json(value);
+        if !is_harmless(name, field, &node) && !node.is_empty() && *value != false || field == "hostUsers" {
+            found.extend(treatment(name, field, &node).and_then(|treatment| WithoutEffect::of(field, treatment)));
+        }
+    }
+}
+
+/// The reason for which the profile `kubernetes` would not create the pods of an object.
+fn skipped_admission(state: &State, kind: ObjectKind, key: &Key) -> Option<WithoutEffect> {
+    let record = store_of(kind).filter(|_| !state.rules.admits_pods)?.find(state, key)?;
+    let template = match &record.value {
+        Typed::Set(set) => &set.spec.template,
+        Typed::Workload(_, workload) => &workload.spec.template,
+        Typed::Pod(pod) => &pod.template,
+        _ => return None,
+    };
+    let refusal = missing_reference(state, &key.namespace, template)
+        .or_else(|| state.pod_security_refusal(&key.namespace, template))?;
+    Some(WithoutEffect::new("admission", &format!("{refusal}; {QUICK}"), true))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn only_fields_that_ask_for_something_are_listed() {
+        for (spec, expected) in [
+            (json!({"dnsPolicy": "ClusterFirst", "schedulerName": "default-scheduler", "hostPID": false}), vec![]),
+            (json!({"securityContext": {"seLinuxOptions": {}, "seccompProfile": {"type": "RuntimeDefault"}}}), vec![]),
+            (json!({"hostNetwork": true, "dnsPolicy": "ClusterFirstWithHostNet", "hostUsers": true}), vec![]),
+            (json!({"hostNetwork": true, "dnsPolicy": "ClusterFirst"}), vec![("dnsPolicy", true)]),
+            (json!({"dnsPolicy": "Default", "hostPID": true}), vec![("dnsPolicy", true), ("hostPID", false)]),
+            (json!({"hostUsers": false, "os": {"name": "linux"}}), vec![("hostUsers", true), ("os", false)]),
+            (
+                json!({"containers": [{"securityContext": {"seccompProfile": {"type": "Localhost"}}}]}),
+                vec![("seccompProfile", true)],
+            ),
+        ] {
+            let set = json!({"apiVersion": "apps/v1", "spec": {"template": {"spec": spec}}});
+            let found = without_effect(&State::default(), ObjectKind::StatefulSet, &Key::default(), &set);
+            assert_eq!(
+                found.iter().map(|one| (one.field.as_str(), one.can_stop)).collect::<Vec<_>>(),
+                expected,
+                "{set}"
+            );
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! The parts of a release about which a check says nothing: kinds and fields without an effect, images that did not run, and pods
+//! that no event has hit.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::manifest::without_effect;
+use console::print::some_names;
+use domain::id::Key;
+use domain::images::BUILT_IN_PREFIX;
+use domain::object::Pod;
+use domain::security::CONTAINER_CAPABILITIES;
+use domain::spec::{Container, RestartPolicy};
+use domain::{Event, ObjectKind, State, StoredKind};
+use serde::Serialize;
+use trace::facts::Trace;
+use trace::objects::Renderer;
+use trace::spans::{is_of_user, short};
+
+use crate::scenario::model_load::CLIENTS_LABEL;
+use crate::verdict::evidence::faults::touched_pods;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Untried {
+    pub(super) sentence: String,
+    /// Whether it can stop a pod or its traffic in Kubernetes. Then the check is undecided.
+    pub(super) can_stop: bool,
+}
+
+impl Untried {
+    pub(super) const fn note(sentence: String) -> Self {
+        Self { sentence, can_stop: false }
+    }
+}
+
+/// Those of an installation, apart from the pods that no event will hit.
+pub(super) fn of_installation(state: &State) -> Vec<Untried> {
+    let mut all = of_objects(state);
+    let mut images = BTreeMap::<_, BTreeSet<_>>::new();
+    for (container, status) in own_pods(state).flat_map(|(_, pod)| pod.started_containers()) {
+        if !status.runs.as_str().starts_with(agent::IMAGE_PREFIX)
+            && !container.image.as_str().starts_with(BUILT_IN_PREFIX)
+        {
+            let substitute = if status.runs_on_machine() { "a program of this machine" } else { "a built-in program" };
+            images.entry(substitute).or_default().insert(container.image.as_str());
+        }
+    }
+    all.extend(images.into_iter().map(|(substitute, images)| {
+        Untried::note(format!("the image {}: {substitute} ran in its place", Vec::from_iter(images).join(", ")))
+    }));
+    let lacks = |feature: &str| !state.nodes.values().all(|node| node.has_feature(feature));
+    let mut note = |is_used: &dyn Fn(&Container) -> bool, field: &str, why: &str, can_stop| {
+        let users = own_pods(state).filter(|(_, pod)| pod.template.every_container().any(is_used));
+        let names: BTreeSet<String> = users.map(|(key, pod)| lasting_name(key, pod)).collect();
+        all.extend(
+            (!names.is_empty())
+                .then(|| Untried { sentence: format!("{field} of {}: {why}", some_names(names)), can_stop }),
+        );
+    };
+    if lacks("feature/memory-limits") || lacks("feature/cpu-limits") {
+        let has_limit = |one: &Container| one.limits.memory_bytes > 0 || one.limits.cpu_milli > 0;
+        note(&has_limit, "resources.limits", "this machine has no control groups for them", false);
+    }
+    if lacks(domain::security::PRIVILEGED_FEATURE) {
+        note(&|one| one.security.is_privileged, "privileged", "it needs --allow-privileged", false);
+    }
+    let adds_more = |one: &Container| {
+        one.security.added_capabilities.iter().any(|name| !CONTAINER_CAPABILITIES.contains(&name.as_str()))
+    };
+    note(&adds_more, "capabilities.add", "containers get no capabilities that concern the machine", false);
+    all
+}
+
+fn of_objects(state: &State) -> Vec<Untried> {
+    let renderer = Renderer::default();
+    let mut users = BTreeMap::<_, Vec<String>>::new();
+    // The cluster writes these itself.
+    let is_derived = |kind: &ObjectKind| {
+        matches!(kind, ObjectKind::Node | ObjectKind::Stored(StoredKind::Event | StoredKind::ControllerRevision))
+    };
+    for kind in state.kinds().filter(|kind| !is_derived(kind)) {
+        for key in state.keys(kind, None) {
+            let Some(object) = renderer.object(state, kind, &key) else { continue };
+            // A pod has the fields of its template.
+            let is_copy = matches!(kind, ObjectKind::Pod | ObjectKind::ReplicaSet | ObjectKind::Job)
+                && object["metadata"]["ownerReferences"][0]["apiVersion"]
+                    .as_str()
+                    .is_some_and(|of| ["apps/v1", "batch/v1"].contains(&of));
+            if !is_copy {
+                for part in without_effect(state, kind, &key, &object) {
+                    users.entry(part).or_default().push(format!("{kind} {}", key.name));
+                }
+            }
+        }
+    }
+    let sentence = |(part, users): (api::manifest::WithoutEffect, Vec<String>)| {
+        let field = if part.field.is_empty() { String::new() } else { format!("{} of ", part.field) };
+        Untried { sentence: format!("{field}{}: {}", some_names(users), part.why), can_stop: part.can_stop }
+    };
+    users.into_iter().map(sentence).collect()
+}
+
+fn own_pods(state: &State) -> impl Iterator<Item = (&Key, &Pod)> {
+    let pods = state.pods.iter().map(|(key, pod)| (key, &**pod));
+    pods.filter(|(_, pod)| !pod.meta.labels.contains_key(&CLIENTS_LABEL.into()))
+}
+
+/// A name that is the same in each installation: that of the pod, or of the workload that draws the names of its pods.
+fn lasting_name(key: &Key, pod: &Pod) -> String {
+    match pod.meta.controller().map(|owner| (owner.kind.as_str(), owner.name.as_str())) {
+        Some(("ReplicaSet", name)) => format!("deployment/{}", name.rsplit_once('-').map_or(name, |(stem, _)| stem)),
+        Some((kind @ ("DaemonSet" | "Job"), name)) => format!("{}/{name}", kind.to_lowercase()),
+        _ => short(&key.to_string()).to_owned(),
+    }
+}
+
+/// The pods that are meant to run for good.
+pub(super) fn lasting_pods(state: &State) -> BTreeSet<String> {
+    let lasting = own_pods(state).filter(|(_, pod)| pod.template.restart == RestartPolicy::Always);
+    lasting.map(|(key, pod)| lasting_name(key, pod)).collect()
+}
+
+/// The pods that a run has deleted, ended, or met with a fault, by the same names.
+pub(super) fn hit_pods(trace: &Trace) -> BTreeSet<String> {
+    let facts = &trace.facts;
+    let mut hit: BTreeSet<String> =
+        facts.faults.iter().flat_map(|fault| touched_pods(fault, facts)).map(str::to_owned).collect();
+    let ended = facts
+        .processes
+        .iter()
+        .filter(|one| is_of_user(&one.container) && one.until_ms.is_some_and(|at_ms| at_ms >= facts.began_ms));
+    let is_killed = |process: &&trace::facts::Process| {
+        process.until_ms.is_some_and(|at_ms| {
+            facts.faults.iter().any(|fault| crate::verdict::kills::has_killed(fault, process, at_ms))
+        })
+    };
+    hit.extend(ended.filter(is_killed).map(|process| process.pod.clone()));
+    for event in trace.batches().filter(|(at_ms, _)| *at_ms >= facts.began_ms).flat_map(|(_, batch)| &batch.events) {
+        if let Event::PodDeletionRequested { pod, .. } = event {
+            hit.insert(pod.to_string());
+        }
+    }
+    let state = trace.state_at(facts.began_ms);
+    own_pods(&state)
+        .filter(|(key, _)| hit.contains(&key.to_string()))
+        .map(|(key, pod)| lasting_name(key, pod))
+        .collect()
+}
