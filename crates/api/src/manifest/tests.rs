@@ -430,10 +430,10 @@ fn every_field_of_a_set_that_is_not_there_is_kept_or_refused_with_a_reason() {
     });
     for (message, place) in places {
         let fields = &known::FIELDS_ELSEWHERE[message];
-        // An account and a data source have their effects, and are checked later.
-        for field in
-            fields.iter().filter(|field| !field.starts_with("serviceAccount") && !field.starts_with("dataSource"))
-        {
+        // These have their effects, and are checked later.
+        let acts =
+            |field: &str| ["serviceAccount", "dataSource", "seccompProfile"].iter().any(|one| field.starts_with(one));
+        for field in fields.iter().filter(|field| !acts(field)) {
             let mut set = set.clone();
             set.pointer_mut(place).unwrap()[*field] = serde_json::json!({"some": "value"});
             // As JSON, the value may have any type.

@@ -87,7 +87,7 @@ fn of_order(state: &State, key: &Key, pod: &Pod) -> Option<String> {
         .find(|next| !state.pods.contains_key(next))?;
     Some(format!(
         "with podManagementPolicy: OrderedReady, {} is not created until {} is ready; if that waits for its peers, Parallel usually prevents this. \
-         Pods then start and scale together. The field is immutable, so delete an existing set with --cascade=orphan first",
+         Pods then start and scale together. The field is immutable, so first run kubectl delete statefulset NAME --cascade=orphan",
         name(&next),
         name(key)
     ))
