@@ -151,6 +151,8 @@ pub struct Manifests {
     pub objects: Vec<Manifest>,
     /// A line for each field without effect, and for each that Kubernetes would refuse.
     warnings: Vec<String>,
+    /// Those of them for which Kubernetes would refuse an object.
+    pub objections: Vec<String>,
     /// Counts the values of all files.
     pub allowance: Allowance,
 }
@@ -204,6 +206,7 @@ impl Manifests {
             mistakes.extend(content.mistakes.iter().map(ToString::to_string));
             hint = hint.or_else(|| content.mistakes.into_iter().find_map(|mistake| mistake.hint));
             all.warnings.extend(content.warnings.iter().chain(&content.objections).map(ToString::to_string));
+            all.objections.extend(content.objections.iter().chain(&content.former_versions).map(ToString::to_string));
             let bodies =
                 content.documents.into_iter().map(Body::Typed).chain(content.untyped.into_iter().map(Body::Untyped));
             let first = all.objects.len();

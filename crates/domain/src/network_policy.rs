@@ -26,6 +26,9 @@ const DNS_PORT: u32 = 53;
 /// The API server of most clusters listens on one of these.
 const API_PORTS: [u32; 2] = [443, 6443];
 const EVERYWHERE: Span = Span { first: 0, last: u32::MAX };
+/// Most clusters have their pods in 10.0.0.0/8. Here they may be in 127.0.0.0/8, which a block treats alike.
+const USUAL_PODS: Span = Span { first: 10 << 24, last: (11 << 24) - 1 };
+const LOOPBACK: Span = Span { first: 127 << 24, last: (128 << 24) - 1 };
 
 /// The spec of a policy.
 #[derive(Clone, Debug)]
@@ -117,6 +120,10 @@ impl Span {
         self.first <= number && number <= self.last
     }
 
+    const fn covers(self, other: Self) -> bool {
+        self.first <= other.first && other.last <= self.last
+    }
+
     /// `None` unless it is a range of IPv4.
     fn of_cidr(cidr: &Value) -> Option<Self> {
         let (address, bits) = cidr.as_str()?.split_once('/')?;
@@ -139,8 +146,9 @@ impl Peer {
     fn parse(peer: &Value) -> Self {
         let block = &peer["ipBlock"];
         if block.is_object() {
-            let excepted = elements(&block["except"]).filter_map(Span::of_cidr);
-            return Self::Addresses(spans(Span::of_cidr(&block["cidr"]).into_iter(), excepted));
+            let with_loopback = |span: Span| [span].into_iter().chain(span.covers(USUAL_PODS).then_some(LOOPBACK));
+            let excepted = elements(&block["except"]).filter_map(Span::of_cidr).flat_map(with_loopback);
+            return Self::Addresses(spans(Span::of_cidr(&block["cidr"]).into_iter().flat_map(with_loopback), excepted));
         }
         let namespaces =
             peer["namespaceSelector"].is_object().then(|| LabelSelector::from_json(&peer["namespaceSelector"]));
@@ -154,8 +162,7 @@ impl Peer {
             Self::Pods { namespaces: Some(namespaces), pods } => {
                 namespaces.selects(pod.namespace_labels) && pods.selects(pod.labels)
             }
-            // The addresses of pods differ from cluster to cluster.
-            Self::Addresses(spans) => *spans == [EVERYWHERE],
+            Self::Addresses(spans) => spans.iter().any(|span| span.covers(USUAL_PODS)),
         }
     }
 }

@@ -40,7 +40,7 @@ fn a_red_row_names_its_setting_and_a_comparison_shows_the_mend() {
     place.file("files.yaml", &store("always"));
     let said = alone(&place, &format!("{check} --events crash-primary --compare {first} --only-failed"));
     let table = result(&place, "files-check-2");
-    assert_eq!(rows(&table), ["crash-primary passed []"], "{said:#?}");
+    assert_eq!(rows(&table), ["crash-primary passed []", "upgrade passed []"], "{said:#?}");
     assert_eq!(table["comparison"]["rows"][0]["change"], "mended");
     // The rate asks for three runs. A quick one is repeated if it ends while the others still run in other clusters.
     let odds = match table["rows"][0]["runs"].as_u64() {

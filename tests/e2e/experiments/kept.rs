@@ -141,7 +141,7 @@ fn the_results_of_a_scenario_that_cannot_be_read_quote_no_secret() {
     for (mistake, quoted) in [
         (
             "apply: [{apiVersion: v1, kind: Secret, metadata: {name: a}, stringData: swordfish}], steps: [{do: get pods}]",
-            "‹hidden›",
+            "must be a map, not a string",
         ),
         ("steps: [{do: create secret generic a --from-literal=a=b --swordfish}]", "swordfish"),
     ] {

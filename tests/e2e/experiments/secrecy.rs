@@ -94,10 +94,10 @@ impl Ending {
 
 /// These end before the first fault.
 pub(super) const EARLY_ENDINGS: [Ending; 6] = [
-    Ending::new(CHECK, "", 3, "‹hidden›").with(HAS_INVALID_SECRET),
+    Ending::new(CHECK, "", 3, "not a string").with(HAS_INVALID_SECRET),
     Ending::new(CHECK, "--timeout 20s", 3, "saw ‹hidden›").with(("true']", "false']")),
     Ending::new(CHECK, "--recipe recipe.yaml --password QZXQZX-wrong", 2, "saw ‹hidden›"),
-    Ending::new(SEARCH, "", 2, "‹hidden›").with(HAS_INVALID_SECRET),
+    Ending::new(SEARCH, "", 2, "not a string").with(HAS_INVALID_SECRET),
     Ending::new(SEARCH, "", 3, "saw ‹hidden›").with(HAS_FAILING_SETUP),
     Ending::new("experiment run mine.yaml", "--junit results.xml", 1, "saw ‹hidden›").with(HAS_FAILING_SETUP),
 ];

@@ -85,6 +85,13 @@ pub fn without_effect(state: &State, kind: ObjectKind, key: &Key, object: &Value
             });
             found.extend(has_pods.then(|| WithoutEffect::new("rules", "no webhook sees the pods of a workload", true)));
         }
+        ObjectKind::Stored(StoredKind::NetworkPolicy) => {
+            let rules = items(&object["spec"]["egress"]);
+            let mut blocks =
+                rules.flat_map(|rule| items(&rule["to"])).filter_map(|peer| peer["ipBlock"]["cidr"].as_str());
+            let why = "the API and the pods have other addresses in each cluster";
+            found.extend(blocks.any(|cidr| !cidr.ends_with("/0")).then(|| WithoutEffect::new("ipBlock", why, true)));
+        }
         ObjectKind::Secret
             if object["type"] == "kubernetes.io/service-account-token" && object["data"]["token"].is_null() =>
         {
@@ -101,11 +108,24 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
+/// Whether a `hostPath` must exist, and is none that every node has.
+fn needs_path_of_node(host_path: &Value) -> bool {
+    let top = host_path["path"].as_str().and_then(|path| path.split('/').nth(1)).unwrap_or_default();
+    host_path["type"].as_str().is_some_and(|kind| !kind.is_empty() && !kind.ends_with("OrCreate"))
+        && !["", "dev", "etc", "proc", "sys"].contains(&top)
+}
+
 fn search(message: &'static Message, object: &Value, found: &mut Vec<WithoutEffect>) {
     let name = proto_name(message.short_name());
     if name == "PodSpec" && object["hostNetwork"] == true && object["dnsPolicy"] == "ClusterFirst" {
         let why = "with hostNetwork, Kubernetes resolves the names of the cluster only for ClusterFirstWithHostNet";
         found.push(WithoutEffect::new("dnsPolicy", why, true));
+    }
+    if name == "Volume" && needs_path_of_node(&object["hostPath"]) {
+        found.push(WithoutEffect::new("hostPath.type", "a kubelet waits until its node has that path", true));
+    }
+    if name == "PersistentVolumeClaimSpec" && object["accessModes"] == serde_json::json!(["ReadOnlyMany"]) {
+        found.push(WithoutEffect::new("accessModes", "a volume with only ReadOnlyMany can be written here", true));
     }
     for (field, value) in
         object.as_object().into_iter().flatten().filter(|(field, _)| !COMMON.contains(&field.as_str()))
@@ -149,6 +169,12 @@ mod tests {
             (json!({"hostNetwork": true, "dnsPolicy": "ClusterFirstWithHostNet", "hostUsers": true}), vec![]),
             (json!({"hostNetwork": true, "dnsPolicy": "ClusterFirst"}), vec![("dnsPolicy", true)]),
             (json!({"dnsPolicy": "Default", "hostPID": true}), vec![("dnsPolicy", true), ("hostPID", false)]),
+            (json!({"volumes": [{"hostPath": {"path": "/sys", "type": "Directory"}}]}), vec![]),
+            (json!({"volumes": [{"hostPath": {"path": "/mnt/db", "type": "DirectoryOrCreate"}}]}), vec![]),
+            (
+                json!({"volumes": [{"hostPath": {"path": "/mnt/db", "type": "Directory"}}]}),
+                vec![("hostPath.type", true)],
+            ),
             (json!({"hostUsers": false, "os": {"name": "linux"}}), vec![("hostUsers", true), ("os", false)]),
             (
                 json!({"containers": [{"securityContext": {"seccompProfile": {"type": "Localhost"}}}]}),

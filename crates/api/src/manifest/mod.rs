@@ -132,6 +132,8 @@ pub struct Content {
     pub warnings: Vec<ManifestError>,
     /// The fields that Holdfast takes and Kubernetes would refuse.
     pub objections: Vec<ManifestError>,
+    /// Those of the warnings that are about an API version which Kubernetes no longer has.
+    pub former_versions: Vec<ManifestError>,
 }
 
 /// Reads all documents of a file, which may have none.
@@ -157,6 +159,7 @@ pub fn read_within(file_name: &str, text: &str, allowance: &mut Allowance) -> Co
         all.findings.extend(found.findings);
         all.untyped.extend(found.untyped);
         all.warnings.extend(found.warnings);
+        all.former_versions.extend(found.former_versions);
         if objections.len() < ERRORS_MAX {
             objections.extend(found.objections);
         }
@@ -164,7 +167,7 @@ pub fn read_within(file_name: &str, text: &str, allowance: &mut Allowance) -> Co
             break;
         }
     }
-    let Found { documents, mut findings, untyped, warnings, .. } = all;
+    let Found { documents, mut findings, untyped, warnings, former_versions, .. } = all;
     if !findings.is_empty()
         && let Some(cause) = syntax::damage_by_copying(text)
     {
@@ -175,6 +178,7 @@ pub fn read_within(file_name: &str, text: &str, allowance: &mut Allowance) -> Co
         mistakes: errors(file_name, findings),
         untyped,
         warnings: each_once(file_name, warnings),
+        former_versions: each_once(file_name, former_versions),
         objections: errors(file_name, objections),
     }
 }
@@ -291,6 +295,7 @@ struct Found {
     untyped: Vec<UntypedDocument>,
     warnings: Vec<Finding>,
     objections: Vec<Finding>,
+    former_versions: Vec<Finding>,
 }
 
 impl Found {
@@ -381,6 +386,7 @@ impl Found {
         let wanted = kind.api_version;
         if let Some(former) = node.text("apiVersion").filter(|given| known::is_former_version(given, kind)) {
             let message = format!("{former} is read as {wanted}; Kubernetes does not take it any more");
+            self.former_versions.push(Finding::at(node.place, message.clone()));
             self.warnings.push(Finding::at(node.place, message));
             return true;
         }
@@ -464,7 +470,13 @@ impl Found {
 
     /// Moves everything down, to where the document stands in its file.
     fn shift(&mut self, lines: u64) {
-        for finding in self.findings.iter_mut().chain(&mut self.warnings).chain(&mut self.objections) {
+        for finding in self
+            .findings
+            .iter_mut()
+            .chain(&mut self.warnings)
+            .chain(&mut self.objections)
+            .chain(&mut self.former_versions)
+        {
             finding.place.line += lines;
         }
         self.untyped.iter_mut().for_each(|document| document.shift(lines));

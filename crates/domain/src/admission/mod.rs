@@ -84,9 +84,10 @@ impl<'a> Admission<'a> {
         self.quotas.iter_mut().try_for_each(|quota| quota.add_pod(&template))
     }
 
-    pub(crate) fn admit_claim(&mut self, claim: &ClaimSpec) -> Result<(), Refusal> {
+    /// A claim that grows has a `former` spec.
+    pub(crate) fn admit_claim(&mut self, claim: &ClaimSpec, former: Option<&ClaimSpec>) -> Result<(), Refusal> {
         self.limits.check_claim(claim)?;
-        self.quotas.iter_mut().try_for_each(|quota| quota.add_claim(claim))
+        self.quotas.iter_mut().try_for_each(|quota| quota.add_claim(claim, former))
     }
 }
 

@@ -189,7 +189,10 @@ impl Quota {
         self.add(|counted| counted.of_pod(template))
     }
 
-    pub(super) fn add_claim(&mut self, claim: &ClaimSpec) -> Result<(), Refusal> {
-        if self.scopes.is_empty() { self.add(|counted| counted.of_claim(claim)) } else { Ok(()) }
+    pub(super) fn add_claim(&mut self, claim: &ClaimSpec, former: Option<&ClaimSpec>) -> Result<(), Refusal> {
+        let growth = |counted: &Counted| {
+            counted.of_claim(claim).saturating_sub(former.map_or(0, |former| counted.of_claim(former)))
+        };
+        if self.scopes.is_empty() { self.add(growth) } else { Ok(()) }
     }
 }

@@ -33,9 +33,7 @@ pub(super) fn apply_claim(
     let finalized = || Event::ClaimFinalizersChanged { claim: key.clone(), finalizers: finalizers.to_vec() };
     let Some(claim) = state.claims.get(key) else {
         let spec = ClaimSpec { class: class_or_default(state, spec.class.as_ref()), ..spec.clone() };
-        if let Some(mut admission) = Admission::of(state, &key.namespace) {
-            admission.admit_claim(&spec).map_err(|refusal| Rejection::NotAdmitted(Box::new(refusal)))?;
-        }
+        admit(state, key, &spec, None)?;
         let mut events = vec![Event::ClaimCreated { claim: key.clone(), labels, spec, annotations }];
         events.extend((!finalizers.is_empty()).then(finalized));
         return Ok(events);
@@ -61,9 +59,17 @@ pub(super) fn apply_claim(
         return Ok(events);
     }
     refuse_growth(state, claim, &spec).map_err(|rule| invalid_claim(key, "spec.resources.requests.storage", rule))?;
+    if claim.spec != spec {
+        admit(state, key, &spec, Some(&claim.spec))?;
+    }
     events.push(Event::ClaimUpdated { claim: key.clone(), labels, annotations, spec: spec.clone() });
     events.extend(claim::volume_growth(state, claim, spec.request_bytes));
     Ok(events)
+}
+
+fn admit(state: &State, key: &Key, spec: &ClaimSpec, former: Option<&ClaimSpec>) -> Result<(), Rejection> {
+    let Some(mut admission) = Admission::of(state, &key.namespace) else { return Ok(()) };
+    admission.admit_claim(spec, former).map_err(|refusal| Rejection::NotAdmitted(Box::new(refusal)))
 }
 
 fn invalid_claim(key: &Key, field: &'static str, rule: String) -> Rejection {

@@ -88,6 +88,26 @@ fn a_quota_admits_pods_as_far_as_it_has_room() {
 }
 
 #[test]
+fn a_claim_grows_only_within_its_quota() {
+    let mut story = cluster(Profile::Kubernetes);
+    start(&mut story, template("a"));
+    let (claim, stored) = story.draft.state().claims.get_min().cloned().unwrap();
+    let size = stored.spec.request_bytes;
+    store(
+        &mut story,
+        StoredKind::ResourceQuota,
+        &format!(r#"{{"spec":{{"hard":{{"requests.storage":"{}"}}}}}}"#, 4 * size),
+    );
+    for (request_bytes, is_refused) in [(2 * size + 1, true), (2 * size, false)] {
+        let (labels, annotations) = (stored.meta.labels.clone(), stored.meta.annotations.clone());
+        let spec = domain::spec::ClaimSpec { request_bytes, ..stored.spec.clone() };
+        let command = Command::ApplyClaim { claim: claim.clone(), spec, labels, annotations, finalizers: Vec::new() };
+        let outcome = story.submit(command);
+        assert_eq!(matches!(outcome, Err(Rejection::NotAdmitted(_))), is_refused, "{outcome:?}");
+    }
+}
+
+#[test]
 fn the_end_of_a_pod_makes_room_in_a_quota() {
     let mut story = cluster(Profile::Kubernetes);
     store(&mut story, StoredKind::ResourceQuota, r#"{"spec":{"hard":{"pods":"3"}}}"#);

@@ -25,6 +25,7 @@ fn egress_covers_dns_and_the_api_as_in_a_usual_cluster() {
         ("{}".to_owned(), [true, true, true]),
         (r#"{"ports":[{"protocol":"UDP","port":53}]}"#.to_owned(), [true, false, false]),
         (r#"{"to":[{"podSelector":{}}]}"#.to_owned(), [false, false, false]),
+        (r#"{"to":[{"ipBlock":{"cidr":"0.0.0.0/0","except":["192.0.2.0/24"]}}]}"#.to_owned(), [true, true, true]),
         (
             format!(r#"{{"to":[{{{system},"podSelector":{{"matchLabels":{{"k8s-app":"kube-dns"}}}}}}]}}"#),
             [true, true, false],
@@ -46,6 +47,17 @@ fn a_block_has_no_address_of_its_exceptions() {
     let rule = r#"{"from":[{"ipBlock":{"cidr":"0.0.0.0/24","except":["0.0.0.16/28"]}}]}"#;
     let policy = isolation(with_policy(&format!(r#"{{"policyTypes":["Ingress"],"ingress":[{rule}]}}"#)).draft.state());
     assert_eq!(policy.ingress[0].peers, [Span { first: 0, last: 15 }, Span { first: 32, last: 255 }]);
+}
+
+#[test]
+fn a_block_treats_loopback_like_the_usual_addresses_of_pods() {
+    for (block, has_pods) in
+        [(r#""cidr":"10.0.0.0/8""#, true), (r#""cidr":"0.0.0.0/0","except":["10.0.0.0/8"]"#, false)]
+    {
+        let spec = format!(r#"{{"policyTypes":["Ingress"],"ingress":[{{"from":[{{"ipBlock":{{{block}}}}}]}}]}}"#);
+        let policy = isolation(with_policy(&spec).draft.state());
+        assert_eq!(policy.ingress[0].peers.iter().any(|span| span.contains(0x7f46_0105)), has_pods, "{block}");
+    }
 }
 
 #[test]

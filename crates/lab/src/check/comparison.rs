@@ -57,7 +57,7 @@ struct Outcome {
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Comparison {
-    directory: PathBuf,
+    pub(super) directory: PathBuf,
     /// `None` if the earlier values are not known.
     changed_values: Option<Vec<String>>,
     pub(super) rows: Vec<ComparedRow>,
@@ -152,9 +152,13 @@ impl Earlier {
     /// How many passes show that an event is mended. It is 0 unless the event has failed or was undecided.
     pub(super) fn runs_to_prove(&self, event: Event) -> u32 {
         let is_open = |row: &&Outcome| matches!(row.conclusion.as_str(), "wrong" | "undecided");
-        // One failed run does not show that a crash or a power loss always fails.
+        // A few failed runs do not show that a crash or a power loss always fails.
         let least = |row: &Outcome| {
-            if row.has_failed() && row.runs <= 1 && event.quick_runs() > 1 { PASSES_BY_CHANCE } else { 1 }
+            if row.has_failed() && u32::from(row.runs) <= PASSES_BY_CHANCE && event.quick_runs() > 1 {
+                PASSES_BY_CHANCE
+            } else {
+                1
+            }
         };
         self.row(event).filter(is_open).map_or(0, |row| row.rate().times().max(least(row)))
     }

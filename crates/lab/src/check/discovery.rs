@@ -133,6 +133,10 @@ impl Target {
         } else {
             next.notes.clear();
         }
+        if next.application != new.application {
+            let words = next.application.words().unwrap_or_else(|| "a pod without labels".to_owned());
+            next.notes.push(format!("in the upgrade, the application stayed in {words}, as the former policies asked"));
+        }
         // A chart may have drawn it at random for each installation.
         if let Some((password, old)) = next.login.password.as_mut().zip(self.login.password.as_ref())
             && password.secret.is_none()
@@ -178,6 +182,10 @@ impl Discovery<'_> {
     pub(super) async fn run(&self) -> Result<Target, CliError> {
         let Job { args, protocols, namespace, .. } = self.job;
         print::recording(self.installed.wait_until_settled(self.ready_ms()), 0, self.first.is_none()).await.0?;
+        let trace = self.installed.trace()?;
+        if let Some(failure) = pods::failed_job(&trace).or_else(|| pods::evicted_pod(&trace)) {
+            return Err(CliError::refused(format!("the installation fails: {failure}")));
+        }
         let state = self.state()?;
         let objects = self.installed.objects_of(&state);
         let mut target = Target {
@@ -230,6 +238,7 @@ impl Discovery<'_> {
         if self.first.is_none() {
             target.lasting_pods = untried::lasting_pods(&state);
             target.untried.extend(untried::of_installation(&state));
+            target.untried.extend(self.release.objections().map(Untried::doubt));
             target.values = Values::of(&objects, self.release.manifests())?;
             target.liveness_deadline = Box::pin(liveness::deadline(self.installed, &state, &target)).await;
             let latest_ms = duration::now_ms() + liveness::WAIT_MS_MAX;

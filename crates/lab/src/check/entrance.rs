@@ -138,6 +138,11 @@ pub(super) async fn find(
     Ok(())
 }
 
+/// Makes the check undecided.
+fn doubt(target: &mut Target, reason: &str) {
+    target.untried.push(Untried::doubt(format!("the way of an application: {reason}")));
+}
+
 /// The outcome if a network policy closes the best candidate, and no other one works.
 fn settle_for_closed(
     candidate: Candidate,
@@ -151,7 +156,7 @@ fn settle_for_closed(
             Ok((candidate, "it is meant for applications, but a NetworkPolicy admits none"))
         }
         Closed::ToApplication(_) => {
-            target.untried.push(Untried { sentence: format!("the way of an application: {sentence}"), can_stop: true });
+            doubt(target, &sentence);
             Err("a NetworkPolicy does not admit the application".to_owned())
         }
     }
@@ -184,7 +189,13 @@ impl Trial<'_> {
         mut candidates: Vec<Candidate>,
         target: &mut Target,
     ) -> Result<(Candidate, &'static str), String> {
+        if candidates.is_empty() {
+            doubt(target, "no Service leads to the port of the database with TCP");
+        }
         let note_spreading = |candidate: &Candidate, target: &mut Target| {
+            if let Some(other) = candidate.pods.iter().find(|pod| !target.pods.names.contains(pod)) {
+                return doubt(target, &format!("the Service {} also selects {other}", candidate.service));
+            }
             target.notes.push(format!(
                 "{}:{} is no entrance: {}",
                 candidate.service,
@@ -203,10 +214,12 @@ impl Trial<'_> {
         target.application = self.policies.choose(&candidates);
         let closed = |candidate: &Candidate| self.policies.closed(candidate, &target.application);
         let first_closed = candidates.iter().find_map(|candidate| Some((candidate.clone(), closed(candidate)?)));
+        let best_closed =
+            Some(&candidates[0]).filter(|best| best.is_declared).and_then(|best| Some(closed(best)?.sentence(best)));
         candidates.retain(|candidate| closed(candidate).is_none());
         let starting =
             self.discovery.installed.start_application((self.load, &target.application), self.probe, POD_WITHIN_MS);
-        let application = starting.await.map_err(|error| error.message)?;
+        let application = starting.await.map_err(|error| error.message).inspect_err(|reason| doubt(target, reason))?;
         // An application would use a broken one rather than go around it, so the release fails by it.
         let mut broken: Option<Candidate> = None;
         for candidate in candidates {
@@ -232,6 +245,9 @@ impl Trial<'_> {
                     }
                 }
                 _ => {
+                    if let Some(sentence) = &best_closed {
+                        doubt(target, &format!("{sentence}; if applications go around it, give --entrance"));
+                    }
                     let source = candidate.kind.words();
                     return Ok((candidate, source));
                 }

@@ -101,7 +101,7 @@ impl<'a> Policies<'a> {
         self.names.endpoints(&key).filter_map(backend).collect()
     }
 
-    /// Whether a peer means the pods with data themselves.
+    /// Whether a peer means the pods with data themselves, and a client with its labels would count among them.
     fn is_database(&self, peer: &Peer) -> bool {
         let Peer::Pods { namespaces: None, pods } = peer else { return false };
         let selected = self
@@ -110,7 +110,17 @@ impl<'a> Policies<'a> {
             .iter()
             .filter(|(key, pod)| key.namespace == self.namespace && pods.selects(&pod.meta.labels));
         let mut selected = selected.map(|(key, _)| key.name.as_str()).peekable();
-        selected.peek().is_some() && selected.all(|name| self.data.names.iter().any(|own| own == name))
+        selected.peek().is_some()
+            && selected.all(|name| self.data.names.iter().any(|own| own == name))
+            && self.would_join(&to_labels(&satisfy(pods)))
+    }
+
+    /// Whether a pod with these labels would be a part of the release.
+    fn would_join(&self, labels: &Labels) -> bool {
+        let has_service = self.names.services_of(&self.namespace).any(|(_, service)| {
+            !service.selector.is_empty() && service.selector.iter().all(|(key, value)| labels.get(key) == Some(value))
+        });
+        has_service || api::selector::Selector::parse(&self.data.labels).is_ok_and(|selector| selector.selects(labels))
     }
 
     /// `None` for addresses, and for labels that would make the application a part of the release.
@@ -126,13 +136,7 @@ impl<'a> Policies<'a> {
         if application.namespace.as_ref().is_some_and(|other| *other != self.data.namespace) {
             return Some(application);
         }
-        let labels = to_labels(&application.labels);
-        let has_service = self.names.services_of(&self.namespace).any(|(_, service)| {
-            !service.selector.is_empty() && service.selector.iter().all(|(key, value)| labels.get(key) == Some(value))
-        });
-        let has_data =
-            api::selector::Selector::parse(&self.data.labels).is_ok_and(|selector| selector.selects(&labels));
-        (application.namespace.is_none() && !has_service && !has_data && !self.is_database(peer)).then_some(application)
+        (application.namespace.is_none() && !self.would_join(&to_labels(&application.labels))).then_some(application)
     }
 
     fn namespace_labels(&self, namespace: &Name) -> Labels {

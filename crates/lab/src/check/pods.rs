@@ -374,6 +374,7 @@ pub(super) fn failed_hooks(trace: &Trace) -> Vec<String> {
             sentences.push(format!("a hook or a Job has not succeeded: {reason}"));
         }
     }
+    sentences.extend(states.last().into_iter().flat_map(|(_, state)| crate::verdict::notes::refused_pods(state)));
     sentences.truncate(HOOKS_NAMED_MAX);
     sentences
 }
@@ -389,6 +390,16 @@ pub(super) fn failed_job(trace: &Trace) -> Option<String> {
         let before = trace.state_at(at_ms.saturating_sub(1));
         let is_owned = before.meta(ObjectKind::Job, workload).is_some_and(|job| !job.owners().is_empty());
         (!is_owned).then(|| format!("job {} has failed, because {}", workload.name, verdict.meaning()))
+    })
+}
+
+/// A sentence about the first pod that its node has evicted, because it has used too much storage.
+pub(super) fn evicted_pod(trace: &Trace) -> Option<String> {
+    trace.batches().flat_map(|(_, batch)| &batch.events).find_map(|event| match event {
+        Event::PodReported { pod, status, .. } if status.reason.as_str() == agent::REASON_EVICTED => {
+            Some(format!("{} was evicted: {}", pod.name, status.message))
+        }
+        _ => None,
     })
 }
 

@@ -3,7 +3,7 @@
 use std::path::{Component, Path, PathBuf};
 
 use cli::commands::up::helm::advice_to_ignore;
-use cli::manifests::{Manifest, Sources};
+use cli::manifests::{Manifest, Manifests, Sources};
 use console::error::CliError;
 
 use super::flags::HelmFlags;
@@ -103,14 +103,18 @@ impl Release {
         self.manifests().iter().any(|given| given.is_of_webhooks() || given.kind() == "CustomResourceDefinition")
     }
 
-    /// A chart has none. Its installation reports the manifests that cannot be read.
     pub(super) fn manifests(&self) -> Vec<Manifest> {
+        self.read().objects
+    }
+
+    /// A chart has none. Its installation reports the manifests that cannot be read.
+    pub(super) fn read(&self) -> Manifests {
         let sources = match self.form {
-            Form::LocalChart | Form::PublishedChart => return Vec::new(),
+            Form::LocalChart | Form::PublishedChart => return Manifests::default(),
             Form::Manifests => Sources { files: vec![self.reference.clone().into()], ..Sources::default() },
             Form::Kustomization => Sources { kustomize: Some(self.reference.clone().into()), ..Sources::default() },
         };
-        sources.read(None).map(|manifests| manifests.objects).unwrap_or_default()
+        sources.read(None).unwrap_or_default()
     }
 
     /// Whether the release before the upgrade has values of its own.

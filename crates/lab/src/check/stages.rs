@@ -77,6 +77,11 @@ impl Stages {
         self.all.iter().map(|release| release.reference.as_str()).collect::<Vec<_>>().join(", then ")
     }
 
+    /// A line for each part of its manifests that Holdfast takes, and Kubernetes would refuse.
+    pub(super) fn objections(&self) -> impl Iterator<Item = String> {
+        self.all.iter().flat_map(|release| release.read().objections)
+    }
+
     pub(super) fn manifests(&self) -> impl Iterator<Item = Manifest> {
         self.all.iter().flat_map(Release::manifests)
     }

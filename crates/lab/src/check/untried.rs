@@ -31,6 +31,10 @@ impl Untried {
     pub(super) const fn note(sentence: String) -> Self {
         Self { sentence, can_stop: false }
     }
+
+    pub(super) const fn doubt(sentence: String) -> Self {
+        Self { sentence, can_stop: true }
+    }
 }
 
 /// Those of an installation, apart from the pods that no event will hit.

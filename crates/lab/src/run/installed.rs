@@ -12,8 +12,8 @@ use domain::State;
 use fault_hooks::ApiRequest;
 use serde_json::Value;
 use tokio::task::block_in_place;
-use trace::facts::requests_of;
-use trace::logs::newest_state;
+use trace::facts::{Trace, requests_of};
+use trace::logs::{newest_state, read_logs};
 
 use super::containers::Container;
 use super::installation;
@@ -78,6 +78,12 @@ impl Installed<'_> {
 
     pub(crate) fn state(&self) -> Result<Arc<State>, CliError> {
         Ok(block_in_place(|| newest_state(&self.steps.dir))?)
+    }
+
+    /// From the start of the cluster.
+    pub(crate) fn trace(&self) -> Result<Trace, CliError> {
+        let dir = &self.steps.dir;
+        Ok(block_in_place(|| Trace::of_cluster(dir, &read_logs(dir, None)?.servers))?)
     }
 
     pub(crate) fn objects_of(&self, state: &State) -> Objects {

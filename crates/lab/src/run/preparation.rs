@@ -69,7 +69,9 @@ impl Preparation<'_> {
         // A pick may depend on the setup, so it is resolved as late as possible.
         let early = plan.setup.iter().take_while(|step| !plan.picks.are_in(&step.template)).count();
         let first = experiment.parse(picked)?.setup.drain(..early).collect();
-        steps.run(first, None).await.map_err(|error| experiment.in_file(error))?;
+        let setup = async { steps.run(first, None).await.map_err(|error| experiment.in_file(error)) };
+        // A later step of a user's scenario may lift a refusal.
+        if experiment.is_staged { unless_refused(&experiment.dir, setup).await } else { Box::pin(setup).await }?;
         let names: Vec<String> = plan.picks.names().cloned().collect();
         let found = steps.pick(&names, BTreeMap::new(), experiment.seed, plan.ready_ms).await;
         let found = found.map_err(|error| experiment.in_file(error))?;

@@ -24,7 +24,7 @@ fn assert_passes(line: &str, port: &str, key: &str, login: &str, expected: &str)
     let place = Cluster::prepared(&[]);
     let request = format!("req -x509 -nodes -keyout tls.key -out tls.crt -subj /CN=postgres -newkey {key}");
     let made = Command::new("openssl").args(request.split(' ')).current_dir(place.working_dir()).output_in_time();
-    assert!(made.unwrap().status.success());
+    assert!(made.expect("openssl starts").status.success());
     let data = serde_json::json!({"tls.crt": read(&place, "tls.crt"), "tls.key": read(&place, "tls.key"),
         "init.sql": format!("CREATE OR REPLACE USER root {login};\nGRANT ALL ON *.* TO root;\n")});
     let secret = format!("---\n{{apiVersion: v1, kind: Secret, metadata: {{name: tls}}, stringData: {data}}}\n");

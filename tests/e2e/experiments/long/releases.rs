@@ -44,3 +44,46 @@ fn the_application_finds_its_primary_among_several_of_a_sentinel() {
     let said = alone(&place, &format!("check db.yaml --events delete-pod --nodes 1 --profile quick {FLAGS}"));
     assert!(said.code == Some(0) && said.stderr.contains("entrance: watch:26379"), "{said:#?}");
 }
+
+#[test]
+#[ignore = "needs redis-server, busybox and user namespaces"]
+fn the_way_of_the_application_is_tried_or_the_check_is_undecided() {
+    let object = |kind: &str, spec: &str| {
+        let version = if kind == "NetworkPolicy" { "networking.k8s.io/v1" } else { "v1" };
+        format!("---\n{{apiVersion: {version}, kind: {kind}, metadata: {{name: rules}}, spec: {{{spec}}}}}\n")
+    };
+    let admitting = |pods: &str, from: &str| {
+        object("NetworkPolicy", &format!("podSelector: {{matchLabels: {{app: {pods}}}}}, ingress: [{from}]"))
+    };
+    let set =
+        redis("db", 1, SERVER, "resources: {limits: {memory: 256Mi}}").replace("{labels: {", "{labels: {tier: a, ");
+    let of_tier = admitting("db", "{from: [{podSelector: {matchLabels: {tier: a}}}]}");
+    let quota = |size: &str| object("ResourceQuota", &format!("hard: {{limits.memory: {size}}}"));
+    let proxy = redis("proxy", 1, "exec busybox nc -ll -p 6432 -e busybox nc front 6379", "")
+        .replace("Port: 6379", "Port: 6432")
+        + &service("pooler", "selector: {app: proxy}, ports: [{port: 6432}]");
+    for (objects, code, text) in [
+        (front("db") + &of_tier + &quota("1Gi"), 0, "tier=a"),
+        (front("db") + &of_tier + &quota("256Mi"), 3, "the way of an application"),
+        (format!("{}---{proxy}{}", front("db"), admitting("proxy", "")), 3, "admits no client to pooler"),
+        (front("db").replace("6379", "6379, protocol: UDP"), 3, "with TCP"),
+    ] {
+        let place = place_with(&[("db.yaml", set.clone() + &objects)]);
+        let said = alone(&place, &format!("check db.yaml --events delete-pod --nodes 1 {FLAGS}"));
+        assert!(said.code == Some(code) && said.stdout.contains(text), "{said:#?}");
+    }
+}
+
+#[test]
+#[ignore = "needs redis-server and user namespaces"]
+fn a_pod_that_is_evicted_does_not_pass() {
+    let set = redis("db", 1, &format!("head -c 3000000 /dev/zero > /scratch/x; {SERVER}"), "")
+        .replace("volumeMounts: [", "volumeMounts: [{name: scratch, mountPath: /scratch}, ")
+        .replace(
+            "      containers:",
+            "      volumes: [{name: scratch, emptyDir: {sizeLimit: 1Mi}}]\n      containers:",
+        );
+    let place = place_with(&[("db.yaml", set + &front("db"))]);
+    let said = alone(&place, &format!("check db.yaml --events crash-primary,delete-pod --nodes 1 --jobs 1 {FLAGS}"));
+    assert!(said.code != Some(0) && (said.stdout.clone() + &said.stderr).contains("db-0 was evicted"), "{said:#?}");
+}

@@ -84,7 +84,7 @@ fn first_refusal(state: &State, key: &Key, set: &Set, events: &[Event]) -> Optio
     let mut admission = Admission::of(state, &key.namespace)?;
     let mut admit = |event: &Event| match event {
         Event::PodCreated { revision, .. } => admission.admit_pod(set.template(revision).unwrap_or(&set.spec.template)),
-        Event::ClaimCreated { spec, .. } => admission.admit_claim(spec),
+        Event::ClaimCreated { spec, .. } => admission.admit_claim(spec, None),
         _ => Ok(()),
     };
     events.iter().enumerate().find_map(|(index, event)| Some((index, admit(event).err()?)))

@@ -227,7 +227,9 @@ impl Table {
         }
         print::line("");
         if self.rows.iter().any(|row| row.event != Event::Search && row.status() == Status::WRONG) {
-            print::line(format!("to prove a fix, add: --compare {} --only-failed", shell_word(&self.dir)));
+            // The next fix is an upgrade from the same values.
+            let first = self.comparison.as_ref().filter(|_| self.adopts_fix).map_or(&self.dir, |one| &one.directory);
+            print::line(format!("to prove a fix, add: --compare {} --only-failed", shell_word(first)));
         }
         self.not_tried().for_each(|line| print::sentence(&line));
         self.notes.iter().for_each(|note| print::sentence(&format!("note: {note}")));

@@ -11,6 +11,7 @@ use client::objects::ApplyOptions;
 use client::{Client, ClusterAddress};
 use console::error::CliError;
 use domain::spec::{Container, Template};
+use domain::{ObjectKind, StoredKind};
 use local_cluster::CLIENT_NODE_KEY;
 use serde_json::json;
 
@@ -56,6 +57,11 @@ pub(super) async fn create(client: &Client, dir: &Path, pods: &ClientPods<'_>) -
             json!({"runAsNonRoot": true, "runAsUser": NOBODY, "seccompProfile": {"type": "RuntimeDefault"}});
         pod["containers"][0]["securityContext"] =
             json!({"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}});
+    }
+    let has = |kind| state.keys(ObjectKind::Stored(kind), Some(&pods.namespace.into())).next().is_some();
+    if has(StoredKind::ResourceQuota) && !has(StoredKind::LimitRange) {
+        pod["containers"][0]["resources"] =
+            json!({"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"cpu": "500m", "memory": "128Mi"}});
     }
     let metadata = json!({"name": name(pods.load), "namespace": pods.namespace});
     let mut objects = Vec::new();
