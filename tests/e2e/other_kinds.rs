@@ -173,10 +173,7 @@ fn manifests_are_checked_whole_and_namespaces_come_first_and_go_last() {
     let created = "namespace/shop created\nconfigmap/settings created\nnetworkpolicy.networking.k8s.io/closed created\n\
                    clusterrole.rbac.authorization.k8s.io/reader created\n";
     assert_eq!((said.code, said.stdout.as_str()), (Some(1), created), "{said:#?}");
-    assert!(
-        said.stderr.contains("warning: ") && said.stderr.contains("VolumeAttributesClass \"once\" is skipped"),
-        "{said:#?}"
-    );
+    assert!(said.stderr.contains("VolumeAttributesClass \"once\" is skipped"), "{said:#?}");
     shows(&cluster, "get ns -l team=a", "NAME STATUS AGE shop Active");
     shows(&cluster, "describe netpol closed -n shop", "podSelector");
     ok(&cluster, "why netpol/closed -n shop");

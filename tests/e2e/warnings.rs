@@ -9,7 +9,7 @@ use crate::sets::idle;
 const OTHERS: &str = "
 {apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {containers: [{name: c, image: i, securityContext: {privileged: true}}]}}
 ---
-{apiVersion: v1, kind: Service, metadata: {name: s}, spec: {clusterIP: None, sessionAffinity: ClientIP}}
+{apiVersion: v1, kind: Service, metadata: {name: s}, spec: {clusterIP: None, trafficDistribution: PreferClose}}
 ---
 {apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: c}, provisioner: a.test/b, mountOptions: [hard]}
 ---
@@ -22,7 +22,7 @@ const OTHERS: &str = "
 const FIELDS: [&str; 6] = [
     "`schedulerName`",
     "`privileged`",
-    "`sessionAffinity`",
+    "`trafficDistribution`",
     "`mountOptions`",
     "`hostPath`",
     "`volumeAttributesClassName`",

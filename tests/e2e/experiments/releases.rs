@@ -67,12 +67,16 @@ fn a_missing_account_or_a_failed_job_fails_the_installation() {
 
 #[test]
 #[ignore = "needs redis-server and user namespaces"]
-fn an_object_that_kubernetes_refuses_makes_the_check_undecided() {
+fn an_object_that_kubernetes_refuses_or_changes_makes_the_check_undecided() {
     let objects = "{apiVersion: policy/v1beta1, kind: PodDisruptionBudget, metadata: {name: db},
         spec: {maxUnavailable: 1, selector: {matchLabels: {app: db}}}}
 ---
-{apiVersion: v1, kind: Service, metadata: {name: metrics}, spec: {ports: [{name: first, port: 1}, {port: 2}]}}";
+{apiVersion: v1, kind: Service, metadata: {name: metrics}, spec: {ports: [{name: first, port: 1}, {port: 2}]}}
+---
+{apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, metadata: {name: db},
+        spec: {minReplicas: 2, maxReplicas: 3, scaleTargetRef: {apiVersion: apps/v1, kind: StatefulSet, name: db}}}";
     let (_, said) = check("", objects, "");
-    let is_named = ["policy/v1beta1 is read as", "Kubernetes would refuse this"].map(|text| said.stdout.contains(text));
-    assert!(said.code == Some(3) && is_named == [true; 2], "{said:#?}");
+    let is_named = ["policy/v1beta1 is read as", "Kubernetes would refuse this", "change the replicas at once"]
+        .map(|text| said.stdout.contains(text));
+    assert!(said.code == Some(3) && is_named == [true; 3], "{said:#?}");
 }

@@ -5,7 +5,7 @@ use crate::harness::SMALL;
 
 const POD: &str = "      nodeSelector: {no: node}
       serviceAccountName: db
-      containers: [{name: main, image: 'nginx:1', securityContext: {seccompProfile: {type: RuntimeDefault}}}]
+      containers: [{name: main, image: 'nginx:1', securityContext: {appArmorProfile: {type: RuntimeDefault}}}]
 ";
 
 #[test]

@@ -3,6 +3,7 @@
 use domain::admission::{is_counted, missing_reference};
 use domain::id::Key;
 use domain::record::{StoreExt as _, Value as Typed, store_of};
+use domain::workload::WorkloadKind;
 use domain::{ObjectKind, State, StoredKind};
 use schema::Message;
 use serde_json::Value;
@@ -59,6 +60,13 @@ pub fn kind_without_effect(state: &State, kind: ObjectKind) -> Option<WithoutEff
 /// The parts of an object that have no effect. `object` is its form in the Kubernetes API.
 #[must_use]
 pub fn without_effect(state: &State, kind: ObjectKind, key: &Key, object: &Value) -> Vec<WithoutEffect> {
+    if kind == ObjectKind::Stored(StoredKind::HorizontalPodAutoscaler) && scales_at_once(state, key, &object["spec"]) {
+        return vec![WithoutEffect::new(
+            "",
+            "Kubernetes would change the replicas at once, to be within its bounds",
+            true,
+        )];
+    }
     if let Some(whole) = kind_without_effect(state, kind) {
         return vec![whole];
     }
@@ -108,6 +116,19 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
+/// Whether the workload of an autoscaler has too few or too many replicas. It leaves one without replicas alone.
+fn scales_at_once(state: &State, autoscaler: &Key, spec: &Value) -> bool {
+    let target = &spec["scaleTargetRef"];
+    let key = Key::new(autoscaler.namespace.as_str(), target["name"].as_str().unwrap_or_default());
+    let replicas = match target["kind"].as_str() {
+        Some("StatefulSet") => state.sets.get(&key).map(|set| set.spec.replicas),
+        Some("Deployment") => state.workloads[WorkloadKind::Deployment].get(&key).map(|one| one.spec.replicas),
+        _ => None,
+    };
+    let bounds = spec["minReplicas"].as_u64().unwrap_or(1)..=spec["maxReplicas"].as_u64().unwrap_or(u64::MAX);
+    replicas.is_some_and(|replicas| replicas != 0 && !bounds.contains(&replicas.into()))
+}
+
 /// Whether a `hostPath` must exist, and is none that every node has.
 fn needs_path_of_node(host_path: &Value) -> bool {
     let top = host_path["path"].as_str().and_then(|path| path.split('/').nth(1)).unwrap_or_default();
@@ -120,6 +141,9 @@ fn search(message: &'static Message, object: &Value, found: &mut Vec<WithoutEffe
     if name == "PodSpec" && object["hostNetwork"] == true && object["dnsPolicy"] == "ClusterFirst" {
         let why = "with hostNetwork, Kubernetes resolves the names of the cluster only for ClusterFirstWithHostNet";
         found.push(WithoutEffect::new("dnsPolicy", why, true));
+    }
+    if name == "Container" && object["resources"]["requests"]["ephemeral-storage"].is_string() {
+        found.push(WithoutEffect::new("requests.ephemeral-storage", "it reserves nothing on a node", false));
     }
     if name == "Volume" && needs_path_of_node(&object["hostPath"]) {
         found.push(WithoutEffect::new("hostPath.type", "a kubelet waits until its node has that path", true));
@@ -174,6 +198,10 @@ mod tests {
             (
                 json!({"volumes": [{"hostPath": {"path": "/mnt/db", "type": "Directory"}}]}),
                 vec![("hostPath.type", true)],
+            ),
+            (
+                json!({"containers": [{"resources": {"requests": {"ephemeral-storage": "1Gi"}}}]}),
+                vec![("requests.ephemeral-storage", false)],
             ),
             (json!({"hostUsers": false, "os": {"name": "linux"}}), vec![("hostUsers", true), ("os", false)]),
             (

@@ -372,6 +372,13 @@ impl Discovery<'_> {
             CliError::usage(format!("{} rejected every login", pods.names[0])).hint(
                 "name one with --user, --password-secret SECRET/KEY or --password, and --database; a certificate must be in a Secret, as tls.crt and tls.key",
             )
+        } else if self
+            .installed
+            .started_ms(&format!("{}/{}", pods.namespace, pods.names[0]), &pods.containers[0])
+            .is_err()
+        {
+            details = crate::verdict::notes::why_waiting(&*self.state()?).collect();
+            CliError::refused(format!("the installation fails: {} keeps exiting", pods.names[0]))
         } else {
             CliError::usage(format!("{} does not respond to the protocol {}", pods.names[0], protocol.name))
                 .hint("--protocol, --port and --recipe name another; with --protocol none, no data is checked")

@@ -53,6 +53,9 @@ pub(super) struct Row {
     /// The pods that any of its runs has hit, by their lasting names.
     #[serde(skip)]
     pub(super) hit_pods: BTreeSet<String>,
+    /// A sentence about a pod that was evicted in any of its runs.
+    #[serde(skip)]
+    pub(super) eviction: Option<String>,
     /// The runs of its event that were decided. The other fields are those of the worst run.
     pub(super) runs: u32,
     failed_runs: u32,
@@ -88,6 +91,7 @@ impl Row {
             causes: Vec::new(),
             earlier_events: Vec::new(),
             hit_pods: BTreeSet::new(),
+            eviction: None,
             runs: matches!(case.status(), Status::PASSED | Status::WRONG).into(),
             failed_runs: (case.status() == Status::WRONG).into(),
             shows_runs: false,
@@ -118,10 +122,8 @@ impl Row {
             miss.unwrap_or_else(|| Case::from_run(name, judgement, &event.scopes()))
         });
         let failed_job = failed_job(&trace).filter(|_| matches!(event, Event::NoFault | Event::Upgrade));
-        let eviction = evicted_pod(&trace).map(|sentence| (sentence, FailureKind::Unexpected));
-        let (own_failure, kind) = failed_job.map(|sentence| (sentence, FailureKind::Rejected)).or(eviction).unzip();
-        if let Some(kind) = kind.filter(|_| row.status() != Status::WRONG) {
-            row = Self::new(event, target, |name| Case::failed(name, &event.scopes(), kind));
+        if failed_job.is_some() && row.status() != Status::WRONG {
+            row = Self::new(event, target, |name| Case::failed(name, &event.scopes(), FailureKind::Rejected));
         }
         row.report = Some(format!("{event}/{PAGE_FILE}"));
         row.scenario = Some(format!("{event}.yaml"));
@@ -152,7 +154,7 @@ impl Row {
         details.extend(outcome.notes_of_run().iter().cloned());
         let writes = judgement.findings().find_map(|one| one.history.as_ref()?.verdict.writes);
         let first_ms = trace.facts.steps.get(tried.first_step).map_or(trace.facts.began_ms, |step| step.at_ms);
-        let mut sentence = own_failure.unwrap_or_else(|| sentence(&outcome.title, judgement));
+        let mut sentence = failed_job.unwrap_or_else(|| sentence(&outcome.title, judgement));
         sentence.extend(outage.map(|outage| format!("; the application's outage was {outage}")));
         Ok(Self {
             case: row.case.described(sentence, details),
@@ -165,6 +167,7 @@ impl Row {
             until_ready: measures::until_ready(&trace, &target.pods, first_ms),
             causes: judgement.causes.clone(),
             hit_pods: super::untried::hit_pods(&trace),
+            eviction: evicted_pod(&trace),
             tried: Some(tried),
             source: Some(run.source.clone()),
             ..row
@@ -201,6 +204,7 @@ impl Row {
         (self.runs, self.failed_runs) = counts;
         self.case.took = took;
         self.hit_pods.extend(milder.hit_pods.iter().cloned());
+        self.eviction = self.eviction.take().or(milder.eviction);
         let further: Vec<_> = milder.case.kinds().difference(self.case.kinds()).map(|kind| kind.words()).collect();
         let note = (!further.is_empty()).then(|| format!("another run has failed otherwise: {}", some_names(further)));
         self.case.details.extend(note.filter(|note| !self.case.details.contains(note)));

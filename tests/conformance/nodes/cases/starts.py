@@ -1,10 +1,11 @@
 """The containers that a kubelet or a runtime refuses to start, and the calls that they forbid."""
 
+from api import Json
 from kit import Run, case
 from manifests import CONFIG_MAP, EMPTY_DIR, LISTENS, SECRET, container, mount, pod, probe
 
 # A container that fails to start is never ready.
-READY = {"readinessProbe": probe("true")}
+READY: Json = {"readinessProbe": probe("true")}
 
 
 @case

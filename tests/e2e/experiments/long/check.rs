@@ -32,7 +32,7 @@ fn a_chart_without_a_volume_loses_its_data_with_its_pod_and_the_scenario_of_that
     let said = with_helm(&place, "check keys --pull=false --compare holdfast-runs/keys-check-1 --only-failed");
     assert_eq!(
         rows(&result(&place, "keys-check-2")),
-        ["delete-pod passed []", "upgrade wrong [rejected]"],
+        ["delete-pod passed []", "upgrade wrong [lost-writes]"],
         "{said:#?}"
     );
     assert!(said.stdout.contains("values that differ: persistence\n") && said.stdout.contains("mended"), "{said:#?}");
