@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use crate::story::objects::{apply_stored, deletion, object, workload};
 use crate::story::{Story, key, labels, set, template};
+use domain::driver::DRIVER_DIR;
 use domain::extra::Propagation;
 use domain::profile::Profile;
-use domain::spec::{Container, PodManagement, Resources, SetSpec, Template};
+use domain::spec::{ClassSpec, Container, PodManagement, Resources, SetSpec, Template};
 use domain::{Command, ObjectKind, Reason, Rejection, StoredKind};
 
 fn cluster(profile: Profile) -> Story {
@@ -90,6 +91,9 @@ fn a_quota_admits_pods_as_far_as_it_has_room() {
 #[test]
 fn a_claim_grows_only_within_its_quota() {
     let mut story = cluster(Profile::Kubernetes);
+    let spec = ClassSpec { provisioner: DRIVER_DIR.into(), is_default: true, may_expand: true, ..ClassSpec::default() };
+    let (labels, annotations) = Default::default();
+    story.ask(Command::ApplyClass { class: "standard".into(), spec, labels, annotations });
     start(&mut story, template("a"));
     let (claim, stored) = story.draft.state().claims.get_min().cloned().unwrap();
     let size = stored.spec.request_bytes;
@@ -103,7 +107,9 @@ fn a_claim_grows_only_within_its_quota() {
         let spec = domain::spec::ClaimSpec { request_bytes, ..stored.spec.clone() };
         let command = Command::ApplyClaim { claim: claim.clone(), spec, labels, annotations, finalizers: Vec::new() };
         let outcome = story.submit(command);
-        assert_eq!(matches!(outcome, Err(Rejection::NotAdmitted(_))), is_refused, "{outcome:?}");
+        let is_as_expected =
+            if is_refused { matches!(outcome, Err(Rejection::NotAdmitted(_))) } else { outcome.is_ok() };
+        assert!(is_as_expected, "{outcome:?}");
     }
 }
 
