@@ -157,8 +157,8 @@ fn a_slow_start_needs_a_patient_startup_probe() {
     };
     for kind in ["liveness", "startup"] {
         let said = check(line, &probe(kind, 4), "--events crash-primary --profile quick");
-        let cause = format!("cause: container main of db-0 was killed by its {kind} probe");
-        assert!(said.code == Some(1) && said.stdout.contains(&cause), "{said:#?}");
+        let note = format!("a container of db-0 was killed by its {kind} probe; that is the cause only if");
+        assert!(said.code == Some(1) && said.stdout.contains(&note) && causes(&said).is_empty(), "{said:#?}");
     }
     let said = check(line, &format!("{}, {}", probe("liveness", 4), probe("startup", 30)), "--events crash-primary");
     assert_eq!(said.code, Some(0), "{said:#?}");
