@@ -207,6 +207,9 @@ impl AgentCore {
                 registration.csi_drivers = drivers;
                 registration.labels = labels;
             }
+            Input::FeatureChanged { key, text } => {
+                self.is_registration_outdated |= self.config.registration.info.insert(key, text.clone()) != Some(text);
+            }
             Input::RecordCsiCalls { request, storage, events } => self.on_csi(request, &storage, &events, &mut out),
             Input::PodCleaned { uid } => self.on_pod_cleaned(now_ms, uid),
             _ => {

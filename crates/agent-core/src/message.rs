@@ -254,6 +254,8 @@ pub enum Input {
     ShutDown { grace_ms: u64 },
     /// CSI drivers have registered or left. `labels` are all that the agent gives its node, with the topologies of drivers.
     DriversChanged { drivers: Vec<NodeDriver>, labels: Labels },
+    /// A feature of the node has stopped or begun to work. `text` is its [state](domain::feature::Feature).
+    FeatureChanged { key: Name, text: Name },
     /// News about the calls for the volume of a CSI driver. Answered by [`Output::CsiCallsRecorded`], also without events.
     RecordCsiCalls { request: u64, storage: Name, events: Vec<CsiEvent> },
     /// The result of [`Output::RemoveVolume`].
@@ -291,6 +293,7 @@ impl Input {
             | Self::FromServer(_)
             | Self::VolumeRemoved { .. }
             | Self::RecordCsiCalls { .. }
+            | Self::FeatureChanged { .. }
             | Self::DriversChanged { .. } => None,
         }
     }

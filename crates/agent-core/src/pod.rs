@@ -338,6 +338,7 @@ impl Pod {
             | Input::Receiving
             | Input::ShutDown { .. }
             | Input::DriversChanged { .. }
+            | Input::FeatureChanged { .. }
             | Input::RecordCsiCalls { .. }
             | Input::FromServer(_)
             | Input::Noticed { .. }

@@ -260,7 +260,7 @@ fn serve_names(
         };
         in_node = network.namespace.within(open).map_err(|source| AgentError::Machine { source })??;
         let filters = network.policies().map_err(|source| AgentError::Services { source })?;
-        tasks.spawn(crate::network::policies::enforce(known.names.clone(), filters));
+        tasks.spawn(crate::network::policies::enforce(known.names.clone(), filters, context.inputs.clone()));
         if config.service_proxy != ServiceProxy::Off {
             let redirects = network.services().map_err(|source| AgentError::Services { source })?;
             tasks.spawn(services::redirect(of_services.clone(), servers, network.addresses, redirects));

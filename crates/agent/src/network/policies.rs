@@ -1,19 +1,21 @@
 //! Keeps the kernel's rules for network policies up to date.
 
 use std::net::Ipv4Addr;
-use std::time::Duration;
 
+use agent_core::Input;
+use api::manifest::POLICIES_FEATURE;
 use domain::Names;
 use domain::network_policy::{self, Isolation};
 use pod_network::listeners::Protocol;
 use pod_network::policies::{Filter, Permit, Policies, Ports};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
-/// The pause before another attempt after the kernel has refused the rules.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+use crate::network::services::RETRY_PAUSE;
 
-/// Runs until the future is dropped. Until names are received, the rules of the former agent stay.
-pub(crate) async fn enforce(mut names: watch::Receiver<Names>, mut policies: Policies) {
+/// Runs until the future is dropped. Until names are received, the rules of the former agent stay. While the kernel refuses the
+/// rules, the node reports that as a feature.
+pub(crate) async fn enforce(mut names: watch::Receiver<Names>, mut policies: Policies, inputs: mpsc::Sender<Input>) {
+    let mut is_refused = false;
     while names.changed().await.is_ok() {
         let present = names.borrow_and_update().clone();
         let setting = tokio::task::spawn_blocking(move || {
@@ -22,9 +24,19 @@ pub(crate) async fn enforce(mut names: watch::Receiver<Names>, mut policies: Pol
             let set = policies.set(&ingress, &egress);
             (policies, set)
         });
-        // The task fails only when the agent is being stopped.
+        // The task and the channel fail only when the agent is being stopped.
         let Ok((returned, set)) = setting.await else { return };
         policies = returned;
+        if set.is_err() != is_refused {
+            is_refused = set.is_err();
+            let text = match &set {
+                Ok(()) => "on".to_owned(),
+                Err(error) => format!("off: the kernel has refused the rules: {error}"),
+            };
+            if inputs.send(Input::FeatureChanged { key: POLICIES_FEATURE.into(), text: text.into() }).await.is_err() {
+                return;
+            }
+        }
         if let Err(error) = set {
             tracing::error!(%error, "enforcing network policies");
             tokio::time::sleep(RETRY_PAUSE).await;

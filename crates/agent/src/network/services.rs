@@ -17,7 +17,7 @@ const PORTS_MAX: usize = 1_024;
 /// How many pods of one service get connections.
 const PODS_MAX: usize = 256;
 /// The pause before another attempt after the kernel has refused the rules.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// A port of a service that has pods.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,6 +1,7 @@
 //! Finds the parts of a stored object that have no effect in its cluster, by the table in `treatments.rs`.
 
 use domain::admission::{is_counted, missing_reference};
+use domain::feature::Feature;
 use domain::id::Key;
 use domain::record::{StoreExt as _, Value as Typed, store_of};
 use domain::workload::WorkloadKind;
@@ -40,7 +41,11 @@ impl WithoutEffect {
     }
 }
 
+/// The feature of a node whose kernel has refused the rules of network policies. Other nodes do not report it.
+pub const POLICIES_FEATURE: &str = "feature/network-policies";
 const QUICK: &str = "only the profile kubernetes enforces it";
+/// The usual nodes of the large clouds have less ephemeral storage.
+const EPHEMERAL_BYTES_USUAL: u64 = 100 << 30;
 
 /// Why no object of a kind has an effect in this cluster, if that is so.
 #[must_use]
@@ -52,6 +57,12 @@ pub fn kind_without_effect(state: &State, kind: ObjectKind) -> Option<WithoutEff
         ObjectKind::Stored(StoredKind::NetworkPolicy) if !state.nodes.values().all(|node| node.has_pod_networks()) => {
             Some(WithoutEffect::new("", "pods have no networks of their own here", true))
         }
+        ObjectKind::Stored(StoredKind::NetworkPolicy) => state.nodes.iter().find_map(|(name, node)| {
+            let Feature::Off(reason) = Feature::parse(node.info.get(&POLICIES_FEATURE.into())?.as_str()) else {
+                return None;
+            };
+            Some(WithoutEffect::new("", &format!("on node {name}, {reason}"), true))
+        }),
         ObjectKind::Stored(StoredKind::Custom(_)) => None,
         _ => WithoutEffect::of("", row(kind.as_str(), WHOLE)?),
     }
@@ -73,7 +84,7 @@ pub fn without_effect(state: &State, kind: ObjectKind, key: &Key, object: &Value
     let mut found = Vec::new();
     let message = Message::find(object["apiVersion"].as_str().unwrap_or_default(), kind.as_str());
     if let Some(message) = message.filter(|_| row(kind.as_str(), WHOLE).is_none()) {
-        search(message, object, &mut found);
+        search(state, message, object, &mut found);
     }
     match kind {
         ObjectKind::Stored(StoredKind::ResourceQuota) => {
@@ -136,14 +147,25 @@ fn needs_path_of_node(host_path: &Value) -> bool {
         && !["", "dev", "etc", "proc", "sys"].contains(&top)
 }
 
-fn search(message: &'static Message, object: &Value, found: &mut Vec<WithoutEffect>) {
+/// A limit without a request is the request, too.
+fn ephemeral_request(resources: &Value) -> Option<WithoutEffect> {
+    let request = ["requests", "limits"].into_iter().find_map(|part| resources[part]["ephemeral-storage"].as_str())?;
+    let can_stop = crate::quantity::parse_bytes(request).is_ok_and(|bytes| bytes > EPHEMERAL_BYTES_USUAL);
+    let why = if can_stop { "few nodes of Kubernetes have so much" } else { "it reserves nothing on a node" };
+    Some(WithoutEffect::new("requests.ephemeral-storage", why, can_stop))
+}
+
+fn search(state: &State, message: &'static Message, object: &Value, found: &mut Vec<WithoutEffect>) {
     let name = proto_name(message.short_name());
     if name == "PodSpec" && object["hostNetwork"] == true && object["dnsPolicy"] == "ClusterFirst" {
         let why = "with hostNetwork, Kubernetes resolves the names of the cluster only for ClusterFirstWithHostNet";
         found.push(WithoutEffect::new("dnsPolicy", why, true));
     }
-    if name == "Container" && object["resources"]["requests"]["ephemeral-storage"].is_string() {
-        found.push(WithoutEffect::new("requests.ephemeral-storage", "it reserves nothing on a node", false));
+    if name == "Container" {
+        found.extend(ephemeral_request(&object["resources"]));
+    }
+    if object["securityContext"]["seccompProfile"]["type"] == "RuntimeDefault" && !state.rules.admits_pods {
+        found.push(WithoutEffect::new("seccompProfile", QUICK, false));
     }
     if name == "Volume" && needs_path_of_node(&object["hostPath"]) {
         found.push(WithoutEffect::new("hostPath.type", "a kubelet waits until its node has that path", true));
@@ -156,7 +178,7 @@ fn search(message: &'static Message, object: &Value, found: &mut Vec<WithoutEffe
     {
         if let (Some(Treatment::Within), Some(child)) = (row(name, field), message.child(field)) {
             let parts = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-            parts.iter().for_each(|part| search(child, part, found));
+            parts.iter().for_each(|part| search(state, child, part, found));
             continue;
         }
         let node = Node::of_json(value);
@@ -186,10 +208,30 @@ mod tests {
     use serde_json::json;
 
     #[test]
+    fn a_policy_has_no_effect_while_a_kernel_refuses_its_rules() {
+        for (text, expected) in [("on", None), ("off: no memory", Some("on node n1, no memory"))] {
+            let info = [("feature/network", domain::network_policy::OWN_NETWORKS), (POLICIES_FEATURE, text)];
+            let info = info.into_iter().map(|(key, text)| (key.into(), text.into())).collect();
+            let mut state = State::default();
+            state.nodes.insert("n1".into(), domain::object::Node { info, ..Default::default() }.into());
+            let found = kind_without_effect(&state, ObjectKind::Stored(StoredKind::NetworkPolicy));
+            assert_eq!(found, expected.map(|why| WithoutEffect::new("", why, true)));
+        }
+    }
+
+    #[test]
     fn only_fields_that_ask_for_something_are_listed() {
         for (spec, expected) in [
             (json!({"dnsPolicy": "ClusterFirst", "schedulerName": "default-scheduler", "hostPID": false}), vec![]),
-            (json!({"securityContext": {"seLinuxOptions": {}, "seccompProfile": {"type": "RuntimeDefault"}}}), vec![]),
+            (json!({"securityContext": {"seLinuxOptions": {}, "seccompProfile": {"type": "Unconfined"}}}), vec![]),
+            (
+                json!({"securityContext": {"seccompProfile": {"type": "RuntimeDefault"}}}),
+                vec![("seccompProfile", false)],
+            ),
+            (
+                json!({"containers": [{"resources": {"limits": {"ephemeral-storage": "500Ti"}}}]}),
+                vec![("requests.ephemeral-storage", true)],
+            ),
             (json!({"hostNetwork": true, "dnsPolicy": "ClusterFirstWithHostNet", "hostUsers": true}), vec![]),
             (json!({"hostNetwork": true, "dnsPolicy": "ClusterFirst"}), vec![("dnsPolicy", true)]),
             (json!({"dnsPolicy": "Default", "hostPID": true}), vec![("dnsPolicy", true), ("hostPID", false)]),

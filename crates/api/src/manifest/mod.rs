@@ -31,7 +31,7 @@ use std::fmt;
 
 pub use allowance::{Allowance, Size, TooLarge};
 pub use body::{BodyError, parse_body};
-pub use effects::{WithoutEffect, kind_without_effect, without_effect};
+pub use effects::{POLICIES_FEATURE, WithoutEffect, kind_without_effect, without_effect};
 pub use encoding::{EncodingError, decode};
 pub use known::is_kind_elsewhere;
 pub use kubernetes::{check_kept_types, objections_to_change};

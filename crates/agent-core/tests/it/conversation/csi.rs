@@ -31,6 +31,18 @@ fn a_new_driver_is_registered_once_without_a_new_session() {
 }
 
 #[test]
+fn a_changed_feature_is_registered_once_in_the_same_way() {
+    let mut agent = Agent::running(&user());
+    let changed = Input::FeatureChanged { key: "feature/a".into(), text: "off".into() };
+    let out = agent.step(changed.clone());
+    let [Output::Send(FromAgent::Register { registration, .. })] = &out[..] else { panic!("{out:?}") };
+    assert_eq!(registration.info.get(&"feature/a".into()), Some(&"off".into()));
+    agent.hear(ToAgent::Registered { incarnation: Incarnation(1) });
+    agent.assign(100, &[user()]);
+    assert_eq!(agent.step(changed), []);
+}
+
+#[test]
 fn no_volume_is_mounted_before_the_control_plane_allows_it() {
     let mut agent = Agent::registered();
     let mounts = |out: Vec<Output>| out.iter().any(|output| matches!(output, Output::AttachVolume { .. }));
