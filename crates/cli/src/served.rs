@@ -31,8 +31,8 @@ impl Entry<'_> {
         self.kind.output_name(self.object.name())
     }
 
-    /// Sends the object, or a version of it, as [`send`] does. The dry run of a new volume does not fail for lack of a class that
-    /// an earlier manifest makes.
+    /// Sends the object, or a version of it, as [`send`] does. A dry run does not fail for lack of a class, an account or a limit
+    /// range that an earlier manifest makes.
     pub(crate) async fn send(
         &self,
         client: &Client,

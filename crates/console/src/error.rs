@@ -62,7 +62,7 @@ pub enum Cause {
     NotRunning,
     /// The change may have been executed, but no answer arrived.
     OutcomeUnknown,
-    /// Admission refuses a new pod or claim.
+    /// A built-in rule of admission refuses a new pod or claim. The denial of a webhook has no such cause.
     NotAdmitted,
 }
 
@@ -194,7 +194,9 @@ impl From<Status> for CliError {
             _ if std::error::Error::source(&status).is_some() => {
                 Self::unreachable(format!("lost the connection to the server: {message}")).inspect_with("holdfast status")
             }
-            _ if reason::of(&status) == reason::NOT_ADMITTED => Self { cause: Cause::NotAdmitted, ..Self::refused(message) },
+            _ if reason::of(&status) == reason::NOT_ADMITTED && !status.metadata().contains_key("holdfast-by") => {
+                Self { cause: Cause::NotAdmitted, ..Self::refused(message) }
+            }
             _ if reason::of(&status) == reason::INVALID => {
                 let field = status.metadata().get("holdfast-field").and_then(|field| field.to_str().ok());
                 Self { invalid_field: field.map(Box::from), ..Self::refused(message) }

@@ -82,6 +82,19 @@ fn a_webhook_sees_the_writes_that_it_selects_and_a_request_for_a_token_gets_a_wa
 }
 
 #[test]
+fn nothing_is_applied_if_a_webhook_refuses_a_pod_that_follows_its_account() {
+    let cluster = Cluster::up_with(&SMALL);
+    apply(&cluster, &HOOK.replace("configmaps, serviceaccounts, serviceaccounts/token", "pods"));
+    cluster.file(
+        "object.yaml",
+        "{apiVersion: v1, kind: ServiceAccount, metadata: {name: own}}\n---
+{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {serviceAccountName: own, containers: [{name: a, image: pause}]}}",
+    );
+    assert_has(&cluster.refused(&["apply", "-f", "object.yaml"]), &["failed calling webhook"]);
+    assert_has(&cluster.refused(&["get", "serviceaccount", "own"]), &["not found"]);
+}
+
+#[test]
 fn a_pod_is_applied_with_a_warning_if_its_class_or_its_account_is_missing() {
     let cluster = Cluster::up_with(&SMALL);
     let pod = |name: &str, field: &str| {

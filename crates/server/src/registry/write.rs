@@ -57,7 +57,7 @@ impl From<WriteError> for ApiError {
     fn from(error: WriteError) -> Self {
         match error {
             WriteError::Refused(refusal) => refusal.into(),
-            WriteError::Denied(denial) => Self::new(reason::NOT_ADMITTED, denial.message),
+            WriteError::Denied(denial) => Self::new(reason::NOT_ADMITTED, denial.message).with_detail("by", "webhook"),
             WriteError::Failed(error, _) | WriteError::Unknown(error) => error,
         }
     }
