@@ -46,7 +46,7 @@ impl Session {
             is_ready: true,
         };
         // This precedes `SELECT`, which a cluster and a Sentinel reject with a general error.
-        match replies::status(session.info().await?) {
+        match session.ask_status().await? {
             Ok(status) if status.is_sharded && settings.data == Data::Lists => {
                 return Err(Error::unsupported("Redis Cluster has no transactions over several shards"));
             }
@@ -55,7 +55,7 @@ impl Session {
                 session.cluster = status.is_sharded.then(|| Cluster::new(settings, address));
             }
             Err(error) if error.kind == ErrorKind::Unsupported => return Err(error),
-            // Operations need no right to `INFO`. Requests that need the status report this error.
+            // Operations need no status, and a proxy may have none. Requests that need it report this error.
             Err(_) => {}
         }
         if let Some(database) = &settings.target.database {
@@ -78,7 +78,7 @@ impl Session {
     }
 
     pub(crate) async fn status(&mut self) -> Result<Status> {
-        let status = replies::status(self.info().await?)?;
+        let status = self.ask_status().await??;
         self.is_ready = status.is_ready;
         Ok(status)
     }
@@ -93,8 +93,14 @@ impl Session {
         Ok(values)
     }
 
-    async fn info(&mut self) -> Result<Vec<Reply>> {
-        self.link.call_all(&replies::INFO_SECTIONS.map(|section| command(&["INFO", section]))).await
+    /// The outer error is that of the connection. Each user may send `HELLO`, but `-@dangerous` takes `INFO` away.
+    async fn ask_status(&mut self) -> Result<Result<Status>> {
+        let sections = self.link.call_all(&replies::INFO_SECTIONS.map(|section| command(&["INFO", section]))).await?;
+        if !sections.first().is_some_and(replies::is_forbidden) {
+            return Ok(replies::status(sections));
+        }
+        let hello = self.link.call_all(&[command(&["HELLO", "2"])]).await?.remove(0);
+        Ok(replies::status_in_hello(&hello).unwrap_or_else(|| replies::status(sections)))
     }
 
     pub(crate) async fn execute(&mut self, operation: &Operation) -> Result<Success> {

@@ -11,6 +11,8 @@ use crate::response::{Status, completed_step, stored_value};
 pub(super) const INFO_SECTIONS: [&str; 4] = ["server", "replication", "persistence", "cluster"];
 /// Other servers with this protocol may reject all but so many of the first sections.
 const INFO_SECTIONS_REQUIRED: usize = 2;
+const SENTINEL: &str =
+    "this is a Sentinel, which has no data: use the port of the servers, or the parameter `sentinel`";
 const HIDDEN_CLUSTER: &str = "the server seems to be a part of a Redis Cluster, but `INFO` has not said so";
 
 /// The reply of a server that has not executed a command, because another one has its key.
@@ -86,9 +88,7 @@ pub(super) fn status(sections: Vec<Reply>) -> Result<Status> {
     let mode = field("redis_mode").or_else(|| field("server_mode"));
     let is_sharded = mode == Some("cluster") || field("cluster_enabled") == Some("1");
     if mode == Some("sentinel") {
-        return Err(Error::unsupported(
-            "this is a Sentinel, which has no data: use the port of the servers, or the parameter `sentinel`",
-        ));
+        return Err(Error::unsupported(SENTINEL));
     }
     // The link of a replica that has never reached its primary is down since -1.
     let is_ready = field("role").is_some()
@@ -100,6 +100,32 @@ pub(super) fn status(sections: Vec<Reply>) -> Result<Status> {
         None => format!("Redis {}", field("redis_version").unwrap_or("of an unknown version")),
     };
     Ok(Status { version, primary: field("role") == Some("master"), is_ready, read_only: false, is_sharded })
+}
+
+/// Whether the user may not send a command, or the server has renamed it.
+pub(super) fn is_forbidden(reply: &Reply) -> bool {
+    let Reply::ServerError(error) = reply else { return false };
+    error.code() == "NOPERM" || error.details().is_some_and(|details| details.starts_with("unknown command"))
+}
+
+/// Like [`status`], for the reply to `HELLO`; `None` if that has no role. It does not say whether a replica has joined its primary.
+pub(super) fn status_in_hello(reply: &Reply) -> Option<Result<Status>> {
+    let field = |name: &str| {
+        let (_, value) = reply.as_map_iter()?.find(|(key, _)| text(key).is_ok_and(|key| key == name))?;
+        text(value).ok()
+    };
+    let mode = field("mode")?;
+    if mode == "sentinel" {
+        return Some(Err(Error::unsupported(SENTINEL)));
+    }
+    let product = if field("server")? == "valkey" { "Valkey" } else { "Redis" };
+    Some(Ok(Status {
+        version: format!("{product} {}", field("version")?),
+        primary: field("role")? == "master",
+        is_ready: true,
+        read_only: false,
+        is_sharded: mode == "cluster",
+    }))
 }
 
 /// The value in a reply to `CONFIG GET`, unless the server lacks the setting.

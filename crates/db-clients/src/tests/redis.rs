@@ -60,6 +60,21 @@ fn a_replica_refuses_writes() {
 
 #[test]
 #[ignore = "needs Redis"]
+fn a_server_without_info_has_a_version_and_a_role() {
+    for option in [format!("--user default on '>{PASSWORD}' '~*' +@all -info"), "--rename-command INFO ''".to_owned()] {
+        let mut server = Server::new("redis://localhost:PORT");
+        start(&mut server, &format!("--port $PORT {option}"));
+        let mut client = Program::start(&server.settings(Data::Set));
+        let status = client.ok(json!({"f": "status"}));
+        assert!(status["primary"] == true && status["version"].as_str().unwrap().starts_with("Redis "), "{status}");
+        let silent_primary = TcpListener::bind("127.0.0.1:0").unwrap();
+        server.execute(&format!("REPLICAOF 127.0.0.1 {}", silent_primary.local_addr().unwrap().port()));
+        assert_eq!(client.ok(json!({"f": "status"}))["primary"], false);
+    }
+}
+
+#[test]
+#[ignore = "needs Redis"]
 fn a_connection_that_was_closed_while_idle_is_replaced() {
     let mut server = plain_server();
     let mut set = Program::prepared(&server.settings(Data::Set));

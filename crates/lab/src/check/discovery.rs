@@ -5,7 +5,7 @@
 //! The stage begins with a scenario that only installs the chart. It then gets one with a load and picks, which saves a second
 //! installation.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,31 +17,29 @@ use futures_util::future::join_all;
 use serde::Serialize;
 use serde_json::Value;
 use tokio::time::Instant;
-use trace::kept::SecretValue;
 
 use super::entrance::{self, Entrance};
-use super::logins::{self, Login};
+use super::logins::Login;
 use super::operator::Operator;
 use super::pods::{self, Companion, DataPods};
-use super::scenario_builder::{self, OWN_SECRET, ScenarioBuilder};
+use super::scenario_builder::{self, OWN_SECRET};
 use super::stages::{READY_MS_DEFAULT, Stages, once_settled};
 use super::untried::{self, Untried};
 use super::values::Values;
-use super::{Job, liveness, progress, transports};
+use super::{Job, handshake, liveness, progress};
 use crate::report::output;
 use crate::report::secrets::{credentials_among, values_in_state};
 use crate::run::disks::DiskFaults;
-use crate::run::installed::{Installed, Probe, Refusal};
+use crate::run::installed::{Installed, Probe};
 use crate::run::objects::{Objects, POD, name, namespace, workload_name};
 use crate::scenario::entrance::ApplicationPod;
 use crate::scenario::planned::PlannedStep;
 use crate::scenario::words::Words;
 use crate::scenario::writing;
-use crate::scenario::{Load, Scenario};
 
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// How long a ready pod may take to accept a login, and to know its role.
-const HANDSHAKE_WITHIN: Duration = Duration::from_secs(60);
+pub(super) const HANDSHAKE_WITHIN: Duration = Duration::from_secs(60);
 
 /// A conclusion about an installation.
 #[derive(Clone, Debug, Serialize)]
@@ -183,7 +181,7 @@ impl Discovery<'_> {
         let Job { args, protocols, namespace, .. } = self.job;
         print::recording(self.installed.wait_until_settled(self.ready_ms()), 0, self.first.is_none()).await.0?;
         let trace = self.installed.trace()?;
-        if let Some(failure) = pods::failed_job(&trace).or_else(|| pods::evicted_pod(&trace)) {
+        if let Some(failure) = crate::verdict::notes::failed_job(&trace).or_else(|| pods::evicted_pod(&trace)) {
             return Err(CliError::refused(format!("the installation fails: {failure}")));
         }
         let state = self.state()?;
@@ -205,7 +203,7 @@ impl Discovery<'_> {
         let shown = target.found.len();
         target.waits = self.waits(&objects, &target.pods);
         let client = match target.pods.protocol {
-            Some(_) => Some(self.log_in(&objects, &mut target).await?),
+            Some(_) => Some(handshake::log_in(self, &objects, &mut target).await?),
             None => None,
         };
         self.find_primaries(client.as_ref().map(|(_, probe)| probe), &mut target).await?;
@@ -260,7 +258,7 @@ impl Discovery<'_> {
     }
 
     /// The present state of the cluster. Its Secrets are hidden from now on, also if the check is interrupted.
-    fn state(&self) -> Result<Arc<State>, CliError> {
+    pub(super) fn state(&self) -> Result<Arc<State>, CliError> {
         let state = self.installed.state()?;
         output::learn(credentials_among(values_in_state(&state)));
         Ok(state)
@@ -294,104 +292,6 @@ impl Discovery<'_> {
             scenario_builder::command_in(&namespace, &format!("{line} --timeout {timeout}"))
         };
         waits.into_iter().map(step).collect()
-    }
-
-    /// Sets the first login that a pod accepts.
-    async fn log_in(&self, objects: &Objects, target: &mut Target) -> Result<(Load, Probe), CliError> {
-        let pods = target.pods.clone();
-        let (protocol, _) = pods.protocol.as_ref().expect("invariant: only a database has logins");
-        let mut attempts = Vec::new();
-        // A replica may lack the variables of the login, and a primary may be any of the pods.
-        for (pod_name, container) in pods.names.iter().zip(&pods.containers) {
-            let pod = objects.find(POD, &pods.namespace, pod_name).expect("invariant: it was found there");
-            for login in logins::candidates(objects, pod, container, &protocol.logins, &self.job.args.database)? {
-                if attempts.iter().all(|(known, ..): &(Login, _, _)| known.values() != login.values()) {
-                    attempts.push((login, pod_name, container));
-                }
-            }
-        }
-        // A client may repeat a password that no Secret has.
-        output::learn(attempts.iter().filter_map(|(login, ..)| login.password.as_ref()).map(|password| SecretValue {
-            secret: password.source.clone(),
-            key: "password".to_owned(),
-            bytes: password.value.clone().into(),
-        }));
-        let began = Instant::now();
-        let transports = transports::candidates(objects, &pods.namespace, protocol);
-        let mut refusals = BTreeMap::<(usize, usize), Refusal>::new();
-        // The numbers of the transport and of the login.
-        let mut open: Vec<(usize, usize)> =
-            (0..transports.len()).flat_map(|way| (0..attempts.len()).map(move |index| (way, index))).collect();
-        // The server is up when it has rejected all logins of one transport.
-        let is_decided =
-            |open: &[(usize, usize)]| (0..transports.len()).any(|way| open.iter().all(|(own, _)| *own != way));
-        while !is_decided(&open) && began.elapsed() < HANDSHAKE_WITHIN {
-            for (way, index) in std::mem::take(&mut open) {
-                let (transport, (login, pod, container)) = (&transports[way], &attempts[index]);
-                let has_plain_answer = refusals.iter().any(|((way, _), refusal)| *way == 0 && refusal.is_final);
-                if has_plain_answer && transport.protocol != protocol.name {
-                    open.push((way, index));
-                    continue;
-                }
-                target.login = login.clone();
-                target.certificate.clone_from(&transport.certificate);
-                target.pods.protocol.iter_mut().for_each(|(own, _)| own.name.clone_from(&transport.protocol));
-                let (load, probe) = self.probe(target)?;
-                match self.installed.greet(&probe, &format!("{}/{pod}", pods.namespace), container).await {
-                    Ok(status) => {
-                        target.is_sharded = status["sharded"] == true;
-                        target.found.extend(describe(login, pod, &status));
-                        target.found.extend(
-                            (way > 0)
-                                .then(|| Found::new("transport", transport.words(protocol), "the server needs it")),
-                        );
-                        return Ok((load, probe));
-                    }
-                    Err(refusal) => {
-                        open.extend((!refusal.is_final).then_some((way, index)));
-                        refusals.insert((way, index), refusal);
-                    }
-                }
-            }
-            tokio::time::sleep(LOOK_EVERY).await;
-        }
-        let line = |((way, index), refusal): (&(usize, usize), &Refusal)| {
-            let transport = transports[*way].words(protocol);
-            let comma = if transport.is_empty() { "" } else { ", " };
-            format!("{}{comma}{transport}: {}", attempts[*index].0.describe(), refusal.reason)
-        };
-        let mut details: Vec<String> = refusals.iter().map(line).collect();
-        let error = if let Some(refusal) = refusals.values().find(|refusal| refusal.is_of_client) {
-            CliError::usage(format!(
-                "the client of {} cannot check {}: {}",
-                protocol.name, pods.names[0], refusal.reason
-            ))
-            .hint("--recipe uses a client of the image")
-        } else if is_decided(&open) {
-            details.extend(logins::secret_keys(objects, &pods.namespace));
-            CliError::usage(format!("{} rejected every login", pods.names[0])).hint(
-                "name one with --user, --password-secret SECRET/KEY or --password, and --database; a certificate must be in a Secret, as tls.crt and tls.key",
-            )
-        } else if self
-            .installed
-            .started_ms(&format!("{}/{}", pods.namespace, pods.names[0]), &pods.containers[0])
-            .is_err()
-        {
-            details = crate::verdict::notes::why_waiting(&*self.state()?).collect();
-            CliError::refused(format!("the installation fails: {} keeps exiting", pods.names[0]))
-        } else {
-            CliError::usage(format!("{} does not respond to the protocol {}", pods.names[0], protocol.name))
-                .hint("--protocol, --port and --recipe name another; with --protocol none, no data is checked")
-        };
-        Err(CliError { details, ..error })
-    }
-
-    /// Uses the load of the scenario itself.
-    fn probe(&self, target: &Target) -> Result<(Load, Probe), CliError> {
-        let source = ScenarioBuilder { job: self.job, release: self.release, target, next: None }.of_stage()?;
-        let load = Scenario::parse(&source, "", &BTreeMap::new()).map_err(CliError::usage)?.loads.remove(0);
-        let probe = Probe::new(&load, target.login.password.as_ref().map(|password| password.value.clone()))?;
-        Ok((load, probe.with_certificate(target.certificate.clone().map(|(_, certificate)| certificate))))
     }
 
     async fn find_primaries(&self, probe: Option<&Probe>, target: &mut Target) -> Result<(), CliError> {
@@ -434,18 +334,4 @@ impl Discovery<'_> {
             tokio::time::sleep(LOOK_EVERY).await;
         }
     }
-}
-
-/// `status` is the answer of `pod` to the login.
-fn describe(login: &Login, pod: &str, status: &Value) -> Vec<Found> {
-    let server = status["version"].as_str().unwrap_or("has answered a read");
-    let mut found = vec![Found::new("server", consistency::shorten(server, 200), format!("a handshake with {pod}"))];
-    for (subject, setting) in [("user", &login.user), ("database", &login.database)] {
-        found.extend(setting.as_ref().map(|setting| Found::new(subject, &setting.value, &setting.source)));
-    }
-    found.push(match &login.password {
-        Some(password) => Found::new("password", "accepted", &password.source),
-        None => Found::new("password", "none", "the server needs none"),
-    });
-    found
 }

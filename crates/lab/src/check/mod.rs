@@ -1,7 +1,7 @@
 //! `check` tries a fixed list of events on a chart, and sums them up in a table. docs/reference/check.md has the rules.
 //!
 //! It has no runner and no verdict of its own. Each of the `stages.rs` is a `release.rs`. `discovery.rs` then finds the `pods.rs` with
-//! data, their `operator.rs`, their `protocols.rs`, their `logins.rs` and `transports.rs`, and the `entrance.rs` among their `services.rs`. `schedule.rs` hands the `events.rs` to
+//! data, their `operator.rs`, their `protocols.rs`, the `handshake.rs` among their `logins.rs` and `transports.rs`, and the `entrance.rs` among their `services.rs`. `schedule.rs` hands the `events.rs` to
 //! several clusters, in which `runner.rs` plays the `script/` of each as an episode of a stage, and `scenario_builder.rs` writes its
 //! scenario. Each gives a `row.rs` with its `measures.rs`, and `table/` prints them. `comparison.rs` sets them and the
 //! `values.rs` beside those of an earlier check, and `adoption.rs` keeps that release for an upgrade. `peer.rs` takes the application
@@ -14,6 +14,7 @@ mod discovery;
 mod entrance;
 mod events;
 mod flags;
+mod handshake;
 mod liveness;
 mod logins;
 mod measures;

@@ -23,7 +23,9 @@
   port: 6379
   portNames: [redis, tcp-redis, valkey]
   logins: &redis
-  - password: [$REDIS_PASSWORD, $VALKEY_PASSWORD, $REDISCLI_AUTH, $VALKEYCLI_AUTH, $AUTH]
+  - password: &password [$REDIS_PASSWORD, $VALKEY_PASSWORD, $REDISCLI_AUTH, $VALKEYCLI_AUTH, $AUTH]
+  - user: [$REDIS_USERNAME, $REDIS_USER, $VALKEY_USERNAME, $VALKEY_USER]
+    password: *password
 # The first protocol with a port counts, so only a flag chooses this one.
 - name: rediss
   port: 6379

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use time_limit::CommandInTime as _;
 
-use super::super::application::{FLAGS, front, redis};
+use super::super::application::{FLAGS, front, place_with, redis};
 use super::super::{alone, read};
 use crate::harness::Cluster;
 
@@ -49,6 +49,18 @@ fn redis_with_tls_demands_a_certificate_by_default() {
     let line = "exec redis-server --dir /data --protected-mode no --port 0 --tls-port 6379
         --tls-cert-file /tls/tls.crt --tls-key-file /tls/tls.key --tls-ca-cert-file /tls/tls.crt";
     assert_passes(line, "6379", "rsa:2048", "", WITH_CERTIFICATE);
+}
+
+#[test]
+#[ignore = "needs redis-server and user namespaces"]
+fn redis_with_a_named_user_that_may_not_run_dangerous_commands() {
+    let line = "exec redis-server --dir /data --appendonly yes --user default off
+        --user shop on \">sesame-42\" allkeys +@all -@dangerous";
+    let fields = "env: [{name: REDIS_USERNAME, value: shop}, {name: REDIS_PASSWORD, value: sesame-42}]";
+    let place = place_with(&[("db.yaml", redis("db", 1, &line.replace('\n', " "), fields) + &front("db"))]);
+    let said = alone(&place, &format!("check db.yaml --events delete-pod --nodes 1 --profile quick {FLAGS}"));
+    let is_found = ["shop (REDIS_USERNAME)", "entrance: front:6379"].map(|text| said.stderr.contains(text));
+    assert!(said.code == Some(0) && is_found == [true; 2], "{said:#?}");
 }
 
 #[test]
