@@ -231,7 +231,6 @@ impl Trial<'_> {
             }
             let is_suspect = matches!(candidate.kind, Kind::Astray | Kind::Dead);
             match self.try_candidate(&application, &candidate, target).await {
-                Ok(()) if candidate.kind == Kind::Dead => return Ok((candidate, "it takes writes")),
                 Err(refusal) if !is_suspect && refusal.is_of_replica => {
                     if candidate.kind == Kind::Members && candidate.pods.len() > 1 {
                         note_spreading(&candidate, target);
@@ -244,11 +243,12 @@ impl Trial<'_> {
                         broken.get_or_insert(candidate);
                     }
                 }
-                _ => {
+                outcome => {
                     if let Some(sentence) = &best_closed {
                         doubt(target, &format!("{sentence}; if applications go around it, give --entrance"));
                     }
-                    let source = candidate.kind.words();
+                    let is_alive = outcome.is_ok() && candidate.kind == Kind::Dead;
+                    let source = if is_alive { "it takes writes" } else { candidate.kind.words() };
                     return Ok((candidate, source));
                 }
             }

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::selector::Selector;
 use console::error::CliError;
 use console::print::some_names;
-use domain::job::{Step, Verdict};
 use domain::object::Phase;
 use domain::spec::RestartPolicy;
 use domain::{Event, ObjectKind};
@@ -377,20 +376,6 @@ pub(super) fn failed_hooks(trace: &Trace) -> Vec<String> {
     sentences.extend(states.last().into_iter().flat_map(|(_, state)| crate::verdict::notes::refused_pods(state)));
     sentences.truncate(HOOKS_NAMED_MAX);
     sentences
-}
-
-/// A sentence about the first Job without an owner that has failed. The log has it even if it was deleted at once.
-pub(super) fn failed_job(trace: &Trace) -> Option<String> {
-    let mut events = trace.batches().flat_map(|(at_ms, batch)| batch.events.iter().map(move |event| (at_ms, event)));
-    events.find_map(|(at_ms, event)| {
-        let Event::RunAdvanced { workload, step: Step::Decided { verdict }, .. } = event else { return None };
-        if *verdict == Verdict::CompletionsReached {
-            return None;
-        }
-        let before = trace.state_at(at_ms.saturating_sub(1));
-        let is_owned = before.meta(ObjectKind::Job, workload).is_some_and(|job| !job.owners().is_empty());
-        (!is_owned).then(|| format!("job {} has failed, because {}", workload.name, verdict.meaning()))
-    })
 }
 
 /// A sentence about the first pod that its node has evicted, because it has used too much storage.

@@ -13,7 +13,7 @@ use super::application::{self, Hold};
 use super::discovery::Target;
 use super::events::{Event, TriedEvent};
 use super::measures::{self, Measure};
-use super::pods::{evicted_pod, failed_hooks, failed_job};
+use super::pods::{evicted_pod, failed_hooks};
 use crate::rate::Rate;
 use crate::report::{Outcome, PAGE_FILE};
 use crate::scenario::expectation::RECOVERS;
@@ -121,10 +121,6 @@ impl Row {
             let miss = reason.and_then(|reason| Case::from_miss(name, judgement, reason));
             miss.unwrap_or_else(|| Case::from_run(name, judgement, &event.scopes()))
         });
-        let failed_job = failed_job(&trace).filter(|_| matches!(event, Event::NoFault | Event::Upgrade));
-        if failed_job.is_some() && row.status() != Status::WRONG {
-            row = Self::new(event, target, |name| Case::failed(name, &event.scopes(), FailureKind::Rejected));
-        }
         row.report = Some(format!("{event}/{PAGE_FILE}"));
         row.scenario = Some(format!("{event}.yaml"));
         if row.status() == Status::NotTried {
@@ -154,7 +150,7 @@ impl Row {
         details.extend(outcome.notes_of_run().iter().cloned());
         let writes = judgement.findings().find_map(|one| one.history.as_ref()?.verdict.writes);
         let first_ms = trace.facts.steps.get(tried.first_step).map_or(trace.facts.began_ms, |step| step.at_ms);
-        let mut sentence = failed_job.unwrap_or_else(|| sentence(&outcome.title, judgement));
+        let mut sentence = sentence(&outcome.title, judgement);
         sentence.extend(outage.map(|outage| format!("; the application's outage was {outage}")));
         Ok(Self {
             case: row.case.described(sentence, details),

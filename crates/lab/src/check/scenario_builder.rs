@@ -18,7 +18,9 @@ use super::stages::Stages;
 use crate::run::disks::CLASS_FIELD;
 use crate::save::ABOUT_CHECK;
 use crate::scenario::database::SecretKey;
-use crate::scenario::expectation::{ANSWERED, KUBERNETES_ACCEPTS, LOGIN_KEPT, RECOVERS, SETTLED, STAYS_UP, UPDATED};
+use crate::scenario::expectation::{
+    ANSWERED, KUBERNETES_ACCEPTS, LOGIN_KEPT, NO_JOB_FAILS, RECOVERS, SETTLED, STAYS_UP, UPDATED,
+};
 use crate::scenario::planned::{PlannedStep, Time, optional};
 use crate::scenario::yaml::{Fields, Yaml};
 use crate::scenario::{recipe, writing};
@@ -168,6 +170,9 @@ impl ScenarioBuilder<'_> {
     fn expectations(&self, event: Event) -> Vec<Value> {
         let has_load = self.target.pods.protocol.is_some();
         let mut all = Vec::new();
+        if matches!(event, Event::NoFault | Event::Upgrade) {
+            all.push(json!({"always": NO_JOB_FAILS}));
+        }
         if event == Event::NoFault {
             all.push(json!({"always": STAYS_UP}));
             all.extend(has_load.then(|| json!({"always": LOAD, "is": ANSWERED})));

@@ -25,6 +25,7 @@ pub(crate) const UPDATED: &str = "updated";
 pub(crate) const ANSWERED: &str = "answered";
 pub(crate) const LOGIN_KEPT: &str = "login-kept";
 pub(crate) const KUBERNETES_ACCEPTS: &str = "kubernetes-accepts";
+pub(crate) const NO_JOB_FAILS: &str = "no-job-fails";
 pub(crate) const WHOLE_LOG: &str = "whole-log";
 pub(crate) const OPERATOR_STAYS_UP: &str = "the operator does not crash by itself";
 pub(crate) const OPERATOR_RESTS: &str = "the operator comes to rest";
@@ -74,6 +75,8 @@ pub(crate) enum Claim {
     Observed(Requirement),
     /// No step has made a change that Holdfast allows and Kubernetes rejects.
     KubernetesAccepts,
+    /// No Job without an owner fails.
+    NoJobFails,
     /// A checker finds no violation, or is not asked.
     Checker {
         name: String,
@@ -332,7 +335,8 @@ impl FileExpectation {
                 Claim::updated(&line, reader, &mut text).map_err(in_field)?
             }
             (None, word)
-                if mode == Mode::Always && [KUBERNETES_ACCEPTS, STAYS_UP, WHOLE_LOG].contains(&word.as_str()) =>
+                if mode == Mode::Always
+                    && [KUBERNETES_ACCEPTS, NO_JOB_FAILS, STAYS_UP, WHOLE_LOG].contains(&word.as_str()) =>
             {
                 Claim::of_run(&word, &mut text)
             }
@@ -464,11 +468,12 @@ impl Requirement {
 }
 
 impl Claim {
-    /// Reads `kubernetes-accepts`, `stays-up` or `whole-log`, and sets its text.
+    /// Reads `kubernetes-accepts`, `no-job-fails`, `stays-up` or `whole-log`, and sets its text.
     fn of_run(word: &str, text: &mut String) -> Self {
         let (claim, words) = match word {
             WHOLE_LOG => (Self::Observed(Requirement::WholeLog), "the log has all events of the run"),
             STAYS_UP => (Self::StaysUp, "no container ends without a fault"),
+            NO_JOB_FAILS => (Self::NoJobFails, "no Job fails"),
             _ => (Self::KubernetesAccepts, "Kubernetes would accept the changes of the steps"),
         };
         words.clone_into(text);

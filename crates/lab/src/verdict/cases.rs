@@ -108,12 +108,6 @@ impl Case {
         }
     }
 
-    /// The case of a failure that no expectation covers. `SCOPE:KIND` accepts it, with any of the `scopes`.
-    pub(crate) fn failed(name: &str, scopes: &[String], kind: FailureKind) -> Self {
-        let names = scopes.iter().map(|scope| format!("{scope}:{kind}")).collect();
-        Self { kinds: [kind].into(), failures: vec![names], ..Self::new(name, Status::WRONG, "") }
-    }
-
     /// A case for which no run gives a result.
     pub(crate) fn undecided(name: &str, reason: &str) -> Self {
         Self::new(name, Status::UNDECIDED, reason)

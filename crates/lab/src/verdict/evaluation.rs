@@ -198,7 +198,7 @@ fn failures(claim: &Claim, history: Option<&Judged>) -> Vec<FailureKind> {
             lost.into_iter().chain((!verdict.is_only_loss).then_some(FailureKind::WrongData)).collect()
         }
         (Claim::Recovers, None) => vec![FailureKind::NoRecovery],
-        (Claim::Succeeded(_) | Claim::KubernetesAccepts, None) => vec![FailureKind::Rejected],
+        (Claim::Succeeded(_) | Claim::KubernetesAccepts | Claim::NoJobFails, None) => vec![FailureKind::Rejected],
         (Claim::Kept(_) | Claim::Checker { .. }, None) => vec![FailureKind::BrokenPromise],
         (_, None) => vec![FailureKind::Unexpected],
     }
@@ -225,11 +225,12 @@ fn sentence(expectation: &Expectation, is_met: bool, seen: &str) -> String {
             | Claim::OperatorRests
             | Claim::OperatorStaysUp
             | Claim::StaysUp
+            | Claim::NoJobFails
             | Claim::KubernetesAccepts,
             true,
         ) => expectation.text.clone(),
         (Claim::Observed(_), true) if seen == "true" => expectation.text.clone(),
-        (Claim::Recovers | Claim::StaysUp | Claim::KubernetesAccepts, false) => seen.to_owned(),
+        (Claim::Recovers | Claim::StaysUp | Claim::NoJobFails | Claim::KubernetesAccepts, false) => seen.to_owned(),
         (_, true) => format!("{} ({seen})", expectation.text),
         (Claim::State(_), false) if ["true", "false", "still"].iter().any(|word| seen.starts_with(word)) => {
             format!("the condition was {seen} (expected: {})", expectation.text)
@@ -344,6 +345,9 @@ impl Evaluator<'_> {
             Claim::Observed(requirement) => {
                 self.observe(requirement).map_or_else(|lack| (false, lack), |seen| (true, seen))
             }
+            Claim::NoJobFails => {
+                super::notes::failed_job(self.trace).map_or((true, "true".to_owned()), |job| (false, job))
+            }
             Claim::KubernetesAccepts => self.decide_kubernetes_accepts(),
             Claim::Checker { is_excused: true, .. } => (true, "excused".to_owned()),
             Claim::Checker { name, .. } => {
@@ -397,7 +401,11 @@ impl Evaluator<'_> {
             Claim::History(..) | Claim::Object(_) | Claim::Recovers | Claim::OperatorRests | Claim::Observed(_) => {
                 false
             }
-            Claim::Checker { .. } | Claim::OperatorStaysUp | Claim::StaysUp | Claim::KubernetesAccepts => true,
+            Claim::Checker { .. }
+            | Claim::OperatorStaysUp
+            | Claim::StaysUp
+            | Claim::NoJobFails
+            | Claim::KubernetesAccepts => true,
         }
     }
 

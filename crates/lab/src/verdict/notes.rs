@@ -6,7 +6,8 @@ use agent::volume::FUSE_FEATURE;
 use console::print::some_names;
 use domain::feature::Feature;
 use domain::id::Key;
-use domain::{ObjectKind, Reason, State};
+use domain::job::{Step, Verdict};
+use domain::{Event, ObjectKind, Reason, State};
 use local_cluster::record::DiskEffect;
 use trace::facts::Trace;
 use trace::spans::short;
@@ -125,4 +126,18 @@ pub(crate) fn refused_pods(state: &State) -> impl Iterator<Item = String> {
         .into_iter()
         .flat_map(move |kind| state.keys(kind, None).filter_map(move |key| domain::explain(state, kind, &key)));
     all.filter(|why| why.reason == Reason::PodNotAdmitted).map(|why| why.sentence)
+}
+
+/// A sentence about the first Job without an owner that has failed. The log has it even if it was deleted at once.
+pub(crate) fn failed_job(trace: &Trace) -> Option<String> {
+    let mut events = trace.batches().flat_map(|(at_ms, batch)| batch.events.iter().map(move |event| (at_ms, event)));
+    events.find_map(|(at_ms, event)| {
+        let Event::RunAdvanced { workload, step: Step::Decided { verdict }, .. } = event else { return None };
+        if *verdict == Verdict::CompletionsReached {
+            return None;
+        }
+        let before = trace.state_at(at_ms.saturating_sub(1));
+        let is_owned = before.meta(ObjectKind::Job, workload).is_some_and(|job| !job.owners().is_empty());
+        (!is_owned).then(|| format!("job {} has failed, because {}", workload.name, verdict.meaning()))
+    })
 }

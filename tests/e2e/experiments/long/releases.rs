@@ -20,6 +20,22 @@ fn a_fix_that_empties_a_running_release_is_one_for_new_installations() {
 }
 
 #[test]
+#[ignore = "needs redis-server and user namespaces"]
+fn a_failed_job_that_is_deleted_at_once_fails_the_upgrade_and_its_kept_run() {
+    let job = "{apiVersion: batch/v1, kind: Job, metadata: {name: migrate}, spec: {backoffLimit: 0, ttlSecondsAfterFinished: 0,
+        template: {spec: {restartPolicy: Never, containers: [{name: main, image: busybox,
+        command: [sh, -c, 'test -z $VERSION'], envFrom: [{configMapRef: {name: former, optional: true}}]}]}}}}";
+    // The Job fails only beside a ConfigMap of the former release.
+    let release = redis("db", 1, SERVER, "") + &front("db");
+    let marker = "---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: former}, data: {VERSION: '0'}}\n";
+    let place = place_with(&[("old.yaml", release.clone() + marker), ("db.yaml", format!("{release}---\n{job}\n"))]);
+    let said = alone(&place, &format!("check db.yaml --upgrade-from old.yaml --events upgrade --nodes 1 {FLAGS}"));
+    assert_eq!(rows(&result(&place, "db-check-1")), ["upgrade wrong [rejected]"], "{said:#?}");
+    let said = alone(&place, "experiment judge holdfast-runs/db-check-1/upgrade");
+    assert!(said.code == Some(1) && said.stdout.contains("job migrate has failed"), "{said:#?}");
+}
+
+#[test]
 #[ignore = "needs redis-server, busybox and user namespaces"]
 fn the_events_for_all_pods_also_hit_the_set_that_has_the_data() {
     let gate = redis("db", 1, "exec busybox nc -ll -p 6379 -e busybox nc store 7000", "") + &front("db");

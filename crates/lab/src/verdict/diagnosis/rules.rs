@@ -170,8 +170,10 @@ const fn remedy(killer: Killer) -> &'static str {
 
 fn two_primaries(seen: &Symptoms) -> Option<String> {
     let words = seen.two_primaries.as_ref().filter(|_| seen.has_lost_writes || seen.has_broken_replica)?;
+    let is_mysql = seen.server.settings.contains_key("sync_binlog");
+    let limit = if is_mysql { ". It stops waiting after rpl_semi_sync_master_timeout, 10 s by default" } else { "" };
     Some(format!(
-        "two primaries at once: {words}; a primary that waits for a replica cannot acknowledge writes alone, but then takes none while it lacks one. MariaDB and MySQL stop waiting after rpl_semi_sync_master_timeout, 10 s by default"
+        "two primaries at once: {words}; a primary that waits for a replica cannot acknowledge writes alone, but then takes none while it lacks one{limit}"
     ))
 }
 

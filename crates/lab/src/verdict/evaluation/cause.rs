@@ -70,6 +70,7 @@ impl Evaluator<'_> {
             | Claim::Recovers
             | Claim::OperatorStaysUp
             | Claim::StaysUp
+            | Claim::NoJobFails
             | Claim::KubernetesAccepts
             | Claim::Checker { .. } => Some(Cause::Claim),
         };

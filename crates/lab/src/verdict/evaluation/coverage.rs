@@ -44,6 +44,7 @@ impl Evaluator<'_> {
             Claim::Kept(_) | Claim::KubernetesAccepts | Claim::Measure { measure: Measure::Holds, .. } if lacks_log => {
                 LOG_DROPPED
             }
+            Claim::NoJobFails if lacks_log && is_met => LOG_DROPPED,
             Claim::Object(claim) if lacks_log && claim.counts_creations() => LOG_DROPPED,
             Claim::Object(claim) => match self.objects_of(claim) {
                 None => "the cluster has no such kind",
