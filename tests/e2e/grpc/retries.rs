@@ -1,7 +1,10 @@
 //! A change is executed once, also when a follower or a client retries it after its request id was forgotten.
 
+use std::collections::BTreeSet;
+
 use api::v1::cluster_client::ClusterClient;
 use api::v1::commit_request::Mutation;
+use tonic::transport::Endpoint;
 
 use super::*;
 use crate::sets::unplaceable;
@@ -20,18 +23,35 @@ async fn replicas(channel: &Channel) -> Option<i32> {
     StatefulSetsClient::new(channel.clone()).get(request).await.expect("it exists").into_inner().object?.spec?.replicas
 }
 
-/// Scales the set to 3, and makes more changes than the cluster remembers.
-async fn overtake(channel: &Channel) {
+/// The servers as one of them sees them, once it knows a leader. That comes first.
+async fn servers(channel: &Channel) -> Vec<v1::Member> {
+    loop {
+        let request = v1::StatusRequest { stale: true, without_digest: true };
+        let status = ClusterClient::new(channel.clone()).status(request).await;
+        let mut members = status.expect("it responds").into_inner().members;
+        members.sort_by_key(|member| !member.leader);
+        if members[0].leader {
+            return members;
+        }
+    }
+}
+
+/// Scales the set to 3, and makes more changes than the cluster remembers. Each batch goes to the leader of the moment, because a
+/// follower forwards its changes one at a time. Further changes replace those that fail in an election.
+async fn overtake(client: &Client, channel: &Channel) {
     StatefulSetsClient::new(channel.clone()).scale(scale(3, "")).await.expect("it is executed");
     let change = |number: usize| {
         let request = v1::ApplyConfigMapRequest { object: Some(config_map("busy", number % 2)), ..Default::default() };
         v1::CommitRequest { mutation: Some(Mutation::ApplyConfigMap(request)) }
     };
-    let batches = vec![v1::CommitManyRequest { changes: (0..1_000).map(change).collect() }; 17];
-    let replies = ClusterClient::new(channel.clone()).commit_many(tokio_stream::iter(batches)).await;
-    let mut replies = replies.expect("it begins").into_inner();
-    while let Some(batch) = replies.message().await.expect("it goes on") {
-        assert!(batch.replies.iter().all(|reply| reply.code == 0), "{:?}", batch.replies.last());
+    let batch = v1::CommitManyRequest { changes: (0..2_100).map(change).collect() };
+    let mut revisions = BTreeSet::new();
+    while revisions.len() <= domain::REQUESTS_MAX {
+        let leader = client.connect(&servers(channel).await[0].address).await.expect("it runs");
+        let responses = ClusterClient::new(leader).commit_many(tokio_stream::once(batch.clone())).await;
+        let response = responses.expect("it begins").into_inner().message().await.expect("it goes on");
+        let replies = response.expect("there is one").replies;
+        revisions.extend(replies.iter().filter(|reply| reply.code == 0).map(|reply| reply.revision));
     }
 }
 
@@ -39,12 +59,11 @@ async fn overtake(channel: &Channel) {
 fn a_paused_follower_does_not_undo_a_later_change() {
     on(&["--agents=1"], async |cluster, client| {
         cluster.apply(&unplaceable("db"));
-        let status = ClusterClient::new(plain(&client).await).status(v1::StatusRequest::default()).await;
-        let members = status.expect("it responds").into_inner().members;
-        let [leader, follower] =
-            [true, false].map(|leads| members.iter().find(|member| member.leader == leads).expect("there is one"));
+        let [leader, follower, _] = &servers(&plain(&client).await).await[..] else { panic!("there are three") };
         let at_leader = client.connect(&leader.address).await.expect("it runs");
-        let mut at_follower = StatefulSetsClient::new(client.connect(&follower.address).await.expect("it runs"));
+        // The library would give up a connection to a server that is paused for long.
+        let endpoint = Endpoint::from_shared(format!("http://{}", follower.address)).expect("it is an address");
+        let mut at_follower = StatefulSetsClient::new(endpoint.connect_lazy());
         at_follower.scale(scale(2, "")).await.expect("the follower has a connection to the leader");
 
         // The response of the leader is lost.
@@ -59,7 +78,7 @@ fn a_paused_follower_does_not_undo_a_later_change() {
         // A partition only holds the response back.
         cluster.run(&["fault", "reset", &follower.name]);
         cluster.run(&["fault", "heal", &follower.name]);
-        overtake(&at_leader).await;
+        overtake(&client, &at_leader).await;
         drop(paused);
 
         // Only a retry ends with this reason.
@@ -77,11 +96,11 @@ fn a_client_that_retries_late_learns_that_the_outcome_is_unknown() {
         let attempt = |channel| {
             attempts += 1;
             let is_first = attempts == 1;
-            let other = other.clone();
+            let (client, other) = (&client, other.clone());
             async move {
                 let response = StatefulSetsClient::new(channel).scale(scale(2, "late")).await?;
                 if is_first {
-                    overtake(&other).await;
+                    overtake(client, &other).await;
                     return Err(Status::unavailable("the response is lost"));
                 }
                 Ok(response)
@@ -110,7 +129,7 @@ fn the_retry_of_a_plain_client_is_executed_once_however_many_changes_follow() {
             revisions.push(reply.expect("it is executed").into_inner().revision);
         }
         let channel = plain(&client).await;
-        overtake(&channel).await;
+        overtake(&client, &channel).await;
         for ((replicas, set), revision) in (1..).zip(&mut sets).zip(revisions) {
             let reply = set.scale(scale(10 + replicas, &format!("plain-{replicas}"))).await;
             assert_eq!(reply.expect("it is answered").into_inner().revision, revision);
