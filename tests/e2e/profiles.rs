@@ -62,7 +62,8 @@ fn no_rollout_is_done_on_a_silent_node() {
     cluster.file("both.yaml", &format!("{set}---\n{deployment}"));
     cluster.ok(&["apply", "--wait", "-f", "both.yaml"]);
     cluster.ok(&["fault", "partition", "n1"]);
-    cluster.wait("the node is not ready", || cluster.status()["nodesReady"].as_u64().unwrap_or(0) == 0);
+    cluster.wait("the node is silent", || cluster.ok(&["events", "--type=NodeSilent"]).contains("node/n1"));
+    assert_eq!(cluster.status()["nodesReady"].as_u64().unwrap_or(0), 0);
     assert_eq!(cluster.status()["podsReady"].as_u64().unwrap_or(0), 0);
     for target in ["statefulset/web", "deployment/front"] {
         let said = cluster.run(&["rollout", "status", target, "--timeout=200ms"]);
