@@ -58,7 +58,8 @@ pub(crate) enum Timing {
     /// It ends at once, and is committed.
     Eager,
     /// The next commit has only the file's length, so new blocks read as zeros. The sync of an unchanged file commits nothing.
-    /// ext4 journals no append into a hole, of which the model does not know.
+    /// A truncation to the present length journals that length. ext4 journals no append into a hole, and the model knows only the
+    /// holes of the open transaction.
     Lazy { journals_appends: bool },
 }
 
@@ -142,13 +143,16 @@ impl<C: Content, D> Disk<C, D> {
             return apply();
         }
         let delay = if mode == WriteMode::Mapped { COMMIT_AFTER } else { WRITEBACK_AFTER };
-        let journals_append = self.timing != Timing::Lazy { journals_appends: false }
-            && matches!(mode, WriteMode::Buffered | WriteMode::Overwrite);
+        let timing = self.timing;
         let Tracked { content, file, is_only_overwritten, .. } = self.track(id, delay, open)?;
         *is_only_overwritten &= mode == WriteMode::Overwrite;
         file.preserve(content, range.clone())?;
         apply()?;
-        if journals_append && file.note_append(&range) {
+        let journals_append = match timing {
+            Timing::Usual | Timing::Eager => true,
+            Timing::Lazy { journals_appends } => journals_appends && !file.ends_in_hole(),
+        };
+        if journals_append && matches!(mode, WriteMode::Buffered | WriteMode::Overwrite) && file.note_append(&range) {
             self.transaction().resized.insert(id);
         }
         self.update(id, |file| file.note_write(range));
@@ -175,8 +179,7 @@ impl<C: Content, D> Disk<C, D> {
         apply()?;
         tracked.was_emptied |= len == 0;
         tracked.is_only_overwritten = false;
-        // ext4 leaves the length on the disk alone in this case.
-        if len == former_len {
+        if len == former_len && !matches!(self.timing, Timing::Lazy { .. }) {
             return Ok(());
         }
         self.update(id, |file| file.note_resize(len));
@@ -303,6 +306,14 @@ impl<C: Content, D> Disk<C, D> {
 
     pub(crate) fn unsynced_files(&self) -> impl Iterator<Item = (FileId, &C, &UnsyncedFile)> {
         self.files.iter().map(|(id, tracked)| (*id, &tracked.content, &tracked.file))
+    }
+
+    pub(crate) fn unsynced_file(&self, id: FileId) -> Option<&UnsyncedFile> {
+        self.files.get(&id).map(|tracked| &tracked.file)
+    }
+
+    pub(crate) fn content_mut(&mut self, id: FileId) -> Option<&mut C> {
+        self.files.get_mut(&id).map(|tracked| &mut tracked.content)
     }
 
     /// Oldest first.

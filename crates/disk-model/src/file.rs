@@ -27,7 +27,7 @@ pub trait Content {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LostData {
-    /// The number of written bytes that are lost.
+    /// The number of written bytes that are lost, and of those that an undone truncation has left as zeros.
     pub bytes: u64,
     /// The first ranges of them.
     pub ranges: Vec<Range<u64>>,
@@ -36,7 +36,7 @@ pub struct LostData {
 }
 
 impl LostData {
-    fn add(&mut self, range: Range<u64>) {
+    pub(crate) fn add(&mut self, range: Range<u64>) {
         self.bytes += range.end - range.start;
         let has_room = self.ranges.len() < LISTED_RANGES_MAX;
         match self.ranges.last_mut() {
@@ -52,7 +52,7 @@ impl LostData {
 }
 
 /// The changes of a file's length that wait for the next commit of the journal.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Resizes {
     shortest: u64,
     last: u64,
@@ -77,7 +77,7 @@ pub(crate) enum KeptLength {
     Whole,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct UnsyncedFile {
     len: u64,
     disk_len: u64,
@@ -106,8 +106,31 @@ impl UnsyncedFile {
         !self.dirty.is_empty()
     }
 
-    pub(crate) const fn dirty(&self) -> &RangeSet<u64> {
-        &self.dirty
+    /// Whether a truncation below the length on the disk waits for the next commit.
+    pub(crate) fn is_shortened(&self) -> bool {
+        self.shortest_len() < self.disk_len
+    }
+
+    /// The bytes that a writeback would change on the disk.
+    ///
+    /// A truncation fills the rest of its last block with zeros in the page cache. That page can be written before the commit.
+    pub(crate) fn pending(&self) -> RangeSet<u64> {
+        let mut pending = self.dirty.clone();
+        let tail = self.shortest_len()..self.end_of_old_blocks();
+        if !tail.is_empty() {
+            pending.insert(tail);
+        }
+        pending
+    }
+
+    /// The least length since the last commit.
+    fn shortest_len(&self) -> u64 {
+        self.resizes.map_or(self.disk_len, |resizes| resizes.shortest.min(self.disk_len))
+    }
+
+    /// Up to here, data is written in place. A truncation frees the later blocks, so their data goes to new ones.
+    fn end_of_old_blocks(&self) -> u64 {
+        self.shortest_len().next_multiple_of(PAGE_BYTES).min(self.disk_len)
     }
 
     pub(crate) fn has_dropped_data(&self) -> bool {
@@ -136,6 +159,11 @@ impl UnsyncedFile {
     pub(crate) fn note_write(&mut self, range: Range<u64>) {
         self.len = self.len.max(range.end);
         self.dirty.insert(range);
+    }
+
+    /// Whether the last block cannot be on the disk yet, because a truncation has freed it or added it as a hole.
+    pub(crate) fn ends_in_hole(&self) -> bool {
+        self.resizes.is_some_and(|resizes| resizes.last > self.shortest_len().next_multiple_of(PAGE_BYTES))
     }
 
     /// ext4 journals the new length of an append into the last block, and not its data. Returns whether this write is one.
@@ -194,10 +222,9 @@ impl UnsyncedFile {
 
     /// Gives the file the content that it has on the disk.
     pub(crate) fn roll_back(&self, content: &mut impl Content, kept: &Kept) -> io::Result<LostData> {
-        let mut stays = &kept.sectors & &self.dirty.iter().map(|range| widen(range, SECTOR_BYTES)).collect();
+        let mut stays = &kept.sectors & &self.pending().iter().map(|range| widen(range, SECTOR_BYTES)).collect();
         if kept.length == KeptLength::Committed {
-            // Data that follows a truncation is in new blocks.
-            stays.remove(self.resizes.map_or(self.disk_len, |resizes| resizes.shortest.min(self.disk_len))..u64::MAX);
+            stays.remove(self.end_of_old_blocks()..u64::MAX);
         }
         let length_after = if kept.length == KeptLength::Whole { self.len } else { self.disk_len };
         let mut lost = LostData { length_before: self.len, length_after, ..LostData::default() };
@@ -205,6 +232,11 @@ impl UnsyncedFile {
             stays.gaps(range).for_each(|gap| lost.add(gap));
             let ends = stays.overlapping(range).map(|stayed| stayed.end.min(range.end));
             lost.length_after = ends.fold(lost.length_after, u64::max);
+        }
+        if lost.length_after > self.len {
+            for zeroed in stays.overlapping(self.len..lost.length_after) {
+                lost.add(zeroed.start.max(self.len)..zeroed.end);
+            }
         }
         content.set_len(lost.length_after)?;
         let stale = self.stale.iter().map(|range| range.start..range.end.min(lost.length_after));

@@ -50,14 +50,15 @@ impl Choice {
         if moment.unsynced.len() > UNSYNCED_MAX {
             return choices;
         }
-        let mut files: Vec<_> = moment.unsynced.iter().map(|(node, (_, file))| (*node, file.dirty())).collect();
-        files.sort_by_cached_key(|(node, dirty)| {
-            Reverse(
-                dirty.iter().flat_map(|range| moment.files[*node].writes_in(range.clone())).map(|(_, step)| step).max(),
-            )
+        let mut files: Vec<_> = moment.unsynced.iter().map(|(node, (_, file))| (*node, file.pending())).collect();
+        files.retain(|(_, pending)| !pending.is_empty());
+        files.sort_by_cached_key(|(node, pending)| {
+            let writes = pending.iter().flat_map(|range| moment.files[*node].writes_in(range.clone()));
+            Reverse(writes.map(|(_, step)| step).chain(moment.undone_truncations.get(node).copied()).max())
         });
-        for (node, dirty) in files.into_iter().take(FILES_MAX) {
-            choices.extend(parts_of(dirty).into_iter().map(|(rule, range)| Self { rule, part: Some((node, range)) }));
+        for (node, pending) in files.into_iter().take(FILES_MAX) {
+            let parts = parts_of(&pending).into_iter();
+            choices.extend(parts.map(|(rule, range)| Self { rule, part: Some((node, range)) }));
         }
         choices
     }

@@ -10,9 +10,9 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use rangemap::RangeMap;
+use rangemap::{RangeMap, RangeSet};
 
-use crate::{Attributes, Content, NodeKind};
+use crate::{Attributes, Content, LostData, NodeKind};
 
 /// The files and directories of a recording are numbered in the order of their creation, from its root.
 pub(super) type Node = usize;
@@ -83,6 +83,12 @@ pub(super) struct Bytes {
     hash: OnceLock<u64>,
 }
 
+impl PartialEq for Bytes {
+    fn eq(&self, other: &Self) -> bool {
+        self.len == other.len && self.writes == other.writes
+    }
+}
+
 impl Bytes {
     pub(super) fn write(&mut self, range: Range<u64>, step: usize) {
         self.hash.take();
@@ -102,10 +108,26 @@ impl Bytes {
         self.writes.remove(range);
     }
 
+    fn copy_from(&mut self, source: &Self, range: Range<u64>) {
+        self.zero(range.clone());
+        source.writes_in(range).for_each(|(part, step)| self.write(part, step));
+    }
+
     /// The parts of a range that were written, each with its step.
     pub(super) fn writes_in(&self, range: Range<u64>) -> impl Iterator<Item = (Range<u64>, usize)> {
         let (start, end) = (range.start, range.end);
         self.writes.overlapping(range).map(move |(part, step)| (part.start.max(start)..part.end.min(end), *step))
+    }
+
+    /// The written bytes that another version of the file lacks.
+    pub(super) fn lost_in(&self, other: &Self) -> LostData {
+        let mut lost = LostData { length_before: self.len, length_after: other.len, ..LostData::default() };
+        for (range, step) in self.writes.iter() {
+            let kept = other.writes_in(range.clone()).filter(|(_, own)| own == step);
+            let kept: RangeSet<u64> = kept.map(|(part, _)| part).collect();
+            kept.gaps(range).for_each(|gap| lost.add(gap));
+        }
+        lost
     }
 
     pub(super) fn hash(&self) -> u64 {
@@ -116,19 +138,34 @@ impl Bytes {
 /// An unsynced file for the model. `present` is only filled for a power loss.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Versions {
+    /// Only the bytes that were changed since the last sync, because a long log would be slow to copy after each.
     pub(super) synced: Arc<Bytes>,
     pub(super) present: Bytes,
+    /// The ranges that wait for [`Self::finish_saving`].
+    unsaved: Vec<Range<u64>>,
+}
+
+impl Versions {
+    pub(super) const fn new(synced: Arc<Bytes>, present: Bytes) -> Self {
+        Self { synced, present, unsaved: Vec::new() }
+    }
+
+    /// Copies the bytes that the model has asked to save. Call it before they change in `file`.
+    pub(super) fn finish_saving(&mut self, file: &Bytes) {
+        for range in self.unsaved.drain(..) {
+            Arc::make_mut(&mut self.synced).copy_from(file, range);
+        }
+    }
 }
 
 impl Content for Versions {
-    /// `synced` has them all.
-    fn save(&mut self, _: Range<u64>) -> io::Result<()> {
+    fn save(&mut self, range: Range<u64>) -> io::Result<()> {
+        self.unsaved.push(range);
         Ok(())
     }
 
     fn restore(&mut self, range: Range<u64>) -> io::Result<()> {
-        self.present.zero(range.clone());
-        self.synced.writes_in(range).for_each(|(part, step)| self.present.write(part, step));
+        self.present.copy_from(&self.synced, range);
         Ok(())
     }
 

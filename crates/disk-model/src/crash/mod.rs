@@ -14,7 +14,7 @@ use std::sync::Arc;
 use thiserror::Error;
 
 use self::choice::Choice;
-use self::replay::Replay;
+use self::replay::{Moment, Replay};
 pub use self::state::{CrashState, Explanation, StateEntry};
 use crate::disk::Timing;
 use crate::{Operation, Pattern, Recording};
@@ -100,9 +100,14 @@ fn states_at<'a>(
 ) -> BTreeMap<(u64, bool), CrashState<'a>> {
     let mut states = BTreeMap::new();
     let mut choices = Vec::new();
-    for moment in
-        ext4.iter().flat_map(|replay| [false, true].map(|is_committed| Arc::new(replay.moment(point, is_committed))))
-    {
+    let mut moments: Vec<Moment> = Vec::new();
+    for moment in ext4.iter().flat_map(|replay| replay.moments(point)) {
+        // At most points, the timings make no difference.
+        if !moments.iter().any(|known| known.is_like(&moment)) {
+            moments.push(moment);
+        }
+    }
+    for moment in moments.into_iter().map(Arc::new) {
         choices.extend(Choice::all(&moment).into_iter().map(|choice| (Arc::clone(&moment), choice)));
     }
     choices.sort_by_key(|(_, choice)| choice.rule);

@@ -22,6 +22,8 @@ pub(super) struct Replay {
     files: Vec<Arc<Bytes>>,
     /// Of each regular file.
     inode_steps: BTreeMap<Node, InodeSteps>,
+    /// The first truncation of each file since a commit. It counts only while the file [is shortened](UnsyncedFile::is_shortened).
+    truncations: BTreeMap<Node, Truncation>,
     /// Its directory changes are the indexes of steps.
     disk: Disk<Versions, usize>,
 }
@@ -33,8 +35,15 @@ struct InodeSteps {
     changed: usize,
 }
 
-/// A volume at the moment of a power loss.
 #[derive(Debug)]
+struct Truncation {
+    step: usize,
+    /// The file just before, if it had unsynced data.
+    before: Option<(Arc<Bytes>, UnsyncedFile)>,
+}
+
+/// A volume at the moment of a power loss.
+#[derive(Clone, Debug)]
 pub(super) struct Moment {
     /// The number of the steps before it.
     pub(super) point: usize,
@@ -42,10 +51,24 @@ pub(super) struct Moment {
     pub(super) listing: Arc<[Listed]>,
     /// As programs see them.
     pub(super) files: Vec<Arc<Bytes>>,
-    /// The unsynced ones in the listing, each with its content at its last sync.
+    /// The unsynced ones in the listing, each with the former values of its changed bytes.
     pub(super) unsynced: BTreeMap<Node, (Arc<Bytes>, UnsyncedFile)>,
     /// The steps whose directory changes are lost.
     pub(super) undone: Vec<usize>,
+    /// The first truncation of each file that gets its longer length back.
+    pub(super) undone_truncations: BTreeMap<Node, usize>,
+    /// The files that were last written back before that truncation, each with its content at that time.
+    pub(super) earlier_files: BTreeMap<Node, Arc<Bytes>>,
+}
+
+impl Moment {
+    /// Whether another moment at the same point has the same states.
+    pub(super) fn is_like(&self, other: &Self) -> bool {
+        self.is_committed == other.is_committed
+            && self.undone == other.undone
+            && self.unsynced == other.unsynced
+            && self.earlier_files == other.earlier_files
+    }
 }
 
 const fn id_of(node: Node) -> FileId {
@@ -65,6 +88,7 @@ impl Replay {
             committed_tree: Arc::default(),
             files: Vec::new(),
             inode_steps: BTreeMap::new(),
+            truncations: BTreeMap::new(),
             disk: Disk::new(timing),
         }
     }
@@ -116,13 +140,16 @@ impl Replay {
             }
             Change::Resize { id, len } => {
                 let (node, open) = self.open(*id)?;
+                if *len < self.files[node].len {
+                    self.note_truncation(node, index);
+                }
                 self.disk.resize(id_of(node), *len, || Ok(open), || Ok(())).expect(IN_MEMORY);
-                Arc::make_mut(&mut self.files[node]).set_len(*len);
+                self.change_file(node).set_len(*len);
             }
             Change::Write { id, range, mode } => {
                 let (node, open) = self.open(*id)?;
                 self.disk.write(id_of(node), range.clone(), *mode, || Ok(open), || Ok(())).expect(IN_MEMORY);
-                Arc::make_mut(&mut self.files[node]).write(range.clone(), index);
+                self.change_file(node).write(range.clone(), index);
             }
             Change::Close(_) if !self.writes_replacements => {}
             Change::Close(id) => self.disk.close(id_of(self.node(*id)?)),
@@ -135,6 +162,13 @@ impl Replay {
             Change::Commit => self.disk.commit(),
         }
         Some(())
+    }
+
+    /// The volume now, just after a further commit, and with the data that a writeback before an undone truncation has left.
+    pub(super) fn moments(&self, point: usize) -> impl Iterator<Item = Moment> {
+        let uncommitted = self.moment(point, false);
+        let earlier = self.before_truncations(&uncommitted);
+        [uncommitted, self.moment(point, true)].into_iter().chain(earlier)
     }
 
     /// The volume now, or just after a further commit of its journal.
@@ -150,7 +184,40 @@ impl Replay {
             let (versions, file) = all.get(&id_of(listed.node))?;
             Some((listed.node, (Arc::clone(&versions.synced), (*file).clone())))
         });
-        Moment { point, is_committed, unsynced: unsynced.collect(), listing, files: self.files.clone(), undone }
+        let unsynced: BTreeMap<_, _> = unsynced.collect();
+        let shortened = unsynced.iter().filter(|(_, (_, file))| file.is_shortened());
+        let undone_truncations = shortened.map(|(node, _)| (*node, self.truncations[node].step)).collect();
+        Moment {
+            point,
+            is_committed,
+            listing,
+            files: self.files.clone(),
+            unsynced,
+            undone,
+            undone_truncations,
+            earlier_files: BTreeMap::new(),
+        }
+    }
+
+    /// `None` if no undone truncation has met unsynced data.
+    fn before_truncations(&self, moment: &Moment) -> Option<Moment> {
+        let mut earlier = None;
+        for node in moment.undone_truncations.keys() {
+            if let Some((bytes, file)) = &self.truncations[node].before {
+                let earlier = earlier.get_or_insert_with(|| moment.clone());
+                earlier.unsynced.entry(*node).and_modify(|(_, present)| present.clone_from(file));
+                earlier.earlier_files.insert(*node, Arc::clone(bytes));
+            }
+        }
+        earlier
+    }
+
+    fn note_truncation(&mut self, node: Node, step: usize) {
+        let file = self.disk.unsynced_file(id_of(node));
+        if !file.is_some_and(UnsyncedFile::is_shortened) {
+            let before = file.filter(|file| file.is_dirty()).map(|file| (Arc::clone(&self.files[node]), file.clone()));
+            self.truncations.insert(node, Truncation { step, before });
+        }
     }
 
     fn touch(&mut self, nodes: impl IntoIterator<Item = Node>, index: usize) {
@@ -170,8 +237,15 @@ impl Replay {
 
     fn open(&self, id: FileId) -> Option<(Node, (Versions, u64))> {
         let node = self.node(id)?;
-        let synced = Arc::clone(&self.files[node]);
-        Some((node, (Versions { synced, present: Bytes::default() }, self.files[node].len)))
+        Some((node, (Versions::default(), self.files[node].len)))
+    }
+
+    /// Call it after the model has seen the change.
+    fn change_file(&mut self, node: Node) -> &mut Bytes {
+        if let Some(versions) = self.disk.content_mut(id_of(node)) {
+            versions.finish_saving(&self.files[node]);
+        }
+        Arc::make_mut(&mut self.files[node])
     }
 
     fn change_tree(&mut self, index: usize) -> &mut Tree {

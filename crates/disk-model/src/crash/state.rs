@@ -90,6 +90,7 @@ impl CrashState<'_> {
             if let Some((_, data)) = changed.get(node).filter(|(_, data)| !data.is_empty()) {
                 let writes = data.ranges.iter().flat_map(|range| self.moment.files[*node].writes_in(range.clone()));
                 lost_steps.extend(writes.map(|(_, step)| step));
+                lost_steps.extend(self.moment.undone_truncations.get(node));
                 files.push(LostFile { path: path.to_string_lossy().into_owned(), data: data.clone() });
             }
         }
@@ -134,9 +135,13 @@ impl CrashState<'_> {
 
     fn changed_files(&self) -> BTreeMap<Node, (Bytes, LostData)> {
         let files = self.moment.unsynced.iter().map(|(node, (synced, file))| {
-            let mut versions =
-                Versions { synced: Arc::clone(synced), present: Bytes::clone(&self.moment.files[*node]) };
-            let lost = file.roll_back(&mut versions, &self.choice.kept(&self.moment, *node)).expect(IN_MEMORY);
+            let latest = &self.moment.files[*node];
+            let earlier = self.moment.earlier_files.get(node);
+            let mut versions = Versions::new(Arc::clone(synced), Bytes::clone(earlier.unwrap_or(latest)));
+            let mut lost = file.roll_back(&mut versions, &self.choice.kept(&self.moment, *node)).expect(IN_MEMORY);
+            if earlier.is_some() {
+                lost = latest.lost_in(&versions.present);
+            }
             (*node, (versions.present, lost))
         });
         files.collect()

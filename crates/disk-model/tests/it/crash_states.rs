@@ -156,12 +156,73 @@ fn both_outcomes_are_listed_where_ext4_may_do_either() {
         ("truncate f, write f 0 3 b, close f, sync .", ["f=b3", "f=_3"]),
         ("create t, write t 0 3 b, sync t, rename t f, sync-data f", ["f=b3", "f=a2 t=b3"]),
         ("create t, sync f", ["f=a2 t=", "f=a2"]),
+        ("create t, write t 0 4096 b, truncate t 4096, sync ., write t 4096 1 c", ["f=a2 t=", "f=a2 t=_4096"]),
+        (
+            "create t, truncate t 5, write t 5 5000 b, write f 2 5000 c, sync .",
+            ["f=a2+c5000 t=_5+b5000", "f=a2+_4094 t=_5"],
+        ),
     ] {
         let recording = record(&format!("create f, write f 0 2 a | {operations}"));
         let states = crash_states(&recording, 0, 1).unwrap().states;
         let last: Vec<_> = states.iter().filter(|state| state.at_ms == recording.ended_ms).map(describe).collect();
         assert!(outcomes.iter().all(|outcome| last.iter().any(|one| one == outcome)), "{operations}: {last:?}");
     }
+}
+
+/// The states of `f` at the end of a program, if it had 10,000 bytes before.
+fn last_states(operations: &str) -> BTreeSet<String> {
+    let recording = record(&format!("create f, write f 0 10000 a | {operations}"));
+    let states = crash_states(&recording, 0, 1).unwrap().states;
+    states.iter().filter(|state| state.at_ms == recording.ended_ms).map(describe).collect()
+}
+
+/// ext4 leaves each of these states if it writes the file back without a commit.
+#[test]
+fn an_undone_truncation_can_leave_the_rest_of_its_block_changed() {
+    for (operations, state) in [
+        ("truncate f 5000", "f=a5000+_3192+a1808"),
+        ("truncate f 9000", "f=a9000+_1000"),
+        ("truncate f 5000, truncate f 100", "f=a100+_3996+a5904"),
+        ("truncate f 100, truncate f 12000, truncate f 5000", "f=a100+_3996+a5904"),
+        ("truncate f 5000, write f 6000 100 b", "f=a5000+_1000+b100+_2092+a1808"),
+        ("truncate f 5000, write f 5000 6000 b", "f=a5000+b3192+a1808"),
+        ("overwrite f 0 9000 b, truncate f 5000", "f=b5000+_3192+a1808"),
+    ] {
+        let states = last_states(operations);
+        assert!(states.contains(state), "{operations}: {states:?}");
+    }
+}
+
+#[test]
+fn an_undone_truncation_can_bring_unsynced_data_back() {
+    let recording = record("create f, write f 0 10000 a | overwrite f 0 9000 b, truncate f 100, write f 100 5 c");
+    let states = crash_states(&recording, 0, 1).unwrap().states;
+    let state = states.iter().find(|state| describe(state) == "f=b9000+a1000").unwrap();
+    assert_eq!(state.at_ms, recording.ended_ms);
+    let explanation = state.explain();
+    assert_eq!((explanation.files[0].data.bytes, explanation.first_loss_ms), (5, Some(5)));
+}
+
+#[test]
+fn a_truncation_leaves_no_zeros_at_the_end_of_a_block_or_after_a_commit() {
+    for (operations, expected) in [
+        ("truncate f", "f=; f=a10000"),
+        ("truncate f 4096", "f=a10000; f=a4096"),
+        ("truncate f 5000, sync .", "f=a5000"),
+        ("truncate f 5000, sync-data f", "f=a5000"),
+    ] {
+        assert_eq!(Vec::from_iter(last_states(operations)).join("; "), expected, "{operations}");
+    }
+}
+
+#[test]
+fn the_zeros_of_an_undone_truncation_are_explained_as_lost_bytes() {
+    let recording = record("create f, write f 0 10000 a | truncate f 5000");
+    let states = crash_states(&recording, 0, 1).unwrap().states;
+    let explanation = states.iter().find(|state| describe(state) == "f=a5000+_3192+a1808").unwrap().explain();
+    let lost = &explanation.files[0].data;
+    assert_eq!((lost.bytes, lost.ranges.first(), lost.length_after), (3_192, Some(&(5_000..8_192)), 10_000));
+    assert_eq!(explanation.first_loss_ms, Some(4));
 }
 
 #[test]

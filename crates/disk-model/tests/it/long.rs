@@ -31,7 +31,7 @@ fn draw(seed: u64) -> String {
             lines.push(format!("create {name}, write {name} 0 {bytes} {letter}"));
             continue;
         };
-        lines.push(match rng.u8(..13) {
+        lines.push(match rng.u8(..15) {
             0 | 1 => {
                 let offset = *len;
                 *filled += if *filled == *len { bytes } else { 0 };
@@ -43,23 +43,23 @@ fn draw(seed: u64) -> String {
                 (*len, *filled) = (bytes, bytes);
                 format!("truncate {name}, write {name} 0 {bytes} {letter}, close {name}")
             }
-            4 => {
+            4..=6 => {
                 (*len, *filled) = (bytes, bytes.min(*filled));
                 format!("truncate {name} {bytes}")
             }
-            5 | 6 => {
+            7 | 8 => {
                 let moved = files.remove(name).unwrap();
                 files.insert(other, moved);
                 format!("rename {name} {other}")
             }
-            7 => {
+            9 => {
                 files.remove(name);
                 format!("remove {name}")
             }
-            8 => format!("chmod {name} {}", ["640", "644"][rng.usize(..2)]),
-            9 => format!("setxattr {name}"),
-            10 => format!("sync {name}"),
-            11 => format!("sync-data {name}"),
+            10 => format!("chmod {name} {}", ["640", "644"][rng.usize(..2)]),
+            11 => format!("setxattr {name}"),
+            12 => format!("sync {name}"),
+            13 => format!("sync-data {name}"),
             _ => "sync .".to_owned(),
         });
     }
@@ -127,6 +127,13 @@ impl Mounted {
         files
     }
 
+    /// Writes the dirty pages of a file without a commit, as the kernel may at any time, and as a commit does first.
+    fn write_back(&self, file: &File) {
+        self.wait_for_writeback();
+        rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed).unwrap();
+        self.wait_for_writeback();
+    }
+
     /// A page that changes on its way to the disk can arrive as any mix of its versions.
     fn wait_for_writeback(&self) {
         let device = rustix::fs::stat(&self.0).unwrap().st_dev;
@@ -159,27 +166,40 @@ fn each_state_that_ext4_leaves_is_a_crash_state() {
     let empty = dir.path().join("empty.img");
     File::create(&empty).unwrap().set_len(8 << 20).unwrap();
     run(Command::new("mkfs.ext4").args(["-q", "-b", "4096", "-E", "lazy_itable_init=0"]).arg(&empty));
-    let (mut unknown, mut with_zeros) = (Vec::new(), 0);
+    let mut unknown = Vec::new();
+    let mut with_zeros = 0;
+    let mut with_zeroed_tail = 0;
     for seed in 0..1_000 {
         let own = tempfile::tempdir_in(&dir).unwrap();
-        let [disk, crashed] = ["disk.img", "crashed.img"].map(|name| own.path().join(name));
+        let disk = own.path().join("disk.img");
         fs::copy(&empty, &disk).unwrap();
         let program = draw(seed);
         let mounted = Mounted::new(&disk);
-        let _open = mounted.execute(&program);
+        let files = mounted.execute(&program);
         // The copy has only the blocks that ext4 has handed to its disk.
-        fs::copy(&disk, &crashed).unwrap();
-        let left = Mounted::new(&crashed).describe();
+        let crash = |name: &str| {
+            let crashed = own.path().join(name);
+            fs::copy(&disk, &crashed).unwrap();
+            Mounted::new(&crashed).describe()
+        };
+        let at_once = crash("at-once.img");
+        let written: &[&str] = [&NAMES[..1], &NAMES[1..], &NAMES][seed as usize % 3];
+        for file in written.iter().filter_map(|name| files.get(name)) {
+            mounted.write_back(file);
+        }
+        let after_writeback = crash("after-writeback.img");
+        with_zeros += usize::from(at_once.contains("=_"));
+        // A writeback puts zeros into a file only after a truncation.
+        with_zeroed_tail += usize::from(!at_once.contains('_') && after_writeback.contains("+_"));
 
         let recording = record(&program);
         let states = crash_states(&recording, 0, 1).unwrap().states;
         let at_end: BTreeSet<_> =
             states.iter().filter(|state| state.at_ms == recording.ended_ms).map(describe).collect();
-        with_zeros += usize::from(left.contains("=_"));
-        if !at_end.contains(&left) {
+        for left in BTreeSet::from([at_once, after_writeback]).difference(&at_end) {
             unknown.push(format!("{program}\n  ext4:  {left}\n  model: {at_end:?}"));
         }
     }
     assert!(unknown.is_empty(), "{} states are unknown:\n{}", unknown.len(), unknown.join("\n"));
-    assert!(with_zeros > 0);
+    assert!(with_zeros > 0 && with_zeroed_tail > 0, "{with_zeros}, {with_zeroed_tail}");
 }

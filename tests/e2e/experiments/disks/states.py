@@ -25,6 +25,12 @@ def sync(name):
     os.close(file)
 
 
+def start_writeback(name):
+    file = os.open(name, os.O_RDONLY)
+    os.posix_fadvise(file, 0, 0, os.POSIX_FADV_DONTNEED)
+    os.close(file)
+
+
 def change(seed, ending):
     for name, kind, old, _ in plans(seed):
         if kind != "create":
@@ -42,7 +48,10 @@ def change(seed, ending):
             os.remove(name)
         else:
             write(name, new, {"append": "ab", "overwrite": "r+b", "rewrite": "wb", "create": "xb"}[kind])
-    if ending == "commit":
+    if ending == "writeback":
+        for name in os.listdir():
+            start_writeback(name)
+    elif ending == "commit":
         write("other", b"x", "xb")
         sync("other")
     elif ending == "sync":
@@ -56,6 +65,10 @@ def state_of(name, old):
         data = file.read()
     if data in (b"", old):
         return "as before" if data else "empty"
+    cut = len(old) // 2
+    end = min(len(old), cut + -cut % os.statvfs(".").f_bsize)
+    if data == old[:cut] + bytes(end - cut) + old[end:]:
+        return "as before, but with zeros in the rest of the block"
     return "with zeros" if b"\0" in data else "with new data" if b"n" in data else "shorter"
 
 
