@@ -206,7 +206,7 @@ impl<C: Content, D> Disk<C, D> {
             Timing::Usual => self.order(id),
             Timing::Eager => self.sync(id),
             Timing::Lazy { .. } => {
-                self.update(id, |file| file.note_resize(file.len()));
+                self.update(id, UnsyncedFile::note_allocation);
                 self.transaction().resized.insert(id);
             }
         }

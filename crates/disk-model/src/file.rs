@@ -56,6 +56,8 @@ impl LostData {
 struct Resizes {
     shortest: u64,
     last: u64,
+    /// Whether a writeback has allocated the blocks up to the last length.
+    is_allocated: bool,
 }
 
 /// The unsynced parts of a file that have reached the disk.
@@ -163,24 +165,31 @@ impl UnsyncedFile {
 
     /// Whether the last block cannot be on the disk yet, because a truncation has freed it or added it as a hole.
     pub(crate) fn ends_in_hole(&self) -> bool {
-        self.resizes.is_some_and(|resizes| resizes.last > self.shortest_len().next_multiple_of(PAGE_BYTES))
+        let blocks_end = self.shortest_len().next_multiple_of(PAGE_BYTES);
+        self.resizes.is_some_and(|resizes| !resizes.is_allocated && resizes.last > blocks_end)
     }
 
     /// ext4 journals the new length of an append into the last block, and not its data. Returns whether this write is one.
     pub(crate) fn note_append(&mut self, range: &Range<u64>) -> bool {
-        let Resizes { shortest, last } =
-            self.resizes.unwrap_or(Resizes { shortest: self.disk_len, last: self.disk_len });
-        let block_end = last.next_multiple_of(PAGE_BYTES);
-        let is_append = range.start < block_end && last < range.end.min(block_end);
+        let resizes =
+            self.resizes.unwrap_or(Resizes { shortest: self.disk_len, last: self.disk_len, is_allocated: false });
+        let block_end = resizes.last.next_multiple_of(PAGE_BYTES);
+        let is_append = range.start < block_end && resizes.last < range.end.min(block_end);
         if is_append {
-            self.resizes = Some(Resizes { shortest, last: range.end.min(block_end) });
+            self.resizes = Some(Resizes { last: range.end.min(block_end), ..resizes });
         }
         is_append
     }
 
+    /// Notes a writeback that has allocated its blocks and journaled the length, but has not ended.
+    pub(crate) fn note_allocation(&mut self) {
+        let shortest = self.resizes.map_or(self.len, |earlier| earlier.shortest);
+        self.resizes = Some(Resizes { shortest, last: self.len, is_allocated: true });
+    }
+
     pub(crate) fn note_resize(&mut self, len: u64) {
         let shortest = self.resizes.map_or(len, |earlier| earlier.shortest.min(len));
-        self.resizes = Some(Resizes { shortest, last: len });
+        self.resizes = Some(Resizes { shortest, last: len, is_allocated: false });
         self.len = len;
         self.dirty.remove(len..u64::MAX);
         self.dropped.remove(len..u64::MAX);
@@ -188,7 +197,7 @@ impl UnsyncedFile {
 
     /// Makes the changes of the length durable, but no data.
     pub(crate) fn commit(&mut self) {
-        if let Some(Resizes { shortest, last }) = self.resizes.take() {
+        if let Some(Resizes { shortest, last, .. }) = self.resizes.take() {
             self.saved.remove(shortest..u64::MAX);
             self.disk_len = last;
         }

@@ -156,6 +156,7 @@ fn both_outcomes_are_listed_where_ext4_may_do_either() {
         ("truncate f, write f 0 3 b, close f, sync .", ["f=b3", "f=_3"]),
         ("create t, write t 0 3 b, sync t, rename t f, sync-data f", ["f=b3", "f=a2 t=b3"]),
         ("create t, sync f", ["f=a2 t=", "f=a2"]),
+        ("truncate f, write f 0 3 b, close f, write f 3 2 c, sync ., write f 5000 1 d", ["f=_3", "f=_5"]),
         ("create t, write t 0 4096 b, truncate t 4096, sync ., write t 4096 1 c", ["f=a2 t=", "f=a2 t=_4096"]),
         (
             "create t, truncate t 5, write t 5 5000 b, write f 2 5000 c, sync .",
