@@ -107,7 +107,7 @@ async fn connect(settings: &Settings, role: Role) -> Result<(IpAddr, Connection)
         };
         let error = match within(share, Box::pin(attempt)).await {
             Ok(connected) => return Ok(connected),
-            Err(error) => error.context(format!("connecting to {address}")).at(*ip),
+            Err(error) => error.of_login().context(format!("connecting to {address}")).at(*ip),
         };
         if error.kind == ErrorKind::Unsupported {
             return Err(error);

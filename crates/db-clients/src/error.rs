@@ -37,7 +37,7 @@ pub(crate) enum ErrorKind {
     Refused(ServerRole),
     /// The client cannot test this server, so a retry is useless.
     Unsupported,
-    /// The server has rejected the user, the password or the database.
+    /// The server has rejected the user, the password, the certificate or the database.
     Denied,
     /// Any other certain failure.
     Failed,
@@ -69,6 +69,23 @@ impl Error {
     /// Makes the error a certain failure, because nothing was sent that could commit a write.
     pub(crate) fn before_commit(self) -> Self {
         if self.kind == ErrorKind::Unknown { Self { kind: ErrorKind::Failed, ..self } } else { self }
+    }
+
+    /// Makes it a denial if the server has refused the certificate of the client, or its lack. Each driver wraps that alert of TLS in its own way.
+    pub(crate) fn of_login(self) -> Self {
+        let alerts = [
+            "BadCertificate",
+            "CertificateExpired",
+            "CertificateRequired",
+            "CertificateUnknown",
+            "UnknownCA",
+            "UnsupportedCertificate",
+        ];
+        if alerts.iter().any(|alert| self.message.contains(&format!("received fatal alert: {alert}"))) {
+            return Self { kind: ErrorKind::Denied, ..self }
+                .context("the server demands another certificate of the client");
+        }
+        self
     }
 
     pub(crate) fn context(self, context: impl Display) -> Self {

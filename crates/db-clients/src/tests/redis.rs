@@ -31,6 +31,19 @@ fn a_server_that_demands_tls_keeps_all_kinds_of_data() {
 }
 
 #[test]
+#[ignore = "needs Redis and openssl"]
+fn a_missing_certificate_is_a_denial() {
+    let mut server = Server::new("rediss://localhost:PORT");
+    server.make_certificate();
+    let files = "--tls-cert-file cert --tls-key-file key --tls-ca-cert-file cert";
+    start(&mut server, &format!("--port 0 --tls-port $PORT {files} --tls-auth-clients no"));
+    server.execute("CONFIG SET tls-auth-clients yes");
+    let mut client = Program::start(&server.settings(Data::Set));
+    // The reset of the connection may overtake the alert.
+    wait_until(|| client.send(json!({"f": "status"})).receive()["denied"] == true);
+}
+
+#[test]
 #[ignore = "needs Redis"]
 fn outcomes_agree_with_the_data() {
     let server = plain_server();

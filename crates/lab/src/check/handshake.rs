@@ -13,6 +13,7 @@ use super::pods::DataPods;
 use super::protocols::Protocol;
 use super::scenario_builder::ScenarioBuilder;
 use super::transports::{self, Transport};
+use super::untried::Untried;
 use crate::report::output;
 use crate::run::installed::{Probe, Refusal};
 use crate::run::objects::{Objects, POD};
@@ -70,11 +71,10 @@ pub(super) async fn log_in(
                         target.is_sharded = status["sharded"] == true;
                         target.found.extend(describe(login, pod, &status));
                         if index > 0 {
-                            target.found.push(Found::new(
-                                "transport",
-                                transport.words(protocol),
-                                "the server needs it",
-                            ));
+                            let words = transport.words(protocol);
+                            target.found.push(Found::new("transport", words, "the server needs it"));
+                            let note = "the certificate of the server: the clients do not verify it";
+                            target.untried.push(Untried::note(note.to_owned()));
                         }
                         return Ok((load, probe));
                     }
