@@ -203,8 +203,22 @@ impl Earlier {
             });
         }
         let mut notes = Vec::new();
-        let is_left_out =
-            |one: &&Outcome| one.conclusion != "notTried" && rows.iter().all(|row| row.event.to_string() != one.event);
+        // Each installation runs without a fault, and has such a row only if that fails.
+        let is_calm = rows.iter().all(|row| row.event != Event::NoFault) && rows.iter().any(|row| row.tried.is_some());
+        if let Some(before) = self.row(Event::NoFault).filter(|before| is_calm && before.has_failed()) {
+            let row = ComparedRow {
+                event: Event::NoFault,
+                title: Event::NoFault.title(target),
+                before: before.words(None),
+                after: "passed".to_owned(),
+                change: Change::Mended,
+                luck: None,
+            };
+            compared.insert(0, row);
+        }
+        let is_left_out = |one: &&Outcome| {
+            one.conclusion != "notTried" && compared.iter().all(|row| row.event.to_string() != one.event)
+        };
         let left_out: Vec<&str> = self.rows.iter().filter(is_left_out).map(|one| one.event.as_str()).collect();
         notes.extend((!left_out.is_empty()).then(|| format!("not tried again: {}", some_names(left_out))));
         let mut failed = rows.iter().filter(|row| row.status() == Status::WRONG).map(|row| row.event);
