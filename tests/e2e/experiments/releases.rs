@@ -59,7 +59,11 @@ fn every_output_names_the_parts_that_were_not_tried() {
 fn a_missing_account_or_a_failed_job_fails_the_installation() {
     let job = "{apiVersion: batch/v1, kind: Job, metadata: {name: migrate}, spec: {backoffLimit: 0, ttlSecondsAfterFinished: 0,
         template: {spec: {restartPolicy: Never, containers: [{name: main, image: busybox, command: ['false']}]}}}}";
-    for (pod, objects, reason) in [("serviceAccountName: absent", "", "\"absent\" not found"), ("", job, "migrate")] {
+    let bare = "{apiVersion: v1, kind: Pod, metadata: {name: seed}, spec: {restartPolicy: Never,
+        containers: [{name: main, image: busybox, command: ['false']}]}}";
+    for (pod, objects, reason) in
+        [("serviceAccountName: absent", "", "\"absent\" not found"), ("", job, "migrate"), ("", bare, "pod seed")]
+    {
         let (_, said) = check(pod, objects, "");
         assert!(matches!(said.code, Some(1 | 3)) && (said.stdout.clone() + &said.stderr).contains(reason), "{said:#?}");
     }

@@ -214,7 +214,8 @@ impl Trial<'_> {
         target.application = self.policies.choose(&candidates);
         let closed = |candidate: &Candidate| self.policies.closed(candidate, &target.application);
         let first_closed = candidates.iter().find_map(|candidate| Some((candidate.clone(), closed(candidate)?)));
-        let best_closed =
+        // The reason why the likeliest candidate that applications are meant to use is not chosen.
+        let mut obstacle =
             Some(&candidates[0]).filter(|best| best.is_declared).and_then(|best| Some(closed(best)?.sentence(best)));
         candidates.retain(|candidate| closed(candidate).is_none());
         let starting =
@@ -240,11 +241,13 @@ impl Trial<'_> {
                     let note = format!("{}:{} takes no write: {}", candidate.service, candidate.port, refusal.reason);
                     target.notes.extend(candidate.is_declared.then_some(note));
                     if candidate.is_declared && !refusal.is_final && candidate.kind < Kind::Dead {
+                        obstacle
+                            .get_or_insert_with(|| format!("{}:{} takes no write", candidate.service, candidate.port));
                         broken.get_or_insert(candidate);
                     }
                 }
                 outcome => {
-                    if let Some(sentence) = &best_closed {
+                    if let Some(sentence) = &obstacle {
                         doubt(target, &format!("{sentence}; if applications go around it, give --entrance"));
                     }
                     let is_alive = outcome.is_ok() && candidate.kind == Kind::Dead;

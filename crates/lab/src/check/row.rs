@@ -129,8 +129,8 @@ impl Row {
         }
         row.title.extend(event.lasts().then(|| format!(", {}s", (measures::length_of_fault(&trace) + 500) / 1_000)));
         let mut details: Vec<String> = judgement.refuted().iter().map(|one| one.sentence.clone()).collect();
-        let recovery = judgement.findings().filter(|one| !one.is_met && one.text.ends_with(RECOVERS));
-        details.extend(recovery.flat_map(|one| &one.details).map(|line| consistency::shorten(line, LINE_CHARS_MAX)));
+        let recovery = || judgement.findings().filter(|one| !one.is_met && one.text.ends_with(RECOVERS));
+        details.extend(recovery().flat_map(|one| &one.details).map(|line| consistency::shorten(line, LINE_CHARS_MAX)));
         let (application_lost_writes, whose) = application::losses(judgement, &trace).unzip();
         let outage = application::outage(&trace);
         let (hold, course) =
@@ -141,8 +141,10 @@ impl Row {
         details.extend(crate::verdict::notes::probe_kills(&trace));
         details.extend(step_errors.iter().map(|error| format!("a step has failed: {error}")));
         details.extend(outcome.last_lines_of_failed_steps().map(|line| consistency::shorten(line, LINE_CHARS_MAX)));
-        if !step_errors.is_empty() {
-            details.extend(failed_hooks(&trace));
+        if !step_errors.is_empty() || recovery().next().is_some() {
+            let mut reasons = failed_hooks(&trace);
+            reasons.retain(|reason| !details.iter().any(|known| known.contains(reason)));
+            details.extend(reasons);
         }
         let gaps =
             judgement.not_covered().filter(|part| !matches!(event, Event::NoFault | Event::Scale) || part != NO_FAULT);

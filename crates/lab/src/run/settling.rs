@@ -10,7 +10,7 @@ use serde_json::Value;
 use trace::recovery::Unsettled;
 
 use super::objects::{
-    JOB, LEASE, Objects, POD, condition, has_old_revision, is_ready, items, name, text, workload_name,
+    DEPLOYMENT, JOB, LEASE, Objects, POD, condition, has_old_revision, is_ready, items, name, text, workload_name,
 };
 
 /// An operator makes its pods one after another, so all must have been well for so long.
@@ -73,6 +73,9 @@ impl Settling {
             .chain(self.failed_jobs.clone())
             .map(reason(false));
         let mut all: Vec<Unsettled> = missing.chain(work(objects).map(reason(true))).collect();
+        if all.is_empty() {
+            all.extend(objects.all(DEPLOYMENT).filter_map(unfinished_rollout));
+        }
         let is_due = |pod: &&Value| self.outdated.as_ref().is_some_and(|before| !before.contains(&uid(pod)));
         all.extend(
             outdated_pods(objects)
@@ -171,8 +174,24 @@ fn missing_pods(objects: &Objects) -> impl Iterator<Item = String> {
         let ready = workload["status"]["readyReplicas"].as_u64().unwrap_or(0);
         (ready < wanted).then(|| format!("{} ({ready} of {wanted} pods)", workload_name(workload)))
     };
-    let others = objects.lasting_pods().filter(|pod| objects.workload_of(pod).is_none() && !is_ready(pod));
+    let is_retrying = |pod: &&Value| {
+        pod["spec"]["restartPolicy"] == "OnFailure"
+            && items(&pod["metadata"]["ownerReferences"]).is_empty()
+            && pod["status"]["phase"] != "Succeeded"
+    };
+    let others = objects.lasting_pods().chain(objects.all(POD).filter(is_retrying));
+    let others = others.filter(|pod| objects.workload_of(pod).is_none() && !is_ready(pod));
     objects.workloads().filter_map(of_workload).chain(others.map(|pod| format!("pod/{}", name(pod))))
+}
+
+/// Its old pods stay ready while a new one is refused. With `minReadySeconds`, it may only be waiting.
+fn unfinished_rollout(deployment: &Value) -> Option<Unsettled> {
+    let spec = &deployment["spec"];
+    let [all, updated] = ["replicas", "updatedReplicas"].map(|field| deployment["status"][field].as_u64().unwrap_or(0));
+    (updated < all && spec["paused"] != true).then(|| Unsettled {
+        sentence: format!("{} ({updated} of {all} pods updated)", workload_name(deployment)),
+        is_progress: spec["minReadySeconds"].as_u64().is_some_and(|seconds| seconds > 0),
+    })
 }
 
 /// Those of a CronJob come and go for ever.
@@ -236,6 +255,11 @@ mod tests {
             (vec![store(2, "True"), pod("a")], "the operator"),
             (vec![store(2, "True"), pod("a"), pod("b")], "the operator"),
             (with("{kind: StatefulSet, metadata: {name: x}, spec: {replicas: 2}}"), "sts/x (0 of 2 pods)"),
+            (
+                with("{kind: Deployment, metadata: {name: x}, status: {replicas: 1, readyReplicas: 1}}"),
+                "deployment/x (0 of 1 pods updated)",
+            ),
+            (with("{kind: Pod, metadata: {name: x}, spec: {restartPolicy: OnFailure}}"), "pod/x"),
             (with("{kind: Job, metadata: {name: x}}"), "job/x (unfinished)"),
             (with("{kind: Job, metadata: {name: x, ownerReferences: [{kind: CronJob}]}}"), ""),
             (

@@ -75,7 +75,7 @@ pub(crate) enum Claim {
     Observed(Requirement),
     /// No step has made a change that Holdfast allows and Kubernetes rejects.
     KubernetesAccepts,
-    /// No Job without an owner fails.
+    /// No Job or pod without an owner fails.
     NoJobFails,
     /// A checker finds no violation, or is not asked.
     Checker {

@@ -7,6 +7,7 @@ use console::print::some_names;
 use domain::feature::Feature;
 use domain::id::Key;
 use domain::job::{Step, Verdict};
+use domain::object::{Phase, Pod};
 use domain::{Event, ObjectKind, Reason, State};
 use local_cluster::record::DiskEffect;
 use trace::facts::Trace;
@@ -113,10 +114,12 @@ fn unready(state: &State) -> impl Iterator<Item = &Key> {
     state.pods.iter().filter(|(_, pod)| !pod.is_ready() && !pod.has_finished()).map(|(key, _)| key)
 }
 
-/// The words of `why` for each workload whose next pod is refused, and for each pod that is not ready.
+/// The words of `why` for each workload whose next pod is refused, for each pod that is not ready, and for each Job between its attempts.
 pub(crate) fn why_waiting(state: &State) -> impl Iterator<Item = String> {
     let pods = unready(state).filter_map(|key| domain::explain(state, ObjectKind::Pod, key));
-    refused_pods(state).chain(pods.map(|one| one.sentence))
+    let jobs = state.keys(ObjectKind::Job, None).filter_map(|key| domain::explain(state, ObjectKind::Job, &key));
+    let retrying = jobs.filter(|why| why.reason == Reason::WaitsToMakePod);
+    refused_pods(state).chain(pods.chain(retrying).map(|one| one.sentence))
 }
 
 /// The words of `why` for each workload whose next pod admission refuses.
@@ -128,16 +131,35 @@ pub(crate) fn refused_pods(state: &State) -> impl Iterator<Item = String> {
     all.filter(|why| why.reason == Reason::PodNotAdmitted).map(|why| why.sentence)
 }
 
-/// A sentence about the first Job without an owner that has failed. The log has it even if it was deleted at once.
+/// A sentence about a Job or a pod without an owner that has failed. The log has it even if it was deleted at once.
 pub(crate) fn failed_job(trace: &Trace) -> Option<String> {
-    let mut events = trace.batches().flat_map(|(at_ms, batch)| batch.events.iter().map(move |event| (at_ms, event)));
-    events.find_map(|(at_ms, event)| {
-        let Event::RunAdvanced { workload, step: Step::Decided { verdict }, .. } = event else { return None };
-        if *verdict == Verdict::CompletionsReached {
-            return None;
-        }
-        let before = trace.state_at(at_ms.saturating_sub(1));
-        let is_owned = before.meta(ObjectKind::Job, workload).is_some_and(|job| !job.owners().is_empty());
-        (!is_owned).then(|| format!("job {} has failed, because {}", workload.name, verdict.meaning()))
+    let batches = trace.batches().enumerate();
+    let mut events = batches.flat_map(|(index, (_, batch))| batch.events.iter().map(move |event| (index, event)));
+    // An installation does not wait for the end of a pod, so that may precede the run.
+    failed_bare_pod(&trace.log.start).or_else(|| {
+        events.find_map(|(index, event)| match event {
+            Event::RunAdvanced { workload, step: Step::Decided { verdict }, .. }
+                if *verdict != Verdict::CompletionsReached =>
+            {
+                let before = trace.state_after(index);
+                let is_owned = before.meta(ObjectKind::Job, workload).is_some_and(|job| !job.owners().is_empty());
+                (!is_owned).then(|| format!("job {} has failed, because {}", workload.name, verdict.meaning()))
+            }
+            Event::PodReported { status, .. } if status.phase == Phase::Failed => {
+                failed_bare_pod(&trace.state_after(index + 1))
+            }
+            _ => None,
+        })
     })
+}
+
+fn failed_bare_pod(state: &State) -> Option<String> {
+    let has_failed = |pod: &Pod| {
+        pod.has_finished()
+            && pod.status.phase == Phase::Failed
+            && pod.meta.owners().is_empty()
+            && pod.deletion.is_none()
+    };
+    let (key, pod) = state.pods.iter().find(|(_, pod)| has_failed(pod))?;
+    Some(format!("pod {} has failed: {}", key.name, pod.status.message))
 }

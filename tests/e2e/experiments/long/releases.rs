@@ -82,11 +82,44 @@ fn the_way_of_the_application_is_tried_or_the_check_is_undecided() {
         (front("db") + &of_tier + &quota("1Gi"), 0, "tier=a"),
         (front("db") + &of_tier + &quota("256Mi"), 3, "the way of an application"),
         (format!("{}---{proxy}{}", front("db"), admitting("proxy", "")), 3, "admits no client to pooler"),
+        (format!("{}---{}", front("db"), proxy.replace("nc front", "nc absent")), 3, "pooler:6432 takes no write; if"),
         (front("db").replace("6379", "6379, protocol: UDP"), 3, "with TCP"),
     ] {
         let place = place_with(&[("db.yaml", set.clone() + &objects)]);
         let said = alone(&place, &format!("check db.yaml --events delete-pod --nodes 1 {FLAGS}"));
         assert!(said.code == Some(code) && said.stdout.contains(text), "{said:#?}");
+    }
+}
+
+/// A Redis behind a proxy, which reads the name of its server from a ConfigMap when it starts.
+fn behind_proxy(version: u32, server: &str, proxy_version: u32) -> String {
+    let set = redis("db", 1, SERVER, &format!("env: [{{name: VERSION, value: '{version}'}}]"));
+    format!(
+        "{set}{}{}---
+{{apiVersion: v1, kind: ConfigMap, metadata: {{name: proxy}}, data: {{SERVER: {server}}}}}
+---
+{{apiVersion: apps/v1, kind: Deployment, metadata: {{name: proxy}}, spec: {{selector: {{matchLabels: {{app: proxy}}}}, template: {{
+  metadata: {{labels: {{app: proxy}}}}, spec: {{terminationGracePeriodSeconds: 1, containers: [{{name: main, image: debian,
+    command: [sh, -c, 'exec busybox nc -ll -p 6432 -e busybox nc $SERVER 6379'], ports: [{{containerPort: 6432}}],
+    env: [{{name: VERSION, value: '{proxy_version}'}}], envFrom: [{{configMapRef: {{name: proxy}}}}]}}]}}}}}}}}\n",
+        front("db"),
+        service("pooler", "selector: {app: proxy}, ports: [{port: 6432}]"),
+    )
+}
+
+#[test]
+#[ignore = "needs redis-server, busybox and user namespaces"]
+fn an_upgrade_fails_if_its_proxy_breaks_at_a_restart_or_cannot_be_replaced() {
+    let quota = "---\n{apiVersion: v1, kind: ResourceQuota, metadata: {name: few}, spec: {hard: {pods: '2'}}}\n";
+    for (new, rules, reason) in [
+        (behind_proxy(2, "absent", 1), "", "deployment/proxy and replaced no pod"),
+        (behind_proxy(2, "front", 2), quota, "exceeded quota"),
+    ] {
+        let place = place_with(&[("old.yaml", behind_proxy(1, "front", 1) + rules), ("db.yaml", new + rules)]);
+        let line = format!("check db.yaml --upgrade-from old.yaml --events upgrade --nodes 1 --timeout 20s {FLAGS}");
+        let said = alone(&place, &line);
+        assert_eq!(rows(&result(&place, "db-check-1")), ["upgrade wrong [no-recovery]"], "{said:#?}");
+        assert!(said.code == Some(1) && said.stdout.contains(reason), "{said:#?}");
     }
 }
 

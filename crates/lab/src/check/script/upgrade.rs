@@ -1,4 +1,4 @@
-//! The steps of an upgrade. It must reach each pod with data, so the pods that it leaves with old settings are replaced.
+//! The steps of an upgrade. It must reach each pod with data and each proxy, so the pods that it leaves with old settings are replaced.
 //!
 //! The application keeps its entrance, unless `--entrance` names the new one. If no Secret has the password by itself, and both
 //! charts have the same values, the clients keep the old password.
@@ -67,7 +67,12 @@ impl Script<'_, '_> {
         let (after, pods) = (self.stage.objects()?, &next.pods);
         let mut restarted = BTreeSet::new();
         let mut deleted = Vec::new();
-        for pod in selected(&after, &pods.namespace, &pods.labels)? {
+        let mut reached = Vec::new();
+        let companions = self.target.companions.iter().chain(&next.companions).filter(|one| one.rolling.is_some());
+        for labels in companions.map(|one| &one.labels).chain([&pods.labels]) {
+            reached.extend(selected(&after, &pods.namespace, labels)?);
+        }
+        for pod in reached {
             let Some(workload) = after.workload_of(pod) else { continue };
             let is_on_delete = workload["kind"] == SET && workload["spec"]["updateStrategy"]["type"] == "OnDelete";
             let has_old_settings = has_old_settings(pod, before, &after);
