@@ -92,7 +92,7 @@ def test_caches_end_as_the_truth_and_each_change_happens_once(cluster, tmp_path)
         reading = {language: pool.submit(read_changes, program) for language, program in running.items()}
         varying = pool.submit(vary_load, cluster, is_over)
         faults = ["--for", os.environ["HOLDFAST_FAULTS_FOR"], "--kinds", "kill,partition,delay,pause,reset", "--at-most", "2"]
-        print(cluster.run("fault", "random", *faults, "--out", str(tmp_path)))
+        print(cluster.run("experiment", "random", *faults, "--out", str(tmp_path)))
         for program in running.values():
             print("stop", file=program.stdin)
         said = {language: lines.result(120) for language, lines in reading.items()}

@@ -100,7 +100,7 @@ fn a_mount_that_the_user_cannot_reach_costs_no_sandbox() {
          && exec setpriv --reuid={NOBODY} --regid={NOBODY} --clear-groups \"$@\"",
         top = top.path().display()
     );
-    let up = cluster.command(&["up", "--detach", "--servers=1", "--agents=1", "--data-dir", &cluster.data_dir()]);
+    let up = cluster.command(&["up", "--detach", "--servers=1", "--nodes=1", "--data-dir", &cluster.data_dir()]);
     let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-c", &script, "-"]).arg(up.get_program()).args(up.get_args());
     command.envs(up.get_envs().filter_map(|(name, value)| Some((name, value?)))).current_dir(cluster.working_dir());

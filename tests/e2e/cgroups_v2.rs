@@ -126,7 +126,7 @@ impl Drop for Service<'_> {
 #[ignore = "needs root, systemd and control groups of version 2 alone"]
 fn systemd_starts_an_agent_again_beside_its_pods() {
     needs_systemd();
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
     cluster.file("token", &cluster.ok(&["token", "create", "--join", "node", "m1"]));
     let service = Service(format!("holdfast-test-{}.service", std::process::id()), &cluster);
     let mut run = Command::new("systemd-run");

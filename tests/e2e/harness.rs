@@ -79,7 +79,7 @@ pub(crate) const SHORT_LEASE: [&str; 4] = [
 ];
 
 /// For tests in which the number of servers and nodes does not matter. Such a cluster takes a third of the processor time.
-pub(crate) const SMALL: [&str; 2] = ["--servers=1", "--agents=1"];
+pub(crate) const SMALL: [&str; 2] = ["--servers=1", "--nodes=1"];
 
 /// For tests that expect no hold, even if an agent stalls. A held pod is not ready, leaves its services, and refuses `exec` and `logs`.
 pub(crate) const LONG_LEASE: &str = "--server-argument=--lease=10m";

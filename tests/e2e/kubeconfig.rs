@@ -121,7 +121,7 @@ fn up_writes_a_private_kubeconfig_whose_port_and_token_last() {
 
 #[test]
 fn the_port_leaves_a_server_that_is_cut_off_or_killed() {
-    let cluster = Cluster::up_with(&["--agents=0"]);
+    let cluster = Cluster::up_with(&["--nodes=0"]);
     let _connection = connect_to_follower(&cluster);
     let cut = chosen_server(&cluster).unwrap();
     cluster.ok(&["fault", "partition", cut]);
@@ -147,7 +147,7 @@ fn the_port_and_the_contexts_follow_the_members() {
 
 #[test]
 fn a_rotation_renews_the_token_unless_it_was_revoked() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
     let first = saved(&cluster);
     cluster.ok(&["token", "rotate"]);
     assert_ne!(saved(&cluster)["clusters"], first["clusters"], "it has the new certificate");
@@ -180,7 +180,7 @@ fn a_context_is_merged_on_request_and_removed_by_a_purge() {
     fs::create_dir(cluster.working_dir().join(".kube")).unwrap();
     let text = "current-context: work\ncontexts: [{name: work, context: {cluster: work}}] # mine\n";
     let path = cluster.file(".kube/config", text);
-    run_at_home(&cluster, &["up", "--detach", "--servers=1", "--agents=0"]);
+    run_at_home(&cluster, &["up", "--detach", "--servers=1", "--nodes=0"]);
     assert_eq!(fs::read_to_string(&path).unwrap(), text);
 
     let name = format!("holdfast-{}", &cluster.description()["cluster_id"].as_str().unwrap()[..8]);

@@ -61,7 +61,7 @@ fn pass_slowly(mut from: TcpStream, mut to: TcpStream) {
 
 #[test]
 fn a_snapshot_arrives_behind_a_slow_link() {
-    let flags = ["--agents=1", "--server-argument=--snapshot-entries=5", "--server-argument=--keep-entries=1"];
+    let flags = ["--nodes=1", "--server-argument=--snapshot-entries=5", "--server-argument=--keep-entries=1"];
     let cluster = Cluster::up_with(&flags);
     let behind = cluster.leader().1[0];
     cluster.ok(&["fault", "kill", behind]);
@@ -116,7 +116,7 @@ fn lists_backups_copies_and_logs_end_behind_slow_links() {
 #[test]
 fn a_watch_leaves_a_server_that_is_cut_off_or_frozen_or_says_so() {
     for fault in ["partition", "pause"] {
-        let cluster = Cluster::up_with(&["--agents=1"]);
+        let cluster = Cluster::up_with(&["--nodes=1"]);
         cluster.apply(&cluster.file("set.yaml", &unplaceable("set")));
         let [alone, with_others] = [cluster.address("s1"), cluster.addresses().join(",")].map(|servers| {
             let watch = Follower::start(&cluster, &["get", "sts", "-w", "-o", "name", "--cluster", &servers]);

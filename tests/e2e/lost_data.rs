@@ -171,7 +171,7 @@ impl Drop for CopiedCluster<'_> {
 
 #[test]
 fn a_copy_at_the_former_path_of_a_running_cluster_does_not_stop_it() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
     // A copy of a stopped cluster names no processes, but their command lines have its path.
     cluster.ok(&["down", "--data-dir", &cluster.data_dir()]);
     let copy = CopiedCluster::of(&cluster);
@@ -203,7 +203,7 @@ fn a_copy_at_the_former_path_of_a_running_cluster_does_not_stop_it() {
 
 #[test]
 fn a_copy_is_refused_while_its_original_runs_at_another_path() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
     cluster.ok(&["down", "--data-dir", &cluster.data_dir()]);
     let copy = CopiedCluster::of(&cluster);
     let renamed =
@@ -218,7 +218,7 @@ fn a_copy_is_refused_while_its_original_runs_at_another_path() {
 
 #[test]
 fn stopping_a_renamed_cluster_spares_the_one_at_its_former_path() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
     let renamed =
         CopiedCluster { original: &cluster, data_dir: cluster.working_dir().join("renamed").display().to_string() };
     fs::rename(cluster.data_dir(), &renamed.data_dir).unwrap();
@@ -231,7 +231,7 @@ fn stopping_a_renamed_cluster_spares_the_one_at_its_former_path() {
 
 #[test]
 fn a_copy_becomes_a_cluster_of_its_own_beside_the_original() {
-    let cluster = Cluster::up_with(&["--agents=1"]);
+    let cluster = Cluster::up_with(&["--nodes=1"]);
     cluster.apply(&cluster.file("web.yaml", &writers(1)));
     cluster.wait_ready(&["web-0"]);
     let (first, process) = (cluster.uid("web-0"), cluster.process_of("web-0"));

@@ -67,7 +67,7 @@ fn promtool(cluster: &Cluster, what: &str, text: &str) {
 fn promtool_accepts_the_metrics_and_the_alerts() {
     needs::program("promtool");
     // Some metrics have samples only with other servers, with pods, or after a refusal.
-    let cluster = Cluster::up_with(&["--servers=3", "--agents=1"]);
+    let cluster = Cluster::up_with(&["--servers=3", "--nodes=1"]);
     cluster.apply(&cluster.file("set.yaml", SET));
     cluster.refused(&["get", "pod", "zebra-9"]);
     let agent = cluster.description()["nodes"]["n1"]["metrics"].as_str().unwrap().to_owned();
@@ -100,7 +100,7 @@ fn checked_metrics(address: &str) -> String {
 #[test]
 fn metrics_logs_and_checks_follow_a_cluster_through_its_faults() {
     let cluster = Cluster::prepared(&[]);
-    let mut up = cluster.command(&["up", "--detach", "--servers=3", "--agents=1", "--data-dir", &cluster.data_dir()]);
+    let mut up = cluster.command(&["up", "--detach", "--servers=3", "--nodes=1", "--data-dir", &cluster.data_dir()]);
     // No process would start if it got these.
     up.args(SHORT_LEASE).env("HOLDFAST_SERVER_TICK", "never").env("HOLDFAST_AGENT_CONFIG", "missing");
     let said = Said::from(up.output_in_time().unwrap());

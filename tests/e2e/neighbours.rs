@@ -36,7 +36,7 @@ fn a_directory_with_files_of_the_user_is_not_hidden_from_git() {
 
 #[test]
 fn up_and_purge_leave_a_directory_with_the_data_of_others_as_it_is() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=1"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=1"]);
     cluster.ok(&["backup", "save", "saved.backup"]);
     cluster.ok(&["down"]);
     for dir in ["restored", "above/s1"] {

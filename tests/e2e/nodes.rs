@@ -222,7 +222,7 @@ fn an_agent_that_restarts_beside_a_stalled_server_keeps_its_lease() {
 
 #[test]
 fn nodes_that_reach_only_a_follower_keep_working() {
-    let cluster = Cluster::up_with(&[&LONG_LEASES[..], &["--agents=1"]].concat());
+    let cluster = Cluster::up_with(&[&LONG_LEASES[..], &["--nodes=1"]].concat());
     cluster.apply(&cluster.file("web.yaml", &writers(1)));
     cluster.wait_ready(&["web-0"]);
     let (leader, others) = cluster.leader();

@@ -217,7 +217,7 @@ fn an_apply_keeps_the_labels_of_others_and_drops_the_status_of_an_exported_budge
 
 #[test]
 fn the_pods_of_a_deployment_are_drained_replaced_and_deleted_with_it() {
-    let cluster = Cluster::prepared(&["--servers=1", "--agents=2"]);
+    let cluster = Cluster::prepared(&["--servers=1", "--nodes=2"]);
     cluster.up_again();
     cluster.file("web.yaml", &deployment("web", 1));
     ok(&cluster, "up -f web.yaml");
@@ -279,7 +279,7 @@ fn finalizers_and_owners_of_the_kinds_with_messages_are_set_and_removed() {
 
 #[test]
 fn a_class_and_a_volume_that_needs_it_are_made_from_one_file() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
     for verb in ["apply", "create"] {
         let (metadata, driver) = (json!({"name": verb}), "cephfs.holdfast.dev");
         let class = |driver| json!({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": metadata, "provisioner": driver});
@@ -299,7 +299,7 @@ fn a_class_and_a_volume_that_needs_it_are_made_from_one_file() {
 
 #[test]
 fn a_deletion_in_the_background_ends_one_in_the_foreground() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
     ok(&cluster, "create configmap owner");
     ok(&cluster, "create configmap dependent");
     let uid = cluster.field("configmap", "owner", "/metadata/uid");
@@ -359,7 +359,7 @@ subsets:
 
 #[test]
 fn written_endpoints_are_read_and_changed_with_or_without_a_service() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
     let written = api::manifest::parse_value("manifest", WRITTEN_ENDPOINTS).unwrap();
     let services = ["a", "outside", "z"].map(|name| {
         format!("{{apiVersion: v1, kind: Service, metadata: {{name: {name}}}, spec: {{ports: [{{port: 1}}]}}}}")
@@ -406,7 +406,7 @@ fn written_endpoints_are_read_and_changed_with_or_without_a_service() {
 
 #[test]
 fn a_selector_warns_of_the_written_endpoints_that_it_removes() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
     let service = |name: &str, selector: &str| {
         format!(
             "{{apiVersion: v1, kind: Service, metadata: {{name: {name}}}, spec: {{clusterIP: None, selector: {selector}}}}}"
@@ -434,7 +434,7 @@ fn a_selector_warns_of_the_written_endpoints_that_it_removes() {
 
 #[test]
 fn an_edit_is_not_saved_into_a_new_object_of_the_same_name() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
     cluster.apply(&cluster.file("web.yaml", &deployment("web", 0)));
     let edit = |script: &str| {
         let mut command = cluster.command(&["edit", "deploy/web"]);
@@ -451,7 +451,7 @@ fn an_edit_is_not_saved_into_a_new_object_of_the_same_name() {
 
 #[test]
 fn manifests_name_the_objects_to_edit() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
     let map = "{apiVersion: v1, kind: ConfigMap, metadata: {name: c}, data: {replicas: '0'}}";
     cluster.apply(&cluster.file("web.yaml", &format!("{}\n---\n{map}", deployment("web", 0))));
     let mut command = cluster.command(&["edit", "-f", "web.yaml"]);
@@ -468,7 +468,7 @@ fn manifests_name_the_objects_to_edit() {
 
 #[test]
 fn nothing_is_asserted_of_an_object_that_does_not_exist() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
     for line in ["delete node nope", "delete pod nope --force"] {
         let said = run(&cluster, line);
         assert!(said.stderr.contains("not found") && !said.stderr.contains("warning"), "{said:#?}");
@@ -477,7 +477,7 @@ fn nothing_is_asserted_of_an_object_that_does_not_exist() {
 
 #[test]
 fn a_server_that_lags_warns_of_the_written_endpoints_too() {
-    let cluster = Cluster::up_with(&["--agents=0"]);
+    let cluster = Cluster::up_with(&["--nodes=0"]);
     let (leader, followers) = cluster.leader();
     let follower = followers[0];
     let client = |server| client::Client::new(&client::ClusterAddress::Servers(vec![cluster.address(server)]));

@@ -52,7 +52,7 @@ fn mount_count(cluster: &Cluster) -> usize {
 #[ignore = "needs root"]
 fn the_mounts_of_a_privileged_pod_reach_its_node_and_last_until_the_next_boot() {
     needs::root();
-    let cluster = sandboxes_with(&["--servers=1", "--agents=1", "--allow-privileged"]);
+    let cluster = sandboxes_with(&["--servers=1", "--nodes=1", "--allow-privileged"]);
     assert!(cluster.path("n1/host-paths/var/lib/kubelet/plugins_registry").is_dir());
     cluster.apply(&cluster.file("driver.yaml", &set("driver", 1, DRIVER)));
     cluster.apply(&cluster.file("reader.yaml", &set("reader", 1, READER)));
@@ -116,7 +116,7 @@ fn the_option_needs_root() {
 
 #[test]
 fn neither_a_scenario_nor_an_argument_for_agents_gives_the_consent() {
-    let cluster = Cluster::prepared(&["--servers=1", "--agents=1", "--agent-argument=--allow-privileged"]);
+    let cluster = Cluster::prepared(&["--servers=1", "--nodes=1", "--agent-argument=--allow-privileged"]);
     cluster.file("scenario.yaml", "{cluster: {allow-privileged: true}, steps: [{at: 0s, do: get pods}]}");
     let mut run = cluster.command(&["experiment", "run", "scenario.yaml"]);
     let said = Said::from(run.env_remove("HOLDFAST_CLUSTER").output_in_time().unwrap());

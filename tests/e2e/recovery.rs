@@ -84,7 +84,7 @@ fn events_of(cluster: &Cluster, pod: &str) -> (String, Vec<String>) {
 #[test]
 fn events_from_before_a_snapshot_are_shown_after_a_restart_unless_their_file_is_damaged() {
     let cluster =
-        Cluster::up_with(&["--servers=1", "--agents=1", LONG_LEASE, "--server-argument=--snapshot-entries=20"]);
+        Cluster::up_with(&["--servers=1", "--nodes=1", LONG_LEASE, "--server-argument=--snapshot-entries=20"]);
     cluster.apply(&cluster.file("pod.yaml", &idle("web", 1, "")));
     cluster.wait_ready(&["web-0"]);
     cluster.apply(&cluster.file("set.yaml", &unplaceable("set")));

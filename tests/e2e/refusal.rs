@@ -226,7 +226,7 @@ fn restarting_the_node_proves_the_old_pod_dead() {
 
 #[test]
 fn a_restart_is_confirmed_although_the_first_server_knows_an_earlier_boot() {
-    let cluster = Cluster::up_with(&[&SHORT_LEASE[..], &["--agents=1"]].concat());
+    let cluster = Cluster::up_with(&[&SHORT_LEASE[..], &["--nodes=1"]].concat());
     let boot = || cluster.field("node", "n1", "/status/nodeInfo/bootID");
     let first = boot().expect("a node has a boot id");
     // Commands ask s1 first.

@@ -20,7 +20,7 @@ steps:
 rest: 1s
 ";
     let scenario = cluster.file("scenario.yaml", text).display().to_string();
-    let said = cluster.run(&["fault", "run", &scenario]);
+    let said = cluster.run(&["experiment", "run", &scenario]);
     assert_eq!(said.code, Some(0), "{said:#?}");
     assert!(said.stdout.contains("found no violation"), "{said:#?}");
     assert!(said.stdout.contains("everything since the cluster began"), "{said:#?}");
@@ -46,7 +46,7 @@ fn a_scenario_that_cannot_go_on_says_why() {
     let node = cluster.node_of("web-0");
     let run = |steps: &str| {
         let file = cluster.file("scenario.yaml", &format!("rest: 0s\nsteps:\n{steps}"));
-        cluster.run(&["fault", "run", &file.display().to_string()])
+        cluster.run(&["experiment", "run", &file.display().to_string()])
     };
     for (step, reason) in [
         ("scale statefulset nothing --replicas=3", "there is no statefulset \"nothing\""),

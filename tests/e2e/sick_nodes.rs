@@ -118,7 +118,7 @@ fn the_safe_ways_out_of_a_hold_are_listed_first() {
 
 /// A cluster with a custom kind, and the address of a server that has missed its definition and knows no leader.
 fn with_outdated_server() -> (Cluster, String) {
-    let cluster = Cluster::up_with(&["--agents=1"]);
+    let cluster = Cluster::up_with(&["--nodes=1"]);
     cluster.wait_same_digest();
     let outdated = cluster.leader().1[0];
     cluster.ok(&["fault", "partition", outdated]);

@@ -18,7 +18,7 @@ use client::{Client, ClusterAddress};
 use serde_json::{Value, json};
 use time_limit::CommandInTime as _;
 
-use crate::harness::{Cluster, PATIENCE, SERVERS, Said, eventually, without_cluster};
+use crate::harness::{Cluster, PATIENCE, SERVERS, Said, eventually};
 
 /// Every kind that outlives a start of the cluster. Of the pods, only bare ones without a node do.
 const KINDS: &str = "sts,pods,pvc,pv,sc,svc,pdb,cm,secret,controllerrevisions,nodes";
@@ -296,7 +296,7 @@ fn tokens_bare_pods_and_node_ports_of_74d3860_keep_their_effect() {
     let release = release("74d3860");
     let (_lock, cluster) = unpacked(&release);
     // A start removes the bare pods that have a node, so they are read from the files.
-    let pods = values(&cluster.ok(&["--past", &cluster.data_dir(), "get", "pods", "-l", "app=bare", "-o", "json"]));
+    let pods = values(&cluster.ok(&["--run", &cluster.data_dir(), "get", "pods", "-l", "app=bare", "-o", "json"]));
     assert_eq!(differences_of("pods", &recorded(&release, "pods.json")[0], &pods[0]["items"]), [""; 0]);
 
     cluster.up_again();
@@ -347,18 +347,23 @@ fn a_kept_run_of_74d3860_is_read() {
             };
         }
         let line = record["line"].as_str().expect("a command line");
-        assert_eq!(differences_of(line, &expected, &values(&ok(line)).into()), [""; 0]);
+        // That release had other names for these.
+        let line = line
+            .replace("--past", "--run")
+            .replace(" changes ", " experiment changes ")
+            .replace("compare run", "experiment compare --run run");
+        assert_eq!(differences_of(&line, &expected, &values(&ok(&line)).into()), [""; 0]);
     }
-    assert!(ok("--past run why pod/ledger-1 --at +6s").contains("held"));
-    assert!(ok("--past run describe pod ledger-1 --at +6s").contains("Held"));
-    let verdict = ok("judge run");
+    assert!(ok("--run run why pod/ledger-1 --at +6s").contains("held"));
+    assert!(ok("--run run describe pod ledger-1 --at +6s").contains("Held"));
+    let verdict = ok("experiment judge --run run");
     assert!(verdict.contains("✓ The pod is held.") && verdict.contains("no violation"), "{verdict}");
 }
 
 #[test]
 fn a_scenario_of_74d3860_passes_in_the_simulator() {
     let scenario = release("74d3860").join("scenario.yaml").display().to_string();
-    let said = without_cluster(&["sim", "--scenario", &scenario]);
+    let said = Cluster::prepared(&[]).run(&["experiment", "simulate", &scenario]);
     assert!(said.code == Some(0) && said.stdout.contains("✓ The pod is held."), "{said:#?}");
 }
 

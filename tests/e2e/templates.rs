@@ -35,7 +35,7 @@ pub(crate) fn write_as_json(cluster: &Cluster, object: &Value) -> Vec<String> {
 
 #[test]
 fn the_metadata_of_a_pod_template_comes_back_and_replaces_no_pod() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
     let more = json!({"name": "a", "generateName": "b-", "namespace": "c", "ownerReferences": [{"name": "d"}]});
     let plain = set_with(&json!({}), &json!({}));
     cluster.file("plain.yaml", &plain.to_string());
@@ -52,7 +52,7 @@ fn the_metadata_of_a_pod_template_comes_back_and_replaces_no_pod() {
 
 #[test]
 fn claims_go_with_the_owner_of_their_template() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
     cluster.apply(&cluster.file("operator.yaml", OPERATOR));
     cluster.apply(&cluster.file("queue.yaml", "{apiVersion: a.test/v1, kind: Queue, metadata: {name: q}}"));
     let uid = cluster.field("queue", "q", "/metadata/uid");
@@ -83,7 +83,7 @@ fn claims_go_with_the_owner_of_their_template() {
 
 #[test]
 fn a_claim_template_may_get_owners_and_then_keeps_them() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
     let [first, second] = ["first", "second"].map(|name| {
         ok(&cluster, &format!("create configmap {name}"));
         let uid = cluster.field("configmap", name, "/metadata/uid");

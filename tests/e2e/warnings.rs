@@ -30,7 +30,7 @@ const FIELDS: [&str; 6] = [
 
 #[test]
 fn each_field_without_effect_gets_one_warning() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
     let text = format!("{}---{OTHERS}", idle("web", 0, "schedulerName: mine"));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let _inside = runtime.enter();
@@ -58,7 +58,7 @@ fn each_field_without_effect_gets_one_warning() {
 
 #[test]
 fn an_apply_that_ends_a_set_is_answered() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
     cluster.apply(&cluster.file("web.yaml", &idle("web", 0, "")));
     ok(&cluster, r#"patch sts web -p {"metadata":{"finalizers":["a.test/b"]}}"#);
     shows(&cluster, "delete sts web", "deletion requested");

@@ -41,7 +41,7 @@ pub(crate) fn pod_names(cluster: &Cluster) -> Vec<String> {
 
 /// A cluster of two nodes in which the pod of a [`database`] with `Recreate` writes, and the name of that pod.
 pub(crate) fn writing(mode: &str) -> (Cluster, String) {
-    let cluster = Cluster::up_with(&[&SHORT_LEASE[..], &["--servers=1", "--agents=2"]].concat());
+    let cluster = Cluster::up_with(&[&SHORT_LEASE[..], &["--servers=1", "--nodes=2"]].concat());
     cluster.apply(&cluster.file("db.yaml", &database(mode, "Recreate")));
     ok(&cluster, "rollout status deploy/db");
     let pod = pod_names(&cluster).remove(0);

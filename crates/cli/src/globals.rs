@@ -30,7 +30,7 @@ pub struct Globals {
     pub(crate) token_file: Option<PathBuf>,
     /// Read a kept run instead of a running cluster: `last`, its name, a scenario's name (for its latest run), or its
     /// directory. A copy of a data directory works, too.
-    #[arg(long = "run", alias = "past", global = true, help_heading = GLOBAL, value_name = "RUN")]
+    #[arg(long = "run", global = true, help_heading = GLOBAL, value_name = "RUN")]
     pub past: Option<PathBuf>,
 }
 

@@ -75,7 +75,7 @@ const PRINTED_BY: &[(&str, &str, &[&str])] = &[
     ("lab/src/scenario/confinement/", "", &["experiment run"]),
     ("lab/src/scenario/examples.rs", "", UNCHECKED),
     ("lab/src/scenario/objects.rs", "", &["wait"]),
-    ("lab/src/scenario/source.rs", "--with", &["experiment run", "experiment search", "experiment simulate", "sim"]),
+    ("lab/src/scenario/source.rs", "--with", &["experiment run", "experiment search", "experiment simulate"]),
     ("lab/src/scenario/source.rs", "archive", &["experiment run"]),
     ("lab/src/scenario/step.rs", "do: ", &["fault"]),
     ("lab/src/scenario/", "-l LABELS", UNCHECKED),
@@ -88,7 +88,7 @@ const PRINTED_BY: &[(&str, &str, &[&str])] = &[
     ("lab/src/search/targets.rs", "--limit allows", &["experiment search"]),
     ("lab/src/search/targets.rs", "needs --account", &["experiment search"]),
     ("lab/src/search/", "", SEARCHERS),
-    ("lab/src/sim/mod.rs", "needs --scenario", &["sim"]),
+    ("lab/src/sim/mod.rs", "--out keeps", &["experiment simulate"]),
     ("lab/src/sim/options.rs", "", &["server"]),
     ("lab/src/sim/script.rs", "--new-boot", &["fault restart"]),
     ("lab/src/sim/script.rs", "--replicas", &["scale"]),
@@ -127,7 +127,7 @@ enum Owner<'a> {
 
 fn has_flag(command: &Command, flag: &str) -> bool {
     let is_it = |arg: &clap::Arg| match flag.strip_prefix("--") {
-        Some(long) => arg.get_long() == Some(long) || arg.get_all_aliases().is_some_and(|all| all.contains(&long)),
+        Some(long) => arg.get_long() == Some(long),
         None => arg.get_short() == flag.chars().nth(1),
     };
     command.get_arguments().any(is_it) || command.get_subcommands().any(|inner| has_flag(inner, flag))

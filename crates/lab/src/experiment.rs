@@ -1,7 +1,5 @@
 //! The verbs that inject faults into a cluster, and show what happened.
 
-use std::path::PathBuf;
-
 use clap::Subcommand;
 use cli::commands::changes::{self, Changes};
 use cli::commands::fault::{self, Fault};
@@ -30,7 +28,7 @@ nodes, all, stopped, any server, any 2 nodes, node of pod/web-1.
 For pods: pods, any pod, any 2 pods, minority of pods, majority of pods; each
 can also take labels, as in: any pod with app=db and role=replica.";
 
-/// The verbs `check`, `fault` and `experiment`. The hidden ones are released names of verbs of `experiment`.
+/// The verbs `check`, `fault` and `experiment`.
 #[derive(Debug, Subcommand)]
 pub enum LabVerb {
     /// Test a chart for lost writes and downtime under faults.
@@ -40,8 +38,8 @@ pub enum LabVerb {
     /// each. The exit code is 1 if an event has failed, 0 if none has, and 3 if the check is inconclusive.
     Check(Box<Check>),
     /// Inject faults into the local cluster, and end them.
-    #[command(subcommand)]
-    Fault(FaultVerb),
+    #[command(subcommand, after_help = SELECTORS)]
+    Fault(Fault),
     /// Run fault scenarios, and inspect their results.
     ///
     /// Each run is kept in holdfast-runs, with its report. --run selects a run for these subcommands, and for get,
@@ -49,35 +47,6 @@ pub enum LabVerb {
     /// past use the last run.
     #[command(subcommand)]
     Experiment(Experiment),
-    /// The same as `experiment page`.
-    #[command(hide = true)]
-    Page(Page),
-    /// The same as `experiment changes`.
-    #[command(hide = true)]
-    Changes(Changes),
-    /// The same as `experiment judge`.
-    #[command(hide = true)]
-    Judge(Judge),
-    /// The same as `experiment compare`.
-    #[command(hide = true)]
-    Compare(Compare),
-}
-
-/// The verbs of `fault`. The hidden ones are released names of verbs of `experiment`.
-#[derive(Debug, Subcommand)]
-#[command(after_help = SELECTORS)]
-pub enum FaultVerb {
-    #[command(flatten)]
-    Single(Fault),
-    /// The same as `experiment run`.
-    #[command(hide = true)]
-    Run(run::Run),
-    /// The same as `experiment random`.
-    #[command(hide = true)]
-    Random(random::Random),
-    /// The same as `experiment scenarios`.
-    #[command(hide = true)]
-    Scenarios(built_in::Scenarios),
 }
 
 /// The verbs of `experiment`.
@@ -130,29 +99,13 @@ pub enum Experiment {
     Page(Page),
 }
 
-impl LabVerb {
-    /// Replaces a released name by the verb of `experiment` that it stands for.
-    pub(crate) fn canonical(self) -> Self {
-        Self::Experiment(match self {
-            Self::Check(_) | Self::Fault(FaultVerb::Single(_)) | Self::Experiment(_) => return self,
-            Self::Fault(FaultVerb::Run(args)) => Experiment::Run(args),
-            Self::Fault(FaultVerb::Random(args)) => Experiment::Random(args),
-            Self::Fault(FaultVerb::Scenarios(args)) => Experiment::Scenarios(args),
-            Self::Page(args) => Experiment::Page(args),
-            Self::Changes(args) => Experiment::Changes(args),
-            Self::Judge(args) => Experiment::Judge(args),
-            Self::Compare(args) => Experiment::Compare(args),
-        })
-    }
-}
-
 /// Executes `check`, `fault` or `experiment`.
 pub fn run(verb: LabVerb, globals: &Globals) -> LocalBoxFuture<'_, Result<(), CliError>> {
     Box::pin(async move {
         let words: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
         output::learn(secrets::passwords_in_arguments(&words));
-        match verb.canonical() {
-            LabVerb::Fault(FaultVerb::Single(verb)) => {
+        match verb {
+            LabVerb::Fault(verb) => {
                 let address = globals.find_cluster()?;
                 fault::run(&address, &verb, globals.namespace())
                     .await
@@ -160,7 +113,6 @@ pub fn run(verb: LabVerb, globals: &Globals) -> LocalBoxFuture<'_, Result<(), Cl
             }
             LabVerb::Check(args) => Box::pin(check::run(&args, globals)).await,
             LabVerb::Experiment(verb) => run_experiment(&verb, globals).await,
-            other => unreachable!("invariant: {other:?} is not canonical"),
         }
     })
 }
@@ -182,10 +134,7 @@ async fn run_experiment(verb: &Experiment, globals: &Globals) -> Result<(), CliE
         _ => globals.find_cluster_unless_past()?,
     };
     let is_named = globals.cluster.is_some();
-    let dir = |named: Option<&PathBuf>| match named {
-        Some(_) => past::directory(named, &address),
-        None => past::directory(globals.run_or_last(&address)?.as_ref(), &address),
-    };
+    let dir = || past::directory(globals.run_or_last(&address)?.as_ref(), &address);
     let done = match verb {
         Experiment::Scenarios(args) => built_in::run(args),
         Experiment::Run(args) => Box::pin(run::run(&address, args, is_named)).await,
@@ -193,11 +142,11 @@ async fn run_experiment(verb: &Experiment, globals: &Globals) -> Result<(), CliE
         Experiment::Simulate(args) => tokio::task::block_in_place(|| sim::run_scenario(args)),
         Experiment::Random(args) => Box::pin(random::run(&address, args, is_named)).await,
         Experiment::List => list::run(),
-        Experiment::Judge(args) => judge::run(&dir(args.dir.as_ref())?),
+        Experiment::Judge(_) => judge::run(&dir()?),
         Experiment::Share(args) => tokio::task::block_in_place(|| share::run(args, globals.past.as_deref())),
-        Experiment::Changes(args) => changes::run(&dir(None)?, args),
-        Experiment::Requests(args) => requests::run(&dir(None)?, args, globals.namespace()),
-        Experiment::Compare(args) => compare::run(&dir(args.dir.as_ref())?, args),
+        Experiment::Changes(args) => changes::run(&dir()?, args),
+        Experiment::Requests(args) => requests::run(&dir()?, args, globals.namespace()),
+        Experiment::Compare(args) => compare::run(&dir()?, args),
         Experiment::Page(args) => {
             let past = globals.past.as_deref().map(runs::find).transpose()?;
             Box::pin(page::run(&address, past.as_ref(), args)).await

@@ -52,7 +52,7 @@ impl Servers {
 
     pub(super) fn start_with(flags: &[&str]) -> Self {
         let turn = BUSY_SERVERS.take();
-        let cluster = Cluster::up_with(&[&["--agents=1", RAFT_TICK], flags].concat());
+        let cluster = Cluster::up_with(&[&["--nodes=1", RAFT_TICK], flags].concat());
         let text = fs::read_to_string(cluster.path("kubeconfig")).expect("up has written it");
         let config = api::manifest::parse_value("kubeconfig", &text).expect("a kubeconfig is YAML");
         let field = |pointer| config.pointer(pointer).and_then(Value::as_str).expect("the kubeconfig has it");

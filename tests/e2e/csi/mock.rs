@@ -61,7 +61,7 @@ impl Mock {
         needs::root();
         let imports = format!("{} -c 'import grpc, google.protobuf'", needs::PYTHON);
         needs::success_of(&imports, "python3-grpcio and python3-protobuf");
-        let agents = format!("--agents={node_count}");
+        let agents = format!("--nodes={node_count}");
         let cluster = sandboxes_with(&[&["--servers=1", agents.as_str(), "--allow-privileged"][..], flags].concat());
         let backend = cluster.working_dir().join("backend");
         let mock = Self { cluster, backend, nodes: (1..=node_count).map(|number| format!("n{number}")).collect() };

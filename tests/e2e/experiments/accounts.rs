@@ -53,7 +53,7 @@ fn an_operator_catches_up_when_a_fault_of_its_account_ends() {
 #[test]
 #[ignore = "needs python3 and user namespaces"]
 fn each_fault_of_an_account_works_as_an_object_and_stands_in_the_record() {
-    let cluster = Cluster::up_with(&["--servers=3", "--agents=1"]);
+    let cluster = Cluster::up_with(&["--servers=3", "--nodes=1"]);
     ok(&cluster, "experiment run buggy-operator --with mended=lag");
     wait_until_observed(&cluster, 3);
     let record = requests(&cluster);
@@ -120,7 +120,7 @@ fn a_fault_of_an_account_that_could_hit_nothing_is_refused() {
 #[test]
 #[ignore = "needs kubectl"]
 fn a_stale_view_that_the_server_has_dropped_is_refused() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=1", "--server-argument=--snapshot-entries=5"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=1", "--server-argument=--snapshot-entries=5"]);
     let kubectl = Kubectl::newest(&cluster);
     kubectl.ok("create rolebinding reader --clusterrole=view --serviceaccount=default:default");
     let token = kubectl.ok("create token default");
@@ -143,7 +143,7 @@ fn a_stale_view_that_the_server_has_dropped_is_refused() {
 #[test]
 #[ignore = "needs kubectl"]
 fn a_request_fails_once_and_only_as_it_could_on_kubernetes() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=1"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=1"]);
     let kubectl = Kubectl::newest(&cluster);
     kubectl.ok("create rolebinding writer --clusterrole=edit --serviceaccount=default:default");
     let token = format!("--token={}", kubectl.ok("create token default").trim());
@@ -278,7 +278,7 @@ fn a_command_that_cannot_start_ends_the_run_with_its_log() {
 
 #[test]
 fn a_definition_that_does_not_fit_into_an_annotation_is_applied_and_changed() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=1"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=1"]);
     for (bytes, flags) in [(10, ""), (1 << 20, ""), (1 << 19, " --server-side"), (20, "")] {
         let schema = serde_json::json!({"openAPIV3Schema": {"type": "object", "description": "a".repeat(bytes)}});
         let definition = serde_json::json!({

@@ -22,7 +22,7 @@ macro_rules! passing {
 
         #[test]
         fn every_scenario_has_a_test() {
-            let listed = crate::harness::without_cluster(&["fault", "scenarios"]).stdout;
+            let listed = crate::harness::without_cluster(&["experiment", "scenarios"]).stdout;
             let names = listed.lines().skip(1).filter_map(|line| line.split(' ').next());
             let others: Vec<_> = names.filter(|name| ![$(stringify!($name)),*].contains(&name.replace('-', "_").as_str())).collect();
             let tests = [include_str!("long/programs.rs"), include_str!("long/findings.rs"), include_str!("operators.rs"), include_str!("long/databases.rs")].concat();
@@ -94,9 +94,9 @@ fn two_writers_leaves_a_report_and_a_past_that_can_be_asked() {
         (format!("why --at {held}"), "Some(1) problems"),
         (format!("describe pod tickets-0 --at {held}"), "PodHeld"),
         ("describe pvc".to_owned(), "Some(0) Name:"),
-        (format!("changes {held}.."), "incarnation 1 → 2"),
+        (format!("experiment changes {held}.."), "incarnation 1 → 2"),
         ("events --type PodRem* --not configmaps".to_owned(), "force-deleted"),
-        ("judge".to_owned(), "Some(0) ✓"),
+        ("experiment judge".to_owned(), "Some(0) ✓"),
         ("get pods --at +1h".to_owned(), "Some(1) error: the past is known from revision"),
         ("scale sts/tickets --replicas=2".to_owned(), "Some(2) error: the past can only be read"),
         ("down".to_owned(), "Some(2) error: the past can only be read"),
@@ -105,7 +105,8 @@ fn two_writers_leaves_a_report_and_a_past_that_can_be_asked() {
         assert!(said.contains(expected), "{line}: {said}");
     }
     assert!(!ask(&format!("events --between ..{held} --type Pod*")).contains("PodRemoved"));
-    let compared = alone(&place, "compare holdfast-runs/two-writers-1 --rules rules.yaml -o json").stdout;
+    let compared =
+        alone(&place, "experiment compare --run holdfast-runs/two-writers-1 --rules rules.yaml -o json").stdout;
     let decisions = serde_json::from_str::<Value>(&compared).unwrap()[0]["decisions"].take();
     let twice = |rule: &str| {
         decisions.as_array().unwrap().iter().find(|one| one["rule"] == rule).unwrap()["twoAtOnceMs"].as_u64().unwrap()
@@ -126,7 +127,7 @@ fn the_scenario_with_a_bug_fails_at_the_same_expectation_as_in_the_simulator() {
         let result = result(&place, &format!("careless-force-{number}"));
         let missed = result["expectations"].as_array().unwrap().iter().filter(|one| one["isMet"] == false);
         assert_eq!(missed.map(|one| &one["text"]).collect::<Vec<_>>(), ["No pod ever runs twice."], "{line}");
-        let judged = alone(&place, &format!("judge holdfast-runs/careless-force-{number}"));
+        let judged = alone(&place, &format!("experiment judge --run holdfast-runs/careless-force-{number}"));
         assert!(judged.code == Some(1) && judged.stderr.contains("expect[1]"), "{judged:#?}");
     }
 }

@@ -110,7 +110,7 @@ steps:
     let junit = read(&place, "results.xml");
     assert!(junit.contains(r#"<testsuites tests="8" failures="2" errors="2" "#), "{junit}");
     assert!(read(&place, "holdfast-runs/mine-1/data/history-broken.jsonl").contains("client on n2"));
-    let again = alone(&place, "judge holdfast-runs/mine-1");
+    let again = alone(&place, "experiment judge --run holdfast-runs/mine-1");
     assert!(
         again.code == Some(1) && again.stdout.contains("The first lost value is 2, written by store-0"),
         "{again:#?}"
@@ -169,7 +169,7 @@ steps: [{do: kubectl get pod one, prints: Running}]
 rest: 0s",
     );
     let dirs = [place.working_dir().to_owned()].into_iter().chain(std::env::split_paths(&path));
-    let mut command = place.command(&["fault", "run", "mine.yaml"]);
+    let mut command = place.command(&["experiment", "run", "mine.yaml"]);
     command.env_remove("HOLDFAST_CLUSTER").env("TMPDIR", place.working_dir()).env("HOME", place.working_dir());
     let said = Said::from(command.env("PATH", std::env::join_paths(dirs).unwrap()).output_in_time().unwrap());
     assert_eq!(said.code, Some(0), "{said:#?}");
@@ -191,7 +191,7 @@ fn the_exit_code_of_judge_is_the_verdict() {
         (operation("write", 1), 3, "undecided"),
     ] {
         place.file("history.jsonl", &text);
-        let said = alone(&place, "judge --history history.jsonl --model register");
+        let said = alone(&place, "experiment judge --history history.jsonl --model register");
         assert!(said.code == Some(code) && (said.stdout.clone() + &said.stderr).contains(words), "{said:#?}");
     }
 }

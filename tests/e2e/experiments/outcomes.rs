@@ -46,7 +46,7 @@ pub(super) fn assert_verdict(said: &Said, code: i32, words: &str) {
 /// Runs a scenario in a new place. The run must reach its end, and the checkers must find no violation.
 #[track_caller]
 fn run_scenario(place: &Cluster, line: &str) -> Said {
-    let said = alone(place, &format!("fault run {line} --keep-volumes=never"));
+    let said = alone(place, &format!("experiment run {line} --keep-volumes=never"));
     let run = format!("{}-1", line.split(' ').next().expect("it has a name"));
     assert!(place.working_dir().join(format!("holdfast-runs/{run}/result.json")).exists(), "{said:#?}");
     let result = result(place, &run);

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::*;
 use crate::harness::{Follower, SHORT_LEASE, SMALL};
 
-/// A running `holdfast page`.
+/// A running `holdfast experiment page`.
 struct Page {
     socket: String,
     /// With its slash.
@@ -56,7 +56,7 @@ fn the_page_offers_only_faults_that_the_cluster_accepts() {
     let cluster = Cluster::up_with(&["--servers=1", "--nodes=2", "--network=host"]);
     cluster.apply(&cluster.file("files.yaml", super::check::FILES));
     cluster.wait_ready(&["files-0"]);
-    let page = Page::start(&cluster, &["page"]);
+    let page = Page::start(&cluster, &["experiment", "page"]);
     let used = cluster.node_of("files-0");
     let empty = if used == "n1" { "n2" } else { "n1" };
     cluster.wait("only the empty node can lose power", || page.newest_frame()["canLosePower"] == json!([empty]));
@@ -70,9 +70,9 @@ fn the_page_offers_only_faults_that_the_cluster_accepts() {
 
 #[test]
 fn two_copies_are_shown_by_the_page_by_why_and_by_status() {
-    let cluster = Cluster::up_with(&[&SHORT_LEASE[..], &["--servers=1", "--agents=3"]].concat());
+    let cluster = Cluster::up_with(&[&SHORT_LEASE[..], &["--servers=1", "--nodes=3"]].concat());
     apply_ledger(&cluster);
-    let page = Page::start(&cluster, &["page"]);
+    let page = Page::start(&cluster, &["experiment", "page"]);
     let (node, uid) = (cluster.node_of("ledger-1"), cluster.uid("ledger-1"));
     let check = || cluster.run(&["status", "--check", "--fail-on-two-copies"]).code;
     assert_eq!(check(), Some(0));
@@ -93,7 +93,7 @@ fn two_copies_are_shown_by_the_page_by_why_and_by_status() {
 
     assert_eq!(page.exit(&json!({"exit": "removeNode", "name": node})), "200");
     cluster.wait("the page shows the copy on the removed node", || page.former_copies() == copy("nodeRemoved"));
-    let past = Page::start(&cluster, &["page", "--past", &cluster.data_dir()]);
+    let past = Page::start(&cluster, &["experiment", "page", "--run", &cluster.data_dir()]);
     assert_eq!(past.former_copies(), copy("nodeRemoved"));
     assert_eq!(past.exit(&force_delete), "400");
     ok(&cluster, "fault heal");
@@ -103,7 +103,7 @@ fn two_copies_are_shown_by_the_page_by_why_and_by_status() {
 #[test]
 fn the_page_names_the_successor_of_a_former_copy_that_has_another_name() {
     let (cluster, pod) = crate::writers::writing("ReadWriteOnce");
-    let page = Page::start(&cluster, &["page"]);
+    let page = Page::start(&cluster, &["experiment", "page"]);
     let node = cluster.node_of(&pod);
     ok(&cluster, &format!("fault partition {node}"));
     ok(&cluster, &format!("wait --for=condition=Held pod/{pod}"));
@@ -115,14 +115,14 @@ fn the_page_names_the_successor_of_a_former_copy_that_has_another_name() {
 
     ok(&cluster, &format!("delete node {node}"));
     cluster.wait("the page shows it without the node", || page.former_copies() == copy("nodeRemoved"));
-    let past = Page::start(&cluster, &["page", "--past", &cluster.data_dir()]);
+    let past = Page::start(&cluster, &["experiment", "page", "--run", &cluster.data_dir()]);
     assert_eq!(past.former_copies(), copy("nodeRemoved"));
 }
 
 #[test]
 fn the_page_shows_that_its_cluster_is_gone_and_spares_the_next_one() {
     let cluster = Cluster::up_with(&SMALL);
-    let page = Page::start(&cluster, &["page"]);
+    let page = Page::start(&cluster, &["experiment", "page"]);
     let wait_for = |word: &str| {
         cluster.wait(word, || page.newest_frame()["absence"].as_str().is_some_and(|text| text.contains(word)));
         assert_eq!(page.newest_frame()["nodes"], json!([]));
@@ -149,7 +149,7 @@ fn the_page_shows_that_its_cluster_is_gone_and_spares_the_next_one() {
 #[test]
 fn the_page_takes_no_request_without_its_key_or_for_another_host() {
     let cluster = Cluster::up_with(&SMALL);
-    let page = Page::start(&cluster, &["page"]);
+    let page = Page::start(&cluster, &["experiment", "page"]);
     let (socket, key) = (page.socket.as_str(), page.key.as_str());
     let post = |host: &str, key: &str, line: &str| page.ask("POST", host, &format!("{key}fault"), line).0;
     let other_key = format!("{}/", "0".repeat(key.len() - 1));
@@ -160,7 +160,7 @@ fn the_page_takes_no_request_without_its_key_or_for_another_host() {
             assert_eq!(page.ask("POST", host, &format!("{key}{path}"), "").0, "403", "{host} {key}{path}");
         }
     }
-    assert_eq!(post(socket, key, "fault run two-writers"), "400");
+    assert_eq!(post(socket, key, "experiment run two-writers"), "400");
     assert_eq!(page.exit(&json!({"exit": "removeNode"})), "400");
     assert_eq!(ok(&cluster, "fault list"), "");
     assert_eq!(post(socket, key, "fault delay any node 1ms"), "200");
@@ -170,7 +170,7 @@ fn the_page_takes_no_request_without_its_key_or_for_another_host() {
 #[test]
 fn the_page_takes_a_host_without_a_port_as_browsers_send_it_for_port_80() {
     let cluster = Cluster::up_with(&SMALL);
-    let page = Page::start(&cluster, &["page"]);
+    let page = Page::start(&cluster, &["experiment", "page"]);
     for host in ["127.0.0.1", "localhost"] {
         assert_eq!(page.ask("GET", host, &page.key, "").0, "200", "{host}");
     }

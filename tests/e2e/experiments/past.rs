@@ -5,7 +5,7 @@ use time_limit::CommandInTime as _;
 
 const OFTEN: [&str; 4] = [
     "--servers=1",
-    "--agents=1",
+    "--nodes=1",
     "--server-argument=--snapshot-entries=10",
     "--server-argument=--segment-bytes-max=65536",
 ];
@@ -46,7 +46,7 @@ fn the_past_outlasts_snapshots_and_restarts_and_can_be_read_from_a_copy() {
     assert!(copy.unwrap().success());
     cluster.up_again();
     assert_eq!(
-        ok(&cluster, &format!("--past copy get configmap first -o jsonpath={{.data.key}} --at {revision}")),
+        ok(&cluster, &format!("--run copy get configmap first -o jsonpath={{.data.key}} --at {revision}")),
         "old"
     );
     ok(&cluster, "down");
@@ -70,13 +70,19 @@ fn without_a_cluster_the_past_is_that_of_the_last_run() {
     };
     assert!(refusal("get nodes --at +0s").contains("--run DIR"));
     place.file("short.yaml", "{cluster: {servers: 1, nodes: 1}, steps: [{do: get nodes}], rest: 0s}");
-    let said = alone(&place, "fault run short.yaml");
+    let said = alone(&place, "experiment run short.yaml");
     assert_eq!(said.code, Some(0), "{said:#?}");
-    for line in ["get nodes --at +0s", "changes +0s..", "events --between +0s..", "judge", "compare"] {
+    for line in [
+        "get nodes --at +0s",
+        "experiment changes +0s..",
+        "events --between +0s..",
+        "experiment judge",
+        "experiment compare",
+    ] {
         assert!(refusal(&format!("{line} --cluster .holdfast")).contains("--run short-1"), "{line}");
         let last = alone(&place, line);
         assert!(last.code == Some(0) && last.stderr.contains("the last kept run, short-1"), "{line}: {last:#?}");
-        let said = alone(&place, &format!("{line} --past holdfast-runs/short-1"));
+        let said = alone(&place, &format!("{line} --run holdfast-runs/short-1"));
         assert_eq!(said.code, Some(0), "{line}: {said:#?}");
         assert_eq!(said.stdout, last.stdout, "{line}");
     }
@@ -136,8 +142,6 @@ fn every_command_names_a_kept_run_in_the_same_way() {
         place.file(file, &format!("{{cluster: {{servers: 1, nodes: {nodes}}}, steps: [{{do: get nodes}}]}}"));
         ok(&format!("experiment simulate {file}"));
     }
-    // The released form keeps no run.
-    ok("sim --scenario small.yaml");
     let list = ok("experiment list");
     let rows: Vec<Vec<&str>> = list.lines().skip(1).map(|row| row.split_whitespace().take(3).collect()).collect();
     assert_eq!(rows, ["small-1", "small-2", "large-1"].map(|name| [name, "passed", "simulated"]));

@@ -13,7 +13,7 @@ const WRITE: &str = "echo synced >> log && sync log . && echo unsynced >> log &&
 #[test]
 #[ignore = "needs root and loop devices"]
 fn a_power_loss_keeps_synced_data_and_drops_the_rest() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=2"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=2"]);
     assert_has_images(&cluster);
     apply_idle_web(&cluster, 2, "loop");
     let pods = ["web-0", "web-1"];

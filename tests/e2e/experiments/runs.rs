@@ -15,7 +15,7 @@ fn findings(result: &Value) -> Vec<bool> {
 #[ignore = "needs python3 and user namespaces"]
 fn programs_on_the_two_sides_of_a_cut_see_different_things() {
     needs::python();
-    let cluster = of_user(&["--servers=1", "--agents=2"]);
+    let cluster = of_user(&["--servers=1", "--nodes=2"]);
     cluster.apply(&cluster.file("web.yaml", &ok(&cluster, "example web")));
     cluster.wait_ready(&["web-0", "web-1", "web-2"]);
     let address = ok(&cluster, "get pod web-0 -o jsonpath={.status.podIP}");
@@ -44,7 +44,7 @@ expect:
 rest: 4s"
     );
     cluster.file("sides.yaml", &text);
-    ok(&cluster, "fault run sides.yaml");
+    ok(&cluster, "experiment run sides.yaml");
     assert!(ok(&cluster, "token list").to_lowercase().contains("revoked"));
 }
 
@@ -66,7 +66,7 @@ steps:
 rest: 0s
 "#;
     cluster.file("secret.yaml", text);
-    ok(&cluster, "fault run secret.yaml --with word=given-value");
+    ok(&cluster, "experiment run secret.yaml --with word=given-value");
     for file in ["report.html", "result.json"] {
         let text = read(&cluster, &format!("holdfast-runs/secret-1/{file}"));
         assert!(text.contains("secret/new") && !text.contains("-value"), "{text}");
@@ -80,7 +80,7 @@ fn a_cluster_that_is_not_steady_gives_no_verdict_and_gets_no_fault() {
     let cluster = Cluster::up_with(&SMALL);
     let text = "{servers: 1, nodes: 1, steady: [wait --for=condition=Ready=False node/n1 --timeout=200ms], steps: [{do: fault kill n1}]}";
     cluster.file("unsteady.yaml", text);
-    let said = cluster.run(&["fault", "run", "unsteady.yaml", "--times=2"]);
+    let said = cluster.run(&["experiment", "run", "unsteady.yaml", "--times=2"]);
     assert!(said.code == Some(1) && said.stderr.contains("2 of 2 runs failed"), "{said:#?}");
     let result = result(&cluster, "unsteady-2");
     assert_eq!((&result["verdict"], result["steps"].as_array().map(Vec::len)), (&"none".into(), Some(0)));
@@ -90,7 +90,7 @@ fn a_cluster_that_is_not_steady_gives_no_verdict_and_gets_no_fault() {
 fn an_interrupted_run_is_kept_and_removes_its_cluster() {
     let place = Cluster::prepared(&[]);
     place.file("long.yaml", "{cluster: {servers: 1, nodes: 1}, steps: [{do: fault partition n1 --for 1h}]}");
-    let mut command = command_alone(&place, "fault run long.yaml");
+    let mut command = command_alone(&place, "experiment run long.yaml");
     let mut run = command.stdout(std::process::Stdio::piped()).stderr(std::process::Stdio::null()).spawn().unwrap();
     std::io::Read::read_exact(run.stdout.as_mut().unwrap(), &mut [0; 17]).unwrap();
     rustix::process::kill_process(rustix::process::Pid::from_child(&run), rustix::process::Signal::INT).unwrap();
@@ -103,9 +103,9 @@ fn an_interrupted_run_is_kept_and_removes_its_cluster() {
 fn random_faults_are_saved_as_a_file_that_the_simulator_replays() {
     let cluster = Cluster::up_with(&SHORT_LEASE);
     apply_ledger(&cluster);
-    ok(&cluster, "fault random --seed 7 --for 5s --at-most 2 --save found.yaml");
-    assert_eq!(read(&cluster, "found.yaml"), ok(&cluster, "fault random --seed 7 --for 5s --at-most 2 --dry-run"));
-    ok(&cluster, "sim --scenario found.yaml --out holdfast-runs");
+    ok(&cluster, "experiment random --seed 7 --for 5s --at-most 2 --save found.yaml");
+    assert_eq!(read(&cluster, "found.yaml"), ok(&cluster, "experiment random --seed 7 --for 5s --at-most 2 --dry-run"));
+    ok(&cluster, "experiment simulate found.yaml --out holdfast-runs");
     let [real, simulated] = ["found-1", "found-2"].map(|run| result(&cluster, run));
     let commands = |result: &Value| {
         result["steps"].as_array().unwrap().iter().map(|step| step["command"].clone()).collect::<Vec<_>>()
@@ -127,9 +127,9 @@ steps:
 expect: [{end: holds = 0}]
 rest: 0s";
     place.file("long.yaml", text);
-    assert_eq!(alone(&place, "sim --scenario long.yaml --shrink --save short.yaml").code, Some(1));
+    assert_eq!(alone(&place, "experiment simulate long.yaml --shrink --save short.yaml").code, Some(1));
     assert_eq!(read(&place, "short.yaml").matches("do:").count(), 1);
-    assert_eq!(alone(&place, "fault run short.yaml").code, Some(1));
+    assert_eq!(alone(&place, "experiment run short.yaml").code, Some(1));
     assert_eq!(findings(&result(&place, "short-1")), [false]);
 }
 
@@ -192,7 +192,7 @@ fn the_example_of_the_reference_passes_in_the_simulator() {
     let example = text.split("```yaml\n").nth(1).and_then(|rest| rest.split("```").next());
     let place = Cluster::prepared(&[]);
     place.file("example.yaml", example.expect("it has an example"));
-    let said = alone(&place, "sim --scenario example.yaml --seeds 1");
+    let said = alone(&place, "experiment simulate example.yaml --seeds 1");
     assert_eq!(said.code, Some(0), "{said:#?}");
 }
 

@@ -63,7 +63,7 @@ fn changes_have_dry_runs_expected_revisions_and_request_ids() {
 
 #[test]
 fn contended_updates_are_not_lost_and_a_watch_outlives_its_server() {
-    on(&["--agents=1"], async |cluster, client| {
+    on(&["--nodes=1"], async |cluster, client| {
         let leases = ApiResource::find(&client, "Lease").await.unwrap();
         let selected = ListOptions { label_selector: "app=web".to_owned(), ..ListOptions::default() };
         let mut watch = Watch::start(&client, &leases, &selected, None).await.unwrap();

@@ -57,7 +57,7 @@ async fn overtake(client: &Client, channel: &Channel) {
 
 #[test]
 fn a_paused_follower_does_not_undo_a_later_change() {
-    on(&["--agents=1"], async |cluster, client| {
+    on(&["--nodes=1"], async |cluster, client| {
         cluster.apply(&unplaceable("db"));
         let [leader, follower, _] = &servers(&plain(&client).await).await[..] else { panic!("there are three") };
         let at_leader = client.connect(&leader.address).await.expect("it runs");
@@ -116,7 +116,7 @@ fn a_client_that_retries_late_learns_that_the_outcome_is_unknown() {
 
 #[test]
 fn the_retry_of_a_plain_client_is_executed_once_however_many_changes_follow() {
-    on(&["--agents=1"], async |cluster, client| {
+    on(&["--nodes=1"], async |cluster, client| {
         cluster.apply(&unplaceable("db"));
         // One of two servers forwards the call.
         let mut sets = Vec::new();

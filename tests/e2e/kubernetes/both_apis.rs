@@ -69,7 +69,7 @@ fn an_export_changes_only_the_fields_that_were_edited() {
         "ep/outside",
     ];
     for creation in ["create", "apply --server-side"] {
-        let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+        let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
         let kubectl = Kubectl::newest(&cluster);
         cluster.file("all.yaml", &[AS_WRITTEN, SHOP, RESPELLED, WRITTEN_ENDPOINTS].join("---\n"));
         kubectl.ok(&format!("{creation} -f all.yaml"));

@@ -11,7 +11,7 @@ fn faults(cluster: &Cluster) -> Vec<Value> {
 #[test]
 #[ignore = "needs kubectl"]
 fn a_fault_lasts_as_long_as_its_object_and_follows_its_spec() {
-    let cluster = Cluster::up_with(&[&SHORT_LEASE[..], &["--servers=1", "--agents=2"]].concat());
+    let cluster = Cluster::up_with(&[&SHORT_LEASE[..], &["--servers=1", "--nodes=2"]].concat());
     let kubectl = Kubectl::newest(&cluster);
     kubectl.fault("cut", "action: partition, target: n1");
     kubectl.wait("wait --for=condition=Ready=Unknown node/n1");

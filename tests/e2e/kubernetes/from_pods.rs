@@ -18,7 +18,7 @@ fn wait_answers(cluster: &Cluster, expected: &str) {
 #[ignore = "needs kubectl and curl"]
 fn a_pod_has_the_rights_of_its_account_until_it_is_cut_off_or_gone() {
     needs::program("curl");
-    let cluster = Cluster::up_with(&[&SHORT_LEASE[..], &["--servers=3", "--agents=1"]].concat());
+    let cluster = Cluster::up_with(&[&SHORT_LEASE[..], &["--servers=3", "--nodes=1"]].concat());
     let kubectl = Kubectl::newest(&cluster);
     kubectl.apply(CALLER);
     wait_answers(&cluster, "200 403 5432");
@@ -89,7 +89,7 @@ fn pods_of_an_ordinary_user_reach_the_api_at_its_endpoint_in_each_network() {
 fn a_webhook_is_called_through_its_service_for_both_apis_and_a_dead_one_can_be_removed() {
     needs::program("openssl");
     needs::python();
-    let cluster = Cluster::up_with(&["--servers=3", "--agents=1", LONG_LEASE]);
+    let cluster = Cluster::up_with(&["--servers=3", "--nodes=1", LONG_LEASE]);
     let kubectl = Kubectl::newest(&cluster);
     let line = "req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out cert.pem -subj /CN=hook -addext subjectAltName=DNS:hook.default.svc";
     assert!(

@@ -25,7 +25,7 @@ fn hold(kubectl: Kubectl<'_>, pod: &str) -> (String, String) {
 fn a_held_pod_moves_only_after_one_of_the_three_exits() {
     const POD: &str = "sample-statefulset-0";
     // Each exit leaves a node behind.
-    let cluster = up("--agents=4");
+    let cluster = up("--nodes=4");
     let kubectl = Kubectl::newest(&cluster);
     kubectl.apply(&brought::WEB.replace("replicas: 3", "replicas: 1").replace("csi-fs-sc", "standard"));
     cluster.wait_ready(&[POD]);
@@ -60,7 +60,7 @@ fn a_held_pod_moves_only_after_one_of_the_three_exits() {
 #[test]
 #[ignore = "needs kubectl"]
 fn only_a_pod_without_claims_gets_another_one_beside_it() {
-    let cluster = up("--agents=2");
+    let cluster = up("--nodes=2");
     let kubectl = Kubectl::newest(&cluster);
     kubectl.apply(&[CONTRAST, WITH_CLAIM].join("---\n"));
     kubectl.wait("rollout status deploy/front deploy/keeper sts/store");
@@ -91,7 +91,7 @@ fn only_a_pod_without_claims_gets_another_one_beside_it() {
 #[test]
 #[ignore = "needs kubectl"]
 fn a_held_pod_keeps_its_namespace_and_its_claim() {
-    let cluster = up("--agents=1");
+    let cluster = up("--nodes=1");
     let kubectl = Kubectl::newest(&cluster);
     cluster.file("contrast.yaml", CONTRAST);
     kubectl.ok("create namespace shop");

@@ -102,7 +102,7 @@ fn the_export_of_each_program_is_applied_by_the_other() {
 #[test]
 #[ignore = "needs kubectl"]
 fn the_prefix_of_a_generated_name_stays_in_exports_and_over_grpc() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=0"]);
     let kubectl = Kubectl::newest(&cluster);
     let pod = "spec: {containers: [{name: a, image: busybox}]}";
     for (kind, rest) in [("ConfigMap", ""), ("Endpoints", ""), ("Service", "spec: {clusterIP: None}"), ("Pod", pod)] {

@@ -60,7 +60,7 @@ fn a_job_fails_and_the_stand_in_of_a_cron_job_completes() {
 #[test]
 #[ignore = "needs kubectl"]
 fn a_daemon_set_is_rolled_out_and_outlasts_a_drain() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=2", LONG_LEASE]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=2", LONG_LEASE]);
     let kubectl = Kubectl::newest(&cluster);
     kubectl.apply(DAEMONS);
     kubectl.wait("rollout status ds/logs");

@@ -7,7 +7,7 @@ use crate::sets::idle;
 #[test]
 #[ignore = "needs kubectl"]
 fn cordons_and_taints_keep_pods_away_and_a_drain_respects_budgets() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=2", LONG_LEASE]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=2", LONG_LEASE]);
     let kubectl = Kubectl::newest(&cluster);
     let nodes = |app: &str| kubectl.each(&format!("pods -l app={app}"), "spec.nodeName");
 

@@ -15,7 +15,7 @@ const CORE: &str = "/api/v1/namespaces/default";
 fn a_proxy_reaches_a_pod_without_credentials_until_a_fault_cuts_it_off() {
     needs::program("openssl");
     needs::python();
-    let cluster = Cluster::up_with(&["--servers=3", "--agents=1"]);
+    let cluster = Cluster::up_with(&["--servers=3", "--nodes=1"]);
     let kubectl = Kubectl::newest(&cluster);
     let line = "req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out cert.pem -subj /CN=other";
     let made = Command::new("openssl").args(line.split(' ')).current_dir(cluster.working_dir()).output_in_time();

@@ -60,7 +60,7 @@ fn percent_encoded(text: &str) -> String {
 
 #[tokio::test]
 async fn input_before_a_regular_close_reaches_the_pod() {
-    let cluster = Cluster::up_with(&["--agents=1", "--network=host", LONG_LEASE]);
+    let cluster = Cluster::up_with(&["--nodes=1", "--network=host", LONG_LEASE]);
     cluster.apply(&cluster.file("web.yaml", &writers(1)));
     cluster.apply(&cluster.file("count.yaml", &set("count", 2, COUNTER)));
     cluster.wait_ready(&["web-0", "count-0", "count-1"]);

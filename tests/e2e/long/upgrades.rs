@@ -243,18 +243,6 @@ fn workloads_of_the_fifth_release_keep_their_pods_in_an_upgrade() {
     upgrade_with_workloads(&fifth_release());
 }
 
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_7922C12 and kubectl"]
-fn workloads_of_the_fourth_release_keep_their_pods_in_an_upgrade() {
-    upgrade_with_workloads(&fourth_release());
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_02F4C64 and kubectl"]
-fn workloads_of_the_third_release_keep_their_pods_in_an_upgrade() {
-    upgrade_with_workloads(&third_release());
-}
-
 fn upgrade_with_workloads(released: &Path) {
     const OBJECTS: [&str; 2] =
         [include_str!("../../levels/2/objects.yaml"), include_str!("../../released/02f4c64/objects.yaml")];
@@ -296,24 +284,6 @@ fn tokens_and_bare_pods_of_the_latest_release_outlast_an_upgrade() {
 #[ignore = "needs HOLDFAST_RELEASED_FB7D8BB3"]
 fn tokens_and_bare_pods_of_the_fifth_release_outlast_an_upgrade() {
     upgrade_with_tokens_and_a_bare_pod(&fifth_release());
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_7922C12"]
-fn tokens_and_bare_pods_of_the_fourth_release_outlast_an_upgrade() {
-    upgrade_with_tokens_and_a_bare_pod(&fourth_release());
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_02F4C64"]
-fn tokens_and_bare_pods_of_the_third_release_outlast_an_upgrade() {
-    upgrade_with_tokens_and_a_bare_pod(&third_release());
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_74D3860"]
-fn tokens_and_bare_pods_of_the_second_release_outlast_an_upgrade() {
-    upgrade_with_tokens_and_a_bare_pod(&second_release());
 }
 
 fn upgrade_with_tokens_and_a_bare_pod(released: &Path) {
@@ -393,7 +363,7 @@ fn upgrade_with_a_fuse_volume(released: &Path) {
 fn kept_fields_that_have_an_effect_now_replace_no_pod() {
     const POD: &str = "      dnsConfig: {options: [{name: ndots, value: '2'}]}
       containers: [{name: main, image: pause, terminationMessagePath: /tmp/end, terminationMessagePolicy: FallbackToLogsOnError}]";
-    let mut cluster = Cluster::prepared(&SMALL);
+    let mut cluster = Cluster::prepared(&["--servers=1"]);
     cluster.use_program(&second_release());
     cluster.up_again();
     let manifest = cluster.file("db.yaml", &crate::sets::set("db", 1, POD));

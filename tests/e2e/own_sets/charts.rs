@@ -5,7 +5,7 @@ use crate::harness::{SMALL, SMALL_WITHOUT_HOLDS};
 
 #[test]
 fn pods_spread_over_the_zones_of_up_and_a_fault_cuts_one_zone_off() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=3", "--zones=east,west"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=3", "--zones=east,west"]);
     let spread = |key: &str| {
         format!(
             "      topologySpreadConstraints:

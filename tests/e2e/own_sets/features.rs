@@ -69,7 +69,7 @@ fn containers_have_host_paths_projected_files_and_shared_processes() {
 #[test]
 #[ignore = "needs root, user namespaces and python3"]
 fn host_ports_node_ports_and_the_network_of_the_node_lead_to_pods() {
-    as_user_and_root(&["--servers=1", "--agents=2"], |cluster| {
+    as_user_and_root(&["--servers=1", "--nodes=2"], |cluster| {
         let (port, command) = (free_port(), serde_json::json!([PYTHON, "-Sc", PEER, "serve"]));
         let pod = |ports: &str| {
             format!("      containers: [{{name: peer, image: python, command: {command}, ports: [{ports}]}}]\n")

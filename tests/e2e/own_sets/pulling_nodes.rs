@@ -9,7 +9,7 @@ use crate::harness::{LONG_LEASE, SMALL, Said};
 fn with_pulling_nodes(test: impl Fn(&Cluster, &Registries)) {
     let registries = Registries::start();
     let mirror = format!("--registry-mirror=docker.io=http://{}", registries.plain);
-    as_user_and_root(&["--servers=1", "--agents=2", LONG_LEASE, "--pull", &mirror], |cluster| {
+    as_user_and_root(&["--servers=1", "--nodes=2", LONG_LEASE, "--pull", &mirror], |cluster| {
         test(cluster, &registries);
     });
 }

@@ -33,7 +33,7 @@ fn up_names_the_cause_and_the_cure_and_uses_the_network_of_the_machine() {
 
 #[test]
 fn on_a_shared_network_why_names_a_taken_port_and_probes_count_only_their_own_pod() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=2", "--network=host"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=2", "--network=host"]);
     let port = free_port();
     let listens = format!("image: holdfast/httpd, args: [--addr, 0.0.0.0, --port, '{port}']");
     let probe = format!(

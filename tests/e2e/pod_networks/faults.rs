@@ -126,7 +126,7 @@ rest: 1s
 ";
     cluster.file("good.yaml", scenario);
     cluster.file("bad.yaml", &scenario.replace("web-2", "web-9"));
-    for [verb, word] in [["fault", "run"], ["sim", "--scenario"]] {
+    for [verb, word] in [["experiment", "run"], ["experiment", "simulate"]] {
         cluster.ok(&[verb, word, "good.yaml"]);
         assert!(cluster.run(&[verb, word, "bad.yaml"]).stderr.contains("there is no pod \"web-9\""));
     }

@@ -50,7 +50,7 @@ fn with_peers(test: impl Fn(&Cluster)) {
 
 /// The same in clusters with these flags in place of the long lease.
 fn with_peers_in(flags: &[&str], test: impl Fn(&Cluster)) {
-    as_user_and_root(&[&["--servers=1", "--agents=2"], flags].concat(), |cluster| {
+    as_user_and_root(&[&["--servers=1", "--nodes=2"], flags].concat(), |cluster| {
         apply_peers(cluster, 3, "");
         cluster.wait_ready(&PODS);
         assert_eq!(PODS.map(|pod| cluster.node_of(pod)), ["n1", "n2", "n1"]);

@@ -139,7 +139,7 @@ fn partitions_hold_for_host_ports_and_for_pods_in_the_network_of_their_node() {
 #[ignore = "needs user namespaces and python3"]
 fn a_new_pod_reaches_its_predecessor_through_their_service_although_services_lag() {
     needs::python();
-    let cluster = of_user(&["--servers=1", "--agents=2", "--profile=kubernetes"]);
+    let cluster = of_user(&["--servers=1", "--nodes=2", "--profile=kubernetes"]);
     select(&cluster, "web-0");
     let command = serde_json::json!(["sh", "-c", r#""$0" -Sc "$1" ask front; exec "$0" -Sc "$1" serve"#, PYTHON, PEER]);
     let pod = format!(

@@ -135,7 +135,7 @@ fn pulled_images_are_listed() {
 #[cfg(target_arch = "x86_64")]
 #[ignore = "needs root, and sandboxes with overlays"]
 fn pulled_images_run_without_their_registry() {
-    let cluster = Cluster::prepared(&["--servers=1", "--agents=1", "--pull"]);
+    let cluster = Cluster::prepared(&["--servers=1", "--nodes=1", "--pull"]);
     unpack(&fixture().join("images.tar.gz"), &cluster.working_dir().join("images"), &[]);
     cluster.up_again();
     for form in ["byTag", "byDigest"] {

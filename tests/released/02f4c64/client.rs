@@ -29,7 +29,7 @@ pub(crate) fn run(holdfast: &str) -> Outcome {
     types_and_constants();
     values()?;
     let cluster =
-        LocalCluster::start_with(holdfast, &["--servers=1", "--agents=1", "--runtime=process", "--network=host"]);
+        LocalCluster::start_with(holdfast, &["--servers=1", "--nodes=1", "--runtime=process", "--network=host"]);
     let kubeconfig: PathBuf = cluster.kubeconfig();
     assert!(std::fs::read_to_string(kubeconfig)?.contains("current-context"));
     tokio::runtime::Runtime::new()?.block_on(async {

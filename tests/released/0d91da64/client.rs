@@ -17,7 +17,7 @@ spec:
 
 /// Runs against a cluster of this `holdfast`.
 pub(crate) fn run(holdfast: &str) -> Result<(), Box<dyn std::error::Error>> {
-    let flags = ["--servers=1", "--agents=1", "--runtime=process", "--network=host", "--profile=kubernetes"];
+    let flags = ["--servers=1", "--nodes=1", "--runtime=process", "--network=host", "--profile=kubernetes"];
     let cluster = LocalCluster::start_with(holdfast, &flags);
     cluster.apply(MANIFEST);
     let pod: v1::Pod =

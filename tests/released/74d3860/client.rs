@@ -64,7 +64,7 @@ pub(crate) fn run(holdfast: &str) -> Outcome {
     types_and_constants();
     errors();
     let cluster =
-        LocalCluster::start_with(holdfast, &["--servers=1", "--agents=2", "--runtime=process", "--network=host"]);
+        LocalCluster::start_with(holdfast, &["--servers=1", "--nodes=2", "--runtime=process", "--network=host"]);
     cluster.apply(MANIFEST);
     tokio::runtime::Runtime::new()?.block_on(async {
         let client: Client = cluster.client();

@@ -49,7 +49,7 @@ webhooks:
 /// Runs against a cluster of this `holdfast`.
 pub(crate) fn run(holdfast: &str) -> Outcome {
     let cluster =
-        LocalCluster::start_with(holdfast, &["--servers=1", "--agents=1", "--runtime=process", "--network=host"]);
+        LocalCluster::start_with(holdfast, &["--servers=1", "--nodes=1", "--runtime=process", "--network=host"]);
     cluster.apply(MANIFEST);
     tokio::runtime::Runtime::new()?.block_on(async {
         let client: Client = cluster.client();

@@ -1,4 +1,4 @@
-//! `changes`: the difference between two moments of the past.
+//! `experiment changes`: the difference between two moments of the past.
 
 use std::path::Path;
 

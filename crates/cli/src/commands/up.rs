@@ -60,7 +60,7 @@ pub struct Up {
     #[arg(long, value_name = "COUNT")]
     servers: Option<u64>,
     /// Number of nodes [default: 3].
-    #[arg(long = "nodes", visible_alias = "agents", value_name = "COUNT")]
+    #[arg(long = "nodes", value_name = "COUNT")]
     agents: Option<u64>,
     /// Directory for the cluster's data [default: the value of --cluster, or .holdfast].
     #[arg(long, value_name = "DIR")]

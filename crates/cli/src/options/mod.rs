@@ -180,7 +180,7 @@ impl Options {
 
 fn is_spelled(flag: &Arg, word: &str) -> bool {
     match word.strip_prefix("--") {
-        Some(long) => flag.get_long() == Some(long) || flag.get_all_aliases().is_some_and(|all| all.contains(&long)),
+        Some(long) => flag.get_long() == Some(long),
         None => flag.get_short().is_some_and(|short| word == format!("-{short}")),
     }
 }

@@ -25,7 +25,7 @@ from holdfast_client import (
 from holdfast_client._location import find_token, locate
 from holdfast_client.testing import LocalCluster
 
-small = pytest.mark.holdfast("--servers=1", "--agents=1")
+small = pytest.mark.holdfast("--servers=1", "--nodes=1")
 
 WEB = """
 apiVersion: apps/v1
@@ -188,7 +188,7 @@ def test_a_token_is_sent_only_to_its_own_cluster(cluster: LocalCluster, monkeypa
         cluster.run("token", "revoke", "viewer")
         with pytest.raises(HoldfastError, match="revoked"):
             nodes.wait(lambda: False)
-    with LocalCluster("--servers=1", "--agents=1") as other:
+    with LocalCluster("--servers=1", "--nodes=1") as other:
         assert other.list(v1.Secret) == []
         with Client(addresses(other)) as stranger, pytest.raises(NoCluster, match="not of the cluster"):
             stranger.list(v1.Pod)
@@ -225,7 +225,7 @@ def test_the_cluster_of_a_killed_test_is_removed() -> None:
     program = """
 import os
 from holdfast_client.testing import LocalCluster
-cluster = LocalCluster("--servers=1", "--agents=1")
+cluster = LocalCluster("--servers=1", "--nodes=1")
 print(cluster.data_dir.parent, flush=True)
 os.kill(os.getpid(), 9)
 """

@@ -9,7 +9,7 @@ import pytest
 from holdfast_client import Conflict, NotFound, NotServed, aio, v1
 from holdfast_client.testing import LocalCluster
 
-small = pytest.mark.holdfast("--servers=1", "--agents=1")
+small = pytest.mark.holdfast("--servers=1", "--nodes=1")
 
 
 def account(name: str) -> dict[str, Any]:

@@ -17,7 +17,7 @@ from holdfast_client import Conflict, HoldfastError, NotFound, NotServed, aio, d
 from holdfast_client.dynamic import ApiResource, Change, Changed, Deleted, DynamicObject
 from holdfast_client.testing import LocalCluster
 
-pytestmark = pytest.mark.holdfast("--servers=1", "--agents=1", "--runtime=process", "--network=host")
+pytestmark = pytest.mark.holdfast("--servers=1", "--nodes=1", "--runtime=process", "--network=host")
 
 MESSAGES = """
 ApplyObjectRequest ChangeObjectReply DeleteObjectReply DeleteObjectRequest GetObjectReply GetObjectRequest HeldVolume

@@ -32,7 +32,7 @@ from holdfast_client import (
 )
 from holdfast_client.testing import LocalCluster
 
-FLAGS = ("--servers=1", "--agents=2", "--runtime=process", "--network=host")
+FLAGS = ("--servers=1", "--nodes=2", "--runtime=process", "--network=host")
 pytestmark = pytest.mark.holdfast(*FLAGS)
 
 MANIFEST = """

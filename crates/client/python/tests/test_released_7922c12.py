@@ -8,7 +8,7 @@ import pytest
 from holdfast_client import rpc, v1
 from holdfast_client.testing import LocalCluster
 
-pytestmark = pytest.mark.holdfast("--servers=1", "--agents=1", "--runtime=process", "--network=host")
+pytestmark = pytest.mark.holdfast("--servers=1", "--nodes=1", "--runtime=process", "--network=host")
 
 REPLIES = "BudgetReply ConfigMapReply DeleteReply ListProblemsReply NodeReply RemoveNodeReply SecretReply"
 

@@ -1,4 +1,4 @@
-//! This folder records the command line of each release. The tests check that this program accepts all of it.
+//! This folder records the command line that the manual of a release teaches. The tests check that this program accepts all of it.
 //!
 //! The `arguments.txt` of a release lists verbs and arguments as clap describes them. Its `lines.txt` has examples for the
 //! rules that clap does not describe: formats of values, and arguments that are required if others are missing.
@@ -14,19 +14,11 @@ use crate::args::Cli;
 
 const PROGRAM: &str = "holdfast";
 
-/// Each release with the folder of its files, the oldest first.
-const RELEASES: [(&str, &str); 6] = [
-    ("2180a53", "."),
-    ("74d3860", "74d3860"),
-    ("02f4c64", "02f4c64"),
-    ("7922c12", "7922c12"),
-    ("fb7d8bb3", "fb7d8bb3"),
-    ("0d91da64", "0d91da64"),
-];
+/// The folder of each release since 0.6.0, the oldest first.
+const RELEASES: [&str; 1] = ["0d91da64"];
 
-const ADVICE: &str = "Scripts of users need what the released programs accept (docs/reference/compatibility.md).
-Accept it again: a verb or an argument that has a new name keeps the old one as an alias.
-Leave the text files beside this test as they are: they describe those programs.";
+const ADVICE: &str = "A script that follows the manual of a release must keep working (docs/reference/compatibility.md).
+Accept its command lines again. If the break is intended, add it to CHANGELOG.md, and edit the text files beside this test.";
 
 /// One argument: its names, and the rules for its use.
 #[derive(Clone, Debug)]
@@ -175,18 +167,18 @@ fn whole() -> Command {
     whole
 }
 
-/// All verbs of this program. Verbs that only the program itself calls are hidden.
-fn present(with_hidden: bool) -> Verbs {
+/// The verbs and arguments that the help of this program shows.
+fn present() -> Verbs {
     let whole = whole();
     let mut verbs = Verbs::new();
     let mut waiting = vec![(PROGRAM.to_owned(), &whole)];
     while let Some((path, command)) = waiting.pop() {
         let is_own = |arg: &&Arg| {
             let is_made_by_clap = ["help", "version"].contains(&arg.get_id().as_str());
-            !is_made_by_clap && (path == PROGRAM || !arg.is_global_set())
+            !is_made_by_clap && !arg.is_hide_set() && (path == PROGRAM || !arg.is_global_set())
         };
         let arguments = command.get_arguments().filter(is_own).map(|arg| Argument::of(command, arg)).collect();
-        for verb in command.get_subcommands().filter(|verb| with_hidden || !verb.is_hide_set()) {
+        for verb in command.get_subcommands().filter(|verb| !verb.is_hide_set()) {
             let names = std::iter::once(verb.get_name()).chain(verb.get_all_aliases()).filter(|name| *name != "help");
             waiting.extend(names.map(|name| (format!("{path} {name}"), verb)));
         }
@@ -258,14 +250,14 @@ fn missing(released: &Verbs, present: &Verbs) -> String {
 
 #[test]
 fn every_released_verb_and_argument_is_there() {
-    for (release, folder) in RELEASES {
-        let released = released(folder);
+    for release in RELEASES {
+        let released = released(release);
         // The file of a new release has only its comment at first.
         if released.is_empty() {
             assert!(std::env::var_os("UPDATE_RELEASED").is_some(), "the arguments.txt of {release} has no verbs");
-            write_present(folder);
+            write_present(release);
         }
-        let missing = missing(&released, &present(true));
+        let missing = missing(&released, &present());
         assert!(missing.is_empty(), "compared with {release}:\n{missing}\n{ADVICE}");
     }
 }
@@ -274,7 +266,7 @@ fn write_present(folder: &str) {
     let old = read(folder, "arguments.txt");
     let mut text: String =
         old.lines().take_while(|line| line.starts_with('#')).map(|line| format!("{line}\n")).collect();
-    for (path, arguments) in present(false) {
+    for (path, arguments) in present() {
         let lines = arguments.iter().map(|argument| format!("{}\n", argument.line().trim_end()));
         text.extend(std::iter::once(format!("\n{path}\n")).chain(lines));
     }
@@ -345,7 +337,7 @@ fn every_released_line_is_accepted() {
     let whole = whole();
     let mut found = BTreeSet::new();
     let mut refused = String::new();
-    let lines = RELEASES.map(|(_, folder)| read(folder, "lines.txt")).concat();
+    let lines = RELEASES.map(|release| read(release, "lines.txt")).concat();
     for line in lines.lines().filter(|line| !line.starts_with('#')) {
         let words = || std::iter::once(PROGRAM).chain(split_words(line));
         match Cli::try_parse_from(words()) {
@@ -363,7 +355,7 @@ fn every_released_line_is_accepted() {
     let is_given = |path: &str, argument: &Argument| {
         found.iter().any(|(verb, names)| verb == path && argument.names.iter().all(|name| names.contains(name)))
     };
-    let releases = RELEASES.map(|(_, folder)| released(folder));
+    let releases = RELEASES.map(released);
     let arguments =
         releases.iter().flatten().flat_map(|(path, arguments)| arguments.iter().map(move |argument| (path, argument)));
     let with_dash = arguments.filter(|(_, argument)| argument.names[0].starts_with('-'));

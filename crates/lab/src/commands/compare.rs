@@ -1,4 +1,4 @@
-//! `compare`: when other schedulers would have started a second copy of a pod.
+//! `experiment compare`: when other schedulers would have started a second copy of a pod.
 
 use std::path::{Path, PathBuf};
 
@@ -17,9 +17,6 @@ const LENGTHS: [u64; 7] = [10, 30, 60, 300, 600, 3_600, 86_400];
 
 #[derive(Debug, Args)]
 pub struct Compare {
-    /// The same as --run.
-    #[arg(value_name = "RUN", hide = true)]
-    pub(crate) dir: Option<PathBuf>,
     /// File with more rules: a list of {name, lostAfter, replace, source}; can be repeated.
     #[arg(long, value_name = "FILE")]
     rules: Vec<PathBuf>,

@@ -1,4 +1,4 @@
-//! `judge`: checks a kept run or the log of a local cluster with the checkers of this version, or a history from any source.
+//! `experiment judge`: checks a kept run or the log of a local cluster with the checkers of this version, or a history from any source.
 
 use std::fmt::Display;
 use std::fs::File;
@@ -23,14 +23,11 @@ const UTF16_MIB_MAX: u64 = 1_024;
 
 #[derive(Debug, Args)]
 pub struct Judge {
-    /// The same as --run.
-    #[arg(value_name = "RUN", hide = true)]
-    pub(crate) dir: Option<PathBuf>,
     /// Check this client history instead, or standard input for `-`: JSON or EDN, as Jepsen writes them.
     ///
     /// The exit code is 0 if the history is valid, 1 if it is invalid, 2 if it cannot be read, and 3 if it is
     /// undecided.
-    #[arg(long, value_name = "FILE", requires = "model", conflicts_with = "dir")]
+    #[arg(long, value_name = "FILE", requires = "model")]
     history: Option<PathBuf>,
     /// The model of the client history: `set` for a value set, `register`, or `append` for transactions on lists.
     #[arg(long, requires = "history")]

@@ -22,7 +22,8 @@ use console::error::CliError;
 use faults::{Injection, join_words};
 
 use super::archive::Archive;
-use crate::experiment::{self, Experiment, FaultVerb, LabVerb};
+use super::former_names;
+use crate::experiment::{self, Experiment, LabVerb};
 use crate::run::tools;
 use crate::sim::Sim;
 
@@ -83,7 +84,7 @@ fn own_words(words: &[String]) -> Vec<String> {
     match words.first().filter(|first| tools::NAMES.contains(&first.as_str())) {
         // Their flags are not ours.
         Some(tool) => vec![tool.clone()],
-        None => join_words(words.to_vec()),
+        None => join_words(former_names::convert(words)),
     }
 }
 
@@ -119,10 +120,7 @@ impl StepCommand {
         let all = ["holdfast", "--cluster", cluster].into_iter().chain(words.iter().map(String::as_str));
         let found = PARSER.lock().unwrap_or_else(PoisonError::into_inner).try_get_matches_from_mut(all);
         let command = found.and_then(|mut found| Self::from_arg_matches_mut(&mut found));
-        let command = match command.map_err(|error| reason(&error))? {
-            Self { globals, verb: StepVerb::Lab(verb) } => Self { globals, verb: StepVerb::Lab(verb.canonical()) },
-            other => other,
-        };
+        let command = command.map_err(|error| reason(&error))?;
         command.injection().into_iter().for_each(warn_of_missing_unit);
         Ok(command)
     }
@@ -143,19 +141,14 @@ impl StepCommand {
     /// The fault that the command injects or ends.
     pub(crate) const fn injection(&self) -> Option<&Injection> {
         match &self.verb {
-            StepVerb::Lab(LabVerb::Fault(FaultVerb::Single(Fault::Inject(injection)))) => Some(injection),
+            StepVerb::Lab(LabVerb::Fault(Fault::Inject(injection))) => Some(injection),
             _ => None,
         }
     }
 
     /// Whether it only lists the faults or the changes.
     pub(crate) const fn is_listing(&self) -> bool {
-        matches!(
-            self.verb,
-            StepVerb::Lab(
-                LabVerb::Fault(FaultVerb::Single(Fault::List(_))) | LabVerb::Experiment(Experiment::Changes(_))
-            )
-        )
+        matches!(self.verb, StepVerb::Lab(LabVerb::Fault(Fault::List(_)) | LabVerb::Experiment(Experiment::Changes(_))))
     }
 
     /// Whether the command can be executed while a scenario runs on a cluster.

@@ -437,7 +437,7 @@ rest: 3s
             ("steps: [{at: soon, do: fault clear}]", "steps[0]: at: invalid duration"),
             ("steps: [{at: 0s, do: down}]", "cannot be a step"),
             ("steps: [{at: 0s, do: experiment run other.yaml}]", "cannot be a step"),
-            ("steps: [{at: 0s, do: fault run other.yaml}]", "cannot be a step"),
+            ("steps: [{at: 0s, do: experiment run other.yaml}]", "cannot be a step"),
             ("steps: [{at: 0s, do: experiment simulate other.yaml}]", "cannot be a step"),
             ("steps: [{at: 0s, do: experiment page}]", "cannot be a step"),
             ("steps: [{at: 0s, do: ''}]", "do: expected a command"),
@@ -594,18 +594,17 @@ rest: 3s
     fn only_verbs_that_work_beside_a_running_cluster_are_steps() {
         let step = |line: &str| parse(&format!("steps: [{{do: {line}}}]"), "data");
         for line in [
-            "judge",
             "experiment judge",
-            "compare",
+            "experiment compare",
             "fault list",
-            "fault scenarios",
+            "experiment scenarios",
             "example web",
             "completion bash",
             "man pages",
         ] {
             assert!(step(line).is_ok(), "{line}");
         }
-        for line in ["up", "page", "sim", "bench commit --clients 2", "image list"] {
+        for line in ["up", "experiment page", "sim", "bench commit --clients 2", "image list"] {
             let error = step(line).unwrap_err();
             assert!(error.contains("cannot be a step"), "{line}: {error}");
         }

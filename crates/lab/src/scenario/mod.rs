@@ -11,6 +11,7 @@ pub(crate) mod entrance;
 mod examples;
 pub(crate) mod expectation;
 mod file;
+mod former_names;
 mod load;
 pub(crate) mod manifests;
 pub(crate) mod model_load;

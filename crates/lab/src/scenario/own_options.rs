@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::command::reason;
 
 /// Options of `up` that a run sets itself, or has another field for.
-const RESERVED: [&str; 5] = ["agents", "data-dir", "detach", "filename", "new-cluster"];
+const RESERVED: [&str; 4] = ["data-dir", "detach", "filename", "new-cluster"];
 
 /// Unlike other flags, this one can be on without being given: by its variable, or by `needs`.
 const NO_HOST_PROGRAMS: &str = "--host-programs=false";
@@ -48,7 +48,7 @@ impl OwnOptions {
         let mut words = Vec::new();
         for (name, value) in &given {
             if RESERVED.contains(&name.as_str()) {
-                return Err(format!("{name}: the run decides this; `nodes` and `apply` name its agents and manifests"));
+                return Err(format!("{name}: the run decides this; `apply` names its manifests"));
             }
             let value = fill(value.clone());
             for value in value.as_array().map_or(std::slice::from_ref(&value), Vec::as_slice) {

@@ -42,23 +42,14 @@ thread_local! {
     static IS_SIMULATING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// The flags of `sim`. The hidden ones are the released form of `experiment simulate`.
+/// The flags of `sim`.
 #[derive(Debug, Args)]
-#[command(mut_arg("with", |arg| arg.hide(true)))]
 pub struct Sim {
     #[command(flatten)]
     runs: Runs,
     /// Check the checkers: run each deliberate bug, or only these, until a checker finds it.
     #[arg(long, value_name = "BUG", num_args = 0.., conflicts_with_all = ["seed", "minutes", "trace", "shrink"])]
     mutants: Option<Vec<String>>,
-    /// Run the steps of this scenario instead of random ones.
-    #[arg(long, value_name = "FILE", hide = true)]
-    scenario: Option<PathBuf>,
-    #[command(flatten)]
-    parameters: Parameters,
-    /// Keep the run of a scenario, with a report, below this directory.
-    #[arg(long, value_name = "DIR", requires = "scenario", hide = true)]
-    out: Option<PathBuf>,
 }
 
 /// The flags of `experiment simulate`.
@@ -145,23 +136,14 @@ pub fn run(args: &Sim) -> Result<(), CliError> {
     if let Some(names) = &args.mutants {
         return proof::prove(names, args.runs.seeds, args.runs.jobs());
     }
-    if args.scenario.is_none() && !args.parameters.with.is_empty() {
-        return Err(CliError::usage("--with needs --scenario"));
-    }
-    let script = args
-        .scenario
-        .as_deref()
-        .map(|path| Script::load(scenario::open_source(path, &args.parameters)?))
-        .transpose()?;
-    let keep = args.out.clone().map(|dir| Out { out: Some(dir) });
-    run_seeds(&args.runs, script.as_ref(), keep.as_ref(), report::Detail::Checkers)
+    run_seeds(&args.runs, None, None)
 }
 
 /// Executes `experiment simulate`.
 pub(crate) fn run_scenario(args: &Simulate) -> Result<(), CliError> {
     silence_simulated_panics();
     let script = Script::load(scenario::open_source(&args.scenario, &args.parameters)?)?;
-    run_seeds(&args.runs, Some(&script), Some(&args.out), report::Detail::Verdict)
+    run_seeds(&args.runs, Some(&script), args.out.out.as_deref())
 }
 
 /// A panic of a core is reported as a failure of the run, so its message is not printed as well.
@@ -174,27 +156,28 @@ fn silence_simulated_panics() {
     }));
 }
 
-/// `keep`: where a single run of a script is kept, if at all.
-fn run_seeds(args: &Runs, script: Option<&Script>, keep: Option<&Out>, detail: report::Detail) -> Result<(), CliError> {
+/// `out` is the directory below which a single run of a script is kept, if it is not the default one.
+fn run_seeds(args: &Runs, script: Option<&Script>, out: Option<&Path>) -> Result<(), CliError> {
     let source = script.map_or(Source::Random, Source::File);
-    let wants_one = args.trace || args.shrink || keep.is_some_and(|keep| keep.out.is_some()) || args.save.is_some();
+    let wants_one = args.trace || args.shrink || out.is_some() || args.save.is_some();
     let (mut first, mut seeds) = (args.seed, args.seeds);
     if args.seeds.is_none() && args.minutes.is_none() {
         match args.seed.map(|seed| seed..=seed).or_else(|| script.map(Script::seeds)).map(|range| range.into_inner()) {
-            Some((seed, last)) if seed == last || wants_one => return one(args, &source, seed, keep),
+            Some((seed, last)) if seed == last || wants_one => return one(args, &source, seed, out),
             Some((seed, last)) => (first, seeds) = (Some(seed), Some((last - seed).saturating_add(1))),
             None => {}
         }
     }
     if wants_one {
-        return Err(CliError::usage("--trace, --shrink, --save and --out work on one run: expected --seed"));
+        let flags = if out.is_some() { "--out keeps" } else { "--trace, --shrink and --save work on" };
+        return Err(CliError::usage(format!("{flags} one run: expected --seed")));
     }
     let first = first.unwrap_or_else(duration::now_ms);
     let time = args.minutes.map(|minutes| Duration::from_secs_f64(60.0 * minutes.clamp(0.0, 1e6)));
     let seeds = seeds.or_else(|| time.is_none().then_some(SEEDS_DEFAULT));
     let limit = hunt::Limit { seeds, time };
     let hunt = hunt::hunt(&source, first, limit, args.jobs(), args.keep_going);
-    report::print(&source, &hunt, detail);
+    report::print(&source, &hunt);
     match hunt.failures.len() {
         0 => Ok(()),
         count => Err(CliError::refused(format!("{count} of {} runs failed", hunt.run_count))),
@@ -214,7 +197,7 @@ fn quietly<T>(simulate: impl FnOnce() -> T) -> T {
     result
 }
 
-fn one(args: &Runs, source: &Source<'_>, seed: u64, keep: Option<&Out>) -> Result<(), CliError> {
+fn one(args: &Runs, source: &Source<'_>, seed: u64, out: Option<&Path>) -> Result<(), CliError> {
     if let Some(path) = &args.save {
         save::check_place(path)?;
     }
@@ -245,9 +228,7 @@ fn one(args: &Runs, source: &Source<'_>, seed: u64, keep: Option<&Out>) -> Resul
         let checked = broken.map_or_else(|| Ok(Checks::of_simulation(&judged.counts)), Err);
         let outcome = crate::report::Outcome::of(&run, &plan.scenario, &checked, "");
         outcome.print_findings();
-        if let Some(Out { out }) = keep {
-            crate::report::keep(&run, &outcome, out.as_deref(), None);
-        }
+        crate::report::keep(&run, &outcome, out, None);
     }
     if let (Source::Random, Some(path)) = (source, &args.save) {
         save_seed(&played.scenario, path, judged.ended.violation.as_ref())?;

@@ -6,16 +6,8 @@ use console::print::{self, Table};
 use super::Source;
 use super::hunt::Hunt;
 
-/// How much is printed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Detail {
-    /// The failed seeds, or that there are none.
-    Verdict,
-    /// The failed seeds, and tables of the work of each checker.
-    Checkers,
-}
-
-pub(super) fn print(source: &Source<'_>, hunt: &Hunt, detail: Detail) {
+/// Prints the failed seeds. For random steps, it also prints tables of the work of each checker.
+pub(super) fn print(source: &Source<'_>, hunt: &Hunt) {
     let seconds = hunt.took.as_secs_f64();
     let simulated_s = hunt.simulated_ms as f64 / 1_000.0;
     print::sentence(&format!(
@@ -27,7 +19,7 @@ pub(super) fn print(source: &Source<'_>, hunt: &Hunt, detail: Detail) {
         duration::format_ms(hunt.simulated_ms),
         simulated_s / seconds / hunt.jobs as f64,
     ));
-    if detail == Detail::Checkers {
+    if matches!(source, Source::Random) {
         print_tables(hunt);
     } else if hunt.failures.is_empty() {
         print::sentence("every run passed: all steps and expectations held, and no checker found a violation");

@@ -393,7 +393,7 @@ fn a_volume_is_full_failing_or_slow_until_its_fault_ends() {
 #[test]
 #[ignore = "needs root, /dev/fuse and uidmap"]
 fn data_outlives_the_agent_the_file_system_the_node_and_the_cluster() {
-    with_pod(&["--servers=1", "--agents=2"], &["fuse"], |cluster| {
+    with_pod(&["--servers=1", "--nodes=2"], &["fuse"], |cluster| {
         let node = cluster.node_of("web-0");
         let append = |word: &str| {
             cluster.wait("the volume works", || in_volume(cluster, "web-0", "ls").code == Some(0));
@@ -435,7 +435,7 @@ fn data_outlives_the_agent_the_file_system_the_node_and_the_cluster() {
 #[ignore = "needs root, /dev/fuse and uidmap"]
 fn a_user_who_may_not_open_the_device_gets_the_remedy() {
     needs::file("/dev/fuse");
-    with_machine(&["--servers=1", "--agents=1", "--storage-class=fuse"], |cluster| {
+    with_machine(&["--servers=1", "--nodes=1", "--storage-class=fuse"], |cluster| {
         let launcher = read(&cluster, "holdfast");
         let machine = launcher.split(' ').skip_while(|word| *word != "-t").nth(1).unwrap();
         assert!(

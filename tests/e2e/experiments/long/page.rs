@@ -23,7 +23,7 @@ fn prepare(cluster: &Cluster, story: &str) -> (Follower, Command) {
     needs::python();
     needs::program("chromedriver");
     apply_ledger(cluster);
-    let page = Follower::start(cluster, &["page"]);
+    let page = Follower::start(cluster, &["experiment", "page"]);
     let (address, node) = (page.next_line("http://127.0.0.1:"), cluster.node_of("ledger-1"));
     let mut browser = Command::new(PYTHON);
     browser
@@ -57,7 +57,7 @@ fn clicks_lead_from_a_cut_to_two_copies_and_back_to_one() {
 #[test]
 #[ignore = "needs python3, chromium, chromedriver, and root or user namespaces"]
 fn the_page_draws_a_cut_between_pods_and_marks_a_pod_that_is_not_ready() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=2", "--network=pods"]);
+    let cluster = Cluster::up_with(&["--servers=1", "--nodes=2", "--network=pods"]);
     cluster.apply(&cluster.file("unready.yaml", UNREADY));
     browse(&cluster, "pods");
 }

@@ -13,7 +13,7 @@ fn sentinel_loses_what_the_old_primary_has_acknowledged() {
     let lanes = result["lanes"].as_array().unwrap().iter();
     assert!(lanes.filter(|lane| lane["group"] == "Picked pods").count() >= 2, "another pod has become the primary");
     let file = "holdfast-runs/redis-sentinel-1/data/history-writes.jsonl";
-    assert_eq!(alone(&place, &format!("judge --history {file} --model set")).code, Some(1));
+    assert_eq!(alone(&place, &format!("experiment judge --history {file} --model set")).code, Some(1));
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn the_scenario_of_the_guide_passes_without_and_with_its_fault() {
 #[test]
 fn what_needs_root_is_refused_for_an_ordinary_user() {
     let place = Cluster::prepared(&[]).of_ordinary_user();
-    let said = alone(&place, "fault run tickets-sold-twice --with class=loop");
+    let said = alone(&place, "experiment run tickets-sold-twice --with class=loop");
     assert!(
         said.code == Some(1) && said.stderr.contains("which no node has") && !said.stderr.contains("is not ready"),
         "{said:#?}"

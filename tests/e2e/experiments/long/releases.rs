@@ -31,7 +31,7 @@ fn a_failed_job_that_is_deleted_at_once_fails_the_upgrade_and_its_kept_run() {
     let place = place_with(&[("old.yaml", release.clone() + marker), ("db.yaml", format!("{release}---\n{job}\n"))]);
     let said = alone(&place, &format!("check db.yaml --upgrade-from old.yaml --events upgrade --nodes 1 {FLAGS}"));
     assert_eq!(rows(&result(&place, "db-check-1")), ["upgrade wrong [rejected]"], "{said:#?}");
-    let said = alone(&place, "experiment judge holdfast-runs/db-check-1/upgrade");
+    let said = alone(&place, "experiment judge --run holdfast-runs/db-check-1/upgrade");
     assert!(said.code == Some(1) && said.stdout.contains("job migrate has failed"), "{said:#?}");
 }
 

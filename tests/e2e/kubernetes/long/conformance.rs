@@ -13,7 +13,7 @@ fn answers_are_those_of_kubernetes_except_for_the_known_differences() {
     needs::success_of("python3 -c 'import yaml'", "the Python package PyYAML");
     needs::program("openssl");
     // The kubeconfig leads to a follower, so each write is forwarded.
-    let cluster = Cluster::up_with(&["--agents=1"]);
+    let cluster = Cluster::up_with(&["--nodes=1"]);
     let mut command = Command::new("python3");
     command.args(["-B", "run.py", "check", "--known=known.txt", "--jobs=8", "--leave", "--kubeconfig"]);
     command.arg(cluster.path("kubeconfig")).current_dir(SUITE).env("TMPDIR", cluster.working_dir());

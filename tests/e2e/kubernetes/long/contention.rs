@@ -7,7 +7,7 @@ use time_limit::CommandInTime as _;
 #[test]
 #[ignore = "needs the Python package kubernetes"]
 fn contended_patches_neither_fail_nor_lose_an_update() {
-    let cluster = Cluster::up_with(&["--agents=1"]);
+    let cluster = Cluster::up_with(&["--nodes=1"]);
     let said = Said::from(python(&cluster, include_str!("../contended.py")).output_in_time().unwrap());
     assert_eq!((said.code, said.stdout.trim()), (Some(0), "640 keys"), "{}", said.stderr);
 }
@@ -15,7 +15,7 @@ fn contended_patches_neither_fail_nor_lose_an_update() {
 #[test]
 #[ignore = "needs the Python package kubernetes"]
 fn writes_during_the_death_of_the_leader_are_carried_out_at_most_once() {
-    let cluster = Cluster::up_with(&["--agents=1"]);
+    let cluster = Cluster::up_with(&["--nodes=1"]);
     let (leader, _) = cluster.leader();
     let (input, leader_lives) = std::io::pipe().unwrap();
     let mut command = python(&cluster, include_str!("../at_most_once.py"));

@@ -39,7 +39,7 @@ fn helm_4_installs_upgrades_rolls_back_tests_and_uninstalls() {
 
 fn manages_a_release(program: &str) {
     needs::program(program);
-    let cluster = Cluster::up_with(&["--agents=1", LONG_LEASE]);
+    let cluster = Cluster::up_with(&["--nodes=1", LONG_LEASE]);
     let (kubectl, timeout) = (Kubectl::newest(&cluster), format!("--timeout={}s", PATIENCE.as_secs()));
     let helm = |arguments: &[&str]| run(&cluster, program, arguments);
     let helm_and_wait = |arguments: &[&str]| helm(&[arguments, &["--wait", &timeout]].concat());

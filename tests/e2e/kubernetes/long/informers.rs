@@ -19,7 +19,7 @@ fn informers_under_random_faults_end_with_the_true_state() {
     informers.expect("listed");
 
     std::thread::scope(|scope| {
-        let mut faults = cluster.command(&["fault", "random", "--seed=41", "--for", &format!("{seconds}s")]);
+        let mut faults = cluster.command(&["experiment", "random", "--seed=41", "--for", &format!("{seconds}s")]);
         let faults = scope.spawn(move || Said::from(faults.output_in_time().unwrap()));
         for round in (0..).take_while(|_| !faults.is_finished()) {
             let (name, manifest) = (format!("map-{}", round % 7), "apiVersion: v1\nkind: ConfigMap\nmetadata");

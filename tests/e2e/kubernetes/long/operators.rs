@@ -28,7 +28,7 @@ fn with_program(manifest: &str, name: &str) -> String {
 #[ignore = "needs kubectl, Patroni and PostgreSQL"]
 fn patroni_fails_over_and_its_old_primary_returns_as_a_replica() {
     needs::program("patroni");
-    let cluster = up("--agents=2");
+    let cluster = up("--nodes=2");
     let kubectl = Kubectl::newest(&cluster);
     let sql = |pod: &str, host: &str, query: &str| {
         let line = format!(
@@ -67,7 +67,7 @@ fn patroni_fails_over_and_its_old_primary_returns_as_a_replica() {
 #[test]
 #[ignore = "needs kubectl and kube-controller-manager"]
 fn two_controller_managers_hand_their_lease_over_across_a_partition() {
-    let cluster = up("--agents=2");
+    let cluster = up("--nodes=2");
     let kubectl = Kubectl::newest(&cluster);
     kubectl.apply(&with_program(include_str!("../manifests/controller-manager.yaml"), "kube-controller-manager"));
     let holder =
@@ -92,7 +92,7 @@ fn two_controller_managers_hand_their_lease_over_across_a_partition() {
 #[test]
 #[ignore = "needs kubectl and kopf"]
 fn an_operator_keeps_its_set_through_each_of_the_three_exits() {
-    let cluster = up("--agents=3");
+    let cluster = up("--nodes=3");
     let kubectl = Kubectl::newest(&cluster);
     cluster.file("stores.py", include_str!("../stores.py"));
     kubectl.ok("create configmap operator --from-file=stores.py");

@@ -12,7 +12,7 @@ fn servers_of(cluster: &Cluster) -> Vec<PathBuf> {
 #[ignore = "needs root, FUSE and Ceph"]
 fn a_purge_deletes_nothing_by_the_state_of_a_former_server() {
     let ceph = Ceph::start();
-    let cluster = ceph.cluster(&["--agents=1"]);
+    let cluster = ceph.cluster(&["--nodes=1"]);
     apply(&cluster, &idle_set("web", "csi-fs-sc"));
     cluster.wait_ready(&["web-0"]);
     let web = volume_name(&cluster, "data-web-0");
@@ -33,7 +33,7 @@ fn a_purge_deletes_nothing_by_the_state_of_a_former_server() {
 #[ignore = "needs root, FUSE and Ceph"]
 fn a_purge_says_which_subvolumes_were_in_ceph() {
     let ceph = Ceph::start();
-    let cluster = ceph.cluster(&["--agents=1"]);
+    let cluster = ceph.cluster(&["--nodes=1"]);
     let sets = ["deleted", "kept", "gone", "kept-gone", "free"];
     sets.iter().for_each(|set| apply(&cluster, &idle_set(set, "csi-fs-sc")));
     cluster.wait_ready(&["deleted-0", "kept-0", "gone-0", "kept-gone-0", "free-0"]);
@@ -71,7 +71,7 @@ fn a_purge_says_which_subvolumes_were_in_ceph() {
 #[ignore = "needs root, FUSE and Ceph"]
 fn an_older_copy_takes_its_volumes_over_and_no_later_one() {
     let ceph = Ceph::start();
-    let cluster = ceph.cluster(&["--agents=1"]);
+    let cluster = ceph.cluster(&["--nodes=1"]);
     apply(&cluster, &idle_set("web", "csi-fs-sc"));
     cluster.wait_ready(&["web-0"]);
     shell_ok(&cluster, "web-0", "echo kept > /data/file");
@@ -114,7 +114,7 @@ fn an_older_copy_takes_its_volumes_over_and_no_later_one() {
 #[ignore = "needs root, FUSE and Ceph"]
 fn the_purge_of_an_original_spares_the_subvolumes_of_its_moved_copy() {
     let ceph = Ceph::start();
-    let cluster = ceph.cluster(&["--agents=1"]);
+    let cluster = ceph.cluster(&["--nodes=1"]);
     apply(&cluster, &idle_set("web", "csi-fs-sc"));
     // Only the copy will mount the volume of this claim.
     apply(

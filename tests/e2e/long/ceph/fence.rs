@@ -110,7 +110,7 @@ fn trial(cluster: &Cluster, old: Old, exit: Exit) {
 fn no_old_byte_comes_after_a_new_one_and_no_synced_record_is_lost() {
     needs::file("/usr/bin/python3");
     let ceph = Ceph::prepared();
-    let cluster = ceph.cluster(&["--agents=2", "--network=netns"]);
+    let cluster = ceph.cluster(&["--nodes=2", "--network=netns"]);
     // Ceph is on the bridge of the nodes, so a partition cuts a node off from it, too.
     ceph.listen(&cluster.description()["network"].as_str().unwrap().replace(".0.0", ".0.254"));
     cluster.file("writer.py", include_str!("writer.py"));

@@ -231,7 +231,7 @@ spec:
 #[ignore = "needs root, FUSE and Ceph"]
 fn volumes_have_their_size_follow_their_pods_and_end_by_their_policy() {
     let ceph = Ceph::start();
-    let cluster = ceph.cluster(&["--agents=2"]);
+    let cluster = ceph.cluster(&["--nodes=2"]);
     apply(&cluster, &format!("{}---\n{}---{SHARED}", idle_set("web", "csi-fs-sc"), idle_set("gone", "csi-fs-sc")));
     cluster.wait_ready(&["web-0", "gone-0", "both-0", "both-1"]);
     let size = || shell_ok(&cluster, "web-0", "df --output=size -m /data | tail -n 1").trim().to_owned();
@@ -332,7 +332,7 @@ fn copy_of(cluster: &Cluster) -> Cluster {
 #[ignore = "needs root, FUSE and Ceph"]
 fn no_ticket_is_sold_twice_after_a_force_delete() {
     let ceph = Ceph::start();
-    let cluster = ceph.cluster(&[&SHORT_LEASE[..], &["--agents=2"]].concat());
+    let cluster = ceph.cluster(&[&SHORT_LEASE[..], &["--nodes=2"]].concat());
     apply(&cluster, &ok(&cluster, "example tickets").replace(": standard", ": csi-fs-sc"));
     cluster.wait_ready(&["tickets-0"]);
     let sold = || cluster.run(&["exec", "tickets-0", "-c", "seller", "--", "cat", "/data/sold"]).stdout;
@@ -368,7 +368,7 @@ fn no_ticket_is_sold_twice_after_a_force_delete() {
 fn postgresql_follows_its_volume_through_the_example_operator() {
     needs::success_of("python3 -c 'import holdfast_client'", "the Python package holdfast-client");
     let ceph = Ceph::start();
-    let cluster = ceph.cluster(&["--agents=3"]);
+    let cluster = ceph.cluster(&["--nodes=3"]);
     let manifest = ok(&cluster, "example postgresql")
         .replace("replicas: 3", "replicas: 1")
         .replace("      accessModes:", "      storageClassName: csi-fs-sc\n      accessModes:");

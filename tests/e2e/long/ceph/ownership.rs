@@ -23,7 +23,7 @@ fn imported(name: &str, subvolume: &str, class: &str) -> String {
 #[ignore = "needs root, FUSE and Ceph"]
 fn subvolumes_of_one_name_are_kept_apart_and_only_a_claim_takes_one_with_it() {
     let ceph = Ceph::start();
-    let cluster = ceph.cluster(&["--agents=1"]);
+    let cluster = ceph.cluster(&["--nodes=1"]);
     for group in ["red", "blue"] {
         ceph.ok(&format!("fs subvolumegroup create fs {group} --uid 1500 --gid 1600 --mode 750"));
         ceph.ok(&format!("fs subvolume create fs archive --group_name {group}"));
@@ -58,7 +58,7 @@ fn subvolumes_of_one_name_are_kept_apart_and_only_a_claim_takes_one_with_it() {
 #[ignore = "needs root, FUSE and Ceph"]
 fn the_writer_of_a_retained_volume_is_fenced_before_its_subvolume_gets_another_volume() {
     let ceph = Ceph::start();
-    let cluster = ceph.cluster(&[&SHORT_LEASE[..], &["--agents=2"]].concat());
+    let cluster = ceph.cluster(&[&SHORT_LEASE[..], &["--nodes=2"]].concat());
     let writer = "[sh, -c, 'while :; do echo line >> /data/old; sleep 0.1; done']";
     apply(&cluster, &idle_set("old", "csi-fs-sc").replace("[sleep, '100000']", writer));
     cluster.wait_ready(&["old-0"]);

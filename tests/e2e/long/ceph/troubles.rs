@@ -22,7 +22,7 @@ fn wait_why(cluster: &Cluster, pod: &str, words: &str) {
 #[ignore = "needs root, FUSE and Ceph"]
 fn a_mount_outlives_its_agent_and_a_dead_one_is_replaced() {
     let ceph = Ceph::start();
-    let cluster = ceph.cluster(&["--agents=1"]);
+    let cluster = ceph.cluster(&["--nodes=1"]);
     apply(&cluster, &idle_set("web", "csi-fs-sc"));
     cluster.wait_ready(&["web-0"]);
     shell_ok(&cluster, "web-0", "echo kept > /data/file && sync /data/file");
@@ -112,7 +112,7 @@ fn assert_wrong_settings_are_refused(ceph: &Ceph, cluster: &Cluster) {
 #[ignore = "needs root, FUSE and Ceph"]
 fn a_mount_waits_for_the_settings_of_a_daemon_as_long_as_it_runs() {
     let ceph = Ceph::start();
-    let cluster = ceph.cluster(&["--agents=1"]);
+    let cluster = ceph.cluster(&["--nodes=1"]);
     let keyring = ceph.dir.path().join("standby.keyring");
     let rights = ["mon", "allow profile mds", "mgr", "allow profile mds", "osd", "allow *", "mds", "allow *", "-o"];
     let made =
@@ -137,7 +137,7 @@ fn a_mount_waits_for_the_settings_of_a_daemon_as_long_as_it_runs() {
 #[ignore = "needs root, FUSE and Ceph"]
 fn a_metadata_server_that_comes_back_is_checked_before_it_serves_a_mount() {
     let ceph = Ceph::start();
-    let cluster = ceph.cluster(&["--agents=1"]);
+    let cluster = ceph.cluster(&["--nodes=1"]);
     // Otherwise a new monitor calls no server laggy for a minute.
     ceph.ok("config set global mds_beacon_mon_down_grace 1");
     ceph.ok("tell mds.a config set mds_session_blocklist_on_evict false");
@@ -157,7 +157,7 @@ fn a_metadata_server_that_comes_back_is_checked_before_it_serves_a_mount() {
 #[ignore = "needs root, FUSE and Ceph"]
 fn a_subvolume_of_which_only_snapshots_are_left_is_missing_storage() {
     let ceph = Ceph::start();
-    let cluster = ceph.cluster(&["--agents=1"]);
+    let cluster = ceph.cluster(&["--nodes=1"]);
     apply(&cluster, &idle_set("web", "csi-fs-sc"));
     cluster.wait_ready(&["web-0"]);
     let volume = volume_name(&cluster, "data-web-0");
@@ -197,7 +197,7 @@ fn leave_a_call_unanswered(cluster: &Cluster) -> (i32, fs::File, Follower) {
 #[ignore = "needs root, FUSE and Ceph"]
 fn a_connection_that_outlives_its_client_blocks_neither_a_pod_nor_a_reboot() {
     let ceph = Ceph::start();
-    let cluster = ceph.cluster(&["--agents=1"]);
+    let cluster = ceph.cluster(&["--nodes=1"]);
     apply(&cluster, &idle_set("web", "csi-fs-sc"));
     cluster.wait_ready(&["web-0"]);
     let (client, _connection, _caller) = leave_a_call_unanswered(&cluster);
@@ -234,7 +234,7 @@ spec:
 #[ignore = "needs root, FUSE and Ceph"]
 fn writers_that_wait_for_ceph_block_neither_their_node_nor_down() {
     let ceph = Ceph::start();
-    let cluster = ceph.cluster(&["--agents=2"]);
+    let cluster = ceph.cluster(&["--nodes=2"]);
     let claim = |name: &str, more: &str| {
         format!(
             "---\n{{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {{name: {name}}}, spec: {{{more}\
@@ -274,7 +274,7 @@ fn writers_that_wait_for_ceph_block_neither_their_node_nor_down() {
 #[ignore = "needs root, FUSE and Ceph"]
 fn a_container_that_starts_on_a_mount_without_answers_blocks_no_other_pod() {
     let ceph = Ceph::start();
-    let cluster = ceph.cluster(&["--agents=1"]);
+    let cluster = ceph.cluster(&["--nodes=1"]);
     apply(&cluster, &idle_set("web", "csi-fs-sc"));
     cluster.wait_ready(&["web-0"]);
     // A client answers from its cache for a minute after Ceph has gone. A stopped one is silent at once.
@@ -294,7 +294,7 @@ fn a_container_that_starts_on_a_mount_without_answers_blocks_no_other_pod() {
 #[ignore = "needs root, FUSE and Ceph"]
 fn pods_wait_while_ceph_is_away_or_full_and_the_agent_goes_on() {
     let ceph = Ceph::start();
-    let cluster = ceph.cluster(&["--agents=1"]);
+    let cluster = ceph.cluster(&["--nodes=1"]);
     apply(&cluster, &format!("{}---\n{}", idle_set("web", "csi-fs-sc"), idle_set("old", "csi-fs-sc")));
     cluster.wait_ready(&["web-0", "old-0"]);
     let uid = cluster.uid("web-0");

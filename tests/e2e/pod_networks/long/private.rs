@@ -67,7 +67,7 @@ fn a_stopped_cluster_changes_its_kind_of_addresses() {
 
 #[test]
 fn private_addresses_are_refused_without_networks_for_pods() {
-    let cluster = Cluster::prepared(&["--servers=1", "--agents=0", "--network=host"]);
+    let cluster = Cluster::prepared(&["--servers=1", "--nodes=0", "--network=host"]);
     let said = cluster.refused(&["up", "--detach", "--data-dir", &cluster.data_dir(), "--pull", "--network=host"]);
     assert!(said.contains("holdfast up --pod-addresses=loopback"), "{said}");
     cluster.up_again();

@@ -15,7 +15,7 @@ use crate::transcripts::terminal::{Terminal, replaced};
 use crate::transcripts::{parts_of_readme, read};
 
 const PUBLISHED_CHART: &str = "oci://registry-1.docker.io/cloudpirates/redis";
-const UP_SMALL: &str = "holdfast up --detach --servers=1 --agents=1";
+const UP_SMALL: &str = "holdfast up --detach --servers=1 --nodes=1";
 
 fn terminal(programs: &[&str]) -> Terminal {
     programs.iter().copied().for_each(needs::program);

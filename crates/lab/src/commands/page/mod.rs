@@ -1,4 +1,4 @@
-//! `page`: serves a live page of a cluster on this machine. It calls the servers and the launcher as any other command does.
+//! `experiment page`: serves a live page of a cluster on this machine. It calls the servers and the launcher as any other command does.
 
 mod exit;
 mod film;

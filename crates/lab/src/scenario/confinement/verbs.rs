@@ -84,21 +84,18 @@ const ALLOWED: &[(&str, &str)] = &[
     ("fault crash, fault stale, fault lag", "for, every, times, after, nth, container, no-backoff, at"),
     ("fault fail, fault down, fault isolate", "for, every, times, request, nth"),
     ("fault heal, fault resume, fault clear, fault list", "all, output"),
-    ("changes, experiment changes, experiment requests", "output, changes"),
+    ("experiment changes, experiment requests", "output, changes"),
 ];
 /// Each entry also stands for the verbs below it.
 const REFUSED: &[(&str, &str)] = &[
     ("backup, kubeconfig, man, experiment share", "can write files of this machine"),
-    (
-        "clusters, __complete, judge, compare, experiment judge, experiment compare, experiment list",
-        "can read files of this machine",
-    ),
+    ("clusters, __complete, experiment judge, experiment compare, experiment list", "can read files of this machine"),
     ("edit, completion", "runs a program on this machine"),
     ("port-forward", "opens ports of this machine"),
     ("token", "manages the access to the cluster"),
     (
-        "up, down, recover, image, check, page, bench, sim, server, agent, launcher, fault run, fault random, fault scenarios, \
-        experiment run, experiment random, experiment scenarios, experiment search, experiment simulate, experiment page",
+        "up, down, recover, image, check, bench, sim, server, agent, launcher, experiment run, experiment random, \
+        experiment scenarios, experiment search, experiment simulate, experiment page",
         "does not work on the cluster of the run",
     ),
 ];
