@@ -180,12 +180,9 @@ fn manifests_are_checked_whole_and_namespaces_come_first_and_go_last() {
     ok(&cluster, "why ns shop");
 
     ok(&cluster, "create configmap other -n shop");
-    let said = run(&cluster, "delete -f shop.yaml");
-    assert!(said.code == Some(0) && said.stderr.contains("namespace/shop stays"), "{said:#?}");
-    ok(&cluster, "delete configmap other -n shop");
-    run(&cluster, "apply -f shop.yaml");
     assert!(ok(&cluster, "delete -f shop.yaml --wait -o name").ends_with("/reader\nnamespace/shop\n"));
     assert!(cluster.get("ns", "shop").is_none());
+    fails(&cluster, "get configmap other -n shop", "not found");
     cluster.file("lease.yaml", "{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: lock}}");
     assert_eq!(ok(&cluster, "apply -f lease.yaml -n blue"), "lease.coordination.k8s.io/lock created\n");
     assert_eq!(
@@ -196,7 +193,7 @@ fn manifests_are_checked_whole_and_namespaces_come_first_and_go_last() {
     let red = "{apiVersion: v1, kind: Namespace, metadata: {name: red}}\n---\n";
     cluster
         .file("red.yaml", &format!("{red}{{apiVersion: v1, kind: ConfigMap, metadata: {{name: a, namespace: red}}}}"));
-    assert_eq!(ok(&cluster, "create -f red.yaml"), "configmap/a created\n");
+    fails(&cluster, "create -f red.yaml", "namespace/red already exists");
 }
 
 #[test]
@@ -329,15 +326,16 @@ fn the_events_of_a_deployment_have_the_steps_of_its_rollout() {
 }
 
 #[test]
-fn released_scripts_create_and_delete_accounts_and_namespaces_more_than_once() {
+fn accounts_and_namespaces_are_created_and_deleted_only_once() {
     let cluster = Cluster::up_with(&SMALL);
-    let manifest = "{apiVersion: v1, kind: Namespace, metadata: {name: default}}\n---\n\
-                    {apiVersion: v1, kind: ServiceAccount, metadata: {name: app}}";
-    cluster.file("account.yaml", manifest);
-    for verb in ["create", "create", "delete", "delete"] {
-        ok(&cluster, &format!("{verb} -f account.yaml"));
-    }
-    fails(&cluster, "get sa app", "not found");
+    cluster.file("account.yaml", "{apiVersion: v1, kind: ServiceAccount, metadata: {name: app}}");
+    ok(&cluster, "create -f account.yaml");
+    fails(&cluster, "create -f account.yaml", "already exists");
+    ok(&cluster, "delete -f account.yaml");
+    fails(&cluster, "delete -f account.yaml", "not found");
+    ok(&cluster, "delete -f account.yaml --ignore-not-found");
+    cluster.file("default.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: default}}");
+    fails(&cluster, "delete -f default.yaml", "default");
 
     cluster.file("ending.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: ending, finalizers: [a.test/b]}}");
     ok(&cluster, "apply -f ending.yaml");

@@ -44,6 +44,12 @@ fn differences_of(place: &str, expected: &Value, found: &Value) -> Vec<String> {
                 |(key, value)| differences_of(&format!("{place}.{key}"), value, found.get(key).unwrap_or(&Value::Null));
             expected.iter().flat_map(inside).collect()
         }
+        // The releases list the exits of a hold in another order.
+        (Value::Array(expected), Value::Array(found)) if place.ends_with("hold.exits") => {
+            let of_type =
+                |exit: &Value| found.iter().find(|other| other["type"] == exit["type"]).unwrap_or(&Value::Null);
+            expected.iter().flat_map(|exit| differences_of(&format!("{place}[]"), exit, of_type(exit))).collect()
+        }
         (Value::Array(expected), Value::Array(found)) if expected.len() == found.len() => {
             let pairs = expected.iter().zip(found).enumerate();
             pairs.flat_map(|(index, (one, other))| differences_of(&format!("{place}[{index}]"), one, other)).collect()

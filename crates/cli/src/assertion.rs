@@ -60,17 +60,14 @@ fn lines(assertion: &str, volumes: &[&v1::HeldVolume], details: Option<&[String]
 }
 
 /// The servers' warnings about the storage that an exit concerns, from a dry run. They also know pods that are not held, and the
-/// mounts that a restore has lost. Servers without the service `Objects` have no such storage.
+/// mounts that a restore has lost.
 async fn storage_warnings(
     client: &Client,
     resource: Resource,
     (namespace, name): (&str, &str),
     force: bool,
 ) -> Result<Vec<String>, client::Error> {
-    let resource = match ApiResource::find(client, resource.plural()).await {
-        Err(client::Error::NotServed(_)) => return Ok(Vec::new()),
-        found => found?,
-    };
+    let resource = ApiResource::find(client, resource.plural()).await?;
     let options = dynamic::DeleteOptions {
         propagation: Propagation::Background,
         grace_period_seconds: force.then_some(0),

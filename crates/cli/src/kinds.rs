@@ -156,11 +156,9 @@ impl Catalogue {
                 let typed = Resource::of_kind(resource.kind()).filter(|_| !is_custom(resource));
                 Ok(typed.map_or(Kind::Dynamic(resource.clone()), Kind::Typed))
             }
-            None if is_served_as_json(text) => Err(CliError::refused(format!(
-                "the cluster does not serve {text:?}: that needs version 0.3.0 on all servers, and in the past a moment after \
-                 they have agreed on it"
-            ))
-            .inspect_with("holdfast status")),
+            None if is_served_as_json(text) => {
+                Err(CliError::refused(format!("the log at this moment is too old to have the kind {text:?}")))
+            }
             None => Err(unknown_kind(text, format!("there is no kind {text:?}"))),
         }
     }
@@ -288,7 +286,7 @@ mod tests {
     fn a_kind_without_a_message_is_refused_with_the_reason() {
         assert!(parse_kind("deploy").unwrap_err().message.contains("use kubectl"));
         assert!(parse_kind("volumeattributesclasses").unwrap_err().message.contains("not supported here"));
-        assert!(Catalogue::default().parse("deploy").unwrap_err().message.contains("needs version 0.3.0"));
+        assert!(Catalogue::default().parse("deploy").unwrap_err().message.contains("too old"));
     }
 
     #[test]

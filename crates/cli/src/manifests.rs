@@ -39,11 +39,6 @@ pub(crate) enum Body {
 }
 
 impl Manifest {
-    /// Whether pods run as well without its object. Earlier releases skip such objects, without an error.
-    pub(crate) fn is_needless(&self) -> bool {
-        matches!(&self.body, Body::Untyped(document) if document.is_needless())
-    }
-
     /// The object that the document describes, if its kind has a message.
     pub const fn object(&self) -> Option<&Object> {
         match &self.body {

@@ -71,12 +71,12 @@ fn is_class_of(class: &AnyObject, volume: &AnyObject) -> bool {
 pub(crate) struct Served<'a> {
     /// Namespaces first, and otherwise in the order of the files.
     pub(crate) entries: Vec<Entry<'a>>,
-    /// A line for each object that is left out, although pods may need it.
+    /// A line for each object that is left out.
     skipped: Vec<String>,
 }
 
 impl<'a> Served<'a> {
-    /// Asks the cluster for its kinds if a manifest needs that. Prints a warning for each object that is left out and not needed.
+    /// Asks the cluster for its kinds if a manifest needs that.
     pub(crate) async fn find(client: &Client, given: impl IntoIterator<Item = &'a Manifest>) -> Result<Self, CliError> {
         let given: Vec<_> = given.into_iter().collect();
         let is_any_untyped =
@@ -94,7 +94,6 @@ impl<'a> Served<'a> {
             let is_its_own = |resource: &&ApiResource| {
                 (resource.api_version(), resource.kind()) == (document.api_version(), document.kind())
             };
-            let left_out = || manifest.located("", &document.why_left_out());
             match resources.iter().find(is_its_own).filter(|resource| resource.supports("apply")) {
                 Some(resource) => {
                     mistakes.extend(document.mistakes(&manifest.file).iter().map(ToString::to_string));
@@ -103,8 +102,7 @@ impl<'a> Served<'a> {
                     let kind = Kind::Dynamic(resource.clone());
                     served.entries.push(Entry { manifest, kind, object, needs_earlier: false });
                 }
-                None if document.is_needless() => print::note(format!("warning: {}", left_out())),
-                None => served.skipped.push(left_out()),
+                None => served.skipped.push(manifest.located("", &document.why_left_out())),
             }
         }
         served.entries.sort_by_key(|entry| !entry.kind.is_namespace());
@@ -114,18 +112,13 @@ impl<'a> Served<'a> {
     /// Endpoints have a message, but only the service `Objects` writes them.
     fn add_typed(&mut self, manifest: &'a Manifest, object: &Object, served: &[ApiResource]) -> Result<(), CliError> {
         let resource = Resource::of_kind(object.kind().kind).expect("invariant: every message is a resource");
-        let (kind, object) = match served.iter().find(|own| own.is_named("endpoints") && own.supports("apply")) {
-            _ if resource != Resource::Endpoints => (Kind::Typed(resource), AnyObject::Typed(object.clone())),
-            Some(own) => {
-                let json = as_request(serde_json::to_value(object)?, own, manifest.namespace.as_deref());
-                (Kind::Dynamic(own.clone()), AnyObject::Dynamic(json.into()))
-            }
-            None => {
-                let sentence =
-                    format!("Endpoints {:?} is skipped: this cluster finds pods only by selectors", object.name());
-                self.skipped.push(manifest.located("", &sentence));
-                return Ok(());
-            }
+        let (kind, object) = if resource == Resource::Endpoints {
+            let own = served.iter().find(|own| own.is_named("endpoints"));
+            let own = own.ok_or_else(|| client::Error::NotServed("endpoints".to_owned()))?;
+            let json = as_request(serde_json::to_value(object)?, own, manifest.namespace.as_deref());
+            (Kind::Dynamic(own.clone()), AnyObject::Dynamic(json.into()))
+        } else {
+            (Kind::Typed(resource), AnyObject::Typed(object.clone()))
         };
         let admits = |kind: &Kind| {
             domain::admission::KINDS.iter().any(|one| domain::ObjectKind::Stored(*one).word() == kind.word())

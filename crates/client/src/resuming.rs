@@ -40,13 +40,13 @@ impl<T> Resumable<T> {
         Self { stream, broken_at: None, waiting_since: None }
     }
 
-    /// Waits for the next reply. If the server `sends_bookmarks`, its silence breaks the stream.
-    pub(crate) async fn next(&mut self, sends_bookmarks: bool) -> Result<Next<T>, Error> {
+    /// Waits for the next reply. A server sends bookmarks while nothing happens, so its silence breaks the stream.
+    pub(crate) async fn next(&mut self) -> Result<Next<T>, Error> {
         let silent_at = *self.waiting_since.get_or_insert_with(Instant::now) + SILENCE_MAX;
         let message = tokio::select! {
             biased;
             message = self.stream.message() => message,
-            () = tokio::time::sleep_until(silent_at), if sends_bookmarks => {
+            () = tokio::time::sleep_until(silent_at) => {
                 Err(Status::unavailable("the server of the watch is silent"))
             }
         };

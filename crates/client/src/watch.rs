@@ -63,8 +63,7 @@ impl Watch {
     /// As [`Watch::start`], if no server goes on with the watch.
     pub async fn next(&mut self) -> Result<Option<v1::WatchReply>, Error> {
         loop {
-            // Other clients also talk to servers of version 0.1.0, which send nothing while nothing happens.
-            let status = match self.stream.next(self.client.is_lasting()).await? {
+            let status = match self.stream.next().await? {
                 Next::Reply(reply) => {
                     self.request.from_oldest = false;
                     self.request.since_revision = Some(reply.revision);

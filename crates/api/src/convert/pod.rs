@@ -11,7 +11,6 @@ use domain::id::{Key, Uid};
 use domain::object::Volume;
 use domain::object::{ContainerStatus, Hold, LeftBehind, Phase, Pod};
 use domain::storage_client::OldWriter;
-use domain::why::Exit;
 use domain::{ObjectKind, State};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -151,14 +150,7 @@ fn hold_message(key: &Key, hold: &Hold) -> String {
 }
 
 fn hold_to_wire(state: &State, key: &Key, hold: &Hold) -> v1::Hold {
-    let mut explanation = domain::explain(state, ObjectKind::Pod, key).unwrap_or_default();
-    // Scripts may pick an exit from this released field by its position, so it does not have the order of `why`.
-    explanation.exits.sort_by_key(|exit| match exit {
-        Exit::RemoveNode(_) => 0,
-        Exit::ForceDelete(_) => 1,
-        Exit::RestartNode(node) if *node == hold.node => 2,
-        _ => 3,
-    });
+    let explanation = domain::explain(state, ObjectKind::Pod, key).unwrap_or_default();
     let volume = |(name, volume): (&VolumeName, &Arc<Volume>)| {
         let (driver, OldWriter { is_refused, words }) = (&volume.spec.driver, state.old_writer(volume, &hold.node));
         let message = format!("driver {driver} of volume {name} {words}");

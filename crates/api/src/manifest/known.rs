@@ -70,17 +70,6 @@ pub fn is_kind_elsewhere(kind: &str) -> bool {
         || kinds_elsewhere().map(str::to_lowercase).any(|known| typed == known || is_plural(&known))
 }
 
-/// Why the pods of a manifest run as well without an object of this kind, if they do.
-pub(super) fn why_needless(kind: &str) -> Option<&'static str> {
-    match kind {
-        "Namespace" => Some("a namespace exists as soon as an object names it"),
-        "ServiceAccount" | "Role" | "RoleBinding" | "ClusterRole" | "ClusterRoleBinding" => {
-            Some("the cluster does not serve this kind in this version, and pods start without it")
-        }
-        _ => None,
-    }
-}
-
 /// Whether an object is of a kind without a message, and not of a misspelt one with a message.
 pub(super) fn is_foreign(api_version: &str, kind: &str) -> bool {
     let group = |api_version| str::split_once(api_version, '/').map_or("", |(group, _)| group);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::node::{Node, Place, Value};
 use super::reader::{Finding, ONLY_A_PREFIX, child_path};
-use super::{ManifestError, errors, known, nearest_place, value};
+use super::{ManifestError, errors, nearest_place, value};
 use crate::text::{quoted, shown};
 
 /// An object as JSON, and where it stands.
@@ -67,20 +67,10 @@ impl UntypedDocument {
         errors(file_name, self.mistakes.iter().map(|(place, message)| Finding::at(*place, message.clone())).collect())
     }
 
-    /// Whether the pods of a manifest run as well without this object.
-    #[must_use]
-    pub fn is_needless(&self) -> bool {
-        known::why_needless(self.kind()).is_some()
-    }
-
     /// The sentence for a cluster that does not serve the kind.
     #[must_use]
     pub fn why_left_out(&self) -> String {
-        let (object, version) = (self.title(), shown(self.api_version()));
-        match known::why_needless(self.kind()) {
-            Some(reason) => format!("{object} is not needed: {reason}"),
-            None => format!("{object} is skipped: the cluster does not serve this kind of {version}"),
-        }
+        format!("{} is skipped: the cluster does not serve this kind of {}", self.title(), shown(self.api_version()))
     }
 
     /// The mistake for a caller that needs a message.

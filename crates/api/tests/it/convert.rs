@@ -358,10 +358,10 @@ fn a_held_pod_is_unknown_and_says_what_would_end_it() {
     let hold = status.hold.unwrap();
     assert_eq!(hold.node, "n1");
     let exits: Vec<_> = hold.exits.iter().map(|exit| exit.r#type.as_str()).collect();
-    assert_eq!(exits, ["NodeRemoved", "PodForceDeleted", "NodeRestarted", "NodeReturned"]);
-    assert_eq!(hold.exits[0].command, "holdfast delete node n1");
-    assert_eq!(hold.exits[1].command, "holdfast delete pod web-2 --force --grace-period=0");
-    assert!(hold.exits[2].message.starts_with("restart node n1"), "{}", hold.exits[2].message);
+    assert_eq!(exits, ["NodeReturned", "NodeRestarted", "NodeRemoved", "PodForceDeleted"]);
+    assert!(hold.exits[1].message.starts_with("restart node n1"), "{}", hold.exits[1].message);
+    assert_eq!(hold.exits[2].command, "holdfast delete node n1");
+    assert_eq!(hold.exits[3].command, "holdfast delete pod web-2 --force --grace-period=0");
     assert!(hold.evidence.iter().any(|line| line.contains("fence")));
 }
 

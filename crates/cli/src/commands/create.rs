@@ -12,10 +12,10 @@ use serde_json::{Value, json};
 use super::apply::{DryRun, check_applicable, print_node_ports, refuse_all};
 use crate::kustomize::{Generator, generate};
 use crate::local_files::{FileUse, MapPath};
+use crate::local_images;
 use crate::manifests::{Manifests, Sources, with_location};
 use crate::merge::merge;
 use crate::served::{Entry, Served};
-use crate::{any_object, local_images};
 
 #[derive(Debug, Args)]
 pub struct Create {
@@ -170,16 +170,9 @@ pub(crate) async fn run(
     create_one(address, &generate(kind, &generator, |name| Ok(name.into()))?, namespace, &args.options, id).await
 }
 
-/// Creates a namespace unless it exists. Scripts may do that before their cluster runs: the first object in it creates it, too.
+/// Creates a namespace unless it exists. The first object in a namespace creates it, too.
 async fn create_namespace(client: &Client, name: &str, id: Option<&String>) -> Result<(), CliError> {
-    let namespaces = match ApiResource::find(client, "namespaces").await {
-        Ok(resource) => resource,
-        Err(error @ (client::Error::NotServed(_) | client::Error::NoCluster(_) | client::Error::NotRunning)) => {
-            print::note(format!("warning: {error}; the namespace exists as soon as an object names it"));
-            return Ok(());
-        }
-        Err(error) => return Err(error.into()),
-    };
+    let namespaces = ApiResource::find(client, "namespaces").await?;
     let known = dynamic::find(client, &namespaces, "", name).await?;
     if known.is_some_and(|known| !known.metadata().deletion_timestamp.is_empty()) {
         return Err(CliError::refused(format!("namespace {name:?} is being deleted"))
@@ -205,23 +198,6 @@ pub(crate) async fn create_one(
     create_all(address, manifests, options, id).await
 }
 
-/// Leaves out the namespaces, accounts, roles and bindings that exist. Released scripts create them more than once.
-async fn without_repeated<'a>(client: &Client, given: Vec<Entry<'a>>) -> Result<Vec<Entry<'a>>, CliError> {
-    let mut others = Vec::new();
-    for entry in given {
-        let (kind, name) = (&entry.kind, entry.object.name());
-        if entry.manifest.is_needless()
-            && let Some(known) = any_object::find(client, kind, entry.object.namespace(), name).await?
-            && known.metadata().is_none_or(|metadata| metadata.deletion_timestamp.is_empty())
-        {
-            print::note(format!("warning: {} exists already, and stays as it is", entry.output_name()));
-        } else {
-            others.push(entry);
-        }
-    }
-    Ok(others)
-}
-
 async fn create_all(
     address: &ClusterAddress,
     manifests: Manifests,
@@ -230,10 +206,7 @@ async fn create_all(
 ) -> Result<(), CliError> {
     let client = Client::new(address);
     manifests.print_warnings();
-    let mut served = Served::find(&client, &manifests.objects).await?;
-    if id.is_none() {
-        served.entries = without_repeated(&client, std::mem::take(&mut served.entries)).await?;
-    }
+    let served = Served::find(&client, &manifests.objects).await?;
     let given = &served.entries;
     if id.is_some() && given.len() != 1 {
         return Err(CliError::usage(format!(

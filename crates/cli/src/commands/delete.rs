@@ -13,7 +13,7 @@ use console::{duration, print};
 use domain::extra::{FOREGROUND, ORPHAN};
 use tokio::time::Instant;
 
-use crate::any_object::{self, AnyObject};
+use crate::any_object;
 use crate::assertion;
 use crate::commands::why;
 use crate::deletion::{PendingDeletion, kept_by};
@@ -165,13 +165,7 @@ async fn delete_one(
                     deleted => return deleted,
                 }
             }
-            match ApiResource::find(client, resource.plural()).await {
-                // In such a cluster, only sets own objects.
-                Err(client::Error::NotServed(_)) if cascade != Cascade::Foreground => {
-                    return objects::delete_with_warnings(client, *resource, namespace, name, options).await;
-                }
-                found => found?,
-            }
+            ApiResource::find(client, resource.plural()).await?
         }
     };
     let options = dynamic::DeleteOptions {
@@ -213,53 +207,12 @@ async fn named_objects(
         served.print_skipped();
         // A namespace takes its objects along, and they would be reported as missing.
         served.entries.sort_by_key(|entry| entry.kind.is_namespace());
-        let mut named = Vec::new();
-        for Entry { kind, object, manifest, .. } in &served.entries {
-            let name = object.name();
-            // Released scripts delete such objects without having created them.
-            if manifest.is_needless() && any_object::find(client, kind, object.namespace(), name).await?.is_none() {
-                print::note(format!("warning: {} does not exist", kind.output_name(name)));
-                continue;
-            }
-            if kind.is_namespace() && domain::FIRST_NAMESPACES.contains(&name) {
-                print::note(format!("warning: namespace/{name} stays: it cannot be deleted"));
-                continue;
-            }
-            if kind.is_namespace()
-                && let Some(other) = first_not_given(client, name, &served.entries).await?
-            {
-                print::note(format!(
-                    "warning: namespace/{name} stays, because it has {other}, which the manifests do not name. \
-                     `holdfast delete namespace {name}` deletes it with all its objects."
-                ));
-                continue;
-            }
-            named.push((kind.clone(), object.namespace().to_owned(), name.to_owned()));
-        }
-        return Ok(named);
+        let named = |Entry { kind, object, .. }| (kind, object.namespace().to_owned(), object.name().to_owned());
+        return Ok(served.entries.into_iter().map(named).collect());
     }
     let namespace = namespace.unwrap_or("default");
     let objects = targets::find_objects_to_change(client, &args.targets, &args.selection, namespace).await?;
     Ok(objects.into_iter().map(|(kind, name)| (kind, namespace.to_owned(), name)).collect())
-}
-
-/// An object in the namespace that is not among `given`. Released scripts rely on `delete -f` to keep such objects, above all
-/// the claims of a set.
-async fn first_not_given(client: &Client, namespace: &str, given: &[Entry<'_>]) -> Result<Option<String>, CliError> {
-    use Resource::{Budget, Claim, ConfigMap, Pod, Secret, Service, StatefulSet};
-    for kind in [Claim, StatefulSet, Pod, Service, ConfigMap, Secret, Budget].map(Kind::Typed) {
-        let is_given = |name: &str| {
-            given.iter().any(|one| one.kind == kind && one.object.namespace() == namespace && one.object.name() == name)
-        };
-        let (_, objects) = any_object::Pages::new(client, &kind, namespace, "").all().await?;
-        let goes_with_owner = |one: &AnyObject| {
-            kind == Kind::Typed(Pod) && one.metadata().is_some_and(|metadata| !metadata.owner_references.is_empty())
-        };
-        if let Some(other) = objects.iter().find(|one| !is_given(one.name()) && !goes_with_owner(one)) {
-            return Ok(Some(kind.output_name(other.name())));
-        }
-    }
-    Ok(None)
 }
 
 /// Names the hold and the finalizers that keep an object. If it cannot be read, the deletion has succeeded all the same.

@@ -90,10 +90,7 @@ impl Events {
             [] => !event.is_routine(),
             patterns => patterns.iter().any(|pattern| is_match(pattern, &event.r#type)),
         };
-        // Servers of older versions ignore the caller in the request.
-        self.by.as_ref().is_none_or(|by| event.caller == *by)
-            && has_type
-            && self.left_out.iter().all(|kind| *kind != event.kind)
+        has_type && self.left_out.iter().all(|kind| *kind != event.kind)
     }
 }
 

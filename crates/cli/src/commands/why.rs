@@ -10,7 +10,6 @@ use console::duration;
 use console::error::CliError;
 use console::print::{self, Table, section};
 use futures_util::future::BoxFuture;
-use tonic::Code;
 
 use crate::kinds::Kind;
 use crate::output::namespace;
@@ -44,13 +43,7 @@ pub(crate) async fn run(view: &View, args: &Why, namespace: Option<&str>) -> Res
 async fn list_problems(view: &View, namespace: &str) -> Result<(), CliError> {
     let client = &view.client;
     let request = v1::ListProblemsRequest { namespace: namespace.to_owned(), limit: PROBLEMS_MAX, stale: false };
-    let reply = read!(client, HistoryClient.list_problems(request)).map_err(|error| match error {
-        client::Error::Status(status) if status.code() == Code::Unimplemented => {
-            CliError::refused("the servers run an older version, which cannot list problems")
-                .inspect_with("holdfast status")
-        }
-        error => error.into(),
-    })?;
+    let reply = read!(client, HistoryClient.list_problems(request))?;
     print::warnings(&reply.warnings);
     // The log does not say which servers answered.
     let members = match view.is_past {

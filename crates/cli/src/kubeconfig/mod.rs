@@ -29,9 +29,7 @@ pub(crate) async fn authorities(client: &Client) -> Result<Vec<v1::Authority>, C
         Ok(reply) => Ok(reply.object.into_iter().chain(reply.former).collect()),
         Err(client::Error::Status(status)) if api::reason::of(&status) == api::reason::NO_AUTHORITY => {
             let text = "this cluster has no CA yet, and Kubernetes clients need its certificate and a token";
-            Err(CliError::refused(text).hint(
-                "the servers create the CA once they have a leader and none runs version 0.1.0: holdfast member list",
-            ))
+            Err(CliError::refused(text).hint("the servers create the CA once they have a leader: holdfast member list"))
         }
         Err(error) => Err(error.into()),
     }

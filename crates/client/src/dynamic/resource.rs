@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use messages::v1::objects_client::ObjectsClient;
 use messages::{reason, v1};
-use tonic::Code;
 
 use crate::connection::Client;
 use crate::error::Error;
@@ -15,14 +14,13 @@ use crate::read;
 pub struct ApiResource(Arc<v1::ServedKind>);
 
 impl ApiResource {
-    /// All kinds. A cluster with a server before version 0.3.0 has none.
+    /// All kinds. A moment in the past of an old cluster may have none.
     ///
     /// # Errors
     /// As [`Client::read`].
     pub async fn all(client: &Client) -> Result<Vec<Self>, Error> {
         match read!(client, ObjectsClient.list_kinds(v1::ListKindsRequest::default())) {
             Ok(reply) => Ok(reply.items.into_iter().map(|kind| Self(Arc::new(kind))).collect()),
-            Err(Error::Status(status)) if status.code() == Code::Unimplemented => Ok(Vec::new()),
             Err(error) if error.reason() == reason::SERVERS_OUTDATED => Ok(Vec::new()),
             Err(error) => Err(error),
         }

@@ -82,7 +82,7 @@ impl Watch {
             if let Some(change) = self.unread.pop_front() {
                 return Ok(change);
             }
-            let status = match self.stream.next(true).await? {
+            let status = match self.stream.next().await? {
                 Next::Reply(reply) => {
                     self.take(reply)?;
                     continue;

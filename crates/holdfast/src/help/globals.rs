@@ -1,4 +1,4 @@
-//! Which global options the help of a verb shows. Every verb accepts the others too, because released scripts may pass them.
+//! Which global options the help of a verb shows. Every verb accepts the others too, as in kubectl.
 
 use clap::{Arg, Command};
 

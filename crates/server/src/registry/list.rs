@@ -65,7 +65,7 @@ impl Registry {
         let select = || {
             records::range(kind.store, &state, &continued.max(Key::new(namespace, "")))
                 .take_while(|record| namespace.is_empty() || record.key.namespace.as_str() == namespace)
-                // Released scripts count on lists that have only their own objects.
+                // A watch of a kind does not report the built-in objects, so a cache could not keep them up to date.
                 .filter(|record| !subject.is_some_and(|kind| state.is_built_in(kind, &record.key)))
                 .filter(|record| selector.selects(record.labels()))
                 .filter(|record| after.is_none_or(|after| record.position() > after))

@@ -59,14 +59,7 @@ pub(super) fn show(pod: &v1::Pod, ways: &[String], is_node_stalled: bool) {
         let revision = hold.since_revision;
         field("Held", format!("on {} since {} ({ago} ago, revision {revision})", hold.node, hold.since));
         section("  Evidence:", hold.evidence.iter().map(|line| format!("  {line}")));
-        let mut exits: Vec<&v1::Exit> = hold.exits.iter().collect();
-        // The safe ways come first, as in `why`.
-        exits.sort_by_key(|exit| match exit.r#type.as_str() {
-            "NodeReturned" => 0,
-            "NodeRestarted" => 1,
-            _ => 2,
-        });
-        section("  Ways to end it:", exits.into_iter().map(|exit| format!("  {}", exit_line(exit))));
+        section("  Ways to end it:", hold.exits.iter().map(|exit| format!("  {}", exit_line(exit))));
     }
     for former in &status.former_pods {
         let ago = duration::age(&former.since);

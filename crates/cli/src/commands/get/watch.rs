@@ -21,24 +21,14 @@ use crate::any_object::{AnyObject, list_options};
 use crate::kinds::Kind;
 use crate::targets::Targets;
 
-/// The time for the question which events the servers know.
-const STATUS_MS: u64 = 10_000;
-
 /// The narrowest filter that passes all events about the targets.
-fn filter(
-    targets: &Targets,
-    resources: &[Resource],
-    namespace: &str,
-    selector: &str,
-    needs_pods: bool,
-) -> v1::WatchRequest {
-    // gRPC shows only the derived revisions and attachments, and older servers do not know the kinds of the stored ones.
+fn filter(targets: &Targets, resources: &[Resource], namespace: &str, selector: &str) -> v1::WatchRequest {
+    // gRPC shows only the derived revisions and attachments, which have no events of their own.
     let own = resources
         .iter()
         .filter(|resource| !matches!(resource, Resource::Attachment | Resource::Revision))
         .filter_map(|resource| ObjectKind::from_name(resource.kind()));
-    let sources = resources.iter().flat_map(|resource| derived::sources(*resource)).copied();
-    let others: Vec<_> = sources.chain(needs_pods.then_some(ObjectKind::Pod)).collect();
+    let others: Vec<_> = resources.iter().flat_map(|resource| derived::sources(*resource)).copied().collect();
     let needs_all = resources.contains(&Resource::Event);
     // The names and the labels of the targets say nothing about other objects.
     let is_narrow = others.is_empty() && !needs_all;
@@ -82,7 +72,8 @@ pub(super) async fn run(
     }
     let wanted = Wanted::new(client, &typed, namespace, selector);
     if !wanted.kinds.is_empty() {
-        feed.add_events(client, v1::WatchRequest { since_revision, ..wanted.request().await? }).await?;
+        let request = filter(&typed, &wanted.kinds, namespace, selector);
+        feed.add_events(client, v1::WatchRequest { since_revision, ..request }).await?;
     }
     if printer.args.watch_only {
         for &resource in wanted.kinds.iter().filter(|resource| !derived::sources(**resource).is_empty()) {
@@ -151,14 +142,6 @@ impl<'a> Wanted<'a> {
         Self { client, targets, kinds, namespace, selector }
     }
 
-    /// The request for their events.
-    async fn request(&self) -> Result<v1::WatchRequest, CliError> {
-        // Servers of version 0.1.0 send no event for a set whose pods change.
-        let needs_pods = self.kinds.contains(&Resource::StatefulSet)
-            && objects::status(self.client, false, STATUS_MS).await?.event_level == 0;
-        Ok(filter(self.targets, &self.kinds, self.namespace, self.selector, needs_pods))
-    }
-
     fn has(&self, resource: Resource, namespace: &str, name: &str) -> bool {
         let is_here = self.namespace.is_empty() || !resource.is_namespaced() || self.namespace == namespace;
         is_here
@@ -220,16 +203,15 @@ mod tests {
     #[test]
     fn only_the_events_of_the_targets_are_requested() {
         let table = [
-            ("pod/web-0", vec![Resource::Pod], false, ("Pod", "db", "web-0", "a=b")),
-            ("sts/web", vec![Resource::StatefulSet], false, ("StatefulSet", "db", "web", "a=b")),
-            ("sts/web", vec![Resource::StatefulSet], true, ("Pod StatefulSet", "db", "", "")),
-            ("pods,nodes", vec![Resource::Pod, Resource::Node], false, ("Node Pod", "", "", "a=b")),
-            ("endpoints/web", vec![Resource::Endpoints], false, ("Endpoints Node Pod Service", "", "", "")),
-            ("volumeattachments", vec![Resource::Attachment], false, ("PersistentVolume Pod", "", "", "")),
-            ("pods,events", vec![Resource::Pod, Resource::Event], false, ("", "db", "", "")),
+            ("pod/web-0", vec![Resource::Pod], ("Pod", "db", "web-0", "a=b")),
+            ("sts/web", vec![Resource::StatefulSet], ("StatefulSet", "db", "web", "a=b")),
+            ("pods,nodes", vec![Resource::Pod, Resource::Node], ("Node Pod", "", "", "a=b")),
+            ("endpoints/web", vec![Resource::Endpoints], ("Endpoints Node Pod Service", "", "", "")),
+            ("volumeattachments", vec![Resource::Attachment], ("PersistentVolume Pod", "", "", "")),
+            ("pods,events", vec![Resource::Pod, Resource::Event], ("", "db", "", "")),
         ];
-        for (words, resources, needs_pods, expected) in table {
-            let mut found = filter(&Targets::parse(&[words.to_owned()]).unwrap(), &resources, "db", "a=b", needs_pods);
+        for (words, resources, expected) in table {
+            let mut found = filter(&Targets::parse(&[words.to_owned()]).unwrap(), &resources, "db", "a=b");
             found.kinds.sort();
             let kinds = found.kinds.join(" ");
             assert_eq!((&*kinds, &*found.namespace, &*found.name, &*found.label_selector), expected, "{words}");

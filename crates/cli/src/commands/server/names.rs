@@ -74,7 +74,7 @@ impl<'a> FirstServers<'a> {
 /// The name that the cluster records for a server. A name such as `s2` always means the server with that number.
 pub(super) fn recorded(name: &str) -> Option<String> {
     if let Err(error) = check_subdomain(name) {
-        // Version 0.1.0 accepts any text.
+        // A host name may have capitals, which must not stop the server.
         tracing::warn!(target: LOG_TARGET, %error, "the name of this server is invalid, and stands only in its log");
         return None;
     }

@@ -27,7 +27,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 const OBJECTS_WITHIN: Duration = Duration::from_secs(5);
 const STATUS_MS_MAX: u64 = 1_000;
 
-/// The kinds whose events the page shows. An older server refuses a watch that names a kind which it does not know.
+/// The kinds whose events the page shows.
 const WATCHED: [ObjectKind; 11] = [
     ObjectKind::Cluster,
     ObjectKind::Node,

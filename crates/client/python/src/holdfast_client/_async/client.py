@@ -26,12 +26,10 @@ LOOK_MAX = 0.5
 Self = TypeVar("Self", bound="Client")
 
 
-def all_paths(object: Any, kept: list[str]) -> list[str]:
-    """The mask for every field that a user can change. Older servers refuse metadata that they lack, so empty fields are
-    named only if they are among `kept`."""
-    metadata = [field for field in KEPT_IF_ABSENT if field in kept or getattr(object.metadata, field)]
+def all_paths(object: Any) -> list[str]:
+    """The mask for every field that a user can change."""
     fields = [field.name for field in object.DESCRIPTOR.fields if field.name not in ("metadata", "status")]
-    return fields + [f"metadata.{field}" for field in ("labels", "annotations", *metadata)]
+    return fields + [f"metadata.{field}" for field in ("labels", "annotations", *KEPT_IF_ABSENT)]
 
 
 class Client:
@@ -136,7 +134,7 @@ class Client:
             kept = [field for field in KEPT_IF_ABSENT if getattr(found.metadata, field)]
             change(found)
             is_emptied = not all(getattr(found.metadata, field) for field in kept)
-            mask = all_paths(found, kept) if is_emptied else []
+            mask = all_paths(found) if is_emptied else []
             try:
                 return await self.apply(found, mask=mask, expected_revision=revision)
             except Conflict:

@@ -6,14 +6,13 @@ from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import aclosing
 from typing import TYPE_CHECKING, Any, Literal, cast
 
-import grpc
 from google.protobuf.message import Message
 
 from .. import rpc, v1
 from .._kinds import CONFLICTS_MAX, PAGE
 from .._method import OBJECTS_WATCH
 from ..dynamic import ApiResource, Change, Changed, Deleted, DynamicObject
-from ..errors import Conflict, HoldfastError, NotServed
+from ..errors import Conflict, NotServed
 from .servers import Servers, Stop
 
 if TYPE_CHECKING:
@@ -30,13 +29,8 @@ class Dynamic:
         self._client, self._servers = client, servers
 
     async def resources(self) -> builtins.list[ApiResource]:
-        """All kinds. A cluster with a server before version 0.3.0 has none."""
-        try:
-            reply = await self._client.call(rpc.Objects.ListKinds, v1.ListKindsRequest())
-        except HoldfastError as error:
-            if error.code == grpc.StatusCode.UNIMPLEMENTED or error.reason == "ServersOutdated":
-                return []
-            raise
+        """All kinds that the cluster serves."""
+        reply = await self._client.call(rpc.Objects.ListKinds, v1.ListKindsRequest())
         return [ApiResource(served) for served in reply.items]
 
     async def resource(self, kind: Kind) -> ApiResource:
