@@ -92,8 +92,11 @@ fn is_listed_as_in_the_source(cluster: &Cluster) {
     let headers: Vec<_> = rows(&listing, "NAME");
     assert_eq!(headers[0], ["NAME", "READY", "STATUS", "RESTARTS", "AGE"]);
     assert_eq!(headers[1], ["NAME", "READY", "AGE"]);
-    assert_eq!(headers[2].join(" "), "NAME STATUS VOLUME CAPACITY ACCESS MODES STORAGECLASS AGE");
-    assert_eq!(headers[3].join(" "), "NAME CAPACITY ACCESS MODES RECLAIM POLICY STATUS CLAIM STORAGECLASS REASON AGE");
+    assert_eq!(headers[2].join(" "), "NAME STATUS VOLUME CAPACITY ACCESS MODES STORAGECLASS VOLUMEATTRIBUTESCLASS AGE");
+    assert_eq!(
+        headers[3].join(" "),
+        "NAME CAPACITY ACCESS MODES RECLAIM POLICY STATUS CLAIM STORAGECLASS VOLUMEATTRIBUTESCLASS REASON AGE"
+    );
     let pods = rows(&listing, "pod/");
     let claims = rows(&listing, "persistentvolumeclaim/");
     let volumes = rows(&listing, "persistentvolume/");

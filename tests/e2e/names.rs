@@ -230,7 +230,7 @@ fn every_node_and_server_answers_names_and_a_cut_nodes_pods_leave() {
     // The node that is cut off goes on with what it knew.
     let (_, cut_dns) = nodes.into_iter().find(|(node, _)| *node == cut).expect("it is one of them");
     assert_eq!(lookup(cut_dns, "db.default"), all);
-    let shown = cluster.ok(&["get", "endpoints", "db", "-o", "wide"]);
+    let shown = cluster.ok(&["describe", "service", "db"]);
     assert!(shown.contains(&format!("{}:9090", address_of(&cluster, "db-1"))), "{shown}");
     cluster.ok(&["fault", "heal"]);
     cluster.wait("it is back", || lookup(nodes[0].1, "db.default") == all);

@@ -367,7 +367,7 @@ fn written_endpoints_are_read_and_changed_with_or_without_a_service() {
     cluster.apply(&cluster.file("services.yaml", &services.join("\n---\n")));
     assert_eq!(ok(&cluster, "get endpoints -o name"), "endpoints/a\nendpoints/outside\nendpoints/z\n");
     shows(&cluster, "get endpoints outside", "outside 127.0.0.9:5432");
-    shows(&cluster, "get endpoints outside -o wide", "[fd00::1]:5432");
+    shows(&cluster, "describe service outside", "[fd00::1]:5432");
     shows(&cluster, "describe endpoints outside", "leader");
     assert_eq!(cluster.field("endpoints", "outside", "/subsets").as_ref(), Some(&written["subsets"]));
     cluster.file("exported.yaml", &ok(&cluster, "get endpoints outside -o yaml"));

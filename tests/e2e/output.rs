@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use crate::harness::Cluster;
+use crate::harness::{Cluster, PATIENCE, SHORT_LEASE, eventually};
+use crate::kubernetes::Kubectl;
 use crate::sets::idle;
 
 /// Exit codes, each with command lines that end so. SET is a manifest that differs from the set that is there.
@@ -18,10 +19,10 @@ const ENDINGS: [(i32, &[&str]); 4] = [
 
 /// How the tables of some kinds begin, and what `-o wide` adds.
 const TABLES: [(&str, &str, &str); 7] = [
-    ("pods", "NAME READY STATUS RESTARTS AGE", "IP NODE ORDINAL INCARNATION"),
+    ("pods", "NAME READY STATUS RESTARTS AGE", "IP NODE"),
     ("sts", "NAME READY AGE", "CONTAINERS IMAGES"),
-    ("pvc", "NAME STATUS VOLUME CAPACITY ACCESS MODES STORAGECLASS AGE", ""),
-    ("pv", "NAME CAPACITY ACCESS MODES RECLAIM POLICY STATUS CLAIM STORAGECLASS REASON AGE", "DRIVER HANDLE"),
+    ("pvc", "NAME STATUS VOLUME CAPACITY ACCESS MODES STORAGECLASS", ""),
+    ("pv", "NAME CAPACITY ACCESS MODES RECLAIM POLICY STATUS CLAIM STORAGECLASS", ""),
     ("sc", "NAME PROVISIONER RECLAIMPOLICY VOLUMEBINDINGMODE ALLOWVOLUMEEXPANSION AGE", ""),
     ("svc", "NAME TYPE CLUSTER-IP EXTERNAL-IP PORT(S) AGE", "SELECTOR"),
     ("nodes", "NAME STATUS ROLES AGE VERSION", "INTERNAL-IP EXTERNAL-IP OS-IMAGE KERNEL-VERSION CONTAINER-RUNTIME"),
@@ -87,4 +88,48 @@ fn output_and_exit_codes_are_as_scripts_expect() {
     let cluster = Cluster::up();
     prepare(&cluster);
     is_as_scripts_expect(&cluster);
+}
+
+/// The words of a table, except for those like `5s` and `2m10s`.
+fn without_ages(table: &str) -> Vec<&str> {
+    let is_age = |word: &str| word.starts_with(|first: char| first.is_ascii_digit()) && word.ends_with(['s', 'm']);
+    table.split_whitespace().filter(|word| !is_age(word)).collect()
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn get_prints_the_tables_of_kubectl() {
+    const OBJECTS: &str = "
+{apiVersion: v1, kind: Service, metadata: {name: outer}, spec: {type: LoadBalancer, selector: {app: web}, ports: [{port: 80}]}}
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: plain}, data: {a: b}}
+---
+{apiVersion: v1, kind: Secret, metadata: {name: keys}, stringData: {a: b}}
+---
+{apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {name: web}, spec: {minAvailable: 1, selector: {matchLabels: {app: web}}}}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: unplaced}, spec: {nodeSelector: {a: b}, containers: [{name: main, image: pause}]}}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: starting},
+ spec: {initContainers: [{name: first, image: pause}], containers: [{name: main, image: pause}]}}";
+    let cluster = Cluster::up_with(&SHORT_LEASE);
+    prepare(&cluster);
+    cluster.apply(&cluster.file("more.yaml", OBJECTS));
+    let kubectl = Kubectl::newest(&cluster);
+    let assert_same = |kind: &str| {
+        let mut tables = [String::new(), String::new()];
+        // A status can change between the two commands.
+        let is_same = eventually(PATIENCE, || {
+            tables = [cluster.ok(&["get", kind, "-o", "wide"]), kubectl.ok(&format!("get {kind} -o wide"))];
+            without_ages(&tables[0]) == without_ages(&tables[1])
+        });
+        assert!(is_same, "{}\n{}", tables[0], tables[1]);
+    };
+    "pods sts svc/web svc/outer ep/web pvc pv sc nodes pdb cm/plain secrets controllerrevisions ns"
+        .split(' ')
+        .for_each(assert_same);
+
+    cluster.ok(&["fault", "partition", "nodes"]);
+    cluster.wait("the pod is held", || words(&cluster.ok(&["get", "pod", "web-0"])).contains("1/1 Held"));
+    "pods sts ep/web nodes".split(' ').for_each(assert_same);
 }

@@ -1,4 +1,4 @@
-//! The columns that `kubectl get` prints for each kind. They are made from the JSON of an object.
+//! The columns that `kubectl get` and `holdfast get` print for each kind. They are made from the JSON of an object.
 
 mod job;
 
@@ -72,7 +72,7 @@ const SELECTOR: Column = ("+Selector", Made(|row| selector(row.at("/spec/selecto
 const PLAIN_SELECTOR: Column = ("+Selector", Made(|row| or(pairs(row.at("/spec/selector")), NONE)));
 
 #[allow(clippy::too_many_lines, reason = "a table")]
-fn columns(kind: &str) -> &'static [Column] {
+pub(crate) fn columns(kind: &str) -> &'static [Column] {
     match kind {
         "StatefulSet" => &[NAME, READY, AGE, CONTAINERS, IMAGES],
         "Scale" => &[NAME, DESIRED, ("Available", Number(|row| row.number("/status/replicas"))), AGE],

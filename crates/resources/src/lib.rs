@@ -39,6 +39,7 @@ pub mod rights;
 mod similar_pods;
 mod spelling;
 mod stored_kinds;
+pub mod table;
 #[cfg(test)]
 mod tests;
 mod view;

@@ -152,6 +152,11 @@ fn add_status(status: &mut Value, pod: &Pod) {
             .map(|one| json!({"name": one.name.as_str(), "image": one.image.as_str(), "state": waiting}))
             .collect();
     }
+    complete_containers(status);
+}
+
+/// Adds the fields that a kubelet reports for every container.
+pub(crate) fn complete_containers(status: &mut Value) {
     for list in ["containerStatuses", "initContainerStatuses"] {
         each(status, list)
             .filter(|container| container["lastState"].is_null())

@@ -7,6 +7,7 @@ pub mod cel;
 mod conform;
 pub mod custom;
 pub mod defaults;
+pub mod json_path;
 mod kinds;
 pub mod managed;
 mod normalize;

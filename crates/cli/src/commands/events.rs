@@ -7,6 +7,7 @@ use clap::Args;
 use client::{ClusterAddress, Watch, whole_history};
 use console::error::CliError;
 use console::print;
+use regex_lite::Regex;
 use trace::moment::{Moment, Range};
 
 use crate::kinds::built_in_rows;
@@ -36,8 +37,8 @@ pub struct Events {
     pub(crate) between: Option<Range>,
     /// Print only events of these types; * stands for any letters: 'Pod*,NodeUnreachable'. Notes such as StatusNoted
     /// are printed only with this option. Writes of Leases and Events are printed only with this option, --for or --by.
-    #[arg(long = "type", value_name = "TYPES", value_delimiter = ',')]
-    types: Vec<String>,
+    #[arg(long = "type", value_name = "TYPES", value_delimiter = ',', value_parser = parse_pattern)]
+    types: Vec<Regex>,
     /// Leave out the events of these kinds of objects, such as configmaps.
     #[arg(long = "not", value_name = "KINDS", value_delimiter = ',', value_parser = parse_kind)]
     left_out: Vec<String>,
@@ -49,19 +50,14 @@ pub struct Events {
     output: Option<Output>,
 }
 
+/// Parses a pattern in which `*` stands for any letters. Case does not matter.
+fn parse_pattern(pattern: &str) -> Result<Regex, regex_lite::Error> {
+    Regex::new(&format!("(?i)^{}$", regex_lite::escape(pattern).replace(r"\*", ".*")))
+}
+
 fn parse_kind(word: &str) -> Result<String, String> {
     let row = built_in_rows().find(|row| row.names().iter().any(|name| name == word));
     row.map(|row| row.kind.into_owned()).ok_or_else(|| "expected a kind, such as configmaps".to_owned())
-}
-
-/// Whether a text is the pattern, with any letters for each `*` in that.
-fn is_match(pattern: &str, text: &str) -> bool {
-    let (pattern, text) = (pattern.to_ascii_lowercase(), text.to_ascii_lowercase());
-    let mut pieces = pattern.split('*');
-    let rest = text.strip_prefix(pieces.next().unwrap_or_default());
-    let Some(last) = pieces.next_back() else { return rest == Some("") };
-    let rest = rest.and_then(|rest| pieces.try_fold(rest, |rest, piece| Some(rest.split_once(piece)?.1)));
-    rest.is_some_and(|rest| rest.ends_with(last))
 }
 
 impl Events {
@@ -88,7 +84,7 @@ impl Events {
         let has_type = match self.types.as_slice() {
             [] if self.about.is_some() || self.by.is_some() => !event.is_note(),
             [] => !event.is_routine(),
-            patterns => patterns.iter().any(|pattern| is_match(pattern, &event.r#type)),
+            patterns => patterns.iter().any(|pattern| pattern.is_match(&event.r#type)),
         };
         has_type && self.left_out.iter().all(|kind| *kind != event.kind)
     }
@@ -208,7 +204,7 @@ mod tests {
             ("Pod", false),
             ("PodH*Held", false),
         ] {
-            assert_eq!(is_match(pattern, "PodHeld"), expected, "{pattern}");
+            assert_eq!(parse_pattern(pattern).unwrap().is_match("PodHeld"), expected, "{pattern}");
         }
     }
 }

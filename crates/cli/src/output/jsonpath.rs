@@ -1,15 +1,10 @@
-//! Paths into objects, as kubectl writes them: `{.metadata.name}`. They are translated into JSONPath (RFC 9535), which has
-//! the same meaning in a stricter syntax.
+//! Paths into objects, as kubectl writes them: `{.metadata.name}`.
 
+use schema::json_path::JsonPath;
 use serde_json::Value;
-use serde_json_path::JsonPath;
 
 /// The longest path.
 const PATH_LEN_MAX: usize = 4096;
-/// How deeply brackets can be nested. The library reads a filter again for each filter around it.
-const BRACKETS_MAX: usize = 4;
-/// How deeply parentheses can be nested.
-const PARENTHESES_MAX: usize = 8;
 /// How often a path can search at any depth, with `..`: each time, it finds a value once for every value around it.
 const DEEP_SEARCHES_MAX: usize = 4;
 /// How many paths a union can make: two brackets with two names each make four.
@@ -18,8 +13,7 @@ const UNION_MAX: usize = 256;
 /// A path to values in an object. The braces around it, and the first dot, may be missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Path {
-    /// The paths of a union. In kubectl a union consists of paths; in the standard, it consists of names.
-    queries: Vec<JsonPath>,
+    query: JsonPath,
     /// Whether the path begins at the top of the document, also within a range.
     is_from_root: bool,
 }
@@ -35,20 +29,29 @@ impl Path {
             None if text.ends_with('}') => return Err(format!("invalid path {text:?}: expected an opening brace")),
             None => text.trim(),
         };
-        check_size(path)?;
-        let standard = standard_forms(path)
-            .ok_or_else(|| format!("invalid path {path:?}: expected a value such as .metadata.name"))?;
-        if UNION_MAX < standard.len() {
-            return Err(format!("invalid path {path:?}: its names make more than {UNION_MAX} combinations"));
+        if path.len() > PATH_LEN_MAX {
+            return Err(format!("invalid path: it has {} bytes, and at most {PATH_LEN_MAX} are allowed", path.len()));
         }
-        let query =
-            |standard: &String| JsonPath::parse(standard).map_err(|error| format!("invalid path {path:?}: {error}"));
-        Ok(Self { queries: standard.iter().map(query).collect::<Result<_, _>>()?, is_from_root: path.starts_with('$') })
+        let refuse = |reason: &str| format!("invalid path {path:?}: {reason}");
+        let steps = path.trim_start_matches(['$', '@']);
+        let dot = if steps.starts_with(['.', '[']) { "" } else { "." };
+        let is_unfinished = steps.len() > 1 && steps.ends_with('.') && !steps.ends_with("\\.");
+        let query = match JsonPath::parse(&format!("{dot}{steps}")) {
+            Some(query) if !is_unfinished => query,
+            _ => return Err(refuse(r#"expected a value such as .metadata.name or .items[?(@.kind=="Pod")]"#)),
+        };
+        if query.combinations() > UNION_MAX {
+            return Err(refuse(&format!("its names make more than {UNION_MAX} combinations")));
+        }
+        if query.deep_searches() > DEEP_SEARCHES_MAX {
+            return Err(refuse(&format!("\"..\" can be used {DEEP_SEARCHES_MAX} times at most")));
+        }
+        Ok(Self { query, is_from_root: path.starts_with('$') })
     }
 
     /// The values at this path; none if it does not exist.
     pub(crate) fn values<'a>(&self, object: &'a Value) -> Vec<&'a Value> {
-        self.queries.iter().flat_map(|query| query.query(object).all()).collect()
+        self.query.all(object)
     }
 
     /// The values at this path, as texts.
@@ -85,177 +88,9 @@ pub(crate) fn outside_of_brackets(wanted: char) -> impl FnMut(char) -> bool {
     }
 }
 
-/// Refuses a path that would take too long to read or to follow.
-fn check_size(path: &str) -> Result<(), String> {
-    if PATH_LEN_MAX < path.len() {
-        return Err(format!("invalid path: it has {} bytes, and at most {PATH_LEN_MAX} are allowed", path.len()));
-    }
-    let refuse = |reason: String| Err(format!("invalid path {path:?}: {reason}"));
-    let (mut brackets, mut parentheses) = (0_usize, 0_usize);
-    for (_, char) in unquoted(path) {
-        match char {
-            '[' => brackets += 1,
-            ']' => brackets = brackets.saturating_sub(1),
-            '(' => parentheses += 1,
-            ')' => parentheses = parentheses.saturating_sub(1),
-            _ => {}
-        }
-        if BRACKETS_MAX < brackets {
-            return refuse(format!("brackets can be nested {BRACKETS_MAX} levels deep at most"));
-        }
-        if PARENTHESES_MAX < parentheses {
-            return refuse(format!("parentheses can be nested {PARENTHESES_MAX} levels deep at most"));
-        }
-    }
-    if DEEP_SEARCHES_MAX < path.replace("\\.", "_").matches("..").count() {
-        return refuse(format!("\"..\" can be used {DEEP_SEARCHES_MAX} times at most"));
-    }
-    Ok(())
-}
-
 /// The text of a value: a string as it is, and everything else as JSON.
 pub(crate) fn text_of(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
-}
-
-/// Converts a path to the syntax of the standard. It stops once there are more than [`UNION_MAX`] paths. In kubectl's syntax a path begins with a dot, and dots and slashes in
-/// names are escaped with backslashes.
-fn standard_forms(path: &str) -> Option<Vec<String>> {
-    let path = path.trim_start_matches(['$', '@']);
-    let mut standard = vec!["$".to_owned()];
-    let append = |standard: &mut Vec<String>, part: &str| standard.iter_mut().for_each(|path| path.push_str(part));
-    let mut rest = path.strip_prefix('.').filter(|rest| !rest.starts_with('.')).unwrap_or(path);
-    while !rest.is_empty() && standard.len() <= UNION_MAX {
-        let len = if rest.starts_with('[') { bracket_len(rest)? } else { 0 };
-        if len != 0 {
-            match quoted_paths(&rest[1..len - 1]) {
-                Some(paths) => {
-                    let joined =
-                        paths.iter().flat_map(|path| standard.iter().map(move |before| format!("{before}{path}")));
-                    standard = joined.collect();
-                }
-                None => append(&mut standard, &standard_filter(&rest[..len])),
-            }
-            rest = &rest[len..];
-        } else if let Some(deep) = rest.strip_prefix("..") {
-            append(&mut standard, "..");
-            rest = deep;
-            continue;
-        } else {
-            let (name, after) = take_name(rest);
-            match name.as_str() {
-                "" => return None,
-                "*" => append(&mut standard, "[*]"),
-                name => append(&mut standard, &bracketed(name)),
-            }
-            rest = after;
-        }
-        // A dot separates names; two dots match any depth.
-        rest = match rest.strip_prefix('.') {
-            Some("") => return None,
-            Some(next) if !next.starts_with('.') => next,
-            _ => rest,
-        };
-    }
-    Some(standard)
-}
-
-/// A bracket as the standard writes it. The paths of its filter, which begin at `@` or `$`, may have names with dashes, and
-/// with dots behind backslashes.
-fn standard_filter(bracket: &str) -> String {
-    let mut standard = String::new();
-    let mut rest = bracket;
-    while let Some((at, _)) = unquoted(rest).find(|(_, char)| matches!(char, '@' | '$')) {
-        standard.push_str(&rest[..=at]);
-        rest = &rest[at + 1..];
-        loop {
-            let is_end = |char| matches!(char, '.' | '[') || ends_path(char);
-            let name = rest.strip_prefix('.').filter(|name| !name.is_empty() && !name.starts_with('*'));
-            if let Some(name) = name.filter(|name| !name.starts_with(is_end)) {
-                let (name, after) = take_name_until(name, is_end);
-                standard.push_str(&bracketed(&name));
-                rest = after;
-            } else if let Some(len) = rest.starts_with('[').then(|| bracket_len(rest)).flatten() {
-                standard.push_str(&standard_filter(&rest[..len]));
-                rest = &rest[len..];
-            } else {
-                break;
-            }
-        }
-    }
-    standard + rest
-}
-
-/// Whether a character ends a path within a filter.
-fn ends_path(char: char) -> bool {
-    char.is_whitespace() || matches!(char, '=' | '!' | '<' | '>' | '&' | '|' | '(' | ')' | ',' | ']')
-}
-
-fn bracketed(name: &str) -> String {
-    format!("[{}]", Value::from(name))
-}
-
-/// The paths in brackets that contain only quoted texts: `'metadata.name','status.phase'` are two paths of two names
-/// each.
-fn quoted_paths(inside: &str) -> Option<Vec<String>> {
-    let mut rest = inside.trim();
-    let mut paths = Vec::new();
-    loop {
-        let quote = rest.chars().next().filter(|char| matches!(char, '\'' | '"'))?;
-        let (text, after) = rest[1..].split_once(quote)?;
-        paths.push(names(text));
-        let after = after.trim_start();
-        match after.strip_prefix(',') {
-            Some(next) => rest = next.trim_start(),
-            None => return after.is_empty().then_some(paths),
-        }
-    }
-}
-
-/// The names in a text, which are separated by dots. A text with a slash is a single name, that of a label.
-fn names(text: &str) -> String {
-    if text.contains('/') {
-        return bracketed(&text.replace("\\.", "."));
-    }
-    let mut rest = text;
-    let mut names = String::new();
-    loop {
-        let (name, after) = take_name(rest);
-        names.push_str(&bracketed(&name));
-        match after.strip_prefix('.') {
-            Some(next) => rest = next,
-            None if after.is_empty() => return names,
-            None => return bracketed(text),
-        }
-    }
-}
-
-/// A name up to the next dot or bracket that has no backslash before it.
-fn take_name(text: &str) -> (String, &str) {
-    take_name_until(text, |char| matches!(char, '.' | '['))
-}
-
-/// A name up to a character that ends it and has no backslash before it.
-fn take_name_until(text: &str, is_end: impl Fn(char) -> bool) -> (String, &str) {
-    let mut name = String::new();
-    let mut chars = text.char_indices();
-    while let Some((at, char)) = chars.next() {
-        match char {
-            '\\' => name.extend(chars.next().map(|(_, char)| char)),
-            char if is_end(char) => return (name, &text[at..]),
-            char => name.push(char),
-        }
-    }
-    (name, "")
-}
-
-/// The length of a bracket with its content.
-fn bracket_len(text: &str) -> Option<usize> {
-    let mut depth = 0;
-    unquoted(text).find_map(|(at, char)| {
-        depth += i32::from(char == '[') - i32::from(char == ']');
-        (depth == 0).then_some(at + 1)
-    })
 }
 
 /// The characters outside of quotes, with their positions.
@@ -366,7 +201,7 @@ mod tests {
         let inner: Vec<(String, &Value)> = match value {
             Value::Array(items) => items.iter().enumerate().map(|(at, item)| (format!("{path}[{at}]"), item)).collect(),
             Value::Object(fields) => {
-                let escaped = |name: &str| name.replace('\\', "\\\\").replace('.', "\\.").replace('[', "\\[");
+                let escaped = |name: &str| name.chars().flat_map(|char| ['\\', char]).collect::<String>();
                 let named = fields.iter().filter(|(name, _)| !name.is_empty());
                 named.map(|(name, value)| (format!("{path}.{}", escaped(name)), value)).collect()
             }
@@ -397,26 +232,6 @@ mod tests {
                 let _ = Template::parse(&text).map(|template| template.render(&document));
             });
             prop_assert!(used.bytes_max < 16 << 20 && used.count_total < 500_000, "{used:?} for {text:?}");
-        }
-    }
-
-    /// The library reads a filter again for each filter, function and pair of parentheses around it.
-    #[test]
-    fn the_deepest_paths_that_are_allowed_are_read_quickly() {
-        let around = |before: &str, count: usize, inner: &str, after: &str| {
-            format!("{}{inner}{}", before.repeat(count), after.repeat(count))
-        };
-        let deepest = [
-            around(".a[?(@", BRACKETS_MAX, ".b", ")]"),
-            around(".a[?(@", BRACKETS_MAX, ".b", "==)]"),
-            format!(".a[?{}]", around("(", PARENTHESES_MAX, "@.b", ")")),
-            format!(".a[?{}]", around("!(", PARENTHESES_MAX, "@.b =", ")")),
-            format!(".a[?({}==1)]", around("length(", PARENTHESES_MAX - 1, "@.b", ")")),
-            format!(".a[?({})]", around("count(@[?", BRACKETS_MAX - 1, "@.b", "])==1")),
-        ];
-        for path in deepest {
-            let used = measure(|| drop(Path::parse(&path)));
-            assert!(used.count_total < 500_000, "{used:?} for {path}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The values of a custom resource that tables show and selectors compare.
 
-use super::json_path::JsonPath;
 use super::{elements, text, value_at};
+use crate::json_path::JsonPath;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 

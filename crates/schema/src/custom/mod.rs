@@ -8,7 +8,6 @@ mod column;
 mod defaults;
 mod definition;
 pub(crate) mod format;
-mod json_path;
 mod openapi;
 pub(crate) mod pattern;
 mod prune;

@@ -1,8 +1,8 @@
 //! The files in `answers` have one case on each line, with the answers that kube-apiserver 1.34.3 gave.
 
-use super::json_path::JsonPath;
 use super::pattern::Patterns;
 use super::*;
+use crate::json_path::JsonPath;
 use crate::managed::{self, ApplyError, Manager};
 use crate::validation::Cause;
 use crate::{Message, ObjectType, arbitrary, normalize};

@@ -1,8 +1,8 @@
 //! Warnings about the parts of a definition that are stored without an effect.
 
 use super::definition::{Definition, has_cel_rules};
-use super::json_path::JsonPath;
 use super::{elements, text};
+use crate::json_path::JsonPath;
 use serde_json::Value;
 
 /// How many unsupported functions get a warning.
