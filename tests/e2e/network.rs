@@ -1,236 +1,115 @@
-//! Nodes with networks of their own: pods with addresses, partitions that cut what pods send, and nothing left behind.
+//! Changes of the network of a stored cluster.
 
-use std::collections::BTreeSet;
-use std::fs;
-use std::io::{Read as _, Write as _};
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::process::Command;
 
-use crate::harness::{Cluster, SHORT_LEASE};
+use serde_json::Value;
+use time_limit::CommandInTime as _;
+
+use crate::harness::{Cluster, SMALL, without_cluster};
 use crate::local::kill_launcher;
-use crate::needs;
-use crate::procs;
-use crate::volumes::assert_nothing_left;
+use crate::sets::writers;
+use crate::{needs, procs};
 
-const NETNS: &str = "--network=netns";
-const NO_LINKS: [&str; 0] = [];
+/// A part of the line with which `up` announces the conversion of a cluster.
+pub(crate) const CONVERSION: &str = "the network netns was removed: the cluster starts with --network=pods";
 
-/// Web servers, one on each node. The second container of each asks its neighbour all the time, and keeps how that went.
-const WEB: &str = "apiVersion: v1
-kind: Service
-metadata: {name: web}
-spec:
-  clusterIP: None
-  selector: {app: web}
-  ports: [{port: 80, name: http}]
----
-apiVersion: v1
-kind: Service
-metadata: {name: front}
-spec:
-  selector: {app: web}
-  ports: [{port: 80}]
----
-apiVersion: apps/v1
-kind: StatefulSet
-metadata: {name: web}
-spec:
-  serviceName: web
-  replicas: 3
-  podManagementPolicy: Parallel
-  selector:
-    matchLabels: {app: web}
-  template:
-    metadata:
-      labels: {app: web}
-    spec:
-      terminationGracePeriodSeconds: 2
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-          - topologyKey: kubernetes.io/hostname
-            labelSelector:
-              matchLabels: {app: web}
-      containers:
-      - name: httpd
-        image: holdfast/httpd
-        ports: [{containerPort: 80, name: http}]
-        readinessProbe: {tcpSocket: {port: 80}, periodSeconds: 1}
-      - name: asks
-        image: busybox
-        command:
-        - sh
-        - -c
-        - |
-          neighbour=$(( (${POD_NAME##*-} + 1) % 3 ))
-          while :; do
-            timeout 1 wget -qO- http://web-$neighbour.web/ > /dev/null 2>&1 && echo heard || echo silence
-            sleep 0.1
-          done >> $HOLDFAST_MOUNT_DATA/log
-        volumeMounts: [{name: data, mountPath: /data}]
-  volumeClaimTemplates:
-  - metadata: {name: data}
-    spec:
-      accessModes: [ReadWriteOnce]
-      storageClassName: standard
-      resources: {requests: {storage: 16Mi}}
-";
+/// The name of the bridge that the cluster had with the network `netns`.
+pub(crate) fn bridge_of(cluster: &Cluster) -> String {
+    format!("hf{}", &cluster.description()["cluster_id"].as_str().expect("a cluster has an id")[..6])
+}
 
-/// A cluster whose nodes have networks of their own.
-fn networked(flags: &[&str]) -> Cluster {
-    needs::root();
-    needs::program("wget");
-    let cluster = Cluster::prepared(&[&[NETNS], flags].concat());
+pub(crate) fn has_link(name: &str) -> bool {
+    Path::new("/sys/class/net").join(name).exists()
+}
+
+/// Waits until `web-0` is replaced by a pod with an address of its node's network, and the data of the former one.
+pub(crate) fn assert_moved_to_pod_network(cluster: &Cluster, former_uid: &str) {
+    cluster.wait("the pod is replaced", || cluster.is_replaced("web-0", former_uid));
+    let description = cluster.description();
+    assert_eq!(description["network"], Value::Null);
+    let address = cluster.field("pod", "web-0", "/status/podIP").expect("the pod has an address");
+    let address: Ipv4Addr = address.as_str().and_then(|text| text.parse().ok()).expect("it is an address");
+    let [first, second, node, _] = address.octets();
+    assert_eq!((first, Value::from(second)), (127, description["pod_networks"].clone()));
+    assert_eq!(format!("n{node}"), cluster.node_of("web-0"));
+    assert!(cluster.written("data-web-0").iter().any(|line| line == former_uid));
+}
+
+/// Starts a cluster with one pod in the machine's network, and returns the uid of that pod.
+fn start_on_host(cluster: &Cluster) -> String {
+    let data_dir = cluster.data_dir();
+    cluster.ok(&[&["up", "--detach", "--network=host", "--data-dir", &data_dir], &SMALL[..]].concat());
+    cluster.apply(&cluster.file("web.yaml", &writers(1)));
+    cluster.wait_ready(&["web-0"]);
+    let uid = cluster.uid("web-0");
+    cluster.wait_written("data-web-0", &uid);
+    uid
+}
+
+/// Rewrites the description of a cluster on the machine's network as version 0.6.0 wrote it for `netns`.
+fn store_netns(cluster: &Cluster) {
+    let mut description = cluster.description();
+    description["network"] = "10.77.0.0".into();
+    std::fs::write(cluster.path("cluster.json"), description.to_string()).expect("the file can be written");
+}
+
+#[test]
+#[ignore = "needs user namespaces"]
+fn a_stored_cluster_with_netns_starts_with_pods() {
+    let cluster = Cluster::prepared(&[]);
+    let uid = start_on_host(&cluster);
+    cluster.ok(&["down"]);
+    store_netns(&cluster);
+    // This rewrites the description.
+    cluster.ok(&["down"]);
     let said = cluster.try_up();
-    assert_eq!(said.code, Some(0), "{said:#?}");
-    cluster
-}
+    assert!(said.code == Some(0) && said.stderr.matches(CONVERSION).count() == 1, "{said:#?}");
+    assert_moved_to_pod_network(&cluster, &uid);
 
-fn address(cluster: &Cluster, pod: &str) -> Ipv4Addr {
-    let address = cluster.field("pod", pod, "/status/podIP").expect("the pod has an address");
-    address.as_str().and_then(|text| text.parse().ok()).expect("it is one")
-}
-
-/// Asks from this machine, which is on no node.
-fn answers(address: Ipv4Addr) -> bool {
-    let Ok(mut stream) = TcpStream::connect_timeout(&SocketAddr::from((address, 80)), Duration::from_secs(2)) else {
-        return false;
-    };
-    let _ = stream.set_read_timeout(Some(Duration::from_secs(2)));
-    let mut answer = String::new();
-    let asked = stream.write_all(b"GET / HTTP/1.0\r\n\r\n").and_then(|()| stream.read_to_string(&mut answer));
-    asked.is_ok() && answer.starts_with("HTTP/1.")
-}
-
-/// Asks from a pod, and waits for an answer for this time.
-fn hears_within(seconds: &str, cluster: &Cluster, pod: &str, host: &str) -> bool {
-    let ask = format!("timeout {seconds} wget -qO- http://{host}/ > /dev/null");
-    cluster.run(&["exec", pod, "-c", "asks", "--", "sh", "-c", &ask]).code == Some(0)
-}
-
-fn hears(cluster: &Cluster, pod: &str, host: &str) -> bool {
-    crate::harness::eventually(crate::harness::PATIENCE, || hears_within("2", cluster, pod, host))
-}
-
-/// Where the network is whole, an answer takes some milliseconds.
-fn hears_nothing(cluster: &Cluster, pod: &str, host: &str) -> bool {
-    !hears_within("0.5", cluster, pod, host)
-}
-
-/// The links that the host has for a cluster: all begin as its bridge is called.
-fn links_of(cluster_id: &str) -> Vec<String> {
-    let bridge = format!("hf{}", &cluster_id[..6]);
-    let links = fs::read_dir("/sys/class/net").into_iter().flatten().flatten();
-    let names = links.map(|link| link.file_name().to_string_lossy().into_owned());
-    names.filter(|name| name.starts_with(&bridge)).collect()
-}
-
-fn id_of(cluster: &Cluster) -> String {
-    cluster.description()["cluster_id"].as_str().expect("a cluster has an id").to_owned()
-}
-
-#[test]
-#[ignore = "needs root and wget"]
-fn pods_have_addresses_of_their_own_and_a_partition_cuts_what_they_send() {
-    let cluster = networked(&SHORT_LEASE);
-    cluster.apply(&cluster.file("web.yaml", WEB));
-    let pods = ["web-0", "web-1", "web-2"];
-    cluster.wait_ready(&pods);
-    let addresses = pods.map(|pod| address(&cluster, pod));
-    let nodes = pods.map(|pod| cluster.node_of(pod));
-    for (node, address) in nodes.iter().zip(addresses) {
-        let range = cluster.field("node", node, "/spec/podCIDR").expect("the node has a range");
-        let [a, b, c, _] = address.octets();
-        assert_eq!(range, format!("{a}.{b}.{c}.0/24"));
-        assert!(cluster.ok(&["describe", "node", node]).contains("network: the node's own"), "{node} says which");
-        cluster.wait("this machine reaches pods", || answers(address));
-    }
-    assert_eq!(addresses.iter().collect::<BTreeSet<_>>().len(), 3);
-    for (pod, other) in [(0, 1), (1, 2), (2, 0), (1, 0), (1, 1)] {
-        for host in [format!("web-{other}.web"), addresses[other].to_string(), "front".to_owned()] {
-            cluster.wait(&format!("web-{pod} reaches {host}"), || hears(&cluster, pods[pod], &host));
-        }
-    }
-
-    // Between two nodes, one way and both: the third hears of nothing.
-    cluster.ok(&["fault", "partition", &nodes[0], "--from", &nodes[1], "--one-way", "in"]);
-    let is_cut = hears_nothing(&cluster, "web-0", "web-1.web") && hears_nothing(&cluster, "web-1", "web-0.web");
-    assert!(is_cut, "no answer, no question");
-    assert!(hears(&cluster, "web-2", "web-0.web") && hears(&cluster, "web-2", "web-1.web"));
-    cluster.ok(&["fault", "heal"]);
-    assert!(hears(&cluster, "web-0", "web-1.web") && hears(&cluster, "web-1", "web-0.web"), "mending takes no time");
-    assert!(cluster.refused(&["fault", "delay", &nodes[0], "5ms", "--from", &nodes[1]]).contains("but not delayed"));
-
-    // A node from all: what its pods send does not arrive either, and nothing comes from this machine.
-    let asked = || cluster.written("data-web-0");
-    cluster.wait("web-0 hears", || asked().last().is_some_and(|line| line == "heard"));
-    cluster.ok(&["fault", "partition", &nodes[0]]);
-    let before = asked().len();
-    assert!(!answers(addresses[0]));
-    cluster.wait("web-1 answers", || answers(addresses[1]));
-    assert!(hears_nothing(&cluster, "web-1", "web-0.web") && hears(&cluster, "web-1", "web-2.web"));
-    cluster.ok(&["wait", "pod/web-0", "--for=condition=Held", "--timeout=60s"]);
-    // One question may have been on its way.
-    cluster.wait("web-0 asks in vain", || before + 3 <= asked().len());
-    assert!(asked()[before + 1..].iter().all(|line| line == "silence"), "{:?}", &asked()[before..]);
-    cluster.ok(&["fault", "heal"]);
-    cluster.wait("web-0 hears again", || asked().last().is_some_and(|line| line == "heard"));
-    cluster.wait_ready(&pods);
-    assert!(hears(&cluster, "web-1", "web-0.web"));
-    cluster.wait("web-0 answers again", || answers(addresses[0]));
-
-    let id = id_of(&cluster);
-    assert_eq!(links_of(&id).len(), 4, "a bridge, and a wire for each node");
     cluster.ok(&["down"]);
-    assert_nothing_left(Path::new(&cluster.data_dir()));
-    assert_eq!(links_of(&id), NO_LINKS);
+    let said = cluster.try_up();
+    assert!(said.code == Some(0) && !said.stderr.contains("netns"), "{said:#?}");
+    assert!(cluster.description()["pod_networks"].is_number());
 }
 
 #[test]
-#[ignore = "needs root and wget"]
-fn networks_of_nodes_outlive_their_launcher_and_go_with_the_cluster() {
-    let cluster = networked(&[]);
-    cluster.apply(&cluster.file("web.yaml", WEB));
-    let pods = ["web-0", "web-1", "web-2"];
-    cluster.wait_ready(&pods);
-    let (id, uid, pid) = (id_of(&cluster), cluster.uid("web-0"), cluster.process_of("web-0"));
-    let data_dir = PathBuf::from(cluster.data_dir());
-    cluster.ok(&["fault", "partition", &cluster.node_of("web-1"), "--from", &cluster.node_of("web-2")]);
+#[ignore = "needs root and ip"]
+fn the_pods_and_the_bridge_of_a_crashed_cluster_with_netns_are_removed() {
+    needs::root();
+    needs::program("ip");
+    let cluster = Cluster::prepared(&[]);
+    let uid = start_on_host(&cluster);
+    let process = cluster.process_of("web-0");
     kill_launcher(&cluster);
-    let other = cluster.run(&["up", "--detach", "--network=host", "--data-dir", &cluster.data_dir()]);
-    assert!(other.stderr.contains("still run with --network=netns"), "{other:#?}");
+    store_netns(&cluster);
+    let bridge = bridge_of(&cluster);
+    let added = Command::new("ip").args(["link", "add", &bridge, "type", "bridge"]).status_in_time();
+    assert!(added.expect("ip starts").success());
     cluster.up_again();
-    cluster.wait_ready(&pods);
-    assert_eq!((cluster.uid("web-0"), cluster.process_of("web-0")), (uid.clone(), pid), "the pods went on");
-    assert!(hears(&cluster, "web-0", "web-1.web") && hears(&cluster, "web-1", "web-2.web"), "and so did their network");
-
-    // Everything is killed: the next start finds nothing but the bridge.
-    cluster.wait("everything is dead", || procs::kill_all_of(&data_dir));
-    cluster.wait("the cluster is up again", || cluster.try_up().code == Some(0));
-    cluster.wait_ready(&pods);
-    cluster.wait("the pods are reached", || answers(address(&cluster, "web-0")));
-    cluster.ok(&["down"]);
-    assert_nothing_left(&data_dir);
-    assert_eq!(links_of(&id), NO_LINKS);
-
-    // Another network is another boot: the pods are made anew, with addresses that they can use.
-    cluster.ok(&["up", "--detach", "--network=host", "--data-dir", &cluster.data_dir()]);
-    cluster.wait("the pods are made anew", || {
-        pods.iter().all(|pod| cluster.is_ready(pod)) && cluster.is_replaced("web-0", &uid)
-    });
-    assert!(address(&cluster, "web-0").is_loopback());
-    assert_eq!(links_of(&id), NO_LINKS);
-    let said = cluster.refused(&["fault", "partition", "n1", "--from", "n2"]);
-    assert!(said.contains("no link between n1 and n2") && said.contains("--network=netns"), "{said}");
+    assert!(!has_link(&bridge) && !procs::is_running(process));
+    assert_moved_to_pod_network(&cluster, &uid);
 }
 
 #[test]
-fn who_may_not_make_networks_is_told_what_is_missing() {
-    let cluster = Cluster::prepared(&[]).of_ordinary_user();
-    let said = cluster.refused(&["up", "--detach", NETNS, "--data-dir", &cluster.data_dir()]);
-    for part in ["--network=netns does not work on this machine", "it needs root", "hint: holdfast up --network=host"] {
-        assert!(said.contains(part), "{part} is missing: {said}");
-    }
+#[ignore = "needs user namespaces"]
+fn the_network_changes_only_after_down_and_then_replaces_the_pods() {
+    let cluster = Cluster::prepared(&["--nodes=2", "--network=pods"]);
+    let uid = start_on_host(&cluster);
+    kill_launcher(&cluster);
+    let said = cluster.try_up();
+    assert!(said.stderr.contains("still run with --network=host"), "{said:#?}");
+    cluster.ok(&["up", "--detach", "--nodes=2", "--data-dir", &cluster.data_dir()]);
+    let said = cluster.refused(&["fault", "partition", "n1", "--from", "n2"]);
+    assert!(said.contains("no link between n1 and n2") && said.contains("--network=pods"), "{said}");
+    cluster.ok(&["down"]);
     cluster.up_again();
+    assert_moved_to_pod_network(&cluster, &uid);
+}
+
+#[test]
+fn netns_on_the_command_line_is_refused_with_its_replacement() {
+    let said = without_cluster(&["up", "--network=netns"]);
+    assert!(said.code == Some(2) && said.stderr.contains("netns was removed: use --network=pods"), "{said:#?}");
 }

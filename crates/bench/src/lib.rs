@@ -96,7 +96,7 @@ pub(crate) struct Common {
     #[arg(long = "server-argument", value_name = "ARG", allow_hyphen_values = true)]
     server_arguments: Vec<std::ffi::OsString>,
     /// Network of real pods [default: auto].
-    #[arg(long, value_enum)]
+    #[arg(long, value_parser = cli::commands::up::NetworkParser)]
     network: Option<cli::commands::up::Network>,
     /// Output format [default: tables].
     #[arg(short, long, value_enum)]

@@ -125,7 +125,7 @@ pub enum PodLinks {
     /// Each pod has a network of its own.
     #[default]
     All,
-    /// Each node has a network of its own.
+    /// Each node had a network of its own, in a stored run with the former network `netns`.
     CutsOfNodes,
     /// Pods share the network of the machine.
     None,

@@ -47,8 +47,7 @@ pub(crate) fn let_sudo_user_in(data_dir: &Path) -> io::Result<()> {
     fs::set_permissions(data_dir, Permissions::from_mode(mode & 0o7777))
 }
 
-/// Whether another user of this machine has opened a connection. The processes of nodes with a network of their own count as
-/// those of the cluster.
+/// Whether another user of this machine has opened a connection.
 pub(crate) fn is_of_another_user(connection: &TcpStream) -> bool {
     match same_machine::user_at(connection.as_fd()) {
         Ok(Some(user)) => user != ROOT && !trusted_users().contains(&user),

@@ -9,7 +9,6 @@ use pod_network::faults::{Fault as LinkFault, Harm, Party};
 
 use crate::Refused;
 use crate::link::{Effect, LinkEffects};
-use crate::network::End;
 
 /// Every active fault, oldest first.
 #[derive(Clone, Debug, Default)]
@@ -161,13 +160,6 @@ impl Faults {
         };
         self.on_links().into_iter().filter_map(|fault| fault.among(party)).collect()
     }
-
-    /// Whether packets of pods are cut, in a cluster whose nodes have networks of their own. The host is not a process
-    /// that a fault can name, so it is cut only from nodes that are partitioned from all others.
-    pub(crate) fn is_cut(&self, from: End, to: End) -> bool {
-        let is = |end: End| move |named: &Endpoint| named.process().map(End::Node) == Some(end);
-        Effect::of(&self.on_links(), is(from), is(to)).is_cut
-    }
 }
 
 #[cfg(test)]
@@ -234,30 +226,6 @@ mod tests {
         faults.add(partition(S2, &[S1], Direction::In), 0, None);
         assert_cut(&faults, S1, S2, true, true);
         assert_cut(&faults, N1, S2, false, true);
-    }
-
-    #[test]
-    fn what_pods_send_is_cut_between_nodes_and_from_the_host_alone_when_a_node_is_cut_from_all() {
-        let (n1, n2, n3) = (End::Node(N1), End::Node(N2), End::Node(ProcessName::Node(3)));
-        let ends = [End::Host, n1, n2, n3];
-        for (what, fault, expected) in [
-            (
-                "all of a node",
-                partition(N1, &[], Direction::Both),
-                vec![(End::Host, n1), (n1, End::Host), (n1, n2), (n1, n3), (n2, n1), (n3, n1)],
-            ),
-            ("what a node sends", partition(N1, &[], Direction::Out), vec![(n1, End::Host), (n1, n2), (n1, n3)]),
-            ("two nodes", partition(N1, &[N2], Direction::Both), vec![(n1, n2), (n2, n1)]),
-            ("what one hears of another", partition(N1, &[N2], Direction::In), vec![(n2, n1)]),
-            ("a node and a server", partition(N1, &[S1], Direction::Both), vec![]),
-            ("a server", partition(S1, &[], Direction::Both), vec![]),
-        ] {
-            let mut faults = Faults::default();
-            faults.add(fault, 0, None);
-            let ways = ends.iter().flat_map(|from| ends.iter().map(move |to| (*from, *to)));
-            let cut: Vec<_> = ways.filter(|(from, to)| faults.is_cut(*from, *to)).collect();
-            assert_eq!(cut, expected, "{what}");
-        }
     }
 
     #[test]

@@ -82,10 +82,10 @@ fn shared_socket() -> io::Result<TcpSocket> {
     Ok(socket)
 }
 
-/// Listens on any free port of an address. The port can be held, too.
-pub(crate) fn listen(at: Ipv4Addr) -> io::Result<TcpListener> {
+/// Listens on any free port of localhost. The port can be held, too.
+pub(crate) fn listen() -> io::Result<TcpListener> {
     let socket = shared_socket()?;
-    socket.bind((at, 0).into())?;
+    socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
     socket.listen(BACKLOG)
 }
 
@@ -153,14 +153,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_port_on_which_another_cluster_listens_is_not_taken() {
-        let proxy = listen(Ipv4Addr::LOCALHOST).unwrap();
+        let proxy = listen().unwrap();
         let address = proxy.local_addr().unwrap();
         assert_ne!(HeldPort::take(address).unwrap().address(), address);
     }
 
     #[tokio::test]
     async fn a_port_is_held_by_the_input_of_a_process() {
-        let listener = listen(Ipv4Addr::LOCALHOST).unwrap();
+        let listener = listen().unwrap();
         let address = listener.local_addr().unwrap();
         let input = holding_input([address], &[]).unwrap();
         drop(listener);

@@ -18,7 +18,7 @@ mod volume_faults;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
 use std::time::{Duration, Instant};
@@ -43,7 +43,6 @@ use crate::control::{Asked, Client, ControlSocket, ProcessState, ProcessStatus, 
 use crate::held_port::{self, HeldPort};
 use crate::layout::{ANY_PORT, ClusterFile, Layout};
 use crate::link::Link;
-use crate::network::{self, Network};
 use crate::pod_networks::PodNetworks;
 use crate::procfs::KILL_MS_MAX;
 use crate::record::FaultRecord;
@@ -84,8 +83,6 @@ pub(crate) struct Launcher {
     parts: Parts,
     own: Identity,
     links: BTreeMap<(ProcessName, ProcessName), Link>,
-    /// `None`: the nodes use the network of the host.
-    network: Option<Network>,
     /// The ports of all servers, which belong to them also while they do not run.
     held_ports: BTreeMap<u64, HeldPort>,
     /// The same for the metrics of the agents.
@@ -147,24 +144,12 @@ impl Launcher {
         let own = Identity::of_self().context("reading the entry of this process in /proc")?;
         parts.file.launcher = Some(own);
         parts.file.write(&parts.layout)?;
-        let network = match parts.file.network {
-            Some(pods) => {
-                let found = process::networks(&parts.layout, &parts.file)?;
-                let built = Network::build(pods, &parts.file, &found);
-                if built.is_err() && found.is_empty() {
-                    // No process uses the unfinished network. If removing it fails too, the first error matters more.
-                    let _ = network::remove(&parts.file);
-                }
-                Some(built.context("creating the network of the nodes")?)
-            }
-            None => None,
-        };
         let mut links = BTreeMap::new();
         for from in parts.file.names() {
             for (&id, &upstream) in &parts.file.servers {
                 let to = ProcessName::Server(id);
                 if from != to {
-                    let link = Link::listen(reached_at(network.as_ref(), from), upstream);
+                    let link = Link::listen(upstream);
                     links.insert((from, to), link.await.context("starting a proxy")?);
                 }
             }
@@ -186,7 +171,6 @@ impl Launcher {
             parts,
             own,
             links,
-            network,
             held_ports,
             _metrics_ports: metrics_ports,
             stable_port,
@@ -281,19 +265,11 @@ impl Launcher {
             (self.input(name), layout.instruments(name), self.faults.injected_into(name));
         injected.write(&instruments).with_context(|| format!("writing the faults of {name}"))?;
         self.injected.insert(name, injected);
-        let runtime = Handle::current();
-        let spawn = || {
-            let _inside = runtime.enter();
-            let mut command = process::command(executable, &arguments, &layout.log(name))?;
-            command.env(fault_hooks::VARIABLE, &instruments);
-            // With `false`, an agent refuses the option among its further arguments, which may come from a scenario.
-            command.env(agent::privileged::VARIABLE, self.parts.allows_privileged.to_string());
-            process::start(command, input, true)
-        };
-        let (mut child, process) = match &self.network {
-            Some(network) => network.within(name, spawn)?,
-            None => spawn()?,
-        };
+        let mut command = process::command(executable, &arguments, &layout.log(name))?;
+        command.env(fault_hooks::VARIABLE, &instruments);
+        // With `false`, an agent refuses the option among its further arguments, which may come from a scenario.
+        command.env(agent::privileged::VARIABLE, self.parts.allows_privileged.to_string());
+        let (mut child, process) = process::start(command, input, true)?;
         let exits = self.exit_sender.clone();
         tokio::spawn(async move {
             let status = child.wait().await;
@@ -460,12 +436,12 @@ impl Launcher {
         self.slots.insert(name, Slot::default());
         self.parts.file.write(&self.parts.layout)?;
         for other in self.parts.file.names().into_iter().filter(|other| *other != name) {
-            let link = Link::listen(reached_at(self.network.as_ref(), other), address);
+            let link = Link::listen(address);
             self.links.insert((other, name), link.await.context("starting a proxy")?);
             if let ProcessName::Server(other_id) = other
                 && let Some(&upstream) = self.parts.file.servers.get(&other_id)
             {
-                let link = Link::listen(Ipv4Addr::LOCALHOST, upstream);
+                let link = Link::listen(upstream);
                 self.links.insert((name, other), link.await.context("starting a proxy")?);
             }
         }
@@ -679,12 +655,11 @@ async fn open_stable_port(file: &mut ClusterFile) -> anyhow::Result<(StablePort,
 fn hold_metrics_ports(parts: &mut Parts) -> io::Result<Vec<HeldPort>> {
     let is_given = parts.agent_arguments.iter().any(|argument| argument.as_encoded_bytes().starts_with(b"--metrics"));
     let mut ports = Vec::new();
-    for (&name, node) in &mut parts.file.nodes {
+    for node in parts.file.nodes.values_mut() {
         let former = node.metrics.take();
         if !is_given {
             let port = HeldPort::take(former.unwrap_or(ANY_PORT))?;
-            let host = parts.file.network.map_or(Ipv4Addr::LOCALHOST, |network| network.node(name));
-            node.metrics = Some((host, port.address().port()).into());
+            node.metrics = Some(port.address());
             ports.push(port);
         }
     }
@@ -694,14 +669,6 @@ fn hold_metrics_ports(parts: &mut Parts) -> io::Result<Vec<HeldPort>> {
 /// Whether this is a server that has lost its data.
 fn is_lost(parts: &Parts, name: ProcessName) -> bool {
     matches!(name, ProcessName::Server(id) if parts.lost_servers.contains(&id))
-}
-
-/// The address at which a process reaches the proxies of its launcher.
-fn reached_at(network: Option<&Network>, name: ProcessName) -> Ipv4Addr {
-    match (network, name) {
-        (Some(network), ProcessName::Node(_)) => network.host(),
-        (Some(_) | None, ProcessName::Server(_)) | (None, ProcessName::Node(_)) => Ipv4Addr::LOCALHOST,
-    }
 }
 
 fn refusal(error: anyhow::Error) -> Response {

@@ -16,7 +16,6 @@ use journal::{DirLock, DirLockError};
 use pod_network::addresses::Addresses;
 use serde::{Deserialize, Serialize};
 
-use crate::network::PodNetwork;
 use crate::{Refused, access, kubeconfig, process, shell_word};
 
 /// The longest path that fits into a socket address everywhere that we run, with its final zero.
@@ -306,9 +305,9 @@ pub struct ClusterFile {
     /// Whether new volumes have the directory `lost+found`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) adds_lost_and_found: bool,
-    /// The addresses of nodes and pods, if nodes have networks of their own. `None`: they use the network of the host.
-    #[serde(default)]
-    pub(crate) network: Option<PodNetwork>,
+    /// The first address of a cluster that was stored with the network `netns`. Its next start [converts it](crate::netns).
+    #[serde(default, rename = "network", skip_serializing_if = "Option::is_none")]
+    pub(crate) netns_range: Option<Ipv4Addr>,
     /// The addresses of the cluster, if each pod has a network of its own.
     #[serde(default)]
     pub pod_networks: Option<Addresses>,
@@ -363,7 +362,7 @@ impl ClusterFile {
             client_node: None,
             profile: Profile::default(),
             adds_lost_and_found: false,
-            network: None,
+            netns_range: None,
             pod_networks: None,
             is_network_auto: true,
             network_note: None,
@@ -420,7 +419,7 @@ impl ClusterFile {
     /// other machines. The numbers of the former servers are not used again.
     pub(crate) fn renewed(&self, layout: &Layout) -> anyhow::Result<Self> {
         let mut file = Self { last_server: self.highest_server(), ..Self::new(layout)? };
-        (file.images, file.ceph, file.network) = (self.images.clone(), self.ceph.clone(), self.network);
+        (file.images, file.ceph, file.netns_range) = (self.images.clone(), self.ceph.clone(), self.netns_range);
         (file.pull, file.zones, file.client_node) = (self.pull.clone(), self.zones.clone(), self.client_node);
         (file.profile, file.adds_lost_and_found) = (self.profile, self.adds_lost_and_found);
         file.has_host_programs = self.has_host_programs;
@@ -490,7 +489,7 @@ impl ClusterFile {
 
     /// The faults of links that apply to the traffic of its pods.
     pub const fn pod_links(&self) -> PodLinks {
-        match (&self.pod_networks, &self.network) {
+        match (&self.pod_networks, &self.netns_range) {
             (Some(_), _) => PodLinks::All,
             (None, Some(_)) => PodLinks::CutsOfNodes,
             (None, None) => PodLinks::None,

@@ -5,7 +5,7 @@
 //! connection to the server is one of the launcher: so it is an [`outbound`] one, which gives no rights. Callers need a token.
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -56,9 +56,9 @@ pub struct Link {
 }
 
 impl Link {
-    /// Listens on a free port of an address, and forwards connections to `upstream`.
-    pub async fn listen(at: Ipv4Addr, upstream: SocketAddr) -> io::Result<Self> {
-        let listener = held_port::listen(at)?;
+    /// Listens on a free port of localhost, and forwards connections to `upstream`.
+    pub async fn listen(upstream: SocketAddr) -> io::Result<Self> {
+        let listener = held_port::listen()?;
         let address = listener.local_addr()?;
         let (forward, forward_seen) = watch::channel(Effect::default());
         let (backward, backward_seen) = watch::channel(Effect::default());
@@ -323,6 +323,8 @@ async fn until(effect: &mut watch::Receiver<Effect>, condition: impl FnMut(&Effe
 
 #[cfg(test)]
 mod tests {
+    use std::net::Ipv4Addr;
+
     use super::*;
 
     const BOUND: Duration = Duration::from_secs(60);
@@ -338,7 +340,7 @@ mod tests {
     impl Fixture {
         async fn new() -> Self {
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-            let link = Link::listen(Ipv4Addr::LOCALHOST, listener.local_addr().unwrap()).await.unwrap();
+            let link = Link::listen(listener.local_addr().unwrap()).await.unwrap();
             Self { link, listener }
         }
 

@@ -7,10 +7,9 @@ use anyhow::Context as _;
 use container_runtime::refusal::Refusal;
 
 use crate::layout::{ClusterFile, Layout};
-use crate::network::{self, PodNetwork};
 use crate::pod_networks::PodNetworks;
 use crate::up::UpOptions;
-use crate::{Refused, process, shell_word, stop};
+use crate::{Refused, netns, process, shell_word, stop};
 
 const ROUTES: &str = "/proc/net/route";
 const WITH_LOOPBACK: &str =
@@ -25,8 +24,6 @@ pub enum NetworkChoice {
     Pods,
     /// That of the host: pods have addresses of loopback.
     Host,
-    /// Each node has a network namespace of its own, and its pods have addresses there; needs root.
-    Netns,
 }
 
 impl NetworkChoice {
@@ -36,7 +33,6 @@ impl NetworkChoice {
             Self::Auto => "auto",
             Self::Pods => "pods",
             Self::Host => "host",
-            Self::Netns => "netns",
         }
     }
 }
@@ -49,8 +45,9 @@ pub(crate) async fn choose(
     options: &UpOptions,
     executable: &Path,
 ) -> anyhow::Result<Option<PodNetworks>> {
-    let has_pods = !process::networks(layout, file)?.is_empty();
-    let wanted = wanted(layout, file, options, has_pods)?;
+    let converted = netns::convert(layout, file)?;
+    let has_pods = process::has_pods(layout, file);
+    let wanted = wanted(layout, file, options, options.network.or(converted), has_pods)?;
     if has_pods && options.nodes.profile.is_some_and(|profile| profile != file.profile) {
         let (data_dir, profile) = (layout.root().display(), file.profile.name());
         let text = format!("pods of the cluster in {data_dir} still run with --profile={profile}");
@@ -61,12 +58,12 @@ pub(crate) async fn choose(
         let text = format!("pods of the cluster in {} still run with other --pod-addresses", layout.root().display());
         return Err(Refused::new(text).hint(down(layout)).into());
     }
-    if is_private && matches!(wanted, NetworkChoice::Host | NetworkChoice::Netns) {
+    if is_private && wanted == NetworkChoice::Host {
         let text = format!("private addresses need --network=pods, and the network is {}", wanted.argument());
         return Err(Refused::new(text).hint(WITH_LOOPBACK).into());
     }
     let routes = || fs::read_to_string(ROUTES).with_context(|| format!("reading {ROUTES}"));
-    let (mut of_nodes, mut of_pods) = (None, None);
+    let mut of_pods = None;
     if !has_pods {
         file.network_note = None;
         file.is_network_auto = wanted == NetworkChoice::Auto;
@@ -74,10 +71,6 @@ pub(crate) async fn choose(
     }
     match wanted {
         NetworkChoice::Host => {}
-        NetworkChoice::Netns => {
-            network::probe()?;
-            of_nodes = if has_pods { file.network } else { Some(free_addresses(file, &routes()?)?) };
-        }
         NetworkChoice::Auto | NetworkChoice::Pods => {
             let started =
                 async { PodNetworks::start(layout, file, executable, (has_pods, is_private), &routes()?).await };
@@ -106,12 +99,12 @@ pub(crate) async fn choose(
             }
         }
     }
-    let chosen = (of_nodes, of_pods.as_ref().map(|networks| networks.addresses));
+    let chosen = of_pods.as_ref().map(|networks| networks.addresses);
     // Bound pods have addresses of the old network, so their nodes are rebooted.
-    if chosen != (file.network, file.pod_networks) && layout.cluster_file().exists() {
+    if chosen != file.pod_networks && layout.cluster_file().exists() {
         stop::end_nodes(layout, file)?;
     }
-    (file.network, file.pod_networks) = chosen;
+    file.pod_networks = chosen;
     Ok(of_pods)
 }
 
@@ -120,15 +113,17 @@ fn is_passing(error: &anyhow::Error) -> bool {
     error.downcast_ref::<Refusal>().cloned().unwrap_or_else(|| Refusal::of(format!("{error:#}"))).is_passing
 }
 
-fn wanted(layout: &Layout, file: &ClusterFile, options: &UpOptions, has_pods: bool) -> Result<NetworkChoice, Refused> {
-    let before = match (file.network, file.pod_networks) {
-        (Some(_), _) => NetworkChoice::Netns,
-        (None, Some(_)) => NetworkChoice::Pods,
-        (None, None) => NetworkChoice::Host,
-    };
+fn wanted(
+    layout: &Layout,
+    file: &ClusterFile,
+    options: &UpOptions,
+    given: Option<NetworkChoice>,
+    has_pods: bool,
+) -> Result<NetworkChoice, Refused> {
+    let before = if file.pod_networks.is_some() { NetworkChoice::Pods } else { NetworkChoice::Host };
     let has_own_range =
         options.agent_arguments.iter().any(|argument| argument.as_encoded_bytes().starts_with(b"--pod-cidr"));
-    match options.network.unwrap_or(if file.is_network_auto { NetworkChoice::Auto } else { before }) {
+    match given.unwrap_or(if file.is_network_auto { NetworkChoice::Auto } else { before }) {
         NetworkChoice::Auto if has_pods => Ok(before),
         NetworkChoice::Auto if has_own_range => Ok(NetworkChoice::Host),
         wanted if has_pods && wanted != before => {
@@ -142,10 +137,4 @@ fn wanted(layout: &Layout, file: &ClusterFile, options: &UpOptions, has_pods: bo
 
 fn down(layout: &Layout) -> String {
     format!("holdfast down --data-dir {}", shell_word(layout.root()))
-}
-
-fn free_addresses(file: &ClusterFile, routes: &str) -> Result<PodNetwork, Refused> {
-    let chosen = network::choose(file.network, &file.cluster_id, &network::bridge_of(&file.cluster_id), routes);
-    let none = "no private address range (/16) is free on this machine for the nodes and pods";
-    chosen.ok_or_else(|| Refused::new(none).hint("holdfast up --network=host"))
 }

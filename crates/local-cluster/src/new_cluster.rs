@@ -77,17 +77,17 @@ pub(crate) fn refuse_copy_on_ceph(layout: &Layout, file: &ClusterFile) -> Result
     Err(Refused::new(text).hint(hint))
 }
 
-/// Refuses a directory while a copy runs in its place, if the two have their volumes on Ceph or their bridge in common. Even
-/// stopping this one would remove the bridge.
+/// Refuses a directory while a copy runs in its place, if the two have their volumes on Ceph or a bridge of [`netns`](crate::netns)
+/// in common. Even stopping this one would remove the bridge.
 pub(crate) fn refuse_original_of_running(layout: &Layout, file: &ClusterFile) -> Result<(), Refused> {
-    if file.ceph.is_none() && file.network.is_none() {
+    if file.ceph.is_none() && file.netns_range.is_none() {
         return Ok(());
     }
     let is_other = |root: &PathBuf| DirectoryId::of(root).ok() != DirectoryId::of(layout.root()).ok();
     let shares = |root: &PathBuf| {
         let other = Layout::open(root).ok().and_then(|other| ClusterFile::read_with_original(&other).ok()?);
         other.is_some_and(|(other, _)| {
-            (file.ceph.is_some() && other.ceph.is_some()) || (file.network.is_some() && other.network.is_some())
+            (file.ceph.is_some() && other.ceph.is_some()) || (file.netns_range.is_some() && other.netns_range.is_some())
         })
     };
     let Some(copy) = process::directories_of(file).into_iter().filter(is_other).find(shares) else { return Ok(()) };

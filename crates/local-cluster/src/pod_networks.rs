@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
+use std::net::Ipv4Addr;
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -20,7 +21,7 @@ use tokio::time::Instant;
 
 use crate::layout::{ClusterFile, Layout};
 use crate::process::{self, NETWORK_DAEMON_VERB};
-use crate::{network, stop};
+use crate::stop;
 
 /// How long a daemon may take to build the network.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -60,7 +61,7 @@ impl PodNetworks {
         if !has_pods {
             candidates.extend(Addresses::candidates());
             // Pods cannot reach other machines whose addresses equal their own second ones.
-            candidates.sort_by_key(|addresses| network::is_routed(private(addresses.all().first), routes));
+            candidates.sort_by_key(|addresses| is_routed(private(addresses.all().first), routes));
         }
         let free = candidates
             .into_iter()
@@ -133,4 +134,36 @@ fn user_namespace_of_pods(layout: &Layout, file: &ClusterFile) -> Option<File> {
         shims.filter(|shim| shim.is_alive()).filter_map(|shim| fs::read_dir(format!("/proc/{}/fd", shim.pid)).ok());
     let is_it = |path: &PathBuf| fs::read_link(path).is_ok_and(|link| link.to_string_lossy().starts_with("user:["));
     open_files.flatten().flatten().map(|entry| entry.path()).filter(is_it).find_map(|path| File::open(path).ok())
+}
+
+/// Whether this machine has a route, other than the default one, into the /16 range of an address. `routes` has the contents of
+/// `/proc/net/route`.
+fn is_routed(address: Ipv4Addr, routes: &str) -> bool {
+    let overlaps = |line: &str| {
+        let columns: Vec<&str> = line.split_ascii_whitespace().collect();
+        // The kernel writes addresses in the byte order of this machine.
+        let number = |at: usize| Some(u32::from_be(u32::from_str_radix(columns.get(at)?, 16).ok()?));
+        let destination = number(1)?;
+        let mask = number(7)?;
+        Some(mask != 0 && (address.to_bits() ^ destination) & mask & 0xffff_0000 == 0)
+    };
+    routes.lines().skip(1).any(|line| overlaps(line) == Some(true))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_is_routed_if_a_route_other_than_the_default_overlaps_it() {
+        for (route, expected) in [
+            ("eth0 00000000 0100A8C0 0003 0 0 0 00000000 0 0 0", false),
+            ("x 00004E0A 0 1 0 0 0 0000FFFF 0 0 0", false),
+            ("x 00004D0A 0 1 0 0 0 0000FFFF 0 0 0", true),
+            ("x 00034D0A 0 1 0 0 0 00FFFFFF 0 0 0", true),
+            ("x 0000000A 0 1 0 0 0 000000FF 0 0 0", true),
+        ] {
+            assert_eq!(is_routed(Ipv4Addr::new(10, 77, 0, 0), &format!("Iface\n{route}\n")), expected, "{route}");
+        }
+    }
 }

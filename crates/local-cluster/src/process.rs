@@ -77,8 +77,8 @@ pub fn server_arguments(
 }
 
 /// The arguments of an agent: `agent --name n1 --data-dir DIR --cluster-id HEX --boot-id HEX --machine-id HEX
-/// --storage-root DIR --service-proxy shared [--images FILE] --routes FILE`, with `--service-proxy node --pod-cidr
-/// RANGE` for a node with a network of its own, or `--pod-cidr RANGE --network-dir DIR` if each pod has one.
+/// --storage-root DIR --service-proxy shared [--images FILE] --routes FILE`, with `--pod-cidr RANGE --network-dir DIR`
+/// if each pod has a network of its own.
 ///
 /// The routes are the proxies that lead from this agent to each server.
 pub fn agent_arguments(layout: &Layout, file: &ClusterFile, name: ProcessName) -> anyhow::Result<Vec<OsString>> {
@@ -90,14 +90,8 @@ pub fn agent_arguments(layout: &Layout, file: &ClusterFile, name: ProcessName) -
     arguments.flag("--boot-id", &node.boot_id);
     arguments.flag("--machine-id", &node.machine_id);
     arguments.flag("--storage-root", layout.storage());
-    match &file.network {
-        // All agents are on this one machine.
-        None => arguments.flag("--service-proxy", "shared"),
-        Some(network) => {
-            arguments.flag("--service-proxy", "node");
-            arguments.flag("--pod-cidr", network.pod_range(name).to_string());
-        }
-    }
+    // All agents are on this one machine.
+    arguments.flag("--service-proxy", "shared");
     if let Some((addresses, number)) = file.pod_networks.zip(name.node_number()) {
         let pods = addresses.pods(number);
         arguments.flag("--pod-cidr", format!("{}/{}", pods.first, pods.bits));
@@ -247,16 +241,13 @@ pub(crate) fn directories_of(file: &ClusterFile) -> Vec<PathBuf> {
     Table::read().processes().filter(has_id).filter_map(data_dir_of).collect()
 }
 
-/// For each node with a running process, the file in `/proc` of that process's network namespace.
-pub(crate) fn networks(layout: &Layout, file: &ClusterFile) -> anyhow::Result<BTreeMap<ProcessName, PathBuf>> {
+/// Whether a process of a pod runs on any node.
+pub(crate) fn has_pods(layout: &Layout, file: &ClusterFile) -> bool {
     let table = Table::read();
-    let of_node = |&name: &ProcessName| {
+    file.nodes.keys().any(|&name| {
         let recorded = recorded(&layout.process_dir(name));
-        let is_marked = |process| is_marked(layout, file, name, process);
-        let process = table.processes().find(|process| recorded.contains(process) || is_marked(*process))?;
-        Some((name, PathBuf::from(format!("/proc/{}/ns/net", process.pid))))
-    };
-    Ok(file.nodes.keys().filter_map(of_node).collect())
+        table.processes().any(|process| recorded.contains(&process) || is_marked(layout, file, name, process))
+    })
 }
 
 /// Kills every process of a node: its agent, its pods' shims, and all that they started. Detaches the mounts of its

@@ -21,7 +21,7 @@ use rustix::process::Signal;
 
 use crate::control::{Control, Request, Response};
 use crate::layout::{ClusterFile, Layout};
-use crate::{Refused, access, neighbours, network, new_cluster, process, procfs};
+use crate::{Refused, access, neighbours, netns, new_cluster, process, procfs};
 
 /// How long servers and agents may take to end in order before they are killed.
 const STOP_MS_MAX: u64 = 3_000;
@@ -216,7 +216,7 @@ pub(crate) fn end_nodes(layout: &Layout, file: &mut ClusterFile) -> anyhow::Resu
         process::kill_node(layout, file, name)?;
         remove_cgroups_of_node(&layout.process_dir(name)).context("removing control groups")?;
     }
-    network::remove(file).context("removing the network of the nodes")?;
+    netns::remove_links(file).context("removing the network of the nodes")?;
     // Mounts do not survive the end of a machine. Those of users stay.
     let nodes: Vec<_> = file.nodes.keys().map(|&name| layout.process_dir(name)).collect();
     release_volumes(layout.root(), &nodes).context("unmounting volumes")?;

@@ -12,7 +12,7 @@ use domain::driver::DRIVER_CEPHFS;
 use domain::object::VolumePhase;
 
 use crate::layout::{ClusterFile, Layout};
-use crate::{Refused, last_state, network, new_cluster};
+use crate::{Refused, last_state, new_cluster};
 
 /// The name of a data directory as an owner of subvolumes. It stays when the directory is renamed, and a copy has another one.
 pub fn subvolume_owner(layout: &Layout) -> anyhow::Result<String> {
@@ -30,11 +30,7 @@ pub(crate) fn mark(layout: &Layout, file: &ClusterFile, ceph: &Path) -> anyhow::
         return Ok(None);
     }
     let owner = subvolume_owner(layout)?;
-    // Ceph may listen there.
-    network::restore_bridge(file).context("making the bridge of the cluster")?;
-    let marked = mark_all(&state, &CephDriver::new(ceph), &owner);
-    network::remove(file).context("removing the bridge of the cluster")?;
-    match marked {
+    match mark_all(&state, &CephDriver::new(ceph), &owner) {
         Ok(()) => Ok(None),
         Err(VolumeError::Ceph { source: CephError::UnknownCommand { .. }, .. }) => Ok(Some(
             "warning: this Ceph keeps no metadata of subvolumes, so a purge of the original would delete those of the copy; remove \

@@ -27,7 +27,7 @@ use crate::launcher::{Launcher, Parts};
 use crate::layout::{ANY_PORT, ClusterFile, Layout};
 use crate::network_choice::{self, NetworkChoice};
 use crate::node_options::{HOST_PROGRAMS_VARIABLE, NodeOptions, boolean_variable};
-use crate::{Refused, data_loss, neighbours, network, new_cluster, process, recovery, shell_word, stop};
+use crate::{Refused, data_loss, neighbours, netns, new_cluster, process, recovery, shell_word, stop};
 
 /// How many servers a new cluster has.
 pub const SERVERS_DEFAULT: u64 = 3;
@@ -321,6 +321,7 @@ fn launch_boxed(options: UpOptions, mut progress: Progress<'_>) -> BoxFuture<'_,
             take_over(&layout, file).await?;
         }
         let lost_servers = check_data(&layout, &options, &mut progress).await?;
+        netns::announce(&layout, &options, &mut progress)?;
         let mut held_ports = BTreeMap::new();
         let mut file = prepare(&layout, &options, &mut held_ports, &mut progress).await?;
         let access = open_access(&layout, &file).await?;
@@ -396,9 +397,7 @@ fn up_detached_boxed(
             Some(_) => check_data(&layout, &options, &mut |_| {}).await?,
             None => check_data(&layout, &options, &mut progress).await?,
         };
-        if options.network == Some(NetworkChoice::Netns) {
-            network::probe()?;
-        }
+        netns::announce(&layout, &options, &mut progress)?;
         mark_subvolumes(&layout, &options, &mut progress).await?;
         drop(lock);
         let executable = match &options.executable {

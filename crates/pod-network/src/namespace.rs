@@ -27,11 +27,6 @@ pub struct Namespace {
 }
 
 impl Namespace {
-    /// Makes a namespace. It has only a loopback device, which is down.
-    pub fn create() -> io::Result<Self> {
-        aside(Self::create_here)
-    }
-
     /// Moves the calling thread into a new namespace.
     pub(crate) fn create_here() -> io::Result<Self> {
         sys::namespaces::unshare(UnshareFlags::NEWNET)?;

@@ -17,10 +17,7 @@ use netlink_packet_core::{
 };
 use netlink_packet_route::address::{AddressAttribute, AddressMessage, AddressScope};
 use netlink_packet_route::link::{InfoData, InfoKind, InfoVeth, LinkAttribute, LinkFlags, LinkInfo, LinkMessage};
-use netlink_packet_route::neighbour::{NeighbourAddress, NeighbourAttribute, NeighbourMessage, NeighbourState};
-use netlink_packet_route::route::{
-    RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteProtocol, RouteScope, RouteType,
-};
+use netlink_packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteProtocol};
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage as Word};
 use rustix::io::Errno;
 use rustix::net::netlink::SocketAddrNetlink;
@@ -36,8 +33,6 @@ const PART_BYTES_MAX: usize = 32 << 10;
 pub(crate) const TABLE_LOCAL: u8 = 255;
 /// The loopback device of every namespace.
 pub(crate) const LOOPBACK: &str = "lo";
-/// A hardware address that no device has, so that packets to it are dropped.
-const NOBODY: [u8; 6] = [0x02, 0, 0, 0, 0, 0];
 
 /// A range of addresses with the same first bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,23 +76,8 @@ impl Netlink {
         self.index_of(name).is_ok()
     }
 
-    /// Makes a bridge with a fixed hardware address, unless it exists.
-    pub fn add_bridge(&self, name: &str, wire: [u8; 6]) -> io::Result<()> {
-        let bridge = vec![
-            LinkAttribute::IfName(name.to_owned()),
-            LinkAttribute::Address(wire.to_vec()),
-            LinkAttribute::LinkInfo(vec![LinkInfo::Kind(InfoKind::Bridge)]),
-        ];
-        unless(Errno::EXIST, self.ask(Word::NewLink(link(0, bridge)), NLM_F_CREATE | NLM_F_EXCL))
-    }
-
-    /// Makes a pair of virtual Ethernet devices: `name` here, and `peer` in another namespace.
-    pub fn add_wire(&self, name: &str, peer: &str, namespace: BorrowedFd<'_>) -> io::Result<()> {
-        self.add_pair(link(0, Vec::new()), name, peer, namespace)
-    }
-
-    /// The same, for routed traffic. Both ends have the same hardware address, so they need no ARP. They carry the largest IP
-    /// packets, so none is split.
+    /// Makes a pair of virtual Ethernet devices for routed traffic: `name` here, and `peer` in another namespace. Both ends have the
+    /// same hardware address, so they need no ARP. They carry the largest IP packets, so none is split.
     pub(crate) fn add_routed_wire(&self, name: &str, peer: &str, namespace: BorrowedFd<'_>) -> io::Result<()> {
         let mut end = link(
             0,
@@ -110,10 +90,6 @@ impl Netlink {
             ],
         );
         (end.header.flags, end.header.change_mask) = (LinkFlags::Noarp, LinkFlags::Noarp);
-        self.add_pair(end, name, peer, namespace)
-    }
-
-    fn add_pair(&self, end: LinkMessage, name: &str, peer: &str, namespace: BorrowedFd<'_>) -> io::Result<()> {
         let (mut here, mut there) = (end.clone(), end);
         there
             .attributes
@@ -126,12 +102,6 @@ impl Netlink {
             ]),
         ]);
         self.ask(Word::NewLink(here), NLM_F_CREATE | NLM_F_EXCL)
-    }
-
-    pub fn join(&self, name: &str, bridge: &str) -> io::Result<()> {
-        let bridge = self.index_of(bridge)?;
-        let joined = link(self.index_of(name)?, vec![LinkAttribute::Controller(bridge)]);
-        self.ask(Word::SetLink(joined), 0)
     }
 
     pub fn set_up(&self, name: &str) -> io::Result<()> {
@@ -181,39 +151,6 @@ impl Netlink {
     /// Makes all addresses of a range local: processes can bind them, and neighbours can reach them.
     pub fn own(&self, range: Prefix) -> io::Result<()> {
         self.add_route(TABLE_LOCAL, range, Way::Local { source: None })
-    }
-
-    /// Adds a neighbour that does not exist: packets to it are lost without an error.
-    pub fn add_nobody(&self, name: &str, address: Ipv4Addr) -> io::Result<()> {
-        let mut message = NeighbourMessage::default();
-        message.header.family = AddressFamily::Inet;
-        message.header.ifindex = self.index_of(name)?;
-        message.header.state = NeighbourState::Permanent;
-        message.attributes = vec![
-            NeighbourAttribute::Destination(NeighbourAddress::Inet(address)),
-            NeighbourAttribute::LinkLayerAddress(NOBODY.to_vec()),
-        ];
-        self.ask(Word::NewNeighbour(message), NLM_F_CREATE | NLM_F_REPLACE)
-    }
-
-    /// Routes a range to a neighbour.
-    pub fn divert(&self, range: Prefix, name: &str, to: Ipv4Addr) -> io::Result<()> {
-        self.ask(Word::NewRoute(self.diversion(range, name, to)?), NLM_F_CREATE | NLM_F_REPLACE)
-    }
-
-    /// Removes that route, if it exists.
-    pub fn undivert(&self, range: Prefix, name: &str, to: Ipv4Addr) -> io::Result<()> {
-        unless(Errno::SRCH, self.ask(Word::DelRoute(self.diversion(range, name, to)?), 0))
-    }
-
-    fn diversion(&self, range: Prefix, name: &str, to: Ipv4Addr) -> io::Result<RouteMessage> {
-        let mut message = route(range);
-        message.attributes.push(RouteAttribute::Oif(self.index_of(name)?));
-        message.header.table = RouteHeader::RT_TABLE_MAIN;
-        message.header.kind = RouteType::Unicast;
-        message.header.scope = RouteScope::Universe;
-        message.attributes.push(RouteAttribute::Gateway(RouteAddress::Inet(to)));
-        Ok(message)
     }
 
     fn index_of(&self, name: &str) -> io::Result<u32> {

@@ -33,10 +33,10 @@ fn a_fault_that_cannot_cut_pods_is_refused_before_anything_is_applied() {
 }
 
 #[test]
-#[ignore = "needs root"]
-fn the_partition_of_a_node_with_its_own_network_touches_its_pods() {
+#[ignore = "needs user namespaces"]
+fn the_partition_of_a_node_touches_its_pods() {
     let place = Cluster::prepared(&[]);
-    let store = STORE.replace("nodes: 2}", "nodes: 2, network: netns}");
+    let store = STORE.replace("nodes: 2}", "nodes: 2, network: pods}");
     place.file(
         "mine.yaml",
         &format!("{store}{}steps: [{{do: fault partition node of pod/store-0 --for 1s}}]", load(HONEST)),

@@ -9,6 +9,7 @@ use crate::harness::{Cluster, PRESENT, SERVERS, SMALL, SMALL_WITHOUT_HOLDS};
 use crate::kubernetes::Kubectl;
 use crate::local::kill_launcher;
 use crate::needs::released_program;
+use crate::network::{CONVERSION, assert_moved_to_pod_network, bridge_of, has_link};
 use crate::nodes::{goes_on, life};
 use crate::other_kinds::deployment;
 use crate::output;
@@ -93,6 +94,29 @@ fn a_cluster_of_the_second_release_is_stopped_and_started_by_this_program() {
 #[ignore = "needs HOLDFAST_RELEASED_2180A53"]
 fn a_cluster_of_the_first_release_is_stopped_and_started_by_this_program() {
     stop_and_start(&first_release(), |_| ());
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED and root"]
+fn a_crashed_cluster_of_the_latest_release_with_netns_starts_with_pods() {
+    crate::needs::root();
+    let mut cluster = Cluster::prepared(&SMALL);
+    cluster.use_program(&latest_release());
+    cluster.ok(&[&["up", "--detach", "--network=netns", "--data-dir", &cluster.data_dir()], &SMALL[..]].concat());
+    cluster.apply(&cluster.file("web.yaml", &writers(1)));
+    cluster.wait_ready(&["web-0"]);
+    let (uid, process) = life(&cluster, "web-0");
+    cluster.wait_written("data-web-0", &uid);
+    let bridge = bridge_of(&cluster);
+    let links = [format!("{bridge}n1"), bridge];
+    assert!(links.iter().all(|link| has_link(link)));
+
+    kill_launcher(&cluster);
+    cluster.use_program(Path::new(PRESENT));
+    let said = cluster.try_up();
+    assert!(said.code == Some(0) && said.stderr.contains(CONVERSION), "{said:#?}");
+    assert!(!procs::is_running(process) && !links.iter().any(|link| has_link(link)));
+    assert_moved_to_pod_network(&cluster, &uid);
 }
 
 fn deployments_are_served(cluster: &Cluster) {

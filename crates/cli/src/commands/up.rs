@@ -9,11 +9,12 @@ mod pod_runtime;
 mod replacement;
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use api::cluster_file;
 use api::manifest::Object;
+use clap::builder::{EnumValueParser, PossibleValue, TypedValueParser};
 use clap::{Args, ValueEnum};
 use client::objects::{self, ApplyOptions};
 use client::{Client, ClusterAddress, Resource};
@@ -82,7 +83,7 @@ pub struct Up {
     #[command(flatten)]
     pub privileged: PrivilegedFlag,
     /// Network of the pods [default: as at the last start, or auto].
-    #[arg(long, value_enum)]
+    #[arg(long, value_parser = NetworkParser)]
     network: Option<Network>,
     /// Default storage class [default: as at the last start, or standard].
     #[arg(long, value_name = "CLASS", value_enum)]
@@ -176,8 +177,31 @@ pub enum Network {
     /// All nodes share the host's network. Pods have loopback addresses. If two programs listen on the same port of all
     /// addresses, the second fails.
     Host,
-    /// Each node has its own network namespace with addresses for its pods. Needs root.
-    Netns,
+}
+
+/// Parses a [`Network`], and names the replacement of `netns`.
+#[derive(Clone, Copy, Debug)]
+pub struct NetworkParser;
+
+impl TypedValueParser for NetworkParser {
+    type Value = Network;
+
+    fn parse_ref(
+        &self,
+        command: &clap::Command,
+        arg: Option<&clap::Arg>,
+        value: &OsStr,
+    ) -> Result<Network, clap::Error> {
+        if value == "netns" {
+            let message = "the network netns was removed: use --network=pods, which also partitions nodes";
+            return Err(command.clone().error(clap::error::ErrorKind::InvalidValue, message));
+        }
+        EnumValueParser::new().parse_ref(command, arg, value)
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        Some(Box::new(Network::value_variants().iter().filter_map(ValueEnum::to_possible_value)))
+    }
 }
 
 impl From<Network> for NetworkChoice {
@@ -186,7 +210,6 @@ impl From<Network> for NetworkChoice {
             Network::Auto => Self::Auto,
             Network::Pods => Self::Pods,
             Network::Host => Self::Host,
-            Network::Netns => Self::Netns,
         }
     }
 }

@@ -533,10 +533,7 @@ rest: 3s
             ("cluster: {servers: true}", "cluster: servers: expected a single value, as in `servers: COUNT`"),
             ("cluster: {zones: {a: b}}", "cluster: zones: expected a value or a list of values"),
             ("cluster: {stand-in: x}", "cluster: stand-in: expected true or false"),
-            (
-                "cluster: {network: wide}",
-                "cluster: network: invalid value 'wide': expected one of auto, pods, host, netns",
-            ),
+            ("cluster: {network: wide}", "cluster: network: invalid value 'wide': expected one of auto, pods, host"),
         ] {
             let error = parse(text, "data").unwrap_err();
             assert!(error.starts_with(expected), "{text}: {error}");

@@ -59,6 +59,8 @@ impl OwnOptions {
                     Value::String(file) if ["images", "ceph", "show"].contains(&name.as_str()) => {
                         Some(format!("--{name}={}", dir.join(file).display()))
                     }
+                    // A stored scenario may name this former network.
+                    Value::String(text) if name == "network" && text == "netns" => Some("--network=pods".to_owned()),
                     Value::String(text) => Some(format!("--{name}={text}")),
                     other => Some(format!("--{name}={other}")),
                 });
@@ -163,6 +165,13 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_stored_scenario_with_the_network_netns_gets_pods() {
+        let given = [("network".to_owned(), json!("netns"))].into();
+        let own = OwnOptions::read(given, |value| value, Path::new("")).unwrap();
+        assert_eq!(own.up.options(Path::new("")).network, Some(local_cluster::NetworkChoice::Pods));
     }
 
     #[test]

@@ -4,12 +4,10 @@ use std::io;
 
 use anyhow::Context as _;
 use faults::{Endpoint, Fault, FaultKind, ProcessName};
-use pod_network::faults::Harm;
 use pod_network::hits::HitRecorder;
 
 use super::Launcher;
 use crate::Refused;
-use crate::network::End;
 
 const DNS_PORT: u16 = 53;
 
@@ -26,31 +24,23 @@ impl Launcher {
         check_dns_port(kind)?;
         // A split cuts those links that there are.
         for links in kind.on_links().iter().filter(|_| !matches!(kind, FaultKind::Split { .. })) {
-            links.others.iter().try_for_each(|other| self.check_way(&links.target, other, links.harm == Harm::Cut))?;
+            links.others.iter().try_for_each(|other| self.check_way(&links.target, other))?;
         }
         Ok(())
     }
 
     /// Refuses a fault between two ends that have no link on which it could be imposed.
-    fn check_way(&self, target: &Endpoint, other: &Endpoint, is_cut: bool) -> Result<(), Refused> {
+    fn check_way(&self, target: &Endpoint, other: &Endpoint) -> Result<(), Refused> {
         let refused = Refused::new(format!("no link between {target} and {other}"));
         let is_server = |end: &Endpoint| matches!(end.process(), Some(ProcessName::Server(_)));
         if target == other || is_server(target) || is_server(other) {
             let has_proxy = target != other && target.process().and(other.process()).is_some();
             return if has_proxy { Ok(()) } else { Err(refused) };
         }
-        match (&self.parts.pod_networks, &self.network) {
-            (Some(_), _) => Ok(()),
-            (None, Some(_)) if is_cut => Ok(()),
-            (None, Some(_)) => {
-                let text =
-                    format!("the link between {target} and {other} can be cut but not delayed, and loses no packets");
-                Err(Refused::new(text).hint(format!("holdfast fault partition {target} --from {other}")))
-            }
-            (None, None) => {
-                Err(refused.hint("nodes have links to each other only after `holdfast up --network=pods` or `holdfast up --network=netns`"))
-            }
+        if self.parts.pod_networks.is_none() {
+            return Err(refused.hint("nodes have links to each other only after `holdfast up --network=pods`"));
         }
+        Ok(())
     }
 
     pub(super) fn reset_links(&self, target: ProcessName) {
@@ -88,7 +78,7 @@ impl Launcher {
         self.faults.between(from, to).iter().map(|fault| HitRecorder::new(&networks.directory, fault)).collect()
     }
 
-    pub(super) fn impose_on_links(&mut self) -> anyhow::Result<()> {
+    pub(super) fn impose_on_links(&self) -> anyhow::Result<()> {
         for (&(from, to), link) in &self.links {
             link.set_recorders(self.hit_recorders(from, to), self.hit_recorders(to, from));
             link.set(self.faults.effects_on_link(from, to));
@@ -96,11 +86,7 @@ impl Launcher {
         if let Some(networks) = &self.parts.pod_networks {
             networks.directory.set_faults(&self.faults.of_pods()).context("changing the networks of the pods")?;
         }
-        let Some(network) = &mut self.network else { return Ok(()) };
-        let ends: Vec<End> = network.ends().collect();
-        let ways = ends.iter().flat_map(|from| ends.iter().map(move |to| (*from, *to)));
-        let cut = ways.filter(|(from, to)| self.faults.is_cut(*from, *to)).collect();
-        network.set_cuts(&cut).context("changing the network of the nodes")
+        Ok(())
     }
 }
 

@@ -14,6 +14,7 @@ enum Old {
     Alive,
     /// Its client stands still.
     Frozen,
+    /// Its client runs, and reaches Ceph no more.
     CutOff,
     /// It is cut off, and its writers are killed with their data in the cache.
     Killed,
@@ -48,6 +49,35 @@ fn knows_its_block(client: i32) -> bool {
     Said::from(asked.expect("ceph starts")).stdout.contains("\"blocklisted\": true")
 }
 
+/// Drops the packets of a client's connections to Ceph while it exists. Mounts use the machine's network, which no fault cuts.
+struct Cut {
+    table: String,
+}
+
+impl Cut {
+    fn new(client: i32) -> Self {
+        let sockets = Said::from(Command::new("ss").arg("-Htnp").output_in_time().unwrap()).stdout;
+        let mut pairs = Vec::new();
+        for line in sockets.lines().filter(|line| line.contains(&format!("pid={client},"))) {
+            let port = |column| line.split_whitespace().nth(column).unwrap().rsplit_once(':').unwrap().1;
+            pairs.extend([format!("{} . {}", port(3), port(4)), format!("{} . {}", port(4), port(3))]);
+        }
+        let table = format!("holdfast-test-{client}");
+        let rule = format!("iif lo tcp sport . tcp dport {{ {} }} drop", pairs.join(", "));
+        let script = format!("table ip {table} {{ chain input {{ type filter hook input priority 0; {rule}; }}; }}");
+        let said = Said::from(Command::new("nft").arg(script).output_in_time().unwrap());
+        assert_eq!(said.code, Some(0), "{said:#?}");
+        Self { table }
+    }
+}
+
+impl Drop for Cut {
+    fn drop(&mut self) {
+        // A table that remains lets the trial fail, because its client never comes back.
+        let _ = Command::new("nft").args(["delete", "table", "ip", &self.table]).status_in_time();
+    }
+}
+
 fn trial(cluster: &Cluster, old: Old, exit: Exit) {
     let (uid, node) = (cluster.uid("db-0"), cluster.node_of("db-0"));
     let (notes, client) = (cluster.path(&node).join("host-paths/notes"), clients(cluster, &node)[0]);
@@ -57,11 +87,10 @@ fn trial(cluster: &Cluster, old: Old, exit: Exit) {
     let process = cluster.process_of("db-0");
 
     ok(cluster, &format!("fault pause {node}"));
-    match old {
-        Old::Alive => {}
-        Old::Frozen => send(client, Signal::STOP),
-        Old::CutOff | Old::Killed => drop(ok(cluster, &format!("fault partition {node}"))),
+    if old == Old::Frozen {
+        send(client, Signal::STOP);
     }
+    let cut = matches!(old, Old::CutOff | Old::Killed).then(|| Cut::new(client));
     if old == Old::Killed {
         send(process, Signal::KILL);
     }
@@ -77,7 +106,10 @@ fn trial(cluster: &Cluster, old: Old, exit: Exit) {
     cluster.wait("the successor has written", || cluster.is_replaced("db-0", &uid));
     let (successor, found) = (cluster.uid("db-0"), shell_ok(cluster, "db-0", "cat /tmp/found"));
 
-    ok(cluster, "fault heal");
+    if cut.is_some() && exit != Exit::Restart {
+        assert!(!knows_its_block(client), "{old:?} {exit:?}: the old client was not cut off");
+    }
+    drop(cut);
     if exit != Exit::Restart {
         send(client, Signal::CONT);
         cluster.wait("the old client has come back to Ceph", || knows_its_block(client));
@@ -106,19 +138,21 @@ fn trial(cluster: &Cluster, old: Old, exit: Exit) {
 
 /// Each round has twelve trials. `HOLDFAST_FENCE_ROUNDS` asks for more than one.
 #[test]
-#[ignore = "needs root, FUSE, Ceph and python3"]
+#[ignore = "needs root, FUSE, Ceph, nft, ss and python3"]
 fn no_old_byte_comes_after_a_new_one_and_no_synced_record_is_lost() {
     needs::file("/usr/bin/python3");
-    let ceph = Ceph::prepared();
-    let cluster = ceph.cluster(&["--nodes=2", "--network=netns"]);
-    // Ceph is on the bridge of the nodes, so a partition cuts a node off from it, too.
-    ceph.listen(&cluster.description()["network"].as_str().unwrap().replace(".0.0", ".0.254"));
+    needs::program("nft");
+    needs::program("ss");
+    let ceph = Ceph::start();
+    // A client would replace a silent connection to the monitor, and so get around a cut.
+    ceph.ok("config set client mon_client_ping_timeout 0");
+    let cluster = ceph.cluster(&["--nodes=2", "--network=pods"]);
     cluster.file("writer.py", include_str!("writer.py"));
     ok(&cluster, "create configmap writer --from-file=writer.py");
     apply(&cluster, &writers());
     cluster.wait_ready(&["db-0"]);
     for _ in 0..std::env::var("HOLDFAST_FENCE_ROUNDS").map_or(1, |count| count.parse().unwrap()) {
-        for old in [Old::Alive, Old::Frozen, Old::CutOff, Old::Killed] {
+        for old in [Old::CutOff, Old::Killed, Old::Alive, Old::Frozen] {
             for exit in [Exit::ForceDelete, Exit::RemoveNode, Exit::Restart] {
                 trial(&cluster, old, exit);
             }

@@ -48,19 +48,13 @@ impl Ceph {
 
     fn start() -> Self {
         let ceph = Self::prepared();
-        ceph.listen("127.0.0.1");
+        ceph.listen();
         ceph
     }
 
-    fn listen(&self, address: &str) {
+    fn listen(&self) {
         let port = free_port();
-        let said = Said::from(
-            self.script("up")
-                .env("ADDRESS", address)
-                .env("PORT", port.to_string())
-                .output_in_time()
-                .expect("bash starts"),
-        );
+        let said = Said::from(self.script("up").env("PORT", port.to_string()).output_in_time().expect("bash starts"));
         assert_eq!(said.code, Some(0), "{said:#?}");
         let keyring = fs::metadata(self.dir.path().join("ceph.client.holdfast.keyring")).expect("the script writes it");
         assert_eq!(keyring.mode() & 0o777, 0o600);

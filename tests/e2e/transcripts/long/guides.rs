@@ -121,15 +121,14 @@ fn backups() {
 }
 
 #[test]
-#[ignore = "needs bash, ip, root, FUSE and Ceph"]
+#[ignore = "needs bash, root, FUSE and Ceph"]
 fn ceph() {
     needs::root();
-    let mut terminal = terminal(&["ceph-mon", "ceph-fuse", "ip"]);
+    let mut terminal = terminal(&["ceph-mon", "ceph-fuse"]);
     terminal.cleanup =
         Some("set +e; holdfast down --purge --data-dir .holdfast; cluster-config/ceph/small-ceph.sh down ceph");
-    let bridge = r#"$(sed -n 's/.*"network": *"\([0-9.]*\)\.0".*/\1.254/p' .holdfast/cluster.json)"#;
     terminal.ok(&format!("export PORT={}", free_port()));
-    terminal.follow_guide("ceph", &[("/var/lib/small-ceph", "$PWD/ceph"), ("10.77.0.254", bridge)]);
+    terminal.follow_guide("ceph", &[("/var/lib/small-ceph", "$PWD/ceph")]);
     terminal.ok("test ! -e .holdfast && test ! -e ceph");
 }
 

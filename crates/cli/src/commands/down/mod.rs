@@ -74,10 +74,9 @@ pub fn purge(data_dir: &Path) -> BoxFuture<'_, Result<Stopped, CliError>> {
         let on_ceph = found.as_ref().and_then(|(file, layout)| Some((layout, file, file.ceph.as_ref()?)));
         let Some((layout, file, ceph)) = on_ceph else { return Ok(local_cluster::down(data_dir, true).await?) };
         let stopped = local_cluster::down(data_dir, false).await?;
-        let removed = tokio::task::block_in_place(|| subvolumes::remove(layout, file, ceph));
-        // The bridge goes again in any case.
-        local_cluster::down(data_dir, removed.is_ok()).await?;
-        removed.map(|()| stopped)
+        tokio::task::block_in_place(|| subvolumes::remove(layout, file, ceph))?;
+        local_cluster::down(data_dir, true).await?;
+        Ok(stopped)
     })
 }
 

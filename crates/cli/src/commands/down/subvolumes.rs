@@ -16,7 +16,7 @@ const TRIES_MAX: u32 = 6;
 const DATA_LOST: &str = "too many servers have lost their data";
 
 /// Deletes those that the cluster has provisioned, and that a claim has or had under the policy `Delete`, unless a moved copy has taken
-/// them over. Lists the others. The cluster must be stopped. Its bridge is made again, because Ceph may listen there.
+/// them over. Lists the others. The cluster must be stopped.
 ///
 /// All are only listed if this directory is a copy, whose original may have moved, or if its state may lack a later policy.
 pub(super) fn remove(layout: &Layout, file: &ClusterFile, ceph: &Path) -> Result<(), CliError> {
@@ -29,11 +29,6 @@ pub(super) fn remove(layout: &Layout, file: &ClusterFile, ceph: &Path) -> Result
     let as_copy = |other: &Path| format!("this is a copy of the cluster that was last started in {}", other.display());
     let doubt = file.copied_from(layout).map(as_copy).or_else(|| (!is_whole).then(|| DATA_LOST.to_owned()));
     let (driver, obstacle) = (CephDriver::new(ceph), doubt.or_else(|| CephDriver::check_machine(ceph).err()));
-    if obstacle.is_none() {
-        local_cluster::restore_bridge(file).map_err(|error| {
-            CliError::refused(format!("the cluster is stopped, and its data is kept: making its bridge: {error}"))
-        })?;
-    }
     let owner = local_cluster::subvolume_owner(layout)?;
     let (mut errors, mut may_ask) = (Vec::new(), obstacle.is_none());
     for volume in state.volumes.values().filter(|volume| volume.spec.driver.as_str() == DRIVER_CEPHFS) {

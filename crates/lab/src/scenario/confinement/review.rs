@@ -125,7 +125,7 @@ impl<'a> Review<'a> {
         }
         match options.network {
             None | Some(NetworkChoice::Auto | NetworkChoice::Pods) => {}
-            Some(NetworkChoice::Host | NetworkChoice::Netns) => {
+            Some(NetworkChoice::Host) => {
                 self.outside.push("cluster: network: pods have no networks of their own".to_owned());
             }
         }
