@@ -5,7 +5,6 @@
 use std::ffi::OsString;
 use std::fs::{self, Permissions};
 use std::io;
-use std::os::fd::AsFd as _;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
@@ -14,7 +13,6 @@ use access::{Authority, Grant, Role, Token, owner_token, private_file};
 use anyhow::Context as _;
 use faults::ProcessName;
 use rustix::process::geteuid;
-use tokio::net::TcpStream;
 
 use crate::Refused;
 use crate::data_loss::Survey;
@@ -45,14 +43,6 @@ pub(crate) fn let_sudo_user_in(data_dir: &Path) -> io::Result<()> {
         return Ok(());
     }
     fs::set_permissions(data_dir, Permissions::from_mode(mode & 0o7777))
-}
-
-/// Whether another user of this machine has opened a connection.
-pub(crate) fn is_of_another_user(connection: &TcpStream) -> bool {
-    match same_machine::user_at(connection.as_fd()) {
-        Ok(Some(user)) => user != ROOT && !trusted_users().contains(&user),
-        Ok(None) | Err(_) => connection.peer_addr().map_or(true, |address| address.ip().is_loopback()),
-    }
 }
 
 /// Refuses a command of a user to whom the cluster does not belong.

@@ -36,7 +36,7 @@ const FAREWELL_MS_MAX: u64 = 500;
 /// The pause after a failure to accept a connection, which would repeat at once.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// A request to the launcher.
+/// A request to the launcher. During an upgrade from 0.6.0, either side may be of that version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
 pub enum Request {
@@ -103,14 +103,14 @@ pub enum Request {
         /// It ends by itself after this time.
         for_ms: Option<u64>,
     },
-    /// Kills containers, which restart at once. In [`Request::Begin`], an earlier launcher would ignore the option.
+    /// Kills containers, which restart at once.
     CrashWithoutBackoff {
         /// The pod.
         target: Endpoint,
         /// Only this container.
         container: Option<String>,
     },
-    /// A power loss that keeps some unsynced sectors. Earlier launchers would ignore a further field of [`Self::PowerLoss`].
+    /// A power loss that keeps some unsynced sectors.
     TornPowerLoss {
         /// The nodes.
         targets: Vec<ProcessName>,
@@ -222,7 +222,7 @@ impl Request {
         Ok(injection.effects(namespace, resolve)?.into_iter().map(request).collect())
     }
 
-    /// The request that begins a fault. Launchers of earlier versions know it, if they know the fault.
+    /// The request that begins a fault.
     pub fn begin(fault: FaultKind, for_ms: Option<u64>) -> Self {
         match (fault, for_ms) {
             (FaultKind::Partition { target, from, direction }, _) => {
@@ -647,7 +647,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_crash_without_backoff_needs_a_new_launcher() {
+    fn a_crash_without_backoff_has_a_request_of_its_own() {
         let crash = |no_backoff| FaultKind::Crash { target: Endpoint::of_pod("a/b"), container: None, no_backoff };
         for (no_backoff, ask) in [(false, "begin"), (true, "crash_without_backoff")] {
             let sent = serde_json::to_value(Request::begin(crash(no_backoff), None)).unwrap();

@@ -23,9 +23,7 @@ const SOCKETS_MAX: usize = 64;
 #[derive(Debug)]
 pub struct HeldPort {
     address: SocketAddr,
-    /// The first socket, and the one that was added because the first did not keep other users out.
-    sockets: Vec<TcpSocket>,
-    is_firm: bool,
+    socket: TcpSocket,
 }
 
 impl HeldPort {
@@ -33,12 +31,10 @@ impl HeldPort {
     pub fn take(wanted: SocketAddr) -> io::Result<Self> {
         let wanted = SocketAddr::from((Ipv4Addr::LOCALHOST, wanted.port()));
         let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        Self::bind(wanted, false)
-            // For a minute after its end, connections of a server of version 0.1.0 refuse any other hold.
-            .or_else(|_| Self::bind(wanted, true))
-            .ok()
-            .filter(|port| wanted == any || !port.is_served())
-            .map_or_else(|| Self::bind(any, false), Ok)
+        match Self::beside(wanted) {
+            Ok(port) if wanted == any || !port.is_served() => Ok(port),
+            Ok(_) | Err(_) => Self::beside(any),
+        }
     }
 
     /// Whether a process listens here. Another cluster of this user may have got the port while nobody held it, and shares it.
@@ -48,31 +44,14 @@ impl HeldPort {
 
     /// Holds exactly this port. A program of the same user may listen there already, if it knows held ports.
     pub(crate) fn beside(address: SocketAddr) -> io::Result<Self> {
-        Self::bind(address, false)
-    }
-
-    fn bind(address: SocketAddr, is_open: bool) -> io::Result<Self> {
         let socket = shared_socket()?;
-        socket.set_reuseaddr(is_open)?;
         socket.bind(address)?;
-        Ok(Self { address: socket.local_addr()?, sockets: vec![socket], is_firm: !is_open })
+        Ok(Self { address: socket.local_addr()?, socket })
     }
 
     /// The address of the port.
     pub fn address(&self) -> SocketAddr {
         self.address
-    }
-
-    /// Lets programs listen that do not know held ports, of any user; or ends that.
-    pub(crate) fn open(&mut self, is_open: bool) -> io::Result<()> {
-        if !self.is_firm
-            && !is_open
-            && let Ok(firm) = Self::bind(self.address, false)
-        {
-            self.sockets.extend(firm.sockets);
-            self.is_firm = true;
-        }
-        self.sockets.iter().try_for_each(|socket| socket.set_reuseaddr(is_open || !self.is_firm))
     }
 }
 
@@ -92,14 +71,11 @@ pub(crate) fn listen() -> io::Result<TcpListener> {
 /// Makes a standard input that holds ports for as long as a process has it, even after this launcher was killed.
 ///
 /// The process does not read it, and needs not know of it: the sockets are sent to it in a message, and the kernel keeps them
-/// open while the message waits. The process gets the sockets of `ports` themselves, so that [`HeldPort::open`] still opens
-/// these ports; for the proxies, it gets sockets beside theirs.
+/// open while the message waits. The process gets the sockets of `ports` themselves; for the proxies, it gets sockets beside theirs.
 pub(crate) fn holding_input(proxies: impl IntoIterator<Item = SocketAddr>, ports: &[&HeldPort]) -> io::Result<OwnedFd> {
     let beside: Vec<HeldPort> = proxies.into_iter().map(HeldPort::beside).collect::<io::Result<_>>()?;
-    let mut sockets: Vec<BorrowedFd<'_>> = Vec::new();
-    for port in beside.iter().chain(ports.iter().copied()) {
-        sockets.extend(port.sockets.iter().map(|socket| socket.as_fd()));
-    }
+    let sockets: Vec<BorrowedFd<'_>> =
+        beside.iter().chain(ports.iter().copied()).map(|port| port.socket.as_fd()).collect();
     let (sender, input) = socketpair(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
     for sockets in sockets.chunks(SOCKETS_MAX) {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(SOCKETS_MAX))];
@@ -132,7 +108,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_held_port_is_only_for_those_that_share_it() {
-        let mut held = HeldPort::take(ANY).unwrap();
+        let held = HeldPort::take(ANY).unwrap();
         let address = held.address();
         assert!(listen_as_others(address).is_err());
         let server = listen_beside(address).unwrap();
@@ -140,14 +116,10 @@ mod tests {
         drop(server);
         assert!(tokio::net::TcpStream::connect(address).await.is_err(), "clients do not wait");
 
-        held.open(true).unwrap();
-        let older = listen_as_others(address).unwrap();
-        assert!(listen_as_others(address).is_err());
-        assert_ne!(HeldPort::take(address).unwrap().address(), address, "a port where somebody listens is not free");
-        drop(older);
-        held.open(false).unwrap();
-        assert!(listen_as_others(address).is_err());
         drop(held);
+        let other = listen_as_others(address).unwrap();
+        assert_ne!(HeldPort::take(address).unwrap().address(), address, "a port where somebody listens is not free");
+        drop(other);
         assert_eq!(HeldPort::take(address).unwrap().address(), address);
     }
 
@@ -168,22 +140,10 @@ mod tests {
         drop(input);
         drop(listen_as_others(address).unwrap());
 
-        let mut port = HeldPort::take(ANY).unwrap();
+        let port = HeldPort::take(ANY).unwrap();
+        let address = port.address();
         let _input = holding_input([], &[&port]).unwrap();
-        port.open(true).unwrap();
-        drop(listen_as_others(port.address()).unwrap());
-    }
-
-    #[tokio::test]
-    async fn a_port_with_the_last_connections_of_an_old_server_is_held_and_then_for_this_user_alone() {
-        let old = listen_as_others(ANY).unwrap();
-        let address = old.local_addr().unwrap();
-        let client = tokio::net::TcpStream::connect(address).await.unwrap();
-        // The side that closes first keeps the port busy for a while.
-        drop(old.accept().await.unwrap());
-        drop((client, old));
-        let held = HeldPort::take(address).unwrap();
-        assert_eq!((held.address(), held.is_firm), (address, false));
-        drop(listen_beside(address));
+        drop(port);
+        assert!(listen_as_others(address).is_err());
     }
 }

@@ -91,10 +91,6 @@ pub(crate) struct Launcher {
     /// A sentence for the user, if the stable port has changed.
     port_note: Option<String>,
     slots: BTreeMap<ProcessName, Slot>,
-    /// The processes of version 0.1.0.
-    without_token: BTreeSet<ProcessName>,
-    /// The processes that were started after the launcher's program was replaced, and so may be of any release.
-    of_other_program: BTreeSet<ProcessName>,
     faults: Faults,
     record: FaultRecord,
     /// The faults that each process was last told of.
@@ -176,8 +172,6 @@ impl Launcher {
             stable_port,
             port_note,
             slots,
-            without_token: BTreeSet::new(),
-            of_other_program: BTreeSet::new(),
             faults,
             exits,
             exit_sender,
@@ -199,18 +193,18 @@ impl Launcher {
         self.parts.file.names().into_iter().filter(|&name| !is_lost(&self.parts, name)).collect()
     }
 
-    fn arguments(&mut self, name: ProcessName, is_first_release: bool) -> anyhow::Result<Vec<OsString>> {
+    fn arguments(&mut self, name: ProcessName) -> anyhow::Result<Vec<OsString>> {
         let Parts { layout, access, .. } = &mut self.parts;
-        let credentials = if is_first_release { Vec::new() } else { access.arguments(layout, name)? };
+        let credentials = access.arguments(layout, name)?;
         let Parts { layout, file, .. } = &self.parts;
         let (mut arguments, more) = match name {
             ProcessName::Server(id) => {
                 let listen = *file.servers.get(&id).with_context(|| format!("there is no server {name}"))?;
                 let mut arguments = process::server_arguments(layout, file, id, listen, &self.routes(name));
                 // `up` makes the classes once it knows the drivers of the nodes.
-                arguments.extend((!is_first_release).then(|| "--no-storage-classes".into()));
+                arguments.push("--no-storage-classes".into());
                 let is_history = |argument: &OsString| argument.as_encoded_bytes().starts_with(b"--history");
-                if !is_first_release && !self.parts.server_arguments.iter().any(is_history) {
+                if !self.parts.server_arguments.iter().any(is_history) {
                     arguments
                         .push(format!("--history={}", self.parts.history_bytes / file.servers.len() as u64).into());
                 }
@@ -218,7 +212,7 @@ impl Launcher {
             }
             ProcessName::Node(_) => (process::agent_arguments(layout, file, name)?, &self.parts.agent_arguments),
         };
-        if let Some(address) = file.nodes.get(&name).and_then(|node| node.metrics).filter(|_| !is_first_release) {
+        if let Some(address) = file.nodes.get(&name).and_then(|node| node.metrics) {
             arguments.push(format!("--metrics={address}").into());
         }
         arguments.extend(credentials.into_iter().chain(more.iter().cloned()));
@@ -234,33 +228,8 @@ impl Launcher {
         if self.faults.silent.remove(&name) {
             self.impose_on_links()?;
         }
-        let is_first_release = process::is_first_release(&self.parts.executable);
-        let arguments = self.arguments(name, is_first_release)?;
+        let arguments = self.arguments(name)?;
         let Parts { layout, executable, .. } = &self.parts;
-        if is_first_release {
-            self.without_token.insert(name);
-        } else {
-            self.without_token.remove(&name);
-        }
-        if process::is_this_program(executable) {
-            self.of_other_program.remove(&name);
-        } else {
-            self.of_other_program.insert(name);
-        }
-        for ((from, _), link) in &self.links {
-            link.set_lacks_token(self.without_token.contains(from));
-        }
-        if let ProcessName::Server(id) = name
-            && let Some(port) = self.held_ports.get_mut(&id)
-        {
-            port.open(is_first_release).with_context(|| format!("lending {name} its port"))?;
-            if is_first_release {
-                let message = format!(
-                    "every user of this machine can change the cluster while {name} runs version 0.1.0, which asks for no token"
-                );
-                self.notify(Notice::Failed { message });
-            }
-        }
         let (input, instruments, injected) =
             (self.input(name), layout.instruments(name), self.faults.injected_into(name));
         injected.write(&instruments).with_context(|| format!("writing the faults of {name}"))?;
@@ -538,14 +507,7 @@ impl Launcher {
         let Some(slot) = self.slots.get_mut(&name).filter(|slot| slot.process == Some(process)) else { return };
         slot.process = None;
         slot.exit_status = status.as_ref().ok().copied();
-        let is_ending = slot.is_ending;
-        if let ProcessName::Server(id) = name
-            && let Some(port) = self.held_ports.get_mut(&id)
-            && let Err(error) = port.open(false)
-        {
-            self.notify(Notice::Failed { message: format!("holding the port of {name}: {error}") });
-        }
-        if is_ending {
+        if slot.is_ending {
             // The code that ends it updates the cluster file.
             return;
         }

@@ -7,7 +7,6 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,7 +19,7 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
-use crate::{access, held_port};
+use crate::held_port;
 
 /// Beyond this, further connections of a link wait in the listener's backlog.
 const CONNECTIONS_MAX: usize = 512;
@@ -49,8 +48,6 @@ pub struct Link {
     backward: watch::Sender<Effect>,
     /// Forward and backward.
     recorders: [watch::Sender<Vec<HitRecorder>>; 2],
-    /// Whether the process that connects cannot send a token.
-    lacks_token: Arc<AtomicBool>,
     resets: Arc<Notify>,
     task: JoinHandle<()>,
 }
@@ -62,19 +59,12 @@ impl Link {
         let address = listener.local_addr()?;
         let (forward, forward_seen) = watch::channel(Effect::default());
         let (backward, backward_seen) = watch::channel(Effect::default());
-        let lacks_token = Arc::new(AtomicBool::new(false));
         let recorders = [watch::Sender::new(Vec::new()), watch::Sender::new(Vec::new())];
         let hits = recorders.each_ref().map(|sender| Hits(Some(sender.subscribe())));
-        let way = Way {
-            upstream,
-            forward: forward_seen,
-            backward: backward_seen,
-            hits,
-            lacks_token: Arc::clone(&lacks_token),
-        };
+        let way = Way { upstream, forward: forward_seen, backward: backward_seen, hits };
         let resets = Arc::new(Notify::new());
         let task = tokio::spawn(serve(listener, way, Arc::clone(&resets)));
-        Ok(Self { address, forward, backward, recorders, lacks_token, resets, task })
+        Ok(Self { address, forward, backward, recorders, resets, task })
     }
 
     /// The address of the proxy.
@@ -101,12 +91,6 @@ impl Link {
     pub fn reset(&self) {
         self.resets.notify_one();
     }
-
-    /// Says whether the process that connects is too old to send a token. Then new connections have the rights of the
-    /// launcher's user, unless another user of this machine has opened them.
-    pub fn set_lacks_token(&self, lacks_token: bool) {
-        self.lacks_token.store(lacks_token, Ordering::Relaxed);
-    }
 }
 
 impl Drop for Link {
@@ -123,7 +107,6 @@ struct Way {
     backward: watch::Receiver<Effect>,
     /// Forward and backward.
     hits: [Hits; 2],
-    lacks_token: Arc<AtomicBool>,
 }
 
 /// The recorders of one direction of a connection; `None` unless a pod has opened it.
@@ -156,15 +139,13 @@ async fn serve(listener: TcpListener, way: Way, resets: Arc<Notify>) {
 }
 
 async fn carry(dialer: TcpStream, way: Way) {
-    let Way { upstream, mut forward, mut backward, hits, lacks_token } = way;
+    let Way { upstream, mut forward, mut backward, hits } = way;
     // The network daemon connects for pods from this address, which servers and agents do not use for their own calls.
     let is_of_pod = dialer.peer_addr().is_ok_and(|peer| peer.ip() == outbound::SOURCE);
     let [forward_hits, backward_hits] = if is_of_pod { hits } else { [Hits(None), Hits(None)] };
     // A direction that is cut reads nothing, so the handshake counts for both.
     forward_hits.on_packet(false);
     backward_hits.on_packet(false);
-    // Asked before the connection waits: its other end may be gone afterwards.
-    let has_rights = lacks_token.load(Ordering::Relaxed) && !access::is_of_another_user(&dialer);
     // The connecting process has reached the proxy already. The upstream connection is opened only when the link is
     // open.
     tokio::select! {
@@ -172,8 +153,7 @@ async fn carry(dialer: TcpStream, way: Way) {
         // A process that gives up connects again. During a long cut, its closed connections would pile up.
         () = until_hung_up(&dialer) => return,
     }
-    let connected = if has_rights { TcpStream::connect(upstream).await } else { outbound::connect(upstream).await };
-    let Ok(listener) = connected else {
+    let Ok(listener) = outbound::connect(upstream).await else {
         until_open(&mut backward).await;
         return;
     };
@@ -386,14 +366,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_link_has_the_address_of_its_user_only_for_a_process_without_a_token() {
+    async fn a_link_connects_from_the_address_without_rights() {
         let fixture = Fixture::new().await;
-        for (lacks_token, source) in [(false, outbound::SOURCE), (true, Ipv4Addr::LOCALHOST), (false, outbound::SOURCE)]
-        {
-            fixture.link.set_lacks_token(lacks_token);
-            let _dialer = fixture.dial().await;
-            assert_eq!(fixture.accept().await.peer_addr().unwrap().ip(), source);
-        }
+        let _dialer = fixture.dial().await;
+        assert_eq!(fixture.accept().await.peer_addr().unwrap().ip(), outbound::SOURCE);
     }
 
     #[tokio::test]

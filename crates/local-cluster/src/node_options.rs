@@ -137,7 +137,7 @@ fn client_node_flags() -> [String; 3] {
     ]
 }
 
-/// The flag of servers and agents for the profile. The default needs none, so that earlier releases can run in their place.
+/// The flag of servers and agents for the profile. The default needs none.
 pub(crate) fn profile_flag(file: &ClusterFile) -> Option<OsString> {
     (file.profile != Profile::default()).then(|| format!("--profile={}", file.profile.name()).into())
 }

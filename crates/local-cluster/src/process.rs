@@ -160,20 +160,21 @@ pub fn launcher_arguments(layout: &Layout, options: &UpOptions) -> Vec<OsString>
     arguments.0
 }
 
-/// Whether this process runs the file that is at this path now.
-pub(crate) fn is_this_program(executable: &Path) -> bool {
+/// The version of the program that a process runs, if that is a `holdfast` before 0.6.0. This runs that program, so the process
+/// must be one that a launcher has recorded: anybody can imitate a command line.
+pub(crate) fn outdated_version(process: Identity) -> Option<String> {
+    /// The minor number of the oldest version whose running cluster can be taken over.
+    const MINOR_MIN: u32 = 6;
+    // This path leads to the program even after it was replaced.
+    let program = PathBuf::from(format!("/proc/{}/exe", process.pid));
     let identity = |path: &Path| fs::metadata(path).map(|metadata| (metadata.dev(), metadata.ino())).ok();
-    identity(executable) == identity(Path::new("/proc/self/exe"))
-}
-
-/// Whether a program is version 0.1.0, which somebody put in the place of this program to go back to it. It cannot listen on a
-/// port that its launcher [holds](crate::HeldPort), and knows no tokens.
-pub(crate) fn is_first_release(executable: &Path) -> bool {
-    if is_this_program(executable) {
-        return false;
+    if identity(&program) == identity(Path::new("/proc/self/exe")) || !process.is_alive() {
+        return None;
     }
-    let version = StdCommand::new(executable).arg("--version").stdin(Stdio::null()).output();
-    version.is_ok_and(|version| version.stdout.starts_with(b"holdfast 0.1."))
+    let output = StdCommand::new(program).arg("--version").stdin(Stdio::null()).output().ok()?;
+    let version = str::from_utf8(&output.stdout).ok()?.strip_prefix("holdfast ")?.split_whitespace().next()?;
+    let minor: u32 = version.strip_prefix("0.")?.split('.').next()?.parse().ok()?;
+    (minor < MINOR_MIN).then(|| version.to_owned())
 }
 
 /// Starts a process in a group of its own, with its output appended to a log.

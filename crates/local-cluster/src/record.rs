@@ -83,8 +83,8 @@ pub fn recorded_faults(layout: &Layout) -> io::Result<Vec<Fault>> {
 
 /// By the ID of a fault: whether a fault of links has met a packet of a pod's program, or a reset of a pod has broken a connection.
 ///
-/// An ID is absent if that is not known: for other kinds, without networks of pods, and for very old faults. With a launcher or a
-/// network daemon of an earlier release, it is known only for faults of a port. `since_ms` of each fault must be as recorded.
+/// An ID is absent if that is not known: for other kinds, without networks of pods, and for very old faults.
+/// `since_ms` of each fault must be as recorded.
 pub fn hits(layout: &Layout, faults: &[Fault]) -> io::Result<BTreeMap<u64, bool>> {
     let mut hits = BTreeMap::new();
     let directory = match Directory::open(&layout.network()) {
@@ -92,12 +92,10 @@ pub fn hits(layout: &Layout, faults: &[Fault]) -> io::Result<BTreeMap<u64, bool>
         directory => directory?,
     };
     for fault in faults {
-        let links = fault.kind.on_links();
-        if links.is_empty() && !matches!(fault.kind, FaultKind::PodReset { .. }) {
+        if fault.kind.on_links().is_empty() && !matches!(fault.kind, FaultKind::PodReset { .. }) {
             continue;
         }
-        let port = links.first().and_then(|link| link.port);
-        if let Some(has_hit) = directory.has_hit(fault.id, fault.since_ms, port)? {
+        if let Some(has_hit) = directory.has_hit(fault.id, fault.since_ms)? {
             hits.insert(fault.id, has_hit);
         }
     }
@@ -174,7 +172,7 @@ pub fn disk_events(layout: &Layout) -> io::Result<Vec<DiskEvent>> {
 
 /// Records a fact that no server and no agent can see.
 pub fn note(layout: &Layout, fact: &Observation) {
-    // A cluster of an earlier version has no records, and nothing that the caller does depends on them. Without
-    // the end of a boot, the confirmation of a restart counts as an assertion, and warns.
+    // Nothing that the caller does depends on the record. Without the end of a boot, the confirmation of a restart counts as an
+    // assertion, and warns.
     let _ = Record::new(&layout.records().join(WRITER), FACTS).append(fact);
 }

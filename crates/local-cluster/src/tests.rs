@@ -25,7 +25,6 @@ const N1: ProcessName = ProcessName::Node(1);
 
 const STAND_IN: &str = r#"#!/bin/sh
 verb=$1
-[ "$verb" = --version ] && exit
 while [ $# -gt 0 ]; do
     [ "$1" = --data-dir ] && dir=$2
     shift
@@ -493,4 +492,38 @@ async fn damage_to_a_hung_volume_delays_no_other_request() {
     // A launcher that waits for the volume reports a timeout instead.
     let error = response.unwrap_err();
     assert!(refused(&error).message.contains("Not a directory"), "{error:#}");
+}
+
+#[tokio::test]
+async fn running_processes_are_taken_over_only_from_version_0_6_on() {
+    /// A script would not do: the program of its process is the shell.
+    const PROGRAM: &str = r#"#include <stdio.h>
+#include <unistd.h>
+int main(int count, char **words) { if (count == 2) puts("holdfast " VERSION); else sleep(600); return 0; }
+"#;
+    for (version, is_refused) in [("0.5.0", true), ("0.6.0", false), ("0.10.0", false)] {
+        let fixture = Fixture::new();
+        let source = fixture.dir.path().join("old.c");
+        let program = fixture.dir.path().join("old");
+        fs::write(&source, PROGRAM).unwrap();
+        let mut compiler = Command::new("cc");
+        compiler.arg(format!("-DVERSION=\"{version}\"")).arg("-o").args([&program, &source]);
+        assert!(compiler.spawn().unwrap().wait_in_time().unwrap().success());
+        let old = up(UpOptions { executable: Some(program.clone()), ..fixture.options() }, |_| {}).await.unwrap();
+        let server = fixture.status_of(S1).await.process.unwrap();
+        old.abort().await;
+        fs::remove_file(&program).unwrap();
+        let layout = Layout::open(&fixture.data_dir()).unwrap();
+        eventually("the lock is free", || layout.try_lock().unwrap().map(drop));
+
+        if is_refused {
+            let refused: Refused = up(fixture.options(), |_| {}).await.unwrap_err().downcast().unwrap();
+            assert!(refused.message.starts_with("s1 still runs version 0.5.0"), "{refused}");
+            assert!(refused.hint.unwrap().starts_with("stop all with the old program"));
+            assert!(server.is_alive());
+            down(&fixture.data_dir(), false).await.unwrap();
+        }
+        fixture.up().await.down(false).await.unwrap();
+        assert!(!server.is_alive(), "{version}");
+    }
 }

@@ -477,8 +477,29 @@ async fn check_data(
             new_cluster::refuse_copy_on_ceph(layout, &file)?;
         }
         new_cluster::refuse_original_of_running(layout, &file)?;
+        refuse_outdated_processes(layout, &file)?;
     }
     data_loss::find_lost_servers(layout, progress).await
+}
+
+/// Refuses to take over a cluster in which a server or an agent of a version before 0.6.0 still runs.
+fn refuse_outdated_processes(layout: &Layout, file: &ClusterFile) -> anyhow::Result<()> {
+    if file.host_boot_id != processes::boot_id()? {
+        return Ok(());
+    }
+    for (name, &process) in &file.processes {
+        if let Some(version) = process::outdated_version(process) {
+            let text = format!(
+                "{name} still runs version {version}, and only a cluster of 0.6.0 or later can be upgraded while it runs"
+            );
+            let hint = format!(
+                "stop all with the old program (holdfast down --data-dir {}), replace the program, and start again",
+                shell_word(layout.root())
+            );
+            return Err(Refused::new(text).hint(hint).into());
+        }
+    }
+    Ok(())
 }
 
 /// The description of a copy that is to take the volumes on Ceph.

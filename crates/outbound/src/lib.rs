@@ -14,8 +14,7 @@
 //! * webhooks with a `url`. `[::1]` is called from ::1, which gives no rights because the request is not gRPC;
 //! * the service `kubernetes`, the port in `KUBERNETES_SERVICE_PORT`, and the stable port;
 //! * traffic from the network of a pod or a node to the machine;
-//! * the links between the processes of a local cluster, including loads that run at a node. A process of version 0.1.0
-//!   has no token, so its links connect from 127.0.0.1, unless another user has opened the connection;
+//! * the links between the processes of a local cluster, including loads that run at a node;
 //! * image pulls, with their redirects and token services.
 //!
 //! Traffic from the machine to a pod with its own network comes from a subnet that no node uses. The DNS servers may

@@ -30,7 +30,7 @@ pub struct Addresses {
     is_private: bool,
 }
 
-/// Their form in files. Earlier releases know only the first.
+/// Their form in files.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 enum Stored {

@@ -8,7 +8,6 @@
 //! | `launcher`, `daemon` | that process | the descriptors with which it keeps namespaces open |
 //! | `pods/NODE-UID` | the agent | name, address and ports of a pod |
 //! | `hits/ID` | the launcher and the daemon | whether the fault with this number has had a [hit](crate::hits) |
-//! | `port-PORT` | the daemon | a time at which a fault of this port has had a hit; earlier releases know only this file |
 //! | `socket` | the daemon | takes one request on each connection |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,9 +84,6 @@ struct Held {
     boot_id: String,
     process: Identity,
     descriptors: BTreeMap<u8, i32>,
-    /// Whether the process writes to `hits/`. Those of earlier releases do not.
-    #[serde(default)]
-    records_hits: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -96,11 +92,11 @@ pub(crate) enum Request {
     ReadPod(PodKey),
     ListForwards(Ipv4Addr),
     Unplug(u8),
-    /// `id` is the number of the fault. Launchers of earlier releases give none.
+    /// `id` is the number of the fault.
     Reset {
         pod: String,
         process: Identity,
-        id: Option<u64>,
+        id: u64,
     },
 }
 
@@ -147,11 +143,6 @@ impl Directory {
         Ok(files::read_json(&self.path("faults"))?.unwrap_or_default())
     }
 
-    /// Whether the latest daemon, which may have ended, records the hits of all faults.
-    pub(crate) fn daemon_records_hits(&self) -> io::Result<bool> {
-        Ok(read_json_if_whole::<Held>(&self.holder_path(Holder::Daemon))?.is_some_and(|held| held.records_hits))
-    }
-
     /// Replaces or removes the record of a pod.
     pub(crate) fn set_pod(&self, key: PodKey, record: Option<&PodRecord>) -> io::Result<()> {
         match record {
@@ -186,7 +177,7 @@ impl Directory {
 
     /// Resets the connections of the pod `NAMESPACE/NAME`, in which this process runs. `id` is the number of the fault.
     pub fn reset(&self, pod: String, process: Identity, id: u64) -> io::Result<()> {
-        self.ask(&Request::Reset { pod, process, id: Some(id) }).map(drop)
+        self.ask(&Request::Reset { pod, process, id }).map(drop)
     }
 
     /// Removes the wires of all pods of a node. The sockets of killed processes would otherwise close their connections in order.
@@ -198,7 +189,7 @@ impl Directory {
     pub fn hold<'a>(&self, holder: Holder, namespaces: impl Iterator<Item = (u8, BorrowedFd<'a>)>) -> io::Result<()> {
         let process = Identity::of_self().ok_or_else(|| io::Error::other("this process has no entry in /proc"))?;
         let descriptors = namespaces.map(|(key, file)| (key, file.as_raw_fd())).collect();
-        let held = Held { boot_id: processes::boot_id()?, process, descriptors, records_hits: true };
+        let held = Held { boot_id: processes::boot_id()?, process, descriptors };
         write_json_of_boot(&self.holder_path(holder), &held)
     }
 

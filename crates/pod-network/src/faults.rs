@@ -43,7 +43,7 @@ pub struct Fault<P = Party> {
     /// Only the packets of TCP and UDP to or from this port.
     #[serde(default)]
     pub port: Option<u16>,
-    /// The launcher's number of the fault, under which its hits are recorded. Launchers of earlier releases give none.
+    /// The launcher's number of the fault, under which its hits are recorded. The silence of a node without power has none.
     #[serde(default)]
     pub id: Option<u64>,
 }

@@ -11,9 +11,8 @@ use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use container_runtime::files::{self, read_json_if_whole, write_json_of_boot};
+use container_runtime::files;
 
 use crate::directory::Directory;
 use crate::faults::{Fault, Harm};
@@ -29,7 +28,6 @@ const HIT: &str = "+";
 pub struct HitRecorder {
     directory: Arc<Directory>,
     id: Option<u64>,
-    port: Option<u16>,
     needs_drop: bool,
     has_hit: AtomicBool,
 }
@@ -39,7 +37,6 @@ impl HitRecorder {
         Self {
             directory: Arc::clone(directory),
             id: fault.id,
-            port: fault.port,
             needs_drop: matches!(fault.harm, Harm::Loss { .. }),
             has_hit: AtomicBool::new(false),
         }
@@ -53,20 +50,11 @@ impl HitRecorder {
     pub fn on_packet(&self, is_dropped: bool) {
         if (is_dropped || !self.needs_drop)
             && !self.has_hit.swap(true, Ordering::Relaxed)
-            && let Err(error) = self.write()
+            && let Some(id) = self.id
+            && let Err(error) = self.directory.note_hit(id)
         {
-            tracing::warn!(%error, id = ?self.id, "recording the hit of a fault");
+            tracing::warn!(%error, id, "recording the hit of a fault");
         }
-    }
-
-    fn write(&self) -> io::Result<()> {
-        if let Some(id) = self.id {
-            self.directory.note_hit(id)?;
-        }
-        if let Some(port) = self.port {
-            write_json_of_boot(&self.directory.port_path(port), &SystemTime::now())?;
-        }
-        Ok(())
     }
 }
 
@@ -95,8 +83,8 @@ impl Directory {
         }
     }
 
-    /// Whether the fault with this number, beginning and port has had a hit; `None` if that is not known.
-    pub fn has_hit(&self, id: u64, since_ms: u64, port: Option<u16>) -> io::Result<Option<bool>> {
+    /// Whether the fault with this number and beginning has had a hit; `None` if that is not known.
+    pub fn has_hit(&self, id: u64, since_ms: u64) -> io::Result<Option<bool>> {
         let record = match fs::read_to_string(self.hit_path(id)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
             record => record?,
@@ -104,21 +92,11 @@ impl Directory {
         if record == format!("{HIT}{since_ms}") {
             return Ok(Some(true));
         }
-        if record == format!("{NO_HIT}{since_ms}") && self.daemon_records_hits()? {
-            return Ok(Some(false));
-        }
-        // Earlier releases record only a time for each port.
-        let Some(port) = port else { return Ok(None) };
-        let hit_at = read_json_if_whole::<SystemTime>(&self.port_path(port))?;
-        Ok(Some(hit_at.is_some_and(|at| at >= UNIX_EPOCH + Duration::from_millis(since_ms))))
+        Ok((record == format!("{NO_HIT}{since_ms}")).then_some(false))
     }
 
     fn hit_path(&self, id: u64) -> PathBuf {
         self.path(&format!("{HITS}/{id}"))
-    }
-
-    fn port_path(&self, port: u16) -> PathBuf {
-        self.path(&format!("port-{port}"))
     }
 }
 
@@ -127,7 +105,6 @@ pub(crate) mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::directory::Holder;
     use crate::faults::Party;
 
     pub(crate) const SINCE_MS: u64 = 1_000;
@@ -136,7 +113,6 @@ pub(crate) mod tests {
     pub(crate) fn directory() -> (TempDir, Arc<Directory>) {
         let dir = tempfile::tempdir().unwrap();
         let directory = Directory::create(dir.path()).unwrap();
-        directory.hold(Holder::Daemon, std::iter::empty()).unwrap();
         directory.clear_hits().unwrap();
         for id in [1, 2] {
             directory.track_hits(id, SINCE_MS).unwrap();
@@ -154,8 +130,8 @@ pub(crate) mod tests {
     fn a_record_says_nothing_about_a_fault_of_another_launcher() {
         let (_dir, directory) = directory();
         directory.note_hit(1).unwrap();
-        assert_eq!([1, 2].map(|id| directory.has_hit(id, SINCE_MS, None).unwrap()), [Some(true), Some(false)]);
-        assert_eq!([1, 2].map(|id| directory.has_hit(id, SINCE_MS + 1, None).unwrap()), [None, None]);
+        assert_eq!([1, 2].map(|id| directory.has_hit(id, SINCE_MS).unwrap()), [Some(true), Some(false)]);
+        assert_eq!([1, 2].map(|id| directory.has_hit(id, SINCE_MS + 1).unwrap()), [None, None]);
     }
 
     #[test]
@@ -164,22 +140,6 @@ pub(crate) mod tests {
         directory.prune_hits(RECORDS_MAX + 1).unwrap();
         directory.note_hit(1).unwrap();
         assert!(!directory.hit_path(1).exists());
-        assert_eq!([1, 2].map(|id| directory.has_hit(id, SINCE_MS, None).unwrap()), [None, Some(false)]);
-    }
-
-    #[test]
-    fn an_earlier_launcher_or_daemon_yields_only_the_hits_of_ports() {
-        for is_daemon_earlier in [false, true] {
-            let (_dir, directory) = directory();
-            if is_daemon_earlier {
-                let path = directory.path("daemon");
-                fs::write(&path, fs::read_to_string(&path).unwrap().replace(r#","records_hits":true"#, "")).unwrap();
-            } else {
-                directory.clear_hits().unwrap();
-            }
-            HitRecorder::new(&directory, &Fault { id: None, ..fault(1, Harm::Cut, Some(7000)) }).on_packet(true);
-            let hits = [Some(7000), Some(7001), None].map(|port| directory.has_hit(1, SINCE_MS, port).unwrap());
-            assert_eq!(hits, [Some(true), Some(false), None]);
-        }
+        assert_eq!([1, 2].map(|id| directory.has_hit(id, SINCE_MS).unwrap()), [None, Some(false)]);
     }
 }

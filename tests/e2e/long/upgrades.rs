@@ -14,7 +14,7 @@ use crate::nodes::{goes_on, life};
 use crate::other_kinds::deployment;
 use crate::output;
 use crate::procs;
-use crate::sets::{unplaceable, writers};
+use crate::sets::writers;
 
 const PODS: [&str; 3] = ["web-0", "web-1", "web-2"];
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
@@ -152,48 +152,9 @@ fn stop_and_start(released: &Path, check_old_servers: impl Fn(&Cluster)) {
 #[test]
 #[ignore = "needs HOLDFAST_RELEASED and kubectl"]
 fn a_running_cluster_of_the_latest_release_is_upgraded_under_its_pods() {
-    upgrade_process_by_process(&latest_release(), |cluster| assert_eq!(event_level(cluster, "s1"), 5));
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_FB7D8BB3 and kubectl"]
-fn a_running_cluster_of_the_fifth_release_is_upgraded_under_its_pods() {
-    upgrade_process_by_process(&fifth_release(), |cluster| assert_eq!(event_level(cluster, "s1"), 4));
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_7922C12 and kubectl"]
-fn a_running_cluster_of_the_fourth_release_is_upgraded_under_its_pods() {
-    upgrade_process_by_process(&fourth_release(), |cluster| assert_eq!(event_level(cluster, "s1"), 4));
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_02F4C64 and kubectl"]
-fn a_running_cluster_of_the_third_release_is_upgraded_under_its_pods() {
-    upgrade_process_by_process(&third_release(), |cluster| assert_eq!(event_level(cluster, "s1"), 3));
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_74D3860 and kubectl"]
-fn a_running_cluster_of_the_second_release_is_upgraded_under_its_pods() {
-    upgrade_process_by_process(&second_release(), |cluster| assert_eq!(event_level(cluster, "s1"), 1));
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_2180A53 and kubectl"]
-fn a_running_cluster_of_the_first_release_is_upgraded_under_its_pods() {
-    upgrade_process_by_process(&first_release(), |cluster| {
-        assert_eq!(event_level(cluster, "s1"), 0);
-        let status = cluster.ok(&["--cluster", &cluster.address("s1"), "status"]);
-        assert!(status.contains("until every server knows them; missing: s3 (version 0.1.0)"), "{status}");
-    });
-}
-
-/// `check_mixed` is called while only the last server still runs the released program.
-fn upgrade_process_by_process(released: &Path, check_mixed: impl Fn(&Cluster)) {
     let mut cluster = Cluster::prepared(&[]);
     let program = Path::new(&cluster.data_dir()).with_file_name("holdfast");
-    install(released, &program);
+    install(&latest_release(), &program);
     cluster.use_program(&program);
     cluster.up_again();
     cluster.apply(&cluster.file("web.yaml", &writers(3)));
@@ -205,7 +166,7 @@ fn upgrade_process_by_process(released: &Path, check_mixed: impl Fn(&Cluster)) {
     install(Path::new(PRESENT), &program);
     for (count, process) in (1..).zip(SERVERS.into_iter().chain(NODES)) {
         if count == 3 {
-            check_mixed(&cluster);
+            assert_eq!(event_level(&cluster, "s1"), 5, "the last server still runs the released program");
         }
         cluster.ok(&["fault", "restart", process]);
         cluster.ok(&["annotate", "sts/web", "--overwrite", &format!("restarted={count}")]);
@@ -247,21 +208,11 @@ fn event_level(cluster: &Cluster, server: &str) -> u64 {
 #[test]
 #[ignore = "needs HOLDFAST_RELEASED and kubectl"]
 fn workloads_of_the_latest_release_keep_their_pods_in_an_upgrade() {
-    upgrade_with_workloads(&latest_release());
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_FB7D8BB3 and kubectl"]
-fn workloads_of_the_fifth_release_keep_their_pods_in_an_upgrade() {
-    upgrade_with_workloads(&fifth_release());
-}
-
-fn upgrade_with_workloads(released: &Path) {
     const OBJECTS: [&str; 2] =
         [include_str!("../../levels/2/objects.yaml"), include_str!("../../released/02f4c64/objects.yaml")];
     let mut cluster = Cluster::prepared(&[&SMALL[..], &["--runtime=process"]].concat());
     let program = Path::new(&cluster.data_dir()).with_file_name("holdfast");
-    install(released, &program);
+    install(&latest_release(), &program);
     cluster.use_program(&program);
     cluster.up_again();
     cluster.file("objects.yaml", &OBJECTS.join("---\n"));
@@ -290,19 +241,9 @@ fn upgrade_with_workloads(released: &Path) {
 #[test]
 #[ignore = "needs HOLDFAST_RELEASED"]
 fn tokens_and_bare_pods_of_the_latest_release_outlast_an_upgrade() {
-    upgrade_with_tokens_and_a_bare_pod(&latest_release());
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_FB7D8BB3"]
-fn tokens_and_bare_pods_of_the_fifth_release_outlast_an_upgrade() {
-    upgrade_with_tokens_and_a_bare_pod(&fifth_release());
-}
-
-fn upgrade_with_tokens_and_a_bare_pod(released: &Path) {
     let mut cluster = Cluster::prepared(&SMALL);
     let program = Path::new(&cluster.data_dir()).with_file_name("holdfast");
-    install(released, &program);
+    install(&latest_release(), &program);
     cluster.use_program(&program);
     cluster.up_again();
     cluster.ok(&[
@@ -335,19 +276,9 @@ fn upgrade_with_tokens_and_a_bare_pod(released: &Path) {
 #[test]
 #[ignore = "needs HOLDFAST_RELEASED, root and /dev/fuse"]
 fn a_fuse_volume_of_the_latest_release_stays_mounted_in_an_upgrade() {
-    upgrade_with_a_fuse_volume(&latest_release());
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_FB7D8BB3, root and /dev/fuse"]
-fn a_fuse_volume_of_the_fifth_release_stays_mounted_in_an_upgrade() {
-    upgrade_with_a_fuse_volume(&fifth_release());
-}
-
-fn upgrade_with_a_fuse_volume(released: &Path) {
     let mut cluster = Cluster::prepared(&[&SMALL_WITHOUT_HOLDS[..], &["--storage-class=fuse"]].concat());
     let program = Path::new(&cluster.data_dir()).with_file_name("holdfast");
-    install(released, &program);
+    install(&latest_release(), &program);
     cluster.use_program(&program);
     cluster.up_again();
     cluster.apply(&cluster.file("store.yaml", include_str!("../../released/fb7d8bb3/unsynced.yaml")));
@@ -369,63 +300,6 @@ fn upgrade_with_a_fuse_volume(released: &Path) {
     cluster.ok(&["fault", "power-loss", "n1"]);
     cluster.wait("the pod is back", || cluster.is_replaced("store-0", &before.0));
     assert_eq!(shell("cat /data/log").stdout, "before\nafter\n");
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_74D3860"]
-fn kept_fields_that_have_an_effect_now_replace_no_pod() {
-    const POD: &str = "      dnsConfig: {options: [{name: ndots, value: '2'}]}
-      containers: [{name: main, image: pause, terminationMessagePath: /tmp/end, terminationMessagePolicy: FallbackToLogsOnError}]";
-    let mut cluster = Cluster::prepared(&["--servers=1"]);
-    cluster.use_program(&second_release());
-    cluster.up_again();
-    let manifest = cluster.file("db.yaml", &crate::sets::set("db", 1, POD));
-    cluster.apply(&manifest);
-    cluster.wait_ready(&["db-0"]);
-    let before = life(&cluster, "db-0");
-
-    kill_launcher(&cluster);
-    cluster.use_program(Path::new(PRESENT));
-    cluster.up_again();
-    assert!(cluster.apply(&manifest).ends_with("unchanged\n"));
-    cluster.ok(&["rollout", "status", "sts/db"]);
-    assert_eq!(life(&cluster, "db-0"), before);
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_2180A53"]
-fn the_first_release_refuses_data_of_a_higher_event_level_and_loses_nothing() {
-    let released = first_release();
-    let mut cluster = Cluster::prepared(&["--server-argument=--snapshot-entries=20", "--network=host"]);
-    let program = Path::new(&cluster.data_dir()).with_file_name("holdfast");
-    install(Path::new(PRESENT), &program);
-    cluster.use_program(&program);
-    cluster.up_again();
-    cluster.use_program(Path::new(PRESENT));
-    cluster.apply(&cluster.file("set.yaml", &unplaceable("set")));
-    cluster.wait("the event level is raised", || event_level(&cluster, "s3") == NEWEST_LEVEL);
-
-    // Agents can go back. Those of the first release have no token.
-    let has_nodes = |count: u64| cluster.status()["nodesConnected"].as_u64() == Some(count);
-    cluster.ok(&["fault", "kill", "n1"]);
-    cluster.wait("n1 is gone", || has_nodes(2));
-    install(&released, &program);
-    cluster.ok(&["fault", "restart", "n1"]);
-    cluster.wait("n1 is back", || has_nodes(3));
-
-    for refused in ["is not one that this version knows", "reading the state from the snapshot"] {
-        install(&released, &program);
-        cluster.restart_in_vain("s3");
-        let refuses =
-            || cluster.log("s3").split_once(refused).is_some_and(|(_, why)| why.contains("by a newer version"));
-        cluster.wait(&format!("s3 says: {refused}"), refuses);
-        assert!(cluster.log("launcher").contains("while s3 runs version 0.1.0, which asks for no token"));
-        install(Path::new(PRESENT), &program);
-        cluster.ok(&["fault", "restart", "s3"]);
-        // Afterwards, s3 has a snapshot.
-        (1..=30).for_each(|replicas| drop(cluster.ok(&["scale", "sts", "set", &format!("--replicas={replicas}")])));
-        cluster.wait_same_digest();
-    }
 }
 
 #[test]

@@ -24,7 +24,7 @@ impl Launcher {
             | FaultKind::Bridge { .. }
             | FaultKind::Ring { .. }
             | FaultKind::Split { .. } => self.check_links(&kind)?,
-            FaultKind::Disk { target, .. } | FaultKind::Clock { target, .. } => self.check_follows(*target)?,
+            FaultKind::Disk { target, .. } | FaultKind::Clock { target, .. } => self.slot(*target).map(drop)?,
             FaultKind::Cpu { target, .. } => {
                 target.process().into_iter().try_for_each(|name| self.slot(name).map(drop))?
             }

@@ -12,7 +12,7 @@ use container_runtime::cgroups::FormerLimit;
 use container_runtime::container_dir::RunFile;
 use container_runtime::marks;
 use container_runtime::processes::Identity;
-use faults::{Endpoint, Fault, FaultKind, ProcessName};
+use faults::{Endpoint, Fault, FaultKind};
 use rustix::process::Signal;
 use tokio::time::Instant;
 
@@ -53,25 +53,12 @@ impl Scarcity {
 
 impl Launcher {
     pub(super) fn crash(&self, pod: &Endpoint, name: Option<&str>, no_backoff: bool) -> anyhow::Result<()> {
-        let containers = self.running_containers(pod, name)?;
-        if no_backoff {
-            containers.iter().try_for_each(|container| self.check_skips_backoff(&container.node))?;
-        }
-        for container in containers {
+        for container in self.running_containers(pod, name)? {
             if no_backoff {
                 let file = agent::layout::no_backoff_file(&container.dir);
                 std::fs::write(&file, "").with_context(|| format!("writing {}", file.display()))?;
             }
             container.process.signal(Signal::KILL).with_context(|| format!("killing container {}", container.name))?;
-        }
-        Ok(())
-    }
-
-    /// Refuses a node whose agent may be of a release without `--no-backoff`.
-    fn check_skips_backoff(&self, node: &str) -> Result<(), Refused> {
-        if node.parse::<ProcessName>().is_ok_and(|name| self.of_other_program.contains(&name)) {
-            let message = format!("{node} runs another build than its launcher, and may ignore --no-backoff");
-            return Err(Refused::new(message).hint("holdfast down; holdfast up"));
         }
         Ok(())
     }

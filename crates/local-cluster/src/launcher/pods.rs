@@ -17,7 +17,6 @@ use crate::Refused;
 pub(super) struct Container {
     pub(super) pod: Endpoint,
     pub(super) name: String,
-    pub(super) node: String,
     pub(super) dir: PathBuf,
     pub(super) process: Identity,
     pub(super) shim: Identity,
@@ -41,14 +40,14 @@ impl Launcher {
     pub(super) fn containers_of(&self, pods: &[Endpoint]) -> anyhow::Result<Vec<Container>> {
         let mut running = Vec::new();
         for fact in self.facts()? {
-            let Observation::Started { pod, container, node, dir, .. } = fact else { continue };
+            let Observation::Started { pod, container, dir, .. } = fact else { continue };
             let pod = Endpoint::of_pod(&pod);
             if pods.contains(&pod)
                 && let Some(file) = ShimFile::read_of_boot(&dir, &self.parts.file.host_boot_id)
                     .with_context(|| format!("reading {}", dir.display()))?
                 && file.container.is_alive()
             {
-                running.push(Container { pod, name: container, node, dir, process: file.container, shim: file.shim });
+                running.push(Container { pod, name: container, dir, process: file.container, shim: file.shim });
             }
         }
         Ok(running)

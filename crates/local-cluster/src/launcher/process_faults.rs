@@ -33,13 +33,6 @@ impl Launcher {
     }
 
     pub(super) async fn restart(&mut self, target: ProcessName, new_boot: bool) -> anyhow::Result<()> {
-        if target.node_number().is_some()
-            && self.parts.pod_networks.is_some()
-            && process::is_first_release(&self.parts.executable)
-        {
-            let refused = Refused::new("an agent of version 0.1.0 cannot run pods that have networks of their own");
-            return Err(refused.hint("holdfast down; holdfast up").into());
-        }
         self.slot(target)?;
         if new_boot && matches!(target, ProcessName::Server(_)) {
             return Err(Refused::new(format!("--new-boot is only for nodes, and {target} is a server"))
@@ -113,15 +106,6 @@ impl Launcher {
         let is_just_healed = slot.disk_healed_at.is_some_and(|at| at.elapsed() < EXIT_WITHIN);
         let fails_again = matches!(self.faults.injected_into(name).disk, Some(DiskFault::Full | DiskFault::Failing));
         if has_failed && is_just_healed && !fails_again { self.start(name) } else { Ok(()) }
-    }
-
-    /// Refuses a process that would ignore the faults of its disk and its clock.
-    pub(super) fn check_follows(&self, target: ProcessName) -> Result<(), Refused> {
-        self.slot(target)?;
-        if self.without_token.contains(&target) {
-            return Err(Refused::new(format!("{target} runs version 0.1.0, which has no faults of disks and clocks")));
-        }
-        Ok(())
     }
 
     pub(super) fn impose_on_processes(&mut self) -> anyhow::Result<()> {

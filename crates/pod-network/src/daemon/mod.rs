@@ -163,7 +163,7 @@ impl Daemon {
         own.try_for_each(|(_, uid)| router.namespace.netlink().remove_link(&crate::node::link_of(*uid)))
     }
 
-    fn reset(&self, pod: &str, process: Identity, id: Option<u64>) -> io::Result<()> {
+    fn reset(&self, pod: &str, process: Identity, id: u64) -> io::Result<()> {
         if self.pods.values().any(|(record, _)| record.name == pod && record.is_on_node) {
             return Err(io::Error::other("it shares the network of its node"));
         }
@@ -175,7 +175,7 @@ impl Daemon {
         let has_hit = namespace.within(|| sockets::reset_all(prober)).map_err(|error| {
             io::Error::other(format!("{error}; the kernel needs the option CONFIG_INET_DIAG_DESTROY"))
         })?;
-        if has_hit && let Some(id) = id {
+        if has_hit {
             self.directory.note_hit(id)?;
         }
         Ok(())

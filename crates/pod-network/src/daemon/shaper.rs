@@ -354,7 +354,7 @@ mod tests {
         let addresses = Addresses::candidates()[0];
         let table = FaultTable::new(addresses, faults, std::iter::empty(), &directory);
         table.note_hits([addresses.node(1), addresses.node(to)], &[40_000, 7000], is_dropped);
-        [1, 2].map(|id| directory.has_hit(id, SINCE_MS, faults[0].port).unwrap().unwrap())
+        [1, 2].map(|id| directory.has_hit(id, SINCE_MS).unwrap().unwrap())
     }
 
     #[test]
