@@ -8,7 +8,7 @@ use std::path::Path;
 use domain::State;
 use domain::id::ServerId;
 use faults::ProcessName;
-use server::{DataFound, StoppedServer};
+use server_store::{DataFound, StoppedServer};
 
 use crate::layout::{ClusterFile, Layout};
 use crate::{Refused, shell_word, stop};

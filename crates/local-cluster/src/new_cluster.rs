@@ -124,7 +124,7 @@ fn separate(layout: &Layout, file: &ClusterFile, survivor: &Survivor, original: 
     let directory = layout.process_dir(ProcessName::Server(id));
     // An interrupted attempt may have left it.
     files::remove_entry(&directory).with_context(|| format!("removing {}", directory.display()))?;
-    server::create_server(&directory, id, &new.cluster_id, &state)
+    server_store::create_server(&directory, id, &new.cluster_id, &state)
         .with_context(|| format!("making {}", directory.display()))?;
     // They name the pods of the original, which an agent would take for its own.
     stop::clear_nodes(layout, file)?;

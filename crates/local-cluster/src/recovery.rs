@@ -123,7 +123,7 @@ fn begin_from(mut saved: State, layout: &Layout, file: &mut ClusterFile) -> anyh
     let directory = layout.process_dir(ProcessName::Server(server.0));
     let making = || format!("making {}", directory.display());
     container_runtime::files::remove_entry(&directory).with_context(making)?;
-    server::create_server(&directory, server.0, &file.cluster_id, &state).with_context(making)?;
+    server_store::create_server(&directory, server.0, &file.cluster_id, &state).with_context(making)?;
     file.replace_servers(server.0);
     file.write(layout)?;
     Ok(server)
@@ -175,7 +175,7 @@ mod tests {
             annotations: domain::spec::Labels::new(),
         });
         let directory = layout.process_dir(ProcessName::Server(3));
-        server::create_server(&directory, 3, &file.cluster_id, &state).unwrap();
+        server_store::create_server(&directory, 3, &file.cluster_id, &state).unwrap();
         (dir, layout, file)
     }
 

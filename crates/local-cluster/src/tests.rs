@@ -365,7 +365,7 @@ async fn a_server_without_data_is_not_started_and_is_missing_until_another_one_i
     state.apply(&Event::ServersFounded { servers: vec![ServerId(1), ServerId(2), ServerId(3)] });
     for id in [2, 3] {
         let directory = layout.process_dir(ProcessName::Server(id));
-        server::create_server(&directory, id, &file.cluster_id, &state).unwrap();
+        server_store::create_server(&directory, id, &file.cluster_id, &state).unwrap();
     }
 
     let mut said = Vec::new();

@@ -2,18 +2,23 @@
 //! history from before the newest snapshot.
 //!
 //! [`ServerStore::open`] recovers the data in the directory, and returns an error if durable data is missing. The
-//! server uses it with files, the simulator with disks that lose data and fail.
+//! server uses it with the files of a [`DataDir`],
+//! the simulator with disks that lose data and fail.
 
+mod data_dir;
 mod founders;
 mod log;
 mod owner;
+mod stopped;
 
 use control_core::{Recovered, SnapshotBytes};
+pub use data_dir::{DataDir, DataDirError, JOINING_FILE, SEGMENT_BYTES_DEFAULT};
 pub use founders::{FOUNDERS_FILE, Founders, founders};
 use journal::{Disk, FileError, HistoryStore, Journal, Ledger, Options, SnapshotStore, TornTail};
 pub use log::{LogError, ServerLog};
 pub use owner::{OWNER_FILE, Owner, OwnerFile};
 use std::io;
+pub use stopped::{DataFound, StoppedServer, create_server, create_server_in_term};
 
 /// A part of a server's directory. Each part has its own disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

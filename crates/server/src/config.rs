@@ -123,7 +123,7 @@ impl ServerConfig {
             keep_entries: usual.keep_entries,
             quota_bytes: usual.quota_bytes,
             founding_ms: control_core::founding::PATIENCE_MS,
-            segment_bytes_max: 16 << 20,
+            segment_bytes_max: server_store::SEGMENT_BYTES_DEFAULT,
             history_bytes_max: 0,
             dns: dns::Listen::Off,
             access: AccessConfig::default(),

@@ -15,18 +15,9 @@ pub enum ServerError {
         /// The rule.
         rule: String,
     },
-    /// The directory belongs to another server or cluster.
-    #[error(
-        "{path} belongs to {owner}, and this is {own}: choose the right directory, or leave out --id and --cluster-id"
-    )]
-    OtherOwner {
-        /// The directory.
-        path: PathBuf,
-        /// Its owner.
-        owner: String,
-        /// This server.
-        own: String,
-    },
+    /// The data directory cannot be used.
+    #[error(transparent)]
+    DataDir(#[from] server_store::DataDirError),
     /// The address cannot be listened on.
     #[error("listening on {address}")]
     Listen {
@@ -56,16 +47,6 @@ pub enum ServerError {
         /// The directory.
         path: PathBuf,
     },
-    /// This server has run before, and its journal is not there.
-    #[error(
-        "{path} holds no journal, although this server has run before: if it was moved away, put it back; otherwise \
-         leave this server stopped, because it no longer knows its votes and the entries that it acknowledged. Remove it \
-         (holdfast member remove) and add a new one (holdfast member add)"
-    )]
-    JournalGone {
-        /// The path of the missing journal.
-        path: PathBuf,
-    },
     /// The directory is empty, and the others know that this server has run.
     #[error(
         "{path} is empty, although server {name} has run before: it no longer knows its votes and the entries that it \
@@ -91,18 +72,6 @@ pub enum ServerError {
         holder: String,
         /// The revision of that data.
         revision: u64,
-    },
-    /// There is a journal, but no file that names its owner, although this server has run before.
-    #[error(
-        "{path} holds a journal, but not the file `owner` with the name of its server, although server {name} has run before: \
-         put that file back, or leave this server stopped, remove it (holdfast member remove {name}) and add a new one (holdfast \
-         member add)"
-    )]
-    OwnerGone {
-        /// The data directory.
-        path: PathBuf,
-        /// The server.
-        name: String,
     },
     /// The directory is an older copy, or lost its end.
     #[error(
@@ -213,19 +182,18 @@ impl ServerError {
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Config { .. } => 2,
-            Self::JournalGone { .. }
-            | Self::DiskLost { .. }
+            Self::DataDir(error) if error.is_of_disk() => EXIT_DISK,
+            Self::DiskLost { .. }
             | Self::MajorityLost { .. }
             | Self::Forgotten { .. }
             | Self::Diverged { .. }
             | Self::Undecodable { .. }
-            | Self::OwnerGone { .. }
             | Self::Journal(_)
             | Self::Snapshot(_)
             | Self::Recover(_)
             | Self::Record(_)
             | Self::CoreStopped => EXIT_DISK,
-            Self::OtherOwner { .. }
+            Self::DataDir(_)
             | Self::RestoreInterrupted { .. }
             | Self::OtherFounders { .. }
             | Self::Unnamed { .. }

@@ -26,4 +26,3 @@ pub use grpc::rollout_of;
 pub use registry::LocalImages;
 pub use serve::serve;
 pub use storage::backup;
-pub use storage::stopped::{DataFound, StoppedServer, create_server};

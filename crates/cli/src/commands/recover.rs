@@ -8,7 +8,7 @@ use client::ClusterAddress;
 use console::error::CliError;
 use console::{duration, print, terminal};
 use local_cluster::{Recovery, shell_word};
-use server::{DataFound, StoppedServer};
+use server_store::{DataFound, StoppedServer};
 
 use crate::local::{cluster_flag, local_dir};
 

@@ -1,9 +1,8 @@
-//! A server's data directory: real files for `server-store`.
+//! The data directory of a server with a given configuration.
 
 use crate::{ServerConfig, ServerError};
-use journal::{DirDisk, Options, TornTail};
-use server_store::{Directory, Founders, LogError, Owner, Part, StoreError};
-use std::io;
+use journal::{DirDisk, Options};
+use server_store::{DataDir, DataDirError, Directory as _, Founders, LogError, Owner, Part};
 use std::path::{Path, PathBuf};
 
 /// The opened files of a server.
@@ -12,16 +11,14 @@ pub(crate) type ServerStore = server_store::ServerStore<DirDisk>;
 /// Opens the data directory of a server, and recovers its content.
 pub(crate) fn open_store(config: &ServerConfig) -> Result<(ServerStore, control_core::Recovered), ServerError> {
     let options = Options { segment_bytes_max: config.segment_bytes_max };
-    let directory = KeepingDir { dir: DataDir(&config.data_dir), history_bytes_max: config.history_bytes_max };
-    ServerStore::open(&directory, owner_of(config), options).map_err(|error| refusal(config, error))
+    Ok(DataDir(&config.data_dir).open_store(&owner_of(config), options, config.history_bytes_max)?)
 }
 
 /// The first servers of the group according to the data directory. At the first start, it gets those of the configuration.
 pub(crate) fn founders(config: &ServerConfig) -> Result<Founders, ServerError> {
     let options = Options { segment_bytes_max: config.segment_bytes_max };
     let given = config.founders.iter().map(|id| (*id, config.peers.get(id).cloned().unwrap_or_default())).collect();
-    let founders = server_store::founders(&DataDir(&config.data_dir), &owner_of(config), options, given);
-    founders.map_err(|error| refusal(config, error))
+    Ok(DataDir(&config.data_dir).founders(&owner_of(config), options, given)?)
 }
 
 /// The server that the data directory must belong to.
@@ -44,90 +41,9 @@ pub(crate) fn path_of(data_dir: &Path, part: Part) -> PathBuf {
     DataDir(data_dir).path(part)
 }
 
-struct DataDir<'a>(&'a Path);
-
-impl DataDir<'_> {
-    fn path(&self, part: Part) -> PathBuf {
-        match part {
-            Part::Top => self.0.to_owned(),
-            Part::Journal => self.0.join("journal"),
-            Part::Snapshots => self.0.join("snapshots"),
-            Part::History => self.0.join("history"),
-        }
-    }
-}
-
-impl Directory for DataDir<'_> {
-    type Disk = DirDisk;
-
-    fn open(&self, part: Part) -> io::Result<DirDisk> {
-        match part {
-            // A user may keep other files beside those of the server, which has no secrets here.
-            Part::Top => DirDisk::open(self.path(part)),
-            Part::Journal | Part::Snapshots | Part::History => DirDisk::open_private(self.path(part)),
-        }
-    }
-
-    fn has_journal(&self) -> bool {
-        std::fs::read_dir(self.path(Part::Journal))
-            .is_ok_and(|entries| entries.flatten().any(|entry| !entry.file_name().to_string_lossy().starts_with('.')))
-    }
-
-    fn note_torn_tail(&self, torn: &TornTail) {
-        tracing::warn!(file = torn.file, offset = torn.offset, bytes = torn.bytes, "removed an interrupted write");
-    }
-}
-
-/// A data directory that keeps its past.
-struct KeepingDir<'a> {
-    dir: DataDir<'a>,
-    history_bytes_max: u64,
-}
-
-impl Directory for KeepingDir<'_> {
-    type Disk = DirDisk;
-
-    fn open(&self, part: Part) -> io::Result<DirDisk> {
-        let disk = self.dir.open(part)?;
-        // The log can be read only from a snapshot on.
-        let for_snapshots = self.history_bytes_max / 4;
-        match part {
-            Part::Journal => disk.keeping(self.history_bytes_max - for_snapshots),
-            Part::Snapshots => disk.keeping(for_snapshots),
-            Part::Top | Part::History => Ok(disk),
-        }
-    }
-
-    fn has_journal(&self) -> bool {
-        self.dir.has_journal()
-    }
-
-    fn note_torn_tail(&self, torn: &TornTail) {
-        self.dir.note_torn_tail(torn);
-    }
-}
-
-fn refusal(config: &ServerConfig, error: StoreError) -> ServerError {
-    let directory = DataDir(&config.data_dir);
-    match error {
-        StoreError::Open { part, source } => ServerError::Directory { path: directory.path(part), source },
-        StoreError::OtherOwner { owner } => {
-            ServerError::OtherOwner { path: config.data_dir.clone(), owner, own: owner_of(config).to_string() }
-        }
-        StoreError::Removed => ServerError::Removed { id: config.id },
-        StoreError::JournalGone => ServerError::JournalGone { path: directory.path(Part::Journal) },
-        StoreError::File(error) => error.into(),
-        StoreError::Log(error) => error.into(),
-        StoreError::Recover(error) => error.into(),
-    }
-}
-
 impl From<LogError> for ServerError {
     fn from(error: LogError) -> Self {
-        match error {
-            LogError::Journal(error) => error.into(),
-            LogError::Record { seq, source } => Self::Record(format!("{seq}: {source}")),
-        }
+        DataDirError::from(error).into()
     }
 }
 
@@ -135,6 +51,11 @@ impl From<LogError> for ServerError {
 #[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
 mod tests {
     use super::*;
+    use control_core::{Control, Input, Output, TICK_MS};
+    use domain::id::{Name, ServerId};
+    use domain::{Command, Request, State};
+    use server_store::{DataFound, StoppedServer, create_server};
+    use std::collections::BTreeMap;
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
@@ -155,8 +76,88 @@ mod tests {
         let journal = directory.path().join("journal");
         std::fs::remove_dir_all(&journal).unwrap();
         let error = open_store(&config).unwrap_err();
-        assert!(matches!(error, ServerError::JournalGone { .. }), "{error}");
+        assert!(matches!(error, ServerError::DataDir(DataDirError::JournalGone { .. })), "{error}");
         assert!(error.to_string().contains("put it back"), "{error}");
         assert!(!journal.exists(), "a person can put the directory back in its place");
+    }
+
+    fn config_of(data_dir: &Path, id: u64, cluster_id: &str) -> ServerConfig {
+        ServerConfig::new(id, ([127, 0, 0, 1], 0).into(), data_dir.to_owned(), BTreeMap::new(), cluster_id)
+    }
+
+    /// Enough for an election.
+    const TICKS: u64 = 40;
+
+    /// Runs a server that needs no other one, and returns its state.
+    fn run(data_dir: &Path, id: u64, cluster_id: &str, command: Option<Command>) -> State {
+        let config = ServerConfig { founders: vec![id], ..config_of(data_dir, id, cluster_id) };
+        let (mut store, recovered) = open_store(&config).unwrap();
+        let mut control = Control::recover(config.for_core(7), recovered).unwrap();
+        let request = |command| Request::new("user", command);
+        let mut call = command.map(|command| Input::Call { ticket: 1, request: request(command), sent_after: None });
+        for tick in 1..=TICKS {
+            let leads = control.status().leader == Some(id);
+            let inputs = [Some(Input::Tick), if leads { call.take() } else { None }];
+            for output in control.step(tick * TICK_MS, tick * TICK_MS, inputs.into_iter().flatten()) {
+                if let Output::Persist { record, .. } = output {
+                    store.log.append(&record).unwrap();
+                }
+            }
+        }
+        store.log.sync().unwrap();
+        assert_eq!(control.status().leader, Some(id), "it elects itself");
+        assert_eq!(control.status().voters, [id]);
+        control.state().clone()
+    }
+
+    fn class(name: &str) -> Command {
+        let spec = domain::spec::ClassSpec::default();
+        Command::ApplyClass { class: name.into(), spec, labels: Default::default(), annotations: Default::default() }
+    }
+
+    #[test]
+    fn a_server_of_a_larger_group_goes_on_alone() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path();
+        assert_eq!(DataFound::in_directory(path), DataFound::Nothing);
+        run(path, 3, "c1", Some(class("kept")));
+        assert_eq!(DataFound::in_directory(path), DataFound::Journal);
+
+        // As if two others had been there.
+        let server = StoppedServer::open(path, 3, "c1").unwrap();
+        assert!(open_store(&config_of(path, 3, "c1")).is_err(), "the directory is in use");
+        let mut state = server.end().state.clone();
+        state.apply(&domain::Event::ServersFounded { servers: vec![ServerId(1), ServerId(2), ServerId(3)] });
+        server.continue_from(&state).unwrap();
+        let server = StoppedServer::open(path, 3, "c1").unwrap();
+        let mut state = server.end().state.clone();
+        assert_eq!(state.servers.len(), 3);
+        state.continue_with(ServerId(3), []);
+        server.continue_from(&state).unwrap();
+
+        let state = run(path, 3, "c1", Some(class("new")));
+        let classes: Vec<&str> = state.classes.keys().map(|class| class.as_str()).collect();
+        assert_eq!(classes, ["kept", "new"]);
+        assert_eq!(run(path, 3, "c1", None).classes.len(), 2, "the next start finds both");
+        assert!(StoppedServer::open(path, 3, "c2").is_err(), "the data belongs to another cluster");
+    }
+
+    #[test]
+    fn a_new_server_begins_with_a_state() {
+        let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let mut state = run(first.path(), 1, "c1", Some(class("kept")));
+        state.continue_with(ServerId(4), []);
+        let state = state.in_new_cluster(Name::new("c2")).unwrap();
+        create_server(second.path(), 4, "c2", &state).unwrap();
+        let state = run(second.path(), 4, "c2", Some(class("new")));
+        assert_eq!((state.cluster.as_str(), state.classes.len()), ("c2", 2));
+        assert_eq!(run(first.path(), 1, "c1", None).classes.len(), 1, "the first cluster is as it was");
+    }
+
+    #[test]
+    fn a_server_that_was_about_to_join_can_go_on() {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join(server_store::JOINING_FILE), "").unwrap();
+        assert_eq!(DataFound::in_directory(directory.path()), DataFound::Joining);
     }
 }

@@ -4,4 +4,3 @@ pub mod backup;
 pub(crate) mod data_dir;
 pub(crate) mod saved_history;
 pub(crate) mod snapshots;
-pub(crate) mod stopped;

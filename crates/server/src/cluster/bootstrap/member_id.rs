@@ -23,7 +23,7 @@ use api::v1::{AddMemberReply, AddMemberRequest};
 use control_core::founding::{Asker, Holder, Response};
 use domain::id::ServerId;
 use journal::{DirDisk, Ledger};
-use server_store::{FOUNDERS_FILE, OWNER_FILE, Owner};
+use server_store::{DataDirError, FOUNDERS_FILE, JOINING_FILE, OWNER_FILE, Owner};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
@@ -40,9 +40,6 @@ const CONNECT_MAX: Duration = Duration::from_secs(1);
 
 /// The file with the answer of the cluster to a server that joined it.
 const JOINED: &str = "joined";
-/// The file with the request to join, and the address in it. A server that is killed before the answer arrives repeats
-/// the same request.
-pub(crate) const JOINING: &str = "joining";
 /// The word after the number in [`JOINED`], if the servers refuse callers without a token.
 const CLOSED: &str = "closed";
 
@@ -113,7 +110,8 @@ pub(crate) fn take_owner(config: &mut ServerConfig, owner: Owner) -> Result<(), 
     if own == owner {
         return Ok(());
     }
-    Err(ServerError::OtherOwner { path: config.data_dir.clone(), owner: owner.to_string(), own: own.to_string() })
+    Err(DataDirError::OtherOwner { path: config.data_dir.clone(), owner: owner.to_string(), own: own.to_string() }
+        .into())
 }
 
 /// Takes the first servers and their addresses from the directory.
@@ -136,7 +134,7 @@ async fn check_owner_not_lost(config: &ServerConfig) -> Result<(), ServerError> 
             Asker::New => {}
             Asker::HasRun => {
                 let (path, name) = (config.data_dir.clone(), ServerId(config.id).name());
-                return Err(ServerError::OwnerGone { path, name });
+                return Err(DataDirError::OwnerGone { path, name }.into());
             }
             Asker::Removed => return Err(ServerError::Removed { id: config.id }),
         }
@@ -173,7 +171,7 @@ struct Ids {
 
 impl Ids {
     fn load(config: &ServerConfig) -> Result<Self, ServerError> {
-        let Some(known) = load(&config.data_dir, JOINING)? else {
+        let Some(known) = load(&config.data_dir, JOINING_FILE)? else {
             check_empty(&config.data_dir)?;
             let id = draw()?;
             return Self { member: id.clone(), token: id }.saved(config);
@@ -196,7 +194,7 @@ impl Ids {
             record.push(' ');
             record.push_str(token);
         }
-        Ledger::open(open_dir(&config.data_dir)?, JOINING)?.save(record.as_bytes())?;
+        Ledger::open(open_dir(&config.data_dir)?, JOINING_FILE)?.save(record.as_bytes())?;
         Ok(self)
     }
 }
@@ -335,7 +333,7 @@ pub(crate) fn check_empty(data_dir: &Path) -> Result<(), ServerError> {
     // Files of an interrupted first start, and those of a new file system, belong to no server.
     let is_interrupted = |name: &str| {
         [authority::FILE, ADMIN_TOKEN, FOUNDERS_FILE].contains(&name)
-            || name.strip_suffix(".new").is_some_and(|name| [JOINING, BEGUN, FOUNDERS_FILE].contains(&name))
+            || name.strip_suffix(".new").is_some_and(|name| [JOINING_FILE, BEGUN, FOUNDERS_FILE].contains(&name))
     };
     let is_nobodys = |name: &str| name.starts_with('.') || name == "lost+found" || is_interrupted(name);
     let is_visible = |entry: &std::fs::DirEntry| !is_nobodys(&entry.file_name().to_string_lossy());

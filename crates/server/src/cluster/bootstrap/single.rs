@@ -1,7 +1,7 @@
 //! A server that begins a cluster by itself: at its first start it draws the id of the cluster, and makes the authority and
 //! the token of the administrator. Its directory keeps them, so that the same command line starts it again.
 
-use crate::cluster::bootstrap::member_id::{JOINING, check_empty, load, take_owner};
+use crate::cluster::bootstrap::member_id::{check_empty, load, take_owner};
 use crate::engine::forward::random_id;
 use crate::storage::data_dir::open_dir;
 use crate::{ServerConfig, ServerError};
@@ -42,7 +42,7 @@ pub(crate) fn bootstrap(mut config: ServerConfig) -> Result<ServerConfig, Server
 /// Makes everything that a new cluster needs, and returns its id.
 fn begin(config: &ServerConfig) -> Result<String, ServerError> {
     let data_dir = &config.data_dir;
-    if load(data_dir, JOINING)?.is_some() {
+    if load(data_dir, server_store::JOINING_FILE)?.is_some() {
         let why = "it has asked a cluster, and has no answer yet: start it with --join again".to_owned();
         return Err(ServerError::NotAdded { why });
     }

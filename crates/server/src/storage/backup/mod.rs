@@ -112,8 +112,8 @@ fn unusable(reason: impl std::fmt::Display) -> BackupError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::StoppedServer;
     use domain::Event;
+    use server_store::StoppedServer;
     use std::io::Write as _;
 
     fn state() -> State {

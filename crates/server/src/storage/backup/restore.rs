@@ -4,12 +4,11 @@ use super::{BackupError, unusable};
 use crate::access::{sign, sign_with};
 use crate::cluster::bootstrap::single::ADMIN_TOKEN;
 use crate::storage::data_dir::{has_journal, open_dir};
-use crate::storage::stopped::{create_in_term, now_ms};
 use access::{Authority, Grant, Role, authority, private_file};
 use domain::access::ADMINISTRATOR;
 use domain::id::{Name, ServerId};
 use domain::{Event, State};
-use server_store::OWNER_FILE;
+use server_store::{OWNER_FILE, create_server_in_term};
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
@@ -22,7 +21,7 @@ const ASIDE: &str = ".restoring";
 /// # Errors
 /// If the directory has files or is in use, or the disk refuses it.
 pub fn restore(saved: State, data_dir: &Path) -> Result<ServerId, BackupError> {
-    let now_ms = now_ms();
+    let now_ms = u64::try_from(std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or_default();
     let (server, mut state) = saved.restored(None, now_ms).map_err(unusable)?;
     let signer = state.access.authorities.first();
     let signer =
@@ -37,7 +36,8 @@ pub fn restore(saved: State, data_dir: &Path) -> Result<ServerId, BackupError> {
         fs::remove_dir_all(&aside)?;
     }
     // Servers from an earlier restore of this backup have the same numbers. Their terms are lower than this one.
-    create_in_term(&aside, server.0, state.cluster.as_str(), now_ms / 1_000, &state)?;
+    create_server_in_term(&aside, server.0, state.cluster.as_str(), now_ms / 1_000, &state)
+        .map_err(crate::ServerError::from)?;
     private_file::save(&aside.join(authority::FILE), signer.to_pem())?;
     private_file::save(&aside.join(ADMIN_TOKEN), &format!("{token}\n"))?;
     // Servers refuse the directory until it has its journal.
