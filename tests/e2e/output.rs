@@ -111,7 +111,10 @@ fn get_prints_the_tables_of_kubectl() {
 {apiVersion: v1, kind: Pod, metadata: {name: unplaced}, spec: {nodeSelector: {a: b}, containers: [{name: main, image: pause}]}}
 ---
 {apiVersion: v1, kind: Pod, metadata: {name: starting},
- spec: {initContainers: [{name: first, image: pause}], containers: [{name: main, image: pause}]}}";
+ spec: {initContainers: [{name: first, image: pause}], containers: [{name: main, image: pause}]}}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: failing}, spec: {restartPolicy: Never,
+ initContainers: [{name: first, image: busybox, command: ['false']}], containers: [{name: main, image: pause}]}}";
     let cluster = Cluster::up_with(&SHORT_LEASE);
     prepare(&cluster);
     cluster.apply(&cluster.file("more.yaml", OBJECTS));

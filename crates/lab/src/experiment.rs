@@ -30,6 +30,7 @@ can also take labels, as in: any pod with app=db and role=replica.";
 
 /// The verbs `check`, `fault` and `experiment`.
 #[derive(Debug, Subcommand)]
+#[expect(clippy::large_enum_variant, reason = "a command line has one verb, and steps match on its parts")]
 pub enum LabVerb {
     /// Test a chart for lost writes and downtime under faults.
     ///

@@ -56,7 +56,12 @@ fn complete_pod(status: &mut Value, message: &v1::Pod) {
     } else if reported.phase == "Pending" && reported.reason.is_empty() && !reported.pod_ip.is_empty() {
         status["reason"] = CREATING.into();
     }
-    if status_column::pod_status(message).starts_with("Init:")
+    let has_failed = |container: &v1::ContainerStatus| {
+        let ended = container.state.as_ref().and_then(|state| state.terminated.as_ref());
+        ended.is_some_and(|ended| ended.exit_code != 0) && !status_column::is_sidecar(message, &container.name)
+    };
+    if (status_column::pod_status(message).starts_with("Init:")
+        || reported.init_container_statuses.iter().any(has_failed))
         && let Some(conditions) = status["conditions"].as_array_mut()
     {
         conditions.push(condition("Initialized", false, None, "", ""));

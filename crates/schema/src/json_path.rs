@@ -143,9 +143,11 @@ fn parse_selector(text: &str) -> Option<JsonPath> {
     let text = text.trim();
     let Some(name) = unquote(text) else { return Some(JsonPath(vec![parse_positions(text)?])) };
     // Dots separate names, as in `'metadata.name'`. A text with a slash is a single name, that of a label.
-    let is_plain = |char: char| char.is_alphanumeric() || matches!(char, '.' | '-' | '_');
-    let names = if name.chars().all(is_plain) { name.split('.').collect() } else { vec![name] };
-    Some(JsonPath(names.into_iter().map(|name| Step::Field(name.replace('\\', ""))).collect()))
+    let is_plain = |char: char| char.is_alphanumeric() || matches!(char, '.' | '-' | '_' | '\\');
+    if name.chars().all(is_plain) {
+        return JsonPath::parse_steps(&format!(".{name}"), false);
+    }
+    Some(JsonPath(vec![Step::Field(name.replace('\\', ""))]))
 }
 
 fn parse_positions(text: &str) -> Option<Step> {
@@ -166,7 +168,10 @@ fn parse_filter(text: &str) -> Option<Step> {
     let (left, rest) = text.split_at(at);
     let (right, accepts) =
         OPERATORS.into_iter().find_map(|(sign, accepts)| Some((rest.strip_prefix(sign)?.trim(), accepts)))?;
-    let literal = serde_json::from_str(right).ok().or_else(|| unquote(right).map(Value::from));
+    let literal = serde_json::from_str::<Value>(right)
+        .ok()
+        .filter(|value| !value.is_null())
+        .or_else(|| unquote(right).map(Value::from));
     let operand = literal.map(Operand::Literal).or_else(|| relative(right).map(Operand::Path))?;
     Some(Step::Filter(relative(left)?, Some(Comparison { accepts, operand })))
 }
@@ -255,5 +260,23 @@ fn compare(left: &Value, right: &Value) -> Option<Ordering> {
         (Value::String(left), Value::String(right)) => Some(left.cmp(right)),
         (Value::Bool(left), Value::Bool(right)) => Some(left.cmp(right)),
         _ => left.as_f64()?.partial_cmp(&right.as_f64()?),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dot_in_brackets_separates_names_unless_it_is_escaped_or_in_a_label() {
+        let object = serde_json::json!({"data": {"tls.crt": 1, "a.b/c": 1, "key": 1}});
+        for path in [r"['data.tls\.crt']", r".data['tls\.crt']", ".data['a.b/c']", "['data.key']"] {
+            assert_eq!(JsonPath::parse(path).unwrap().all(&object), [&Value::from(1)], "{path}");
+        }
+    }
+
+    #[test]
+    fn a_comparison_with_null_is_refused() {
+        assert_eq!(JsonPath::parse(".items[?(@.x!=null)]"), None);
     }
 }
