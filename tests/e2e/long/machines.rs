@@ -268,7 +268,7 @@ fn upgrade_servers(site: &Site, program: &str, servers: &[&str]) -> u64 {
 /// Gives an agent the program `present` or `released`.
 fn upgrade_agent(site: &Site, program: &str, node: &str) {
     site.unpack(program);
-    site.follow("Upgrading the agents", &[("node1", node)]);
+    site.follow("Upgrading the agents", &[("node1", node), ("+holdfast.0.7.0", "+holdfast.…")]);
     wait_whole(site, 3);
     assert_runs(site, node, "holdfast-agent", program);
 }
