@@ -240,10 +240,12 @@ impl Trial<'_> {
                 Err(refusal) if !is_suspect => {
                     let note = format!("{}:{} takes no write: {}", candidate.service, candidate.port, refusal.reason);
                     target.notes.extend(candidate.is_declared.then_some(note));
-                    if candidate.is_declared && !refusal.is_final && candidate.kind < Kind::Dead {
+                    if candidate.is_declared && candidate.kind < Kind::Dead {
                         obstacle
                             .get_or_insert_with(|| format!("{}:{} takes no write", candidate.service, candidate.port));
-                        broken.get_or_insert(candidate);
+                        if !refusal.is_final {
+                            broken.get_or_insert(candidate);
+                        }
                     }
                 }
                 outcome => {

@@ -13,7 +13,8 @@ use super::application::{self, Hold};
 use super::discovery::Target;
 use super::events::{Event, TriedEvent};
 use super::measures::{self, Measure};
-use super::pods::{evicted_pod, failed_hooks};
+use super::pods::failed_hooks;
+use super::untried::{self, Untried};
 use crate::rate::Rate;
 use crate::report::{Outcome, PAGE_FILE};
 use crate::scenario::expectation::RECOVERS;
@@ -53,9 +54,9 @@ pub(super) struct Row {
     /// The pods that any of its runs has hit, by their lasting names.
     #[serde(skip)]
     pub(super) hit_pods: BTreeSet<String>,
-    /// A sentence about a pod that was evicted in any of its runs.
+    /// The first doubt that any of its runs has raised about the whole check.
     #[serde(skip)]
-    pub(super) eviction: Option<String>,
+    pub(super) doubt: Option<Untried>,
     /// The runs of its event that were decided. The other fields are those of the worst run.
     pub(super) runs: u32,
     failed_runs: u32,
@@ -91,7 +92,7 @@ impl Row {
             causes: Vec::new(),
             earlier_events: Vec::new(),
             hit_pods: BTreeSet::new(),
-            eviction: None,
+            doubt: None,
             runs: matches!(case.status(), Status::PASSED | Status::WRONG).into(),
             failed_runs: (case.status() == Status::WRONG).into(),
             shows_runs: false,
@@ -154,6 +155,7 @@ impl Row {
         let first_ms = trace.facts.steps.get(tried.first_step).map_or(trace.facts.began_ms, |step| step.at_ms);
         let mut sentence = sentence(&outcome.title, judgement);
         sentence.extend(outage.map(|outage| format!("; the application's outage was {outage}")));
+        let hit_pods = untried::hit_pods(&trace);
         Ok(Self {
             case: row.case.described(sentence, details),
             application_outage: outage,
@@ -164,8 +166,8 @@ impl Row {
             longest_without_write: measures::longest_without_write(&trace),
             until_ready: measures::until_ready(&trace, &target.pods, first_ms),
             causes: judgement.causes.clone(),
-            hit_pods: super::untried::hit_pods(&trace),
-            eviction: evicted_pod(&trace),
+            doubt: untried::of_run(&trace, &hit_pods),
+            hit_pods,
             tried: Some(tried),
             source: Some(run.source.clone()),
             ..row
@@ -202,7 +204,7 @@ impl Row {
         (self.runs, self.failed_runs) = counts;
         self.case.took = took;
         self.hit_pods.extend(milder.hit_pods.iter().cloned());
-        self.eviction = self.eviction.take().or(milder.eviction);
+        self.doubt = self.doubt.take().or(milder.doubt);
         let further: Vec<_> = milder.case.kinds().difference(self.case.kinds()).map(|kind| kind.words()).collect();
         let note = (!further.is_empty()).then(|| format!("another run has failed otherwise: {}", some_names(further)));
         self.case.details.extend(note.filter(|note| !self.case.details.contains(note)));

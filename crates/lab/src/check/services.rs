@@ -13,8 +13,10 @@ use crate::scenario::pods::OF_SETS;
 const SENTINEL_PORT: u16 = 26_379;
 /// Those of ProxySQL, PgBouncer, MySQL Router and Pgpool. They may run beside the database.
 const PROXY_PORTS: [u16; 4] = [6033, 6432, 6446, 9999];
+/// Parts of the names of their Services.
+const PROXY_NAMES: [&str; 4] = ["bouncer", "pool", "proxy", "router"];
 /// Parts of the names of ports that are for no database.
-const OTHER_PORTS: [&str; 5] = ["admin", "exporter", "http", "metrics", "stats"];
+const OTHER_PORTS: [&str; 7] = ["admin", "exporter", "http", "jmx", "metrics", "stats", "web"];
 /// The beginnings of the last words in the names of Services that may have no pod, because there is no replica.
 const FOR_READS: [&str; 8] = ["follower", "only", "read", "repl", "ro", "secondar", "slave", "standby"];
 /// The last words of the names of Services that must lead to the primary alone.
@@ -164,6 +166,9 @@ impl Ranking<'_> {
         let is_for_reads = !is_for_writes(service) && FOR_READS.iter().any(|word| last_word(service).starts_with(word));
         let lacks_port = leads_to_data && pods.iter().all(|pod| declared_port(pod, wanted).is_none());
         let is_direct = leads_to_data && inner == Some(self.port);
+        let is_other = OTHER_PORTS.iter().any(|word| port_name.contains(word));
+        let has_proxy_port = has_number(&PROXY_PORTS) && !is_other;
+        let is_named_proxy = is_declared && PROXY_NAMES.iter().any(|word| last_word(service).contains(word));
         let kind = if is_sentinel && !pods.is_empty() {
             Kind::Sentinel
         } else if is_headless {
@@ -172,13 +177,14 @@ impl Ranking<'_> {
             self.kind_of_direct(service, &pods)
         } else if !has_selector {
             is_declared.then_some(Kind::Members)?
-        } else if has_number(&PROXY_PORTS) && !pods.is_empty() {
+        } else if has_proxy_port && !pods.is_empty() {
             Kind::Proxy
+        } else if pods.is_empty() && (has_proxy_port || is_named_proxy) {
+            (!is_for_reads).then_some(Kind::Proxy)?
         } else if pods.is_empty() || lacks_port {
             (is_declared && !is_for_reads).then_some(Kind::Dead)?
         } else {
-            let may_be_proxy = !leads_to_data && OTHER_PORTS.iter().all(|word| !port_name.contains(word));
-            (is_declared || may_be_proxy).then_some(Kind::Proxy)?
+            (is_declared || !leads_to_data && !is_other).then_some(Kind::Proxy)?
         };
         // A ready-made client tries all addresses of a name.
         let has_pod_names = kind == Kind::Headless
@@ -191,7 +197,7 @@ impl Ranking<'_> {
             hosts: if has_pod_names { pods.iter().map(pod_name).collect() } else { vec![name(service).to_owned()] },
             port: inner.filter(|_| is_headless).unwrap_or(outer),
             pods: pods.iter().map(|pod| name(pod).to_owned()).collect(),
-            is_declared: is_declared || is_sentinel || has_number(&PROXY_PORTS),
+            is_declared: is_declared || is_sentinel || has_proxy_port,
             is_for_writes: is_for_writes(service),
         })
     }
@@ -276,6 +282,13 @@ mod tests {
             ("redis", &[sentinel, "db-master ports: [{port: 6379}]"], "Members db-master:6379, Sentinel watch:26379"),
             ("redis", &[headless, dead], "Dead typo:6379, Headless all:6379"),
             ("redis", &[primary, dead], "Primary rw:80"),
+            ("redis", &[primary, "a selector: {app: typo}, ports: [{port: 6432}]"], "Proxy a:6432, Primary rw:80"),
+            (
+                "redis",
+                &[primary, "db-haproxy selector: {app: typo}, ports: [{port: 6379}]"],
+                "Proxy db-haproxy:6379, Primary rw:80",
+            ),
+            ("redis", &[primary, "site selector: {app: proxy}, ports: [{name: http, port: 9999}]"], "Primary rw:80"),
             ("redis", &["db-secondary selector: {app: none}, ports: [{port: 6379}]"], ""),
             (
                 "redis",

@@ -52,6 +52,9 @@ pub(super) fn of_installation(state: &State) -> Vec<Untried> {
     all.extend(images.into_iter().map(|(substitute, images)| {
         Untried::note(format!("the image {}: {substitute} ran in its place", Vec::from_iter(images).join(", ")))
     }));
+    let is_awaited = |pod: &Pod| pod.template.restart == RestartPolicy::Always || !pod.meta.owners().is_empty();
+    let running = own_pods(state).filter(|(_, pod)| !is_awaited(pod) && !pod.has_finished());
+    all.extend(running.map(|(key, _)| Untried::note(format!("the end of pod {}: no event waits for it", key.name))));
     let lacks = |feature: &str| !state.nodes.values().all(|node| node.has_feature(feature));
     let mut note = |is_used: &dyn Fn(&Container) -> bool, field: &str, why: &str, can_stop| {
         let users = own_pods(state).filter(|(_, pod)| pod.template.every_container().any(is_used));
@@ -149,4 +152,15 @@ pub(super) fn hit_pods(trace: &Trace) -> BTreeSet<String> {
         .filter(|(key, _)| hit.contains(&key.to_string()))
         .map(|(key, pod)| lasting_name(key, pod))
         .collect()
+}
+
+/// The doubt that a run raises, if a pod was evicted, or if one without an owner has failed by itself. `hit` are its [`hit_pods`].
+pub(super) fn of_run(trace: &Trace, hit: &BTreeSet<String>) -> Option<Untried> {
+    if let Some(why) = super::pods::evicted_pod(trace) {
+        return Some(Untried::doubt(format!("pods within their limits of storage: {why}")));
+    }
+    let is_new = |key: &Key| trace.log.start.pods.get(key).is_some_and(|pod| !pod.has_finished());
+    let is_spared = |key: &Key| is_new(key) && !hit.contains(short(&key.to_string()));
+    let why = crate::verdict::notes::failed_bare_pod(&trace.state_at(trace.facts.ended_ms), is_spared)?;
+    Some(Untried::doubt(format!("a release whose pods all succeed: {why}")))
 }

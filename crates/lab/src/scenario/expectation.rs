@@ -27,6 +27,8 @@ pub(crate) const LOGIN_KEPT: &str = "login-kept";
 pub(crate) const KUBERNETES_ACCEPTS: &str = "kubernetes-accepts";
 pub(crate) const NO_JOB_FAILS: &str = "no-job-fails";
 pub(crate) const WHOLE_LOG: &str = "whole-log";
+/// The claims about a whole run.
+const OF_RUN: [&str; 4] = [KUBERNETES_ACCEPTS, NO_JOB_FAILS, STAYS_UP, WHOLE_LOG];
 pub(crate) const OPERATOR_STAYS_UP: &str = "the operator does not crash by itself";
 pub(crate) const OPERATOR_RESTS: &str = "the operator comes to rest";
 /// The names that a load cannot have.
@@ -334,12 +336,7 @@ impl FileExpectation {
             (None, filled) if mode == Mode::End && filled.split(' ').next() == Some(UPDATED) => {
                 Claim::updated(&line, reader, &mut text).map_err(in_field)?
             }
-            (None, word)
-                if mode == Mode::Always
-                    && [KUBERNETES_ACCEPTS, NO_JOB_FAILS, STAYS_UP, WHOLE_LOG].contains(&word.as_str()) =>
-            {
-                Claim::of_run(&word, &mut text)
-            }
+            (None, word) if mode == Mode::Always && OF_RUN.contains(&word.as_str()) => Claim::of_run(&word, &mut text),
             (Some(other), _) if model == Some(Model::Append) => {
                 return Err(format!("is: expected one of {}, not {other:?}", Level::ALL.map(Level::as_str).join(", ")));
             }
@@ -468,7 +465,7 @@ impl Requirement {
 }
 
 impl Claim {
-    /// Reads `kubernetes-accepts`, `no-job-fails`, `stays-up` or `whole-log`, and sets its text.
+    /// Reads a word of [`OF_RUN`], and sets its text.
     fn of_run(word: &str, text: &mut String) -> Self {
         let (claim, words) = match word {
             WHOLE_LOG => (Self::Observed(Requirement::WholeLog), "the log has all events of the run"),

@@ -136,7 +136,7 @@ pub(crate) fn failed_job(trace: &Trace) -> Option<String> {
     let batches = trace.batches().enumerate();
     let mut events = batches.flat_map(|(index, (_, batch))| batch.events.iter().map(move |event| (index, event)));
     // An installation does not wait for the end of a pod, so that may precede the run.
-    failed_bare_pod(&trace.log.start).or_else(|| {
+    failed_bare_pod(&trace.log.start, |_| true).or_else(|| {
         events.find_map(|(index, event)| match event {
             Event::RunAdvanced { workload, step: Step::Decided { verdict }, .. }
                 if *verdict != Verdict::CompletionsReached =>
@@ -146,20 +146,21 @@ pub(crate) fn failed_job(trace: &Trace) -> Option<String> {
                 (!is_owned).then(|| format!("job {} has failed, because {}", workload.name, verdict.meaning()))
             }
             Event::PodReported { status, .. } if status.phase == Phase::Failed => {
-                failed_bare_pod(&trace.state_after(index + 1))
+                failed_bare_pod(&trace.state_after(index + 1), |_| true)
             }
             _ => None,
         })
     })
 }
 
-fn failed_bare_pod(state: &State) -> Option<String> {
+/// A sentence about a pod without an owner that has failed, among those that `counts` accepts.
+pub(crate) fn failed_bare_pod(state: &State, counts: impl Fn(&Key) -> bool) -> Option<String> {
     let has_failed = |pod: &Pod| {
         pod.has_finished()
             && pod.status.phase == Phase::Failed
             && pod.meta.owners().is_empty()
             && pod.deletion.is_none()
     };
-    let (key, pod) = state.pods.iter().find(|(_, pod)| has_failed(pod))?;
+    let (key, pod) = state.pods.iter().find(|(key, pod)| has_failed(pod) && counts(key))?;
     Some(format!("pod {} has failed: {}", key.name, pod.status.message))
 }

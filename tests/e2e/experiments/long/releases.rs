@@ -125,6 +125,17 @@ fn an_upgrade_fails_if_its_proxy_breaks_at_a_restart_or_cannot_be_replaced() {
 
 #[test]
 #[ignore = "needs redis-server and user namespaces"]
+fn a_bare_pod_that_fails_during_an_event_does_not_pass() {
+    // It ends when the database goes away.
+    let pod = "---\n{apiVersion: v1, kind: Pod, metadata: {name: seed}, spec: {restartPolicy: Never, containers: [{name: main,
+        image: debian, command: [sh, -c, 'until redis-cli -h front ping; do sleep 1; done; redis-cli -h front blpop a 0; exit 1']}]}}\n";
+    let place = place_with(&[("db.yaml", redis("db", 1, SERVER, "") + &front("db") + pod)]);
+    let said = alone(&place, &format!("check db.yaml --events delete-pod --nodes 1 {FLAGS}"));
+    assert!(said.code == Some(3) && said.stdout.contains("pod seed has failed"), "{said:#?}");
+}
+
+#[test]
+#[ignore = "needs redis-server and user namespaces"]
 fn a_pod_that_is_evicted_does_not_pass() {
     let set = redis("db", 1, &format!("head -c 3000000 /dev/zero > /scratch/x; {SERVER}"), "")
         .replace("volumeMounts: [", "volumeMounts: [{name: scratch, mountPath: /scratch}, ")

@@ -66,18 +66,22 @@ impl Script<'_, '_> {
     async fn replace_outdated(&mut self, before: &Objects, next: &Target) -> Result<(), CliError> {
         let (after, pods) = (self.stage.objects()?, &next.pods);
         let mut restarted = BTreeSet::new();
-        let mut deleted = Vec::new();
+        let mut deleted = BTreeSet::new();
+        let companions = self.target.companions.iter().chain(&next.companions).map(|one| &one.labels);
         let mut reached = Vec::new();
-        let companions = self.target.companions.iter().chain(&next.companions).filter(|one| one.rolling.is_some());
-        for labels in companions.map(|one| &one.labels).chain([&pods.labels]) {
+        for labels in companions.chain([&pods.labels]).collect::<BTreeSet<_>>() {
             reached.extend(selected(&after, &pods.namespace, labels)?);
         }
         for pod in reached {
+            let has_old_settings = has_old_settings(pod, before, &after);
+            let owner = &pod["metadata"]["ownerReferences"][0];
+            if owner["kind"] == "DaemonSet" && has_old_settings {
+                restarted.insert(format!("daemonset/{}", text(&owner["name"])));
+            }
             let Some(workload) = after.workload_of(pod) else { continue };
             let is_on_delete = workload["kind"] == SET && workload["spec"]["updateStrategy"]["type"] == "OnDelete";
-            let has_old_settings = has_old_settings(pod, before, &after);
             if is_on_delete && (has_old_revision(pod, workload) || has_old_settings) {
-                deleted.push(name(pod));
+                deleted.insert(name(pod));
             } else if has_old_settings {
                 restarted.insert(workload_name(workload));
             }
@@ -89,6 +93,7 @@ impl Script<'_, '_> {
             self.require(command_in(&pods.namespace, &format!("rollout restart {workload}"))).await?;
             self.execute(self.rollout_status(next, workload)).await?;
         }
+        let mut deleted = Vec::from_iter(deleted);
         if !deleted.is_empty() {
             self.notes.push(format!("with OnDelete, these pods were deleted in turn: {}", some_names(&deleted)));
         }

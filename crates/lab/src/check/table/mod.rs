@@ -111,9 +111,7 @@ impl Table {
 
     /// Applies the accepted failures, and concludes. All rows must be there.
     pub(super) fn finish(&mut self, accepted: &BTreeSet<String>) {
-        let eviction = self.rows.iter().find_map(|row| row.eviction.as_ref());
-        self.not_tried
-            .extend(eviction.map(|why| Untried::doubt(format!("pods within their limits of storage: {why}"))));
+        self.not_tried.extend(self.rows.iter().find_map(|row| row.doubt.clone()));
         let mut cases = Cases::new(accepted.clone());
         for row in &mut self.rows {
             row.case = cases.apply_accepted(row.case.clone());
