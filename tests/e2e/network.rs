@@ -13,7 +13,7 @@ use crate::sets::writers;
 use crate::{needs, procs};
 
 /// A part of the line with which `up` announces the conversion of a cluster.
-pub(crate) const CONVERSION: &str = "the network netns was removed: the cluster starts with --network=pods";
+pub(crate) const CONVERSION: &str = "the network netns was removed: the cluster starts with the network pods";
 
 /// The name of the bridge that the cluster had with the network `netns`.
 pub(crate) fn bridge_of(cluster: &Cluster) -> String {

@@ -17,7 +17,7 @@ pub(crate) fn announce(layout: &Layout, options: &UpOptions, progress: &mut impl
     if ClusterFile::read(layout)?.is_some_and(|file| file.netns_range.is_some()) {
         let network = options.network.unwrap_or(NetworkChoice::Pods).argument();
         progress(&format!(
-            "the network netns was removed: the cluster starts with --network={network}, and its pods restart with new addresses"
+            "the network netns was removed: the cluster starts with the network {network}, and its pods restart with new addresses"
         ));
     }
     Ok(())
