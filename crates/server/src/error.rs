@@ -147,12 +147,6 @@ pub enum ServerError {
         /// Why.
         why: String,
     },
-    /// The server does not belong to its cluster any more.
-    #[error("server {id} was removed from the cluster, and stops: its data directory can be deleted")]
-    Removed {
-        /// The server.
-        id: u64,
-    },
     /// The journal cannot be read or written.
     #[error("the journal")]
     Journal(#[from] journal::JournalError),
@@ -198,7 +192,6 @@ impl ServerError {
             | Self::OtherFounders { .. }
             | Self::Unnamed { .. }
             | Self::Listen { .. }
-            | Self::Removed { .. }
             | Self::Dns(_)
             | Self::NotEmpty { .. }
             | Self::NotAdded { .. }

@@ -18,6 +18,7 @@ use domain::EventLevel;
 use domain::agent::{FromAgent, ToAgent};
 use domain::event::Registration;
 use server::{ServerConfig, serve};
+use server_store::DataDirError;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -387,7 +388,10 @@ async fn a_server_joins_another_is_removed_and_none_comes_back_without_its_disk(
     let end = group.end_of(leader).await;
     assert!(end.to_string().contains("was removed from the cluster"), "{end}");
     group.start_server(leader);
-    assert!(matches!(group.end_of(leader).await, server::ServerError::Removed { .. }), "it knows by itself");
+    assert!(
+        matches!(group.end_of(leader).await, server::ServerError::DataDir(DataDirError::Removed { .. })),
+        "it knows by itself"
+    );
     let left: Vec<u64> = (1..=4).filter(|id| *id != leader).collect();
     group.wait_voters(asked, &left).await;
     group.settle().await;
@@ -403,7 +407,7 @@ async fn a_server_joins_another_is_removed_and_none_comes_back_without_its_disk(
     let set = group.sets(asked).apply(apply("last", Some(0), "last")).await;
     assert!(set.is_ok(), "two of two are enough");
     group.start_server(lost);
-    assert!(matches!(group.end_of(lost).await, server::ServerError::Removed { .. }));
+    assert!(matches!(group.end_of(lost).await, server::ServerError::DataDir(DataDirError::Removed { .. })));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,7 +1,6 @@
 //! The connections between servers: one stream of Raft messages to each peer, snapshots in chunks, and changes for the
 //! leader. Drops messages instead of waiting, because Raft repeats the important ones.
 
-use crate::ServerError;
 use crate::access::own_tokens::OwnTokens;
 use crate::access::{Connected, caller, of_other_name};
 use crate::agents::tunnels::{PassedOn, Tunnels};
@@ -304,7 +303,8 @@ impl Link {
             }
             if api::reason::of(&ended) == api::reason::REMOVED {
                 // The peer knows better: this server may never receive the entry that removes it.
-                let _ = self.core.send_message(CoreMessage::Failed(ServerError::Removed { id: self.from })).await;
+                let removed = server_store::DataDirError::Removed { id: self.from };
+                let _ = self.core.send_message(CoreMessage::Failed(removed.into())).await;
                 return;
             }
             is_reported = true;

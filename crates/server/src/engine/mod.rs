@@ -31,7 +31,7 @@ use control_core::{Control, Input, Output};
 use domain::AppliedBatch;
 use domain::agent::ToAgent;
 use journal::DirDisk;
-use server_store::{OwnerFile, ServerLog};
+use server_store::{DataDirError, OwnerFile, ServerLog};
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
@@ -239,7 +239,9 @@ impl Engine {
             pods += pods_of(&message);
             match message {
                 CoreMessage::Stop => return Ok(None),
-                CoreMessage::Failed(ServerError::Removed { .. }) => return Err(self.end_removed()?),
+                CoreMessage::Failed(ServerError::DataDir(DataDirError::Removed { .. })) => {
+                    return Err(self.end_removed()?);
+                }
                 CoreMessage::Failed(error) => return Err(error),
                 CoreMessage::Calls { requests, reply } => {
                     let first = self.tickets.issue_many(requests.len(), reply);
@@ -387,7 +389,7 @@ impl Engine {
     /// reachable.
     fn end_removed(&mut self) -> Result<ServerError, ServerError> {
         self.owner.note_removed()?;
-        Ok(ServerError::Removed { id: self.id })
+        Ok(DataDirError::Removed { id: self.id }.into())
     }
 
     fn persist(&mut self, record: &Bytes, must_sync: bool) -> Result<(), ServerError> {

@@ -82,7 +82,7 @@ fn unused_term() -> u64 {
 fn error_of(refusal: Refusal, config: &ServerConfig) -> ServerError {
     let path = config.data_dir.clone();
     match refusal {
-        Refusal::Removed => ServerError::Removed { id: config.id },
+        Refusal::Removed => server_store::DataDirError::Removed { id: config.id }.into(),
         Refusal::OtherFounders { founder } => {
             let own: Vec<String> = config.founders.iter().map(|id| ServerId(*id).name()).collect();
             ServerError::OtherFounders { other: ServerId(founder).name(), own: own.join(", ") }

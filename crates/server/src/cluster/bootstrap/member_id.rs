@@ -136,7 +136,7 @@ async fn check_owner_not_lost(config: &ServerConfig) -> Result<(), ServerError> 
                 let (path, name) = (config.data_dir.clone(), ServerId(config.id).name());
                 return Err(DataDirError::OwnerGone { path, name }.into());
             }
-            Asker::Removed => return Err(ServerError::Removed { id: config.id }),
+            Asker::Removed => return Err(DataDirError::Removed { id: config.id }.into()),
         }
     }
     Ok(())
