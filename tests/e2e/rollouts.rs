@@ -90,16 +90,24 @@ fn a_wait_has_the_result_of_jobs_and_bare_pods() {
         (job("later", "exit 1", "suspend: true,"), "60s", 0, "job/later is suspended"),
         (bare("once", "exit 0", unready), "60s", 0, ""),
         (bare("broken", "exit 1", unready), "60s", 1, "pod/broken has failed"),
-        (bare("server", "exec sleep 1000", ""), "60s", 0, ""),
+        (bare("late", "sleep 3; exit 1", ""), "60s", 1, "pod/late has failed"),
+        (bare("server", "exec sleep 1000", &unready.replace("false", "true")), "10m", 0, ""),
+        (job("slow", "exec sleep 1000", "") + "\n---\n" + &job("next", "exit 1", ""), "10m", 1, "job/next has failed"),
     ] {
         cluster.file("one.yaml", &manifest);
         let said = cluster.run(&["apply", "--wait", "--timeout", timeout, "-f", "one.yaml"]);
         assert!(said.code == Some(code) && said.stderr.contains(words), "{manifest}: {said:#?}");
     }
 
+    cluster.file("one.yaml", &bare("client", "exec sleep 1000", ""));
+    cluster.ok(&["apply", "-f", "one.yaml"]);
+    cluster.ok(&["wait", "pod/client", "--for=condition=Ready", "--timeout=60s"]);
+    let said = cluster.run(&["apply", "--wait", "--timeout", "200ms", "-f", "one.yaml"]);
+    assert!(said.code == Some(0) && said.stderr.contains("pod/client still runs after"), "{said:#?}");
+
     cluster.file("one.yaml", &job("worse", "exit 1", ""));
     let said = cluster.run(&["up", "--data-dir", &cluster.data_dir(), "-f", "one.yaml"]);
     assert!(said.code == Some(1) && said.stderr.contains("job/worse has failed"), "{said:#?}");
     let said = cluster.run(&["down", "--data-dir", &cluster.data_dir()]);
-    assert!(said.stderr.contains("will not start again: server\n"), "{said:#?}");
+    assert!(said.stderr.contains("will not start again: client, server\n"), "{said:#?}");
 }

@@ -1,5 +1,6 @@
-//! Waits until the Jobs of manifests are complete, and their bare pods are ready or have succeeded.
+//! Waits until the Jobs and the one-shot pods of manifests have succeeded, and their other bare pods are ready.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use api::v1;
@@ -33,37 +34,71 @@ enum Progress {
     Done,
     Failed,
     Suspended,
-    /// A pod that is ready.
+    /// A pod that is ready, and whose end is not waited for.
     Ready,
-    /// A Job whose pods are all ready, and of which none has failed.
+    /// A Job whose pods are all ready, and of which none has failed; or a one-shot pod that is ready.
     Running,
     Waiting,
 }
 
-/// Each object gets `within_ms`, counted from the end of the last pull.
+/// A Job or a pod that is not done yet.
+struct Awaited<'a> {
+    entry: &'a Entry<'a>,
+    progress: Progress,
+    /// Since when the pod is ready, and the status of its containers then.
+    ready: Option<(Instant, Value)>,
+    has_notice: bool,
+}
+
+/// Fails as soon as one object has. All get `within_ms`, counted from the end of the last pull.
 pub(crate) async fn wait(
     client: &Client,
     given: &[Entry<'_>],
     within_ms: u64,
     long_job: LongJob,
 ) -> Result<(), CliError> {
-    for entry in given {
-        if entry.kind == Kind::Typed(Resource::Pod) || entry.kind.qualified_name() == "job.batch" {
-            wait_for_one(client, entry, within_ms, long_job).await?;
+    let mut pending: Vec<Awaited<'_>> = given
+        .iter()
+        .filter(|entry| is_pod(entry) || entry.kind.qualified_name() == "job.batch")
+        .map(|entry| Awaited { entry, progress: Progress::Waiting, ready: None, has_notice: false })
+        .collect();
+    let mut pulls = Pulls::default();
+    let mut began = Instant::now();
+    loop {
+        for awaited in &mut pending {
+            awaited.refresh(client).await?;
         }
+        pending.retain(|awaited| !matches!(awaited.progress, Progress::Done | Progress::Suspended));
+        if pending.is_empty() || began.elapsed() >= Duration::from_millis(within_ms) {
+            break;
+        }
+        tokio::time::sleep(READ_PAUSE).await;
+        let namespaces: BTreeSet<&str> = pending.iter().map(|awaited| awaited.entry.object.namespace()).collect();
+        for namespace in namespaces {
+            if pulls.wait(client, namespace).await? {
+                began = Instant::now();
+            }
+        }
+    }
+    let waited = duration::format_ms(within_ms);
+    for Awaited { entry, progress, .. } in pending {
+        // A pod that only sleeps is a usual client, and never ends.
+        if progress != Progress::Running || (long_job == LongJob::Error && !is_pod(entry)) {
+            return Err(failure(client, entry, &format!("is not done after {waited}")).await?);
+        }
+        print::note(format!("warning: {} still runs after {waited}", target(entry)));
     }
     Ok(())
 }
 
-async fn wait_for_one(client: &Client, entry: &Entry<'_>, within_ms: u64, long_job: LongJob) -> Result<(), CliError> {
-    let (namespace, name) = (entry.object.namespace(), entry.object.name());
-    let target = format!("{}/{name}", entry.kind.word());
-    let mut pulls = Pulls::default();
-    let mut began = Instant::now();
-    // Since when the pod is ready, and the status of its containers then.
-    let mut ready: Option<(Instant, Value)> = None;
-    let outcome = loop {
-        let Some(object) = any_object::find(client, &entry.kind, namespace, name).await? else {
+impl Awaited<'_> {
+    /// Reads the object again. Fails if it has.
+    async fn refresh(&mut self, client: &Client) -> Result<(), CliError> {
+        let entry = self.entry;
+        let target = target(entry);
+        let Some(object) = any_object::find(client, &entry.kind, entry.object.namespace(), entry.object.name()).await?
+        else {
+            self.progress = Progress::Done;
             return match logged_verdict(client, entry).await?.as_deref() {
                 Some(verdict) if verdict == Verdict::CompletionsReached.as_str() => Ok(()),
                 Some(verdict) => Err(CliError::refused(format!("{target} has failed, and is deleted: {verdict}"))),
@@ -71,40 +106,57 @@ async fn wait_for_one(client: &Client, entry: &Entry<'_>, within_ms: u64, long_j
             };
         };
         let object = serde_json::to_value(&object)?;
-        let mut progress = progress(&object);
-        if progress == Progress::Ready && !is_as_wanted(client, entry).await? {
-            progress = Progress::Waiting;
+        self.progress = progress(&object);
+        if self.progress == Progress::Ready && !is_as_wanted(client, entry).await? {
+            self.progress = Progress::Waiting;
         }
         let containers = &object["status"]["containerStatuses"];
-        ready.take_if(|(_, known)| progress != Progress::Ready || known != containers);
-        if progress == Progress::Ready
-            && ready.get_or_insert_with(|| (Instant::now(), containers.clone())).0.elapsed() >= STEADY
-        {
-            return Ok(());
-        }
-        match progress {
-            Progress::Done => return Ok(()),
-            Progress::Failed => break "has failed".to_owned(),
-            Progress::Suspended => {
-                print::note(format!("warning: {target} is suspended, so it is not waited for"));
-                return Ok(());
+        self.ready.take_if(|(_, known)| self.progress != Progress::Ready || known != containers);
+        match self.progress {
+            Progress::Failed => return Err(failure(client, entry, "has failed").await?),
+            Progress::Suspended => print::note(format!("warning: {target} is suspended, so it is not waited for")),
+            Progress::Ready => {
+                let (since, _) = self.ready.get_or_insert_with(|| (Instant::now(), containers.clone()));
+                let is_steady = since.elapsed() >= STEADY;
+                if is_one_shot(&object) {
+                    self.progress = Progress::Running;
+                    if is_steady && !std::mem::replace(&mut self.has_notice, true) {
+                        print::note(format!(
+                            "waiting for the end of {target}; if it is meant to keep running, give it a readiness probe or restartPolicy: Always"
+                        ));
+                    }
+                } else if is_steady {
+                    self.progress = Progress::Done;
+                }
             }
-            _ if began.elapsed() < Duration::from_millis(within_ms) => tokio::time::sleep(READ_PAUSE).await,
-            Progress::Running if long_job == LongJob::Warning => {
-                print::note(format!("warning: {target} still runs after {}", duration::format_ms(within_ms)));
-                return Ok(());
-            }
-            Progress::Ready | Progress::Running | Progress::Waiting => {
-                break format!("is not done after {}", duration::format_ms(within_ms));
-            }
+            Progress::Done | Progress::Running | Progress::Waiting => {}
         }
-        if pulls.wait(client, namespace).await? {
-            began = Instant::now();
-        }
-    };
+        Ok(())
+    }
+}
+
+fn is_pod(entry: &Entry<'_>) -> bool {
+    entry.kind == Kind::Typed(Resource::Pod)
+}
+
+fn target(entry: &Entry<'_>) -> String {
+    format!("{}/{}", entry.kind.word(), entry.object.name())
+}
+
+/// Whether a pod is meant to end. Without a readiness probe, its start says nothing about its work.
+fn is_one_shot(pod: &Value) -> bool {
+    let mut containers = pod["spec"]["containers"].as_array().into_iter().flatten();
+    matches!(pod["spec"]["restartPolicy"].as_str(), Some("Never" | "OnFailure"))
+        && containers.all(|container| container["readinessProbe"].is_null())
+}
+
+/// The error for an object that has this outcome, with the words of `why`.
+async fn failure(client: &Client, entry: &Entry<'_>, outcome: &str) -> Result<CliError, CliError> {
+    let namespace = entry.object.namespace();
+    let target = target(entry);
     let mut error = CliError::refused(format!("{target} {outcome}")).inspect_with(why::command(namespace, &target));
-    error.details.extend(why::ask(client, &entry.kind, namespace, name).await?.map(|why| why.sentence));
-    Err(error)
+    error.details.extend(why::ask(client, &entry.kind, namespace, entry.object.name()).await?.map(|why| why.sentence));
+    Ok(error)
 }
 
 /// A pod on a silent node, or one that is being deleted, still has the condition `Ready`.
