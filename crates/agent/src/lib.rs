@@ -21,7 +21,7 @@ mod tunnel;
 pub mod volume;
 pub mod workload;
 
-pub use agent_core::REASON_EVICTED;
+pub use agent_core::{REASON_CONFIG, REASON_EVICTED};
 pub use config::{AgentConfig, AgentError, RuntimeChoice, SHUTDOWN_GRACE_MS_DEFAULT};
 pub use machine::SHARED_NETWORK;
 pub use monitor::Monitor;

@@ -101,7 +101,9 @@ async fn connect(settings: &Settings, role: Role) -> Result<(IpAddr, Connection)
                 Some(name) => resp::sentinel::primary(address, name, settings).await?,
                 None => address,
             };
-            let mut connection = Connection::open(server, settings).await?;
+            let name_primary =
+                |error: Error| if server == address { error } else { error.context(format!("its primary {server}")) };
+            let mut connection = Connection::open(server, settings).await.map_err(name_primary)?;
             connection.require(role).await?;
             Ok((server.ip(), connection))
         };

@@ -1,6 +1,7 @@
 //! Finds the parts of a stored object that have no effect in its cluster, by the table in `treatments.rs`.
 
 use domain::admission::{is_counted, missing_reference};
+use domain::affinity::node_label;
 use domain::feature::Feature;
 use domain::id::Key;
 use domain::record::{StoreExt as _, Value as Typed, store_of};
@@ -46,6 +47,8 @@ pub const POLICIES_FEATURE: &str = "feature/network-policies";
 const QUICK: &str = "only the profile kubernetes enforces it";
 /// The usual nodes of the large clouds have less ephemeral storage.
 const EPHEMERAL_BYTES_USUAL: u64 = 100 << 30;
+/// The labels that the nodes of each cloud have.
+const CLOUD_TOPOLOGIES: [&str; 2] = ["topology.kubernetes.io/zone", "topology.kubernetes.io/region"];
 
 /// Why no object of a kind has an effect in this cluster, if that is so.
 #[must_use]
@@ -155,11 +158,31 @@ fn ephemeral_request(resources: &Value) -> Option<WithoutEffect> {
     Some(WithoutEffect::new("requests.ephemeral-storage", why, can_stop))
 }
 
+/// The rules for placement whose `topologyKey` no node has. Kubernetes finds no node for a pod that requires such a key.
+fn missing_topologies(state: &State, pod: &Value) -> Vec<WithoutEffect> {
+    let spreads = items(&pod["topologySpreadConstraints"])
+        .map(|rule| ("topologySpreadConstraints", rule, rule["whenUnsatisfiable"] == "DoNotSchedule"));
+    let required = |field| items(&pod["affinity"][field]["requiredDuringSchedulingIgnoredDuringExecution"]);
+    let attracting = required("podAffinity").map(|rule| ("podAffinity", rule, true));
+    let repelling = required("podAntiAffinity").map(|rule| ("podAntiAffinity", rule, false));
+    let missing = |(field, rule, needs_label): (&str, &Value, bool)| {
+        let key = rule["topologyKey"].as_str()?;
+        let is_there =
+            state.nodes.iter().any(|(name, node)| node_label(name, &node.meta.labels, &key.into()).is_some());
+        let can_stop = needs_label && !CLOUD_TOPOLOGIES.contains(&key);
+        (!is_there).then(|| WithoutEffect::new(field, &format!("no node has the label {key}"), can_stop))
+    };
+    spreads.chain(attracting).chain(repelling).filter_map(missing).collect()
+}
+
 fn search(state: &State, message: &'static Message, object: &Value, found: &mut Vec<WithoutEffect>) {
     let name = proto_name(message.short_name());
     if name == "PodSpec" && object["hostNetwork"] == true && object["dnsPolicy"] == "ClusterFirst" {
         let why = "with hostNetwork, Kubernetes resolves the names of the cluster only for ClusterFirstWithHostNet";
         found.push(WithoutEffect::new("dnsPolicy", why, true));
+    }
+    if name == "PodSpec" {
+        found.extend(missing_topologies(state, object));
     }
     if name == "Container" {
         found.extend(ephemeral_request(&object["resources"]));
@@ -221,6 +244,8 @@ mod tests {
 
     #[test]
     fn only_fields_that_ask_for_something_are_listed() {
+        let spread =
+            |key, action| json!({"topologySpreadConstraints": [{"topologyKey": key, "whenUnsatisfiable": action}]});
         for (spec, expected) in [
             (json!({"dnsPolicy": "ClusterFirst", "schedulerName": "default-scheduler", "hostPID": false}), vec![]),
             (json!({"securityContext": {"seLinuxOptions": {}, "seccompProfile": {"type": "Unconfined"}}}), vec![]),
@@ -244,6 +269,13 @@ mod tests {
             (
                 json!({"containers": [{"resources": {"requests": {"ephemeral-storage": "1Gi"}}}]}),
                 vec![("requests.ephemeral-storage", false)],
+            ),
+            (spread("topology.kubernetes.io/zone", "DoNotSchedule"), vec![("topologySpreadConstraints", false)]),
+            (spread("rack", "ScheduleAnyway"), vec![("topologySpreadConstraints", false)]),
+            (spread("rack", "DoNotSchedule"), vec![("topologySpreadConstraints", true)]),
+            (
+                json!({"affinity": {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "rack"}]}}}),
+                vec![("podAffinity", true)],
             ),
             (json!({"hostUsers": false, "os": {"name": "linux"}}), vec![("hostUsers", true), ("os", false)]),
             (

@@ -242,9 +242,7 @@ impl Discovery<'_> {
             let latest_ms = duration::now_ms() + liveness::WAIT_MS_MAX;
             if target.liveness_deadline.is_some_and(|deadline| deadline.at_ms > latest_ms) {
                 let limit = duration::format_ms(liveness::WAIT_MS_MAX);
-                target
-                    .notes
-                    .push(format!("a liveness probe would need over {limit} to fail, so it is not known to work"));
+                target.untried.push(Untried::doubt(format!("a liveness probe that would need over {limit} to fail")));
             }
         }
         target.note_other_data();

@@ -3,7 +3,8 @@
 //! A broken Service becomes the entrance in three cases. Its name promises the primary, and it selects another pod. Or it has the
 //! database's port and leads to no pod with that port, unless another Service is for writes or its name is that of replicas. Or
 //! it is a candidate with the port of the database, of Sentinel or of a proxy and takes no write, unless another Service for
-//! writes works or it rejects the login. Sentinel does not replace a Service that is named for the primary.
+//! writes works or it rejects the login. Sentinel does not replace a Service that is named for the primary. A broken Service that
+//! is not the entrance makes the check undecided.
 //!
 //! The values with which entrances were tried stay in the data, so reads ignore the 10,000 numbers from 1,000,000,000 on.
 
@@ -143,6 +144,12 @@ fn doubt(target: &mut Target, reason: &str) {
     target.untried.push(Untried::doubt(format!("the way of an application: {reason}")));
 }
 
+/// Like [`doubt`], and returns the reason.
+fn doubted(target: &mut Target, reason: &str) -> String {
+    doubt(target, reason);
+    reason.to_owned()
+}
+
 /// The outcome if a network policy closes the best candidate, and no other one works.
 fn settle_for_closed(
     candidate: Candidate,
@@ -190,18 +197,18 @@ impl Trial<'_> {
         target: &mut Target,
     ) -> Result<(Candidate, &'static str), String> {
         if candidates.is_empty() {
-            doubt(target, "no Service leads to the port of the database with TCP");
+            return Err(doubted(target, "no Service leads to the port of the database with TCP"));
+        }
+        let dead: Vec<Candidate> = candidates.iter().filter(|one| one.kind == Kind::Dead).cloned().collect();
+        if candidates.iter().any(Candidate::is_for_clients) {
+            candidates.retain(|candidate| candidate.kind != Kind::Dead);
         }
         let note_spreading = |candidate: &Candidate, target: &mut Target| {
             if let Some(other) = candidate.pods.iter().find(|pod| !target.pods.names.contains(pod)) {
                 return doubt(target, &format!("the Service {} also selects {other}", candidate.service));
             }
-            target.notes.push(format!(
-                "{}:{} is no entrance: {}",
-                candidate.service,
-                candidate.port,
-                Kind::Spreading.words()
-            ));
+            let Candidate { service, port, .. } = candidate;
+            target.untried.push(Untried::note(format!("{service}:{port} is no entrance: {}", Kind::Spreading.words())));
         };
         candidates
             .iter()
@@ -209,7 +216,7 @@ impl Trial<'_> {
             .for_each(|candidate| note_spreading(candidate, target));
         candidates.retain(|candidate| candidate.kind < Kind::Spreading);
         if candidates.is_empty() {
-            return Err("no Service leads to the primary alone".to_owned());
+            return Err(doubted(target, "no Service leads to the primary alone"));
         }
         target.application = self.policies.choose(&candidates);
         let closed = |candidate: &Candidate| self.policies.closed(candidate, &target.application);
@@ -220,7 +227,7 @@ impl Trial<'_> {
         candidates.retain(|candidate| closed(candidate).is_none());
         let starting =
             self.discovery.installed.start_application((self.load, &target.application), self.probe, POD_WITHIN_MS);
-        let application = starting.await.map_err(|error| error.message).inspect_err(|reason| doubt(target, reason))?;
+        let application = starting.await.map_err(|error| doubted(target, &error.message))?;
         // An application would use a broken one rather than go around it, so the release fails by it.
         let mut broken: Option<Candidate> = None;
         for candidate in candidates {
@@ -249,6 +256,10 @@ impl Trial<'_> {
                     }
                 }
                 outcome => {
+                    // A suspect that takes no write fails the release anyway.
+                    if outcome.is_ok() && obstacle.is_none() {
+                        obstacle = self.first_broken(&application, &dead, target).await;
+                    }
                     if let Some(sentence) = &obstacle {
                         doubt(target, &format!("{sentence}; if applications go around it, give --entrance"));
                     }
@@ -262,7 +273,17 @@ impl Trial<'_> {
             return settle_for_closed(candidate, &closed, target);
         }
         let broken = broken.map(|candidate| (candidate, "it is meant for applications, but takes no write"));
-        broken.ok_or_else(|| "no Service takes a write; --entrance names one".to_owned())
+        broken.ok_or_else(|| doubted(target, "no Service takes a write; --entrance names one"))
+    }
+
+    /// A sentence about the first of these that takes no write, although it does not lead to a replica.
+    async fn first_broken(&mut self, application: &Application, dead: &[Candidate], target: &Target) -> Option<String> {
+        for candidate in dead {
+            if self.try_candidate(application, candidate, target).await.is_err_and(|refusal| !refusal.is_of_replica) {
+                return Some(format!("{}:{} leads to no pod with that port", candidate.service, candidate.port));
+            }
+        }
+        None
     }
 
     async fn try_candidate(

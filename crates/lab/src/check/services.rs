@@ -60,6 +60,11 @@ pub(super) struct Candidate {
 }
 
 impl Candidate {
+    /// Whether applications are meant to use it, and it is not known to be broken.
+    pub(super) const fn is_for_clients(&self) -> bool {
+        self.is_declared && matches!(self.kind, Kind::Proxy | Kind::Primary | Kind::Members)
+    }
+
     /// A Service that is named for the primary comes before Sentinel: it is there for applications that cannot ask Sentinel, and
     /// it breaks more easily.
     fn rank(&self) -> (Kind, bool) {
@@ -100,12 +105,6 @@ pub(super) fn candidates(objects: &Objects, target: &Target) -> Vec<Candidate> {
     let Some((protocol, port)) = &target.pods.protocol else { return Vec::new() };
     let ranking = Ranking { objects, target, protocol, port: *port };
     let mut all: Vec<Candidate> = ranking.services().flat_map(|service| ranking.candidates_of(service)).collect();
-    let is_for_clients = |candidate: &Candidate| {
-        candidate.is_declared && matches!(candidate.kind, Kind::Proxy | Kind::Primary | Kind::Members)
-    };
-    if all.iter().any(is_for_clients) {
-        all.retain(|candidate| candidate.kind != Kind::Dead);
-    }
     all.sort_by_key(|candidate| {
         (candidate.rank(), !candidate.is_declared, Reverse(candidate.pods.len()), candidate.service.len())
     });
@@ -154,6 +153,7 @@ impl Ranking<'_> {
         let (outer, port_name) = (number(&port["port"])?, text(&port["name"]));
         let wanted = port.get("targetPort").unwrap_or(&port["port"]);
         let mut pods: Vec<&Value> = self.objects.lasting_pods().filter(|pod| is_behind(service, pod)).collect();
+        let selects_pods = !pods.is_empty();
         pods.retain(|pod| wanted.is_number() || declared_port(pod, wanted).is_some());
         let inner = number(wanted).or_else(|| declared_port(pods.first()?, wanted));
         let has_number = |numbers: &[u16]| numbers.iter().any(|one| *one == outer || Some(*one) == inner);
@@ -171,6 +171,8 @@ impl Ranking<'_> {
         let is_named_proxy = is_declared && PROXY_NAMES.iter().any(|word| last_word(service).contains(word));
         let kind = if is_sentinel && !pods.is_empty() {
             Kind::Sentinel
+        } else if is_sentinel && has_selector && !selects_pods {
+            Kind::Dead
         } else if is_headless {
             is_direct.then_some(Kind::Headless)?
         } else if is_direct {
@@ -281,7 +283,8 @@ mod tests {
             ),
             ("redis", &[sentinel, "db-master ports: [{port: 6379}]"], "Members db-master:6379, Sentinel watch:26379"),
             ("redis", &[headless, dead], "Dead typo:6379, Headless all:6379"),
-            ("redis", &[primary, dead], "Primary rw:80"),
+            ("redis", &[primary, dead], "Primary rw:80, Dead typo:6379"),
+            ("redis", &[headless, &sentinel.replace("app: db", "app: bd")], "Dead watch:26379, Headless all:6379"),
             ("redis", &[primary, "a selector: {app: typo}, ports: [{port: 6432}]"], "Proxy a:6432, Primary rw:80"),
             (
                 "redis",

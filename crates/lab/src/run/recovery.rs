@@ -371,6 +371,8 @@ impl Watcher<'_> {
         match status.state.as_ref().and_then(|state| state.waiting.as_ref()).map(|waiting| waiting.reason.as_str()) {
             Some(CRASHING) => Some(Absence::BackingOff),
             Some(INITIALIZING) => None,
+            // Only the release can supply a missing ConfigMap or Secret.
+            Some(agent::REASON_CONFIG) => Some(Absence::NotReady),
             Some(_) => Some(Absence::Waiting),
             None if attempts.last().is_some_and(|last| !last.is_alive()) => Some(Absence::Starting),
             None if is_young || status.started == Some(false) => Some(Absence::Starting),

@@ -1,7 +1,7 @@
 //! `check` with releases of several workloads, and with a fix that harms a running release.
 
 use super::super::application::{FLAGS, SERVER, front, place_with, redis, service};
-use super::super::check::rows;
+use super::super::check::{place_with_charts, rows, with_helm};
 use super::super::{alone, result};
 
 #[test]
@@ -89,6 +89,51 @@ fn the_way_of_the_application_is_tried_or_the_check_is_undecided() {
         let said = alone(&place, &format!("check db.yaml --events delete-pod --nodes 1 {FLAGS}"));
         assert!(said.code == Some(code) && said.stdout.contains(text), "{said:#?}");
     }
+}
+
+#[test]
+#[ignore = "needs redis-server and user namespaces"]
+fn a_way_that_is_broken_or_was_not_tried_does_not_pass() {
+    let set = redis("db", 1, SERVER, "") + &front("db");
+    let dead = |port: u16| service("main", &format!("selector: {{app: typo}}, ports: [{{port: {port}}}]"));
+    let backup = "---\n{apiVersion: batch/v1, kind: CronJob, metadata: {name: backup}, spec: {schedule: '0 0 29 2 *',
+        jobTemplate: {spec: {template: {metadata: {labels: {app: db}},
+        spec: {restartPolicy: Never, containers: [{name: main, image: busybox, command: ['true']}]}}}}}}\n";
+    // This Service leads to a second server, which has a password.
+    let locked = redis("db", 1, &format!("redis-server --port 6432 --requirepass other-word & {SERVER}"), "")
+        + &service("front", "selector: {app: db}, ports: [{port: 6432}]");
+    for (manifest, text) in [
+        (set.clone() + &dead(6379), "main:6379 leads to no pod"),
+        (set.clone() + &dead(26379), "main:26379 leads to no pod"),
+        (set.clone() + backup, "the Service front also selects them"),
+        (locked, "the way of an application: no Service takes a write"),
+    ] {
+        let place = place_with(&[("db.yaml", manifest)]);
+        let said = alone(&place, &format!("check db.yaml --events delete-pod --nodes 1 {FLAGS}"));
+        assert!(said.code == Some(3) && said.stdout.contains(text), "{said:#?}");
+    }
+}
+
+#[test]
+#[ignore = "needs helm-4, redis-server and user namespaces"]
+fn an_upgrade_fails_if_its_pods_lack_a_secret() {
+    let release = |fields: &str| redis("db", 1, SERVER, fields) + &front("db");
+    crate::needs::program("redis-server");
+    let place = place_with_charts();
+    let chart = "{apiVersion: v2, name: db, version: 1.0.0}";
+    let secret = "{{ if .Release.IsInstall }}\n{apiVersion: v1, kind: Secret, metadata: {name: extra}}\n{{ end }}";
+    for (name, fields) in [("former", ""), ("next", "envFrom: [{secretRef: {name: extra}}]")] {
+        std::fs::create_dir_all(place.working_dir().join(name).join("templates")).unwrap();
+        place.file(&format!("{name}/Chart.yaml"), chart);
+        place.file(&format!("{name}/templates/db.yaml"), &release(fields));
+    }
+    place.file("next/templates/secret.yaml", secret);
+    let said = with_helm(
+        &place,
+        &format!("check next --upgrade-from former --events upgrade --nodes 1 --timeout 20s {FLAGS}"),
+    );
+    assert_eq!(rows(&result(&place, "next-check-1")), ["upgrade wrong [no-recovery]"], "{said:#?}");
+    assert!(said.code == Some(1) && said.stdout.contains("secret \"extra\" not found"), "{said:#?}");
 }
 
 /// A Redis behind a proxy, which reads the name of its server from a ConfigMap when it starts.
