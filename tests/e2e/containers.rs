@@ -161,7 +161,7 @@ fn probes_say_when_a_container_is_ready_and_when_it_must_start_again() {
     let ready = |index: u32| {
         cluster.field("pod", "probed-0", &format!("/status/containerStatuses/{index}/ready")) == Some(true.into())
     };
-    cluster.wait("http and tcp are good", || ready(1) && ready(2));
+    cluster.wait("tcp and http are good", || ready(1) && ready(2));
     assert!(!ready(0) && !cluster.is_ready("probed-0"));
     cluster.wait("the failing probe is told", || {
         cluster.ok(&["describe", "pod", "probed-0"]).contains("readiness probe of main fails")

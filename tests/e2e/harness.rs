@@ -386,7 +386,10 @@ impl Cluster {
     /// The process of the pod's first container.
     #[track_caller]
     pub(crate) fn process_of(&self, pod: &str) -> i32 {
-        let id = self.field("pod", pod, "/status/containerStatuses/0/containerID").expect("the pod has a process");
+        let object = self.field("pod", pod, "").expect("the pod exists");
+        let mut statuses = object["status"]["containerStatuses"].as_array().into_iter().flatten();
+        let first = statuses.find(|status| status["name"] == object["spec"]["containers"][0]["name"]);
+        let id = &first.expect("the pod has a process")["containerID"];
         let pid = id.as_str().and_then(|id| id.strip_prefix("process://")).and_then(|pid| pid.parse().ok());
         pid.expect("a process is named by its number")
     }

@@ -147,8 +147,10 @@ fn add_status(status: &mut Value, pod: &Pod) {
     if pod.status.containers.is_empty() && pod.status.phase == Phase::Pending {
         let reason = Some(pod.status.reason.as_str()).filter(|reason| !reason.is_empty()).unwrap_or(CREATING);
         let waiting = json!({"waiting": {"reason": reason, "message": status["message"]}});
-        let containers = pod.template.containers.iter();
+        let mut containers = Vec::from_iter(&pod.template.containers);
+        containers.sort_by_key(|one| one.name.as_str());
         status["containerStatuses"] = containers
+            .iter()
             .map(|one| json!({"name": one.name.as_str(), "image": one.image.as_str(), "state": waiting}))
             .collect();
     }

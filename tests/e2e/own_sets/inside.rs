@@ -112,7 +112,8 @@ spec:
             cluster.field("pod", "ends", &format!("/status/containerStatuses/{index}/state/terminated/message"))
         };
         let end_of_log: String = (21..=100).map(|number| format!("{number}\n")).collect();
-        assert_eq!([0, 1, 2, 3].map(message), [Some("done".into()), Some("own".into()), Some(end_of_log.into()), None]);
+        // The statuses are sorted by name.
+        assert_eq!([0, 1, 2, 3].map(message), [Some(end_of_log.into()), None, Some("own".into()), Some("done".into())]);
         let is_first_process = |pid: &i32| {
             std::fs::read(format!("/proc/{pid}/cmdline"))
                 .is_ok_and(|line| line.windows(6).any(|word| word == b"/_pod/"))

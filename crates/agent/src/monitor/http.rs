@@ -94,7 +94,7 @@ async fn answer(request: Request<Incoming>, shared: Arc<Shared>) -> hyper::http:
         }
     };
     match verdict {
-        Ok(()) => plain(StatusCode::OK).body("ok\n".to_owned()),
+        Ok(()) => plain(StatusCode::OK).body("ok".to_owned()),
         Err(reason) => plain(StatusCode::SERVICE_UNAVAILABLE).body(reason + "\n"),
     }
 }

@@ -66,6 +66,9 @@ fn status_to_wire(state: &State, key: &Key, pod: &Pod) -> v1::PodStatus {
     };
     let node = pod.binding.as_ref().and_then(|binding| state.nodes.get(&binding.node));
     let container = |status: &ContainerStatus| container_to_wire(pod, status);
+    // A kubelet sorts these, and leaves the init containers in their order.
+    let mut container_statuses: Vec<_> = pod.status.containers.iter().map(container).collect();
+    container_statuses.sort_by(|one, other| one.name.cmp(&other.name));
     v1::PodStatus {
         phase: phase.to_owned(),
         conditions: conditions(key, pod),
@@ -74,7 +77,7 @@ fn status_to_wire(state: &State, key: &Key, pod: &Pod) -> v1::PodStatus {
         pod_ip: pod.last_binding().map(|binding| address_text(binding.address)).unwrap_or_default(),
         host_ip: node.and_then(|node| node.info.get(&"address".into())).map(ToString::to_string).unwrap_or_default(),
         start_time: time_unless_zero(pod.status.started_at_ms),
-        container_statuses: pod.status.containers.iter().map(container).collect(),
+        container_statuses,
         init_container_statuses: pod.status.init_containers.iter().map(container).collect(),
         incarnation: pod.incarnation.0,
         hold: pod.hold.as_ref().map(|hold| hold_to_wire(state, key, hold)),

@@ -320,7 +320,8 @@ impl Watcher<'_> {
             .filter_map(|one| Some((one, self.trouble(pod, one, &attempts(one))?)));
         let started_ms = newest.map_or(0, |one| one.since_ms).max(self.healed_ms);
         let is_deleted = pod.metadata.as_ref().is_some_and(|meta| !meta.deletion_timestamp.is_empty());
-        let first = status.container_statuses.first();
+        let main = pod.spec.as_ref().and_then(|spec| spec.containers.first());
+        let first = status.container_statuses.iter().find(|one| main.is_some_and(|main| main.name == one.name));
         let behind_since_ms = self.clients.behind_since(name, started_ms.max(since_ms));
         let (container, absence) = match troubles.min_by_key(|(one, _)| std::cmp::Reverse(one.restart_count)) {
             _ if is_deleted || is_stopping || status.hold.is_some() || first.is_none() => (None, Absence::Waiting),

@@ -58,7 +58,7 @@ async fn readiness(monitor: Arc<Monitor>) -> AxumResponse {
 
 fn verdict(outcome: Result<(), String>) -> AxumResponse {
     match outcome {
-        Ok(()) => "ok\n".into_response(),
+        Ok(()) => "ok".into_response(),
         Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, reason + "\n").into_response(),
     }
 }
