@@ -31,17 +31,11 @@ pub fn decode(bytes: Vec<u8>) -> io::Result<String> {
 fn without_mark(bytes: Vec<u8>) -> Vec<u8> {
     let converted = match bytes.as_slice() {
         [0xef, 0xbb, 0xbf, rest @ ..] => Some(rest.to_vec()),
-        [0xff, 0xfe, rest @ ..] => from_utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => from_utf16(rest, u16::from_be_bytes),
+        [0xff, 0xfe, rest @ ..] => String::from_utf16le(rest).ok().map(String::into_bytes),
+        [0xfe, 0xff, rest @ ..] => String::from_utf16be(rest).ok().map(String::into_bytes),
         _ => None,
     };
     converted.unwrap_or(bytes)
-}
-
-fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<Vec<u8>> {
-    let (pairs, []) = bytes.as_chunks::<2>() else { return None };
-    let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-    String::from_utf16(&units).ok().map(String::into_bytes)
 }
 
 #[cfg(test)]

@@ -342,7 +342,7 @@ pub fn read_text(file: &Path) -> Result<(String, String), CliError> {
     }
     let bytes = if name == "-" { read_bytes(std::io::stdin()) } else { read_file(file) };
     let name = display_name(file);
-    let text = manifest::decode(bytes.map_err(failed)?);
+    let text = manifest::decode(&bytes.map_err(failed)?);
     let text = text.map_err(|error| CliError::refused(format!("cannot read {name}: {error}")))?;
     Ok((name, text))
 }

@@ -30,7 +30,7 @@ pub fn read_text(source: impl Read, mebibytes_max: u64) -> io::Result<String> {
             format!("the file is larger than {mebibytes_max} MiB"),
         ));
     }
-    decode(bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+    decode(&bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
 /// Valid values for the fields of a file, which errors show. A field is written as its path, in which `*` stands for any name or

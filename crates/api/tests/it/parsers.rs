@@ -150,7 +150,7 @@ proptest! {
         let text = words.concat();
         let _ = manifest::parse("f", &text);
         let _ = manifest::parse_value("f", &text);
-        let _ = manifest::decode(text.clone().into());
+        let _ = manifest::decode(text.as_bytes());
         let _ = Selector::parse(&text);
     }
 }

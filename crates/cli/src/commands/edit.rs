@@ -135,7 +135,7 @@ fn run_editor(text: &str) -> Result<String, CliError> {
     let editor = editor.filter(|editor| !editor.is_empty()).unwrap_or_else(|| "vi".to_owned());
     let script = format!("{editor} \"$1\"");
     let status = std::process::Command::new("sh").args(["-c", &script, "sh"]).arg(&path).status();
-    let edited = manifest::decode(std::fs::read(&path).map_err(failed)?);
+    let edited = manifest::decode(&std::fs::read(&path).map_err(failed)?);
     let edited = edited.map_err(|error| CliError::refused(format!("cannot read {}: {error}", path.display())))?;
     std::fs::remove_file(&path).map_err(failed)?;
     if status.map_err(failed)?.success() {

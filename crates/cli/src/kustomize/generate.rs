@@ -31,7 +31,7 @@ pub(crate) fn generate(
         }
     };
     for file in generator.envs.iter().chain(&generator.env) {
-        let text = api::manifest::decode(read(&find(file)?)?).with_context(|| format!("cannot read {file}"))?;
+        let text = api::manifest::decode(&read(&find(file)?)?).with_context(|| format!("cannot read {file}"))?;
         let lines = text.lines().map(str::trim_start);
         for line in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let (key, value) = line.split_once('=').unwrap_or((line, ""));

@@ -102,7 +102,7 @@ impl Totals {
 }
 
 fn read_text(path: &Path) -> anyhow::Result<String> {
-    let text = || anyhow::Ok(manifest::decode(read_file(path)?)?);
+    let text = || anyhow::Ok(manifest::decode(&read_file(path)?)?);
     text().with_context(|| format!("cannot read {}", path.display()))
 }
 

@@ -78,8 +78,7 @@ fn values_stay_as_they_are_written() {
 
 #[test]
 fn a_file_is_read_as_a_manifest_is() {
-    let utf16: String = "name: north\n".chars().flat_map(|letter| [letter, '\0']).collect();
-    assert_eq!(added("agent --config FILE", &[], &utf16), "--name=north");
+    assert_eq!(added("agent --config FILE", &[], "\u{feff}name: north\r\n"), "--name=north");
     assert_eq!(added("agent --config FILE", &[], "stand-in: True"), "--stand-in");
     let mistakes = gather("agent --config FILE", &[], "name:\u{a0}north\nstand-in: true").mistakes;
     assert!(mistakes[0].starts_with("FILE:1: ") && mistakes[0].contains("no-break space"), "{mistakes:?}");

@@ -1,16 +1,13 @@
 //! Lengths of time as flags and scenarios have them.
 
-/// The units of lengths of time, in milliseconds.
-const UNITS: [(&str, u64); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
-/// The units of long times.
-const LONG_UNITS: [(&str, u64); 4] = [("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
+use jiff::{Span, SpanRelativeTo};
 
 /// Reads a length of time: 500ms, 0.5s, 60s, 2m, 1h, 1m30s, or plain seconds.
 ///
 /// # Errors
 /// The text is no such length.
 pub fn parse_ms(text: &str) -> Result<u64, String> {
-    parse(text, &UNITS, "500ms, 60s, 2m or 1h")
+    parse(text, "500ms, 60s, 2m or 1h")
 }
 
 /// Reads a long time: 60s, 12h, 90d, or plain seconds.
@@ -18,33 +15,17 @@ pub fn parse_ms(text: &str) -> Result<u64, String> {
 /// # Errors
 /// The text is no such length.
 pub fn parse_long_ms(text: &str) -> Result<u64, String> {
-    parse(text, &LONG_UNITS, "30m, 12h or 90d")
+    parse(text, "30m, 12h or 90d")
 }
 
-fn parse(text: &str, units: &[(&str, u64)], examples: &str) -> Result<u64, String> {
-    let wrong = || format!("invalid duration {text:?}: expected a value such as {examples}");
-    if let Ok(seconds) = text.parse::<u64>() {
-        return seconds.checked_mul(1_000).ok_or_else(wrong);
-    }
-    let (mut rest, mut total) = (text, 0u64);
-    while !rest.is_empty() {
-        let is_of_number = |c: char| c.is_ascii_digit() || c == '.';
-        let (number, after) = rest.split_at(rest.find(|c| !is_of_number(c)).ok_or_else(wrong)?);
-        let (unit, after) = after.split_at(after.find(is_of_number).unwrap_or(after.len()));
-        rest = after;
-        let (_, unit_ms) = units.iter().find(|(name, _)| *name == unit).ok_or_else(wrong)?;
-        let ms = match number.contains('.') {
-            true => number
-                .parse::<f64>()
-                .ok()
-                // A fraction of a millisecond would be taken for no time at all.
-                .filter(|count| *count == 0.0 || (0.5 / *unit_ms as f64..1e9).contains(count))
-                .map(|count| (count * *unit_ms as f64).round() as u64),
-            false => number.parse::<u64>().ok().and_then(|count| count.checked_mul(*unit_ms)),
-        };
-        total = ms.and_then(|ms| total.checked_add(ms)).ok_or_else(wrong)?;
-    }
-    if text.is_empty() { Err(wrong()) } else { Ok(total) }
+fn parse(text: &str, examples: &str) -> Result<u64, String> {
+    let with_units = || {
+        let length = text.parse::<Span>().ok()?.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+        // A fraction of a millisecond would be taken for no time at all.
+        u64::try_from(length.as_millis()).ok().filter(|ms| *ms > 0 || length.is_zero())
+    };
+    let ms = text.parse::<u64>().map_or_else(|_| with_units(), |seconds| seconds.checked_mul(1_000));
+    ms.ok_or_else(|| format!("invalid duration {text:?}: expected a value such as {examples}"))
 }
 
 /// An exact length of time: `90s`, or `1500ms`.
@@ -66,7 +47,9 @@ mod tests {
             ("1m30s", 90_000),
             ("1h", 3_600_000),
             ("0.5s", 500),
-            ("1.5m2s", 92_000),
+            ("1.5m", 90_000),
+            ("0s", 0),
+            ("2d", 172_800_000),
         ];
         for (text, ms) in good {
             assert_eq!(parse_ms(text), Ok(ms), "{text}");

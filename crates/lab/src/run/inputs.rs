@@ -251,7 +251,7 @@ impl Budget {
 }
 
 fn text_of(bytes: Vec<u8>) -> anyhow::Result<String> {
-    let text = api::manifest::decode(bytes).ok().filter(|text| !text.contains('\0'));
+    let text = api::manifest::decode(&bytes).ok().filter(|text| !text.contains('\0'));
     text.context("it is not text, so it cannot be searched for secrets")
 }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 /// cannot be read names nothing: the step that builds it says why.
 pub(super) fn files_of(dir: &Path) -> Vec<PathBuf> {
     let Some(file) = file_in(dir) else { return Vec::new() };
-    let text = std::fs::read(&file).ok().and_then(|bytes| api::manifest::decode(bytes).ok());
+    let text = std::fs::read(&file).ok().and_then(|bytes| api::manifest::decode(&bytes).ok());
     let fields = api::manifest::parse_value("", &text.unwrap_or_default()).unwrap_or_default();
     let is_own = |path: &Path| path.is_relative() && !crate::scenario::without_dots(path).starts_with("..");
     let paths = texts_in(&fields).into_iter().filter_map(|text| text.rsplit('=').next()).map(PathBuf::from);
