@@ -105,9 +105,23 @@ fn a_wait_has_the_result_of_jobs_and_bare_pods() {
     let said = cluster.run(&["apply", "--wait", "--timeout", "200ms", "-f", "one.yaml"]);
     assert!(said.code == Some(0) && said.stderr.contains("pod/client still runs after"), "{said:#?}");
 
+    let script = "[ -e $HOLDFAST_MOUNT_MARK/again ] && exec sleep 1000; touch $HOLDFAST_MOUNT_MARK/again; exit 1";
+    let retrying = bare("retrying", script, "volumeMounts: [{name: mark, mountPath: /mark}]");
+    cluster.file("one.yaml", &retrying.replace("Never,", "OnFailure, volumes: [{name: mark, emptyDir: {}}],"));
+    cluster.ok(&["apply", "-f", "one.yaml"]);
+    cluster.ok(&[
+        "wait",
+        "pod/retrying",
+        "--for=jsonpath={.status.containerStatuses[0].restartCount}=1",
+        "--timeout=60s",
+    ]);
+    cluster.ok(&["wait", "pod/retrying", "--for=condition=Ready", "--timeout=60s"]);
+    let said = cluster.run(&["apply", "--wait", "--timeout", "200ms", "-f", "one.yaml"]);
+    assert!(said.code == Some(1) && said.stderr.contains("pod/retrying is not done after"), "{said:#?}");
+
     cluster.file("one.yaml", &job("worse", "exit 1", ""));
     let said = cluster.run(&["up", "--data-dir", &cluster.data_dir(), "-f", "one.yaml"]);
     assert!(said.code == Some(1) && said.stderr.contains("job/worse has failed"), "{said:#?}");
     let said = cluster.run(&["down", "--data-dir", &cluster.data_dir()]);
-    assert!(said.stderr.contains("will not start again: client, server\n"), "{said:#?}");
+    assert!(said.stderr.contains("will not start again: client, retrying, server\n"), "{said:#?}");
 }

@@ -196,6 +196,9 @@ fn search(state: &State, message: &'static Message, object: &Value, found: &mut 
     if name == "PersistentVolumeClaimSpec" && object["accessModes"] == serde_json::json!(["ReadOnlyMany"]) {
         found.push(WithoutEffect::new("accessModes", "a volume with only ReadOnlyMany can be written here", true));
     }
+    if name == "PersistentVolumeClaimSpec" && items(&object["accessModes"]).any(|mode| mode == "ReadWriteMany") {
+        found.push(WithoutEffect::new("accessModes", "the classes of disks in Kubernetes lack ReadWriteMany", false));
+    }
     for (field, value) in
         object.as_object().into_iter().flatten().filter(|(field, _)| !COMMON.contains(&field.as_str()))
     {
@@ -276,6 +279,10 @@ mod tests {
             (
                 json!({"affinity": {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "rack"}]}}}),
                 vec![("podAffinity", true)],
+            ),
+            (
+                json!({"volumes": [{"ephemeral": {"volumeClaimTemplate": {"spec": {"accessModes": ["ReadWriteMany"]}}}}]}),
+                vec![("accessModes", false)],
             ),
             (json!({"hostUsers": false, "os": {"name": "linux"}}), vec![("hostUsers", true), ("os", false)]),
             (

@@ -36,7 +36,7 @@ enum Progress {
     Suspended,
     /// A pod that is ready, and whose end is not waited for.
     Ready,
-    /// A Job whose pods are all ready, and of which none has failed; or a one-shot pod that is ready.
+    /// A Job whose pods are all ready, and of which none has failed; or a one-shot pod that is ready at its first attempt.
     Running,
     Waiting,
 }
@@ -119,7 +119,9 @@ impl Awaited<'_> {
                 let (since, _) = self.ready.get_or_insert_with(|| (Instant::now(), containers.clone()));
                 let is_steady = since.elapsed() >= STEADY;
                 if is_one_shot(&object) {
-                    self.progress = Progress::Running;
+                    let has_failed =
+                        containers.as_array().into_iter().flatten().any(|one| one["restartCount"].as_u64() > Some(0));
+                    self.progress = if has_failed { Progress::Waiting } else { Progress::Running };
                     if is_steady && !std::mem::replace(&mut self.has_notice, true) {
                         print::note(format!(
                             "waiting for the end of {target}; if it is meant to keep running, give it a readiness probe or restartPolicy: Always"

@@ -237,6 +237,12 @@ impl Discovery<'_> {
             target.lasting_pods = untried::lasting_pods(&state);
             target.untried.extend(untried::of_installation(&state));
             target.untried.extend(self.release.objections().map(Untried::doubt));
+            let is_sql =
+                target.pods.protocol.as_ref().is_some_and(|(one, _)| ["mysql", "postgresql"].contains(&&*one.name));
+            if is_sql && target.has_volumes && !args.cluster.lost_and_found {
+                let why = "ext4 disks have it, and the database may refuse it; --lost-and-found tries that";
+                target.untried.push(Untried::note(format!("a directory lost+found in new volumes: {why}")));
+            }
             target.values = Values::of(&objects, self.release.manifests())?;
             target.liveness_deadline = Box::pin(liveness::deadline(self.installed, &state, &target)).await;
             let latest_ms = duration::now_ms() + liveness::WAIT_MS_MAX;

@@ -12,6 +12,10 @@ use std::time::Duration;
 
 use console::error::CliError;
 use console::print::some_names;
+use domain::State;
+use domain::id::{Key, Name};
+use domain::spec::{Labels, TargetPort};
+use domain::workload::WorkloadKind;
 use tokio::time::Instant;
 
 use super::discovery::{Discovery, Found, LOOK_EVERY, Target};
@@ -123,6 +127,12 @@ pub(super) async fn find(
             let entrance = Entrance::of(&candidate, target);
             target.found.push(Found::new(SUBJECT, entrance.words(), source));
             target.entrance = Some(entrance);
+            if let Some(cron_job) = cron_job_behind(&state, &target.pods.namespace, &candidate) {
+                doubt(
+                    target,
+                    &format!("the Service {} also selects the pods of CronJob {cron_job}", candidate.service),
+                );
+            }
             let source = "the network policies and the limits of the namespace";
             target.found.extend(target.application.words().map(|words| Found::new("client", words, source)));
             target.notes.extend(target.application.words().map(|words| format!("the application ran in {words}")));
@@ -137,6 +147,21 @@ pub(super) async fn find(
         }
     }
     Ok(())
+}
+
+/// A CronJob whose pods get a share of the connections to a candidate. It has none most of the time, so no trial meets them.
+fn cron_job_behind<'a>(state: &'a State, namespace: &str, candidate: &Candidate) -> Option<&'a Name> {
+    let service = &state.services.get(&Key::new(namespace, candidate.service.as_str()))?.spec;
+    let port = service.ports.iter().find(|port| port.port == u32::from(candidate.port))?;
+    // A port with a name leads only to the pods that have it, and a client tries all pods of a headless Service.
+    if matches!(port.target, Some(TargetPort::Named(_))) || !service.has_address || service.selector.is_empty() {
+        return None;
+    }
+    let selects = |labels: &Labels| service.selector.iter().all(|(key, value)| labels.get(key) == Some(value));
+    let mut cron_jobs = state.workloads[WorkloadKind::CronJob].iter();
+    let (key, _) =
+        cron_jobs.find(|(key, one)| key.namespace.as_str() == namespace && selects(&one.spec.template.labels))?;
+    Some(&key.name)
 }
 
 /// Makes the check undecided.
@@ -214,6 +239,10 @@ impl Trial<'_> {
             .iter()
             .filter(|candidate| candidate.kind == Kind::Spreading)
             .for_each(|candidate| note_spreading(candidate, target));
+        for Candidate { service, port, pods, .. } in candidates.iter().filter(|one| one.kind == Kind::Replicas) {
+            let why = if pods.is_empty() { "it leads to no pod" } else { Kind::Replicas.words() };
+            target.untried.push(Untried::note(format!("reads through {service}:{port}: {why}")));
+        }
         candidates.retain(|candidate| candidate.kind < Kind::Spreading);
         if candidates.is_empty() {
             return Err(doubted(target, "no Service leads to the primary alone"));
@@ -248,8 +277,12 @@ impl Trial<'_> {
                     let note = format!("{}:{} takes no write: {}", candidate.service, candidate.port, refusal.reason);
                     target.notes.extend(candidate.is_declared.then_some(note));
                     if candidate.is_declared && candidate.kind < Kind::Dead {
-                        obstacle
-                            .get_or_insert_with(|| format!("{}:{} takes no write", candidate.service, candidate.port));
+                        let why = if refusal.is_final {
+                            "needs another login or protocol than the database, and the client knows only that one"
+                        } else {
+                            "takes no write"
+                        };
+                        obstacle.get_or_insert_with(|| format!("{}:{} {why}", candidate.service, candidate.port));
                         if !refusal.is_final {
                             broken.get_or_insert(candidate);
                         }

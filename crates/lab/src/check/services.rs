@@ -18,7 +18,7 @@ const PROXY_NAMES: [&str; 4] = ["bouncer", "pool", "proxy", "router"];
 /// Parts of the names of ports that are for no database.
 const OTHER_PORTS: [&str; 7] = ["admin", "exporter", "http", "jmx", "metrics", "stats", "web"];
 /// The beginnings of the last words in the names of Services that may have no pod, because there is no replica.
-const FOR_READS: [&str; 8] = ["follower", "only", "read", "repl", "ro", "secondar", "slave", "standby"];
+const FOR_READS: [&str; 7] = ["follower", "only", "read", "repl", "secondar", "slave", "standby"];
 /// The last words of the names of Services that must lead to the primary alone.
 const FOR_WRITES: [&str; 7] = ["leader", "master", "primary", "readwrite", "rw", "write", "writer"];
 
@@ -119,6 +119,11 @@ fn is_for_writes(service: &Value) -> bool {
     FOR_WRITES.contains(&last_word(service))
 }
 
+fn is_for_reads(service: &Value) -> bool {
+    let word = last_word(service);
+    !is_for_writes(service) && (word == "ro" || FOR_READS.iter().any(|start| word.starts_with(start)))
+}
+
 fn number(value: &Value) -> Option<u16> {
     u16::try_from(value.as_u64()?).ok()
 }
@@ -163,7 +168,7 @@ impl Ranking<'_> {
             && (has_number(&[SENTINEL_PORT]) || port_name.ends_with("sentinel"));
         let leads_to_data = pods.iter().any(|pod| self.has_data(pod));
         let has_selector = !pairs(&service["spec"]["selector"]).is_empty();
-        let is_for_reads = !is_for_writes(service) && FOR_READS.iter().any(|word| last_word(service).starts_with(word));
+        let is_for_reads = is_for_reads(service);
         let lacks_port = leads_to_data && pods.iter().all(|pod| declared_port(pod, wanted).is_none());
         let is_direct = leads_to_data && inner == Some(self.port);
         let is_other = OTHER_PORTS.iter().any(|word| port_name.contains(word));
@@ -184,7 +189,7 @@ impl Ranking<'_> {
         } else if pods.is_empty() && (has_proxy_port || is_named_proxy) {
             (!is_for_reads).then_some(Kind::Proxy)?
         } else if pods.is_empty() || lacks_port {
-            (is_declared && !is_for_reads).then_some(Kind::Dead)?
+            is_declared.then_some(if is_for_reads { Kind::Replicas } else { Kind::Dead })?
         } else {
             (is_declared || !leads_to_data && !is_other).then_some(Kind::Proxy)?
         };
@@ -292,13 +297,14 @@ mod tests {
                 "Proxy db-haproxy:6379, Primary rw:80",
             ),
             ("redis", &[primary, "site selector: {app: proxy}, ports: [{name: http, port: 9999}]"], "Primary rw:80"),
-            ("redis", &["db-secondary selector: {app: none}, ports: [{port: 6379}]"], ""),
+            ("redis", &["db-secondary selector: {app: none}, ports: [{port: 6379}]"], "Replicas db-secondary:6379"),
+            ("redis", &["db-rocket selector: {app: none}, ports: [{port: 6379}]"], "Dead db-rocket:6379"),
             (
                 "redis",
                 &["db-rw selector: {role: replica}, ports: [{port: 6379}]", primary],
                 "Astray db-rw:6379, Primary rw:80",
             ),
-            ("redis", &["db-ro selector: {app: none}, ports: [{port: 6379}]"], ""),
+            ("redis", &["db-ro selector: {app: none}, ports: [{port: 6379}]"], "Replicas db-ro:6379"),
             ("redis", &["db selector: {app: db}, ports: [{port: 6379, targetPort: 6380}]"], "Dead db:6379"),
             ("redis", &["db selector: {app: db}, ports: [{port: 6379, targetPort: typo}]"], "Dead db:6379"),
             ("redis", &["db ports: [{port: 6379}]", "api ports: [{port: 443}]"], "Members db:6379"),

@@ -2,16 +2,14 @@
 //! that no event has hit.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use api::manifest::without_effect;
 use console::print::some_names;
 use domain::id::Key;
 use domain::images::BUILT_IN_PREFIX;
-use domain::object::{Pod, Service};
+use domain::object::Pod;
 use domain::security::CONTAINER_CAPABILITIES;
-use domain::spec::{Container, Labels, RestartPolicy, ServiceSpec, TargetPort};
-use domain::workload::WorkloadKind;
+use domain::spec::{Container, RestartPolicy};
 use domain::{Event, ObjectKind, State, StoredKind};
 use serde::Serialize;
 use trace::facts::Trace;
@@ -57,7 +55,10 @@ pub(super) fn of_installation(state: &State) -> Vec<Untried> {
     let is_awaited = |pod: &Pod| pod.template.restart == RestartPolicy::Always || !pod.meta.owners().is_empty();
     let running = own_pods(state).filter(|(_, pod)| !is_awaited(pod) && !pod.has_finished());
     all.extend(running.map(|(key, _)| Untried::note(format!("the end of pod {}: no event waits for it", key.name))));
-    all.extend(of_cron_jobs(state));
+    let cron_jobs = state.keys(ObjectKind::CronJob, None);
+    all.extend(
+        cron_jobs.map(|key| Untried::note(format!("the Jobs of CronJob {}: no event waits for them", key.name))),
+    );
     let lacks = |feature: &str| !state.nodes.values().all(|node| node.has_feature(feature));
     let mut note = |is_used: &dyn Fn(&Container) -> bool, field: &str, why: &str, can_stop| {
         let users = own_pods(state).filter(|(_, pod)| pod.template.every_container().any(is_used));
@@ -108,36 +109,6 @@ fn of_objects(state: &State) -> Vec<Untried> {
         Untried { sentence: format!("{field}{}: {}", some_names(users), part.why), can_stop: part.can_stop }
     };
     users.into_iter().map(sentence).collect()
-}
-
-/// A CronJob has no pod most of the time. If a Service of other pods selects one, that gets a share of the connections.
-fn of_cron_jobs(state: &State) -> impl Iterator<Item = Untried> {
-    state.workloads[WorkloadKind::CronJob].iter().map(|(key, cron_job)| {
-        let is_shared = |(at, service): &(&Key, &Arc<Service>)| {
-            let ServiceSpec { selector, ports, has_address, .. } = &service.spec;
-            let selects = |labels: &Labels| selector.iter().all(|(key, value)| labels.get(key) == Some(value));
-            let is_served = |(own, pod): (&Key, &Pod)| {
-                own.namespace == at.namespace
-                    && pod.template.restart == RestartPolicy::Always
-                    && selects(&pod.meta.labels)
-            };
-            // A port with a name leads only to the pods that have it.
-            let has_number = ports.iter().any(|port| !matches!(port.target, Some(TargetPort::Named(_))));
-            at.namespace == key.namespace
-                && *has_address
-                && has_number
-                && !selector.is_empty()
-                && selects(&cron_job.spec.template.labels)
-                && own_pods(state).any(is_served)
-        };
-        match state.services.iter().find(is_shared) {
-            Some((at, _)) => Untried::doubt(format!(
-                "the pods of CronJob {}: the Service {} also selects them, while they run",
-                key.name, at.name
-            )),
-            None => Untried::note(format!("the Jobs of CronJob {}: no event waits for them", key.name)),
-        }
-    })
 }
 
 fn own_pods(state: &State) -> impl Iterator<Item = (&Key, &Pod)> {

@@ -105,7 +105,7 @@ fn a_way_that_is_broken_or_was_not_tried_does_not_pass() {
     for (manifest, text) in [
         (set.clone() + &dead(6379), "main:6379 leads to no pod"),
         (set.clone() + &dead(26379), "main:26379 leads to no pod"),
-        (set.clone() + backup, "the Service front also selects them"),
+        (set.clone() + backup, "the Service front also selects the pods of CronJob backup"),
         (locked, "the way of an application: no Service takes a write"),
     ] {
         let place = place_with(&[("db.yaml", manifest)]);
