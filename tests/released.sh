@@ -1,12 +1,8 @@
 #!/usr/bin/env bash
-# Prints the path of the program of a release (docs/reference/compatibility.md), by default of the latest one:
+# Prints the path of the program of a release (docs/reference/compatibility.md), by default of the latest one. Only the
+# scripts that have made the fixtures name another commit.
 #
 #     HOLDFAST_RELEASED=$(tests/released.sh)
-#     HOLDFAST_RELEASED_FB7D8BB3=$(tests/released.sh fb7d8bb3)
-#     HOLDFAST_RELEASED_7922C12=$(tests/released.sh 7922c12)
-#     HOLDFAST_RELEASED_02F4C64=$(tests/released.sh 02f4c64)
-#     HOLDFAST_RELEASED_74D3860=$(tests/released.sh 74d3860)
-#     HOLDFAST_RELEASED_2180A53=$(tests/released.sh 2180a53)
 #
 # The first call builds that commit with its own lock file and its own dev profile, and caches the program in target/released.
 set -euo pipefail

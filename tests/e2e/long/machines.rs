@@ -19,9 +19,6 @@ use crate::transcripts::{read, repository};
 
 const SERVERS: [&str; 3] = ["cp1", "cp2", "cp3"];
 const NODES: [&str; 3] = ["node1", "node2", "node3"];
-const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// The version of commit 2180a53.
-const FIRST_VERSION: &str = "0.1.0";
 
 /// Starts a machine with an empty disk, and installs the program.
 fn install(site: &Site, machine: &str) {
@@ -288,6 +285,7 @@ fn the_released_program_is_upgraded_under_load() {
     let mut writes = Writes::default();
     writes.during(site, "an upgrade that is taken back", || {
         let mut leaders = upgrade_servers(site, "present", &["cp1", "cp2"]);
+        site.follow("The end of an upgrade", &[]);
         // Each of the two programs leads the other one.
         for server in ["cp1", "cp3"] {
             site.ok(DESK, &format!("holdfast member transfer-leader {server}"));
@@ -308,57 +306,28 @@ fn the_released_program_is_upgraded_under_load() {
 }
 
 #[test]
-#[ignore = "needs HOLDFAST_RELEASED_2180A53, ip, curl, bash, and root or user namespaces"]
-fn the_first_release_is_upgraded_under_load_and_its_cluster_is_closed() {
-    let site = &Site::open(Some(&needs::released_program("HOLDFAST_RELEASED_2180A53")));
-    start_first_release(site);
+#[ignore = "needs ip, curl, bash, and root or user namespaces"]
+fn an_open_cluster_is_closed_under_its_pods() {
+    let site = &Site::open(None);
+    start_open_cluster(site);
     assert_has_sandboxes(site);
-    // The servers of that version have other names, and no storage classes.
-    site.ok(DESK, "holdfast apply -f ../release/cluster-config/storage-classes.yaml");
+    // The servers have other names than those of the page.
     site.type_in(&section("Trying it", &[])[1..]);
 
-    let servers = |program: &str, servers: &[&str]| upgrade_servers(site, program, servers);
-    let agent = |program: &str, node: &str, version: &str| {
-        upgrade_agent(site, program, node);
-        let get = format!("get node {node}");
-        site.wait("the node has the version", &get, |node| node["status"]["nodeInfo"]["agentVersion"] == version);
-    };
-    let mut writes = Writes::default();
-    writes.during(site, "an upgrade that is taken back", || {
-        let leaders = servers("present", &["cp1", "cp2"]);
-        site.ok(DESK, "holdfast member transfer-leader s1");
-        site.follow("The end of an upgrade", &[]);
-        wait_whole(site, 3);
-        // Each server has had the new program then, but never all at once.
-        let leaders = leaders + 1 + servers("released", &["cp2"]) + servers("present", &["cp3"]);
-        leaders + servers("released", &["cp3", "cp1"])
-    });
-    writes.during(site, "an upgrade", || {
-        let leaders = servers("present", &SERVERS);
-        site.wait("the event level is raised", "status", |status| status["eventLevel"].as_u64() > Some(0));
-        NODES.iter().for_each(|node| agent("present", node, VERSION));
-        agent("released", "node1", FIRST_VERSION);
-        agent("present", "node1", VERSION);
-        wait_whole(site, 3);
-        let status = site.ok(DESK, "holdfast status");
-        assert!(!status.contains(FIRST_VERSION) && !status.contains("missing"), "{status}");
-        leaders
-    });
     let pods = lives(site);
     site.follow("Closing an open cluster", &[]);
     let refused = site.run(DESK, "HOLDFAST_TOKEN_FILE= holdfast get pods");
     assert!(refused.stderr.contains("token"), "{refused:?}");
     wait_whole(site, 3);
-    writes.write(site);
+    Writes::default().write(site);
     assert_eq!(lives(site), pods);
 }
 
-/// Starts six machines with version 0.1.0. It reads no file of options, so its units have flags.
-fn start_first_release(site: &Site) {
-    site.unpack("released");
+/// Starts six machines whose servers have `--id` and `--cluster-id`, and so demand no tokens.
+fn start_open_cluster(site: &Site) {
     install_six(site);
     let start = |machine: &str, verb: &str, flags: String| {
-        let flags = format!("--cluster-id old --data-dir /var/lib/holdfast/{verb} {flags}");
+        let flags = format!("--cluster-id open --data-dir /var/lib/holdfast/{verb} {flags}");
         site.ok(machine, &format!("sed -i 's|--config .*|{flags}|' /etc/systemd/system/holdfast-{verb}.service"));
         site.ok(machine, &format!("systemctl enable --now holdfast-{verb}"));
     };

@@ -1,5 +1,5 @@
-//! From a released program to this one, and both side by side: nothing is lost, and pods go on.
-//! `tests/released.sh` builds the released programs.
+//! From version 0.6.0 to this one, and both side by side: nothing is lost, and pods go on.
+//! `tests/released.sh` builds that program.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -26,31 +26,6 @@ fn latest_release() -> PathBuf {
     released_program("HOLDFAST_RELEASED")
 }
 
-/// The program of commit fb7d8bb3, which knows event level 4.
-fn fifth_release() -> PathBuf {
-    released_program("HOLDFAST_RELEASED_FB7D8BB3")
-}
-
-/// The program of commit 7922c12, which knows event level 4.
-fn fourth_release() -> PathBuf {
-    released_program("HOLDFAST_RELEASED_7922C12")
-}
-
-/// The program of commit 02f4c64, which knows event level 3.
-fn third_release() -> PathBuf {
-    released_program("HOLDFAST_RELEASED_02F4C64")
-}
-
-/// The program of commit 74d3860, which knows event level 1, and has no Kubernetes API.
-fn second_release() -> PathBuf {
-    released_program("HOLDFAST_RELEASED_74D3860")
-}
-
-/// The program of commit 2180a53, which knows only event level 0.
-fn first_release() -> PathBuf {
-    released_program("HOLDFAST_RELEASED_2180A53")
-}
-
 /// Puts a program in the place of another one that may run, as package managers do.
 #[track_caller]
 fn install(program: &Path, place: &Path) {
@@ -58,42 +33,6 @@ fn install(program: &Path, place: &Path) {
     let copied = Command::new("cp").args([program, &beside]).status_in_time().expect("there is cp");
     assert!(copied.success());
     std::fs::rename(&beside, place).expect("the program can be replaced");
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED"]
-fn a_cluster_of_the_latest_release_is_stopped_and_started_by_this_program() {
-    stop_and_start(&latest_release(), deployments_are_served);
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_FB7D8BB3"]
-fn a_cluster_of_the_fifth_release_is_stopped_and_started_by_this_program() {
-    stop_and_start(&fifth_release(), |_| ());
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_7922C12"]
-fn a_cluster_of_the_fourth_release_is_stopped_and_started_by_this_program() {
-    stop_and_start(&fourth_release(), |_| ());
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_02F4C64"]
-fn a_cluster_of_the_third_release_is_stopped_and_started_by_this_program() {
-    stop_and_start(&third_release(), |_| ());
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_74D3860"]
-fn a_cluster_of_the_second_release_is_stopped_and_started_by_this_program() {
-    stop_and_start(&second_release(), |_| ());
-}
-
-#[test]
-#[ignore = "needs HOLDFAST_RELEASED_2180A53"]
-fn a_cluster_of_the_first_release_is_stopped_and_started_by_this_program() {
-    stop_and_start(&first_release(), |_| ());
 }
 
 #[test]
@@ -119,15 +58,11 @@ fn a_crashed_cluster_of_the_latest_release_with_netns_starts_with_pods() {
     assert_moved_to_pod_network(&cluster, &uid);
 }
 
-fn deployments_are_served(cluster: &Cluster) {
-    cluster.apply(&cluster.file("front.yaml", &deployment("front", 1)));
-    cluster.ok(&["rollout", "status", "deploy/front"]);
-}
-
-/// `check_old_servers` is called with the command line of this program, while the released servers run.
-fn stop_and_start(released: &Path, check_old_servers: impl Fn(&Cluster)) {
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED"]
+fn a_cluster_of_the_latest_release_is_stopped_and_started_by_this_program() {
     let mut cluster = Cluster::prepared(&[]);
-    cluster.use_program(released);
+    cluster.use_program(&latest_release());
     cluster.up_again();
     cluster.apply(&cluster.file("web.yaml", &writers(3)));
     cluster.wait_ready(&PODS);
@@ -135,7 +70,8 @@ fn stop_and_start(released: &Path, check_old_servers: impl Fn(&Cluster)) {
     before.iter().zip(PODS).for_each(|(uid, pod)| cluster.wait_written(&format!("data-{pod}"), uid));
 
     cluster.use_program(Path::new(PRESENT));
-    check_old_servers(&cluster);
+    cluster.apply(&cluster.file("front.yaml", &deployment("front", 1)));
+    cluster.ok(&["rollout", "status", "deploy/front"]);
     cluster.ok(&["down"]);
     assert_eq!(procs::of_directory(Path::new(&cluster.data_dir())), [0; 0], "it ends what the other one started");
     cluster.up_again();
