@@ -311,7 +311,8 @@ async fn agents_and_servers_speak_for_themselves_alone() {
     assert!(eventually(PATIENCE, || saved().is_ok()), "the cluster gets an identity");
     let own = saved().expect("it was there");
     let send = async |from, identity: &str, message: Vec<u8>| {
-        let batch = RaftBatch { messages: vec![message.into()], from, event_level: 0, ..Default::default() };
+        let event_level = domain::EventLevel::NEWEST.0;
+        let batch = RaftBatch { messages: vec![message.into()], from, event_level, ..Default::default() };
         let call = with_token(&server, Role::Server, "s2", tokio_stream::once(batch));
         let call = api::cluster::Detail::Identity.add(identity.trim(), call);
         PeerClient::new(channel.clone()).raft(call).await.err().and_then(|status| reason(&status))

@@ -111,7 +111,7 @@ pub enum DialError {
          Nothing was sent to it"
     )]
     Clock { address: String },
-    /// The server answered without TLS: it is older than tokens, or its cluster has none.
+    /// The server answered without TLS: its cluster has no authority yet.
     #[error("the server at {address} does not speak TLS, and a token is sent to other machines over TLS alone")]
     NoTls { address: String },
     /// The connection broke before the server had shown a certificate.

@@ -54,7 +54,7 @@ impl Ledger {
 
     /// The memory for a registration.
     pub(crate) fn memory(&self, inventory: Option<Inventory>) -> Memory {
-        // Older servers send only the revision of an assignment.
+        // A ledger of an earlier release has only the revision of an assignment.
         let assigned = Seen { revision: self.revision, at_ms: 0, ..self.seen };
         let seen = if self.seen.revision < self.revision { assigned } else { self.seen };
         Memory { seen, incarnation: self.incarnation, inventory }

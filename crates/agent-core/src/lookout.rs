@@ -43,10 +43,10 @@ impl LookoutPlan {
 pub struct NewestTerm(u64);
 
 impl NewestTerm {
-    /// Notes the term of a server, and returns whether no later one is known. Older versions send 0, and are believed.
+    /// Notes the term of a server, and returns whether no later one is known.
     pub fn accept(&mut self, term: u64) -> bool {
         self.0 = self.0.max(term);
-        term == 0 || term == self.0
+        term == self.0
     }
 }
 
@@ -57,6 +57,6 @@ mod tests {
     #[test]
     fn a_leader_is_ignored_after_its_successor_has_answered() {
         let mut newest = NewestTerm::default();
-        assert_eq!([2, 3, 2, 3, 0, 2].map(|term| newest.accept(term)), [true, true, false, true, true, false]);
+        assert_eq!([2, 3, 2, 3].map(|term| newest.accept(term)), [true, true, false, true]);
     }
 }

@@ -10,10 +10,10 @@ use crate::v1;
 
 pub(crate) use domain::kept::{LINKS_SERVICES, MOUNTS_TOKEN};
 
-/// The flags that `disabled_flags` can name. Earlier servers drop that field, whereas a kept field would change their digest.
+/// The flags that `disabled_flags` can name. Earlier releases have not stored that field, whereas a kept field would change their digest.
 pub(crate) const FLAGS: [&str; 2] = [MOUNTS_TOKEN, LINKS_SERVICES];
 
-/// The `fsGroupChangePolicy` that earlier servers drop. They have any other one among the kept fields, and in their digest.
+/// The `fsGroupChangePolicy` that earlier releases have not stored. They have any other one among the kept fields, and in their digest.
 pub(crate) const ON_ROOT_MISMATCH: &str = "OnRootMismatch";
 pub(crate) const GROUP_POLICY_PATH: &str = "securityContext/fsGroupChangePolicy";
 

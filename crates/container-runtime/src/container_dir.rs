@@ -83,10 +83,6 @@ pub struct RunFile {
     /// `None`: a plain process of the host.
     #[serde(default)]
     pub sandbox: Option<Sandbox>,
-    /// The program that knows the hidden verbs. Only agents of earlier releases use it, for commands that join the
-    /// container.
-    #[serde(default)]
-    pub exe: PathBuf,
     #[serde(default, rename = "input")]
     pub stdio: StdioOptions,
     #[serde(default)]
@@ -216,7 +212,6 @@ mod tests {
                 log: "/log".into(),
                 umask,
                 sandbox: None,
-                exe: PathBuf::new(),
                 stdio: StdioOptions { is_open: has_no_new, ..StdioOptions::default() },
                 privileges: Privileges { user, dropped_capabilities, has_no_new, ..Privileges::default() },
                 groups: Groups::default(),
@@ -284,7 +279,7 @@ mod tests {
             "sandbox":{"kind":{"has_user_namespace":true,"root":"OverlayInMemory"},"hostname":"web-0",
             "files":{"/etc/hostname":"web-0\n"},"shared_files":{"/etc/hosts":"/n1/names/hosts"},
             "volumes":[{"source":"/storage/v0","part":"a","is_file":false,"target":"/data","is_read_only":true}],
-            "writable":["/root"],"hidden":["/n1"],"is_root_read_only":false},"exe":"/bin/holdfast",
+            "writable":["/root"],"hidden":["/n1"],"is_root_read_only":false},
             "input":{"is_open":true,"is_once":false,"has_terminal":true},
             "privileges":{"user":1,"group":2,"groups":[3],"dropped_capabilities":4,"has_no_new":true},
             "groups":{"dirs":["/sys/fs/cgroup/x"],"memory":["/sys/fs/cgroup/x","Two"]}}"#,

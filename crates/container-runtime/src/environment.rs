@@ -22,19 +22,12 @@ pub(crate) fn packed(env: &BTreeMap<String, String>) -> impl Iterator<Item = (Os
 }
 
 /// The environment of the command, from that of the process that becomes the command.
-///
-/// An agent of an earlier release packs nothing, and may start this program after an upgrade.
 pub(crate) fn unpacked(own: impl Iterator<Item = (OsString, OsString)>) -> BTreeMap<OsString, OsString> {
-    let own: BTreeMap<_, _> = own.collect();
-    let is_packed = |name: &OsStr| name.as_bytes().starts_with(PREFIX);
-    if !own.keys().any(|name| is_packed(name)) {
-        return own;
-    }
     let unpack = |(name, value): (OsString, OsString)| match name.as_bytes().strip_prefix(PREFIX) {
         Some(bare) => Some((OsStr::from_bytes(bare).to_owned(), value)),
         None => MARKS.iter().any(|mark| name == *mark).then_some((name, value)),
     };
-    own.into_iter().filter_map(unpack).collect()
+    own.filter_map(unpack).collect()
 }
 
 /// Removes the variables of the dynamic loader: for a command that is this program.
@@ -66,10 +59,8 @@ mod tests {
     }
 
     #[test]
-    fn variables_from_an_earlier_release_are_taken_as_they_are() {
-        let env = as_os(&owned(&[("LD_PRELOAD", "/x.so"), ("PATH", "/bin")]));
-        assert_eq!(unpacked(env.clone().into_iter()), env);
-        let mut own = env;
+    fn the_variables_of_the_loader_are_removed() {
+        let mut own = as_os(&owned(&[("LD_PRELOAD", "/x.so"), ("PATH", "/bin")]));
         without_loader(&mut own);
         assert_eq!(own, as_os(&owned(&[("PATH", "/bin")])));
     }

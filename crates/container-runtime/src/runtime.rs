@@ -413,7 +413,6 @@ impl ContainerRuntime {
             limits: spec.limits,
             waits_for_grace: spec.waits_for_grace,
             withheld_env: spec.withheld_env.clone(),
-            exe: self.exe.clone(),
             has_own_network,
             has_subordinate_ids: self.ids_for(spec).is_some(),
         };

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use consensus::{Input as ReplicaInput, Output as ReplicaOutput, Replica, SnapshotMeta};
 use domain::agent::ToAgent;
 use domain::change::Pending;
-use domain::id::{Revision, ServerId};
+use domain::id::Revision;
 use domain::{AppliedBatch, Batch, Command, Event, EventLevel, Rejection, Share, State, Touched};
 use mutants::{Mutant, is_on};
 use std::collections::{BTreeMap, VecDeque};
@@ -433,7 +433,10 @@ impl Control {
 
     /// The next call to decide, if another one can be decided now.
     fn next_call(&mut self) -> Option<Call> {
-        self.leader.as_ref().filter(|leader| leader.may_decide())?;
+        let draft = self.leader.as_ref().filter(|leader| leader.may_decide())?.draft()?;
+        if draft.event_level < EventLevel::BASE {
+            return self.upgrade_call();
+        }
         loop {
             let call = self.upgrade_call().or_else(|| self.calls.pop_front())?;
             if let Some(call) = self.unless_data_is_old(call) {
@@ -609,14 +612,6 @@ impl Control {
             for command in self.config.first_commands.iter().rev() {
                 self.calls.push_front(Call::own(self.config.id, "server", command.clone()));
             }
-        }
-        if self.state.servers.is_empty() {
-            let servers = self.config.founders.iter().copied().map(ServerId).collect();
-            self.calls.push_front(Call::own(self.config.id, "server", Command::FoundServers { servers }));
-        }
-        if self.state.revision == Revision(0) {
-            let cluster = self.config.cluster.clone();
-            self.calls.push_front(Call::own(self.config.id, "server", Command::FormCluster { cluster }));
         }
     }
 

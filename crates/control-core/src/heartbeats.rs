@@ -59,10 +59,6 @@ impl Heartbeats {
         *at_ms = now_ms.saturating_sub(age_ms).max(*at_ms);
     }
 
-    pub(crate) fn forget(&mut self, node: &NodeName) {
-        self.last_at_ms.remove(node);
-    }
-
     /// Forgets the nodes that were removed, if there are more heartbeats than nodes.
     pub(crate) fn limit(&mut self, state: &domain::State) {
         if state.nodes.len() < self.last_at_ms.len() {

@@ -35,7 +35,7 @@ pub struct Config {
     pub rules: Rules,
     /// The commands with which a new cluster begins, such as those for its storage classes.
     pub first_commands: Vec<domain::Command>,
-    /// The command that brings a set of an older version up to date, if it needs one. The core cannot do that itself: it does not read
+    /// The command that brings a set of an earlier release up to date, if it needs one. The core cannot do that itself: it does not read
     /// the JSON in which such a set has the further metadata of its templates.
     pub migration: fn(&State, &Key, &Arc<Set>) -> Option<domain::Command>,
     /// Ticks without a leader before an election; the actual timeout is between this and twice this.
@@ -58,7 +58,7 @@ pub struct Config {
     pub keep_entries: u64,
     /// While this server leads, clients cannot enlarge objects that take so many bytes together.
     pub quota_bytes: u64,
-    /// The highest event level that this server knows. A lower one makes it behave like an older program, for tests of
+    /// The highest event level that this server knows. [`EventLevel::BASE`] makes it behave like version 0.6.0, for tests of
     /// upgrades.
     pub event_level: EventLevel,
     /// The term in which a server without data begins; a higher one in its data has precedence.
@@ -163,7 +163,7 @@ pub enum Input {
     PeerMessages {
         /// The sender, which [`check_sender`](crate::check_sender) has accepted. A message that names another one is ignored.
         from: u64,
-        /// The highest event level that it knows. The released program does not say it, so its level is 0.
+        /// The highest event level that it knows.
         event_level: EventLevel,
         /// The bytes of its [`Output::Send`]s, in order.
         messages: Vec<Bytes>,

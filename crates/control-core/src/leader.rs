@@ -266,7 +266,7 @@ impl Leader {
         }
     }
 
-    /// Notes a set that may need its migration after this command. An undo may bring back a template of an older version, and a
+    /// Notes a set that may need its migration after this command. An undo may bring back a template of an earlier release, and a
     /// write may make a set small enough. Most writes are of sets that only gRPC has written, which have nothing to migrate.
     fn look_again_after(&mut self, command: &Command) {
         let is_spelled = |key| {
@@ -290,13 +290,12 @@ impl Leader {
 
     /// The request, if every server knows what it contains. Otherwise a client's request is refused. An agent may be newer
     /// than some servers, which skip the fields that they do not know in its messages: so does the leader.
-    fn known_to_all(&mut self, waiter: &Waiter, mut request: Request) -> Result<Request, Rejection> {
+    fn known_to_all(&mut self, waiter: &Waiter, request: Request) -> Result<Request, Rejection> {
         let draft = self.draft().expect("invariant: asked only when it may decide");
         let level = draft.event_level;
         if level == EventLevel::NEWEST {
             return Ok(request);
         }
-        level::forget_unknown_caller(level, &mut request);
         let (_, needed) = codec::encode_with_level(&request);
         match waiter {
             Waiter::Call(_) => level::known_to_all(draft, request),

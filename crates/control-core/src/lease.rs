@@ -3,8 +3,7 @@
 //!
 //! A new leader waits long enough for an agent to try each server in these cases:
 //!
-//! * It knows no recent heartbeat of the node: all servers were restarted, or the agent or the former leader is of
-//!   version 0.1.0.
+//! * It knows no recent heartbeat of the node, as after a restart of all servers.
 //! * There was no leader for more than 3 s, with the default heartbeat.
 //! * The agent has connected, and its registration is not decided yet.
 //!
@@ -314,7 +313,7 @@ mod tests {
             ("the agents get time to arrive", Some(18_000), Some(18_800), None, (20_750, 2_750)),
             ("and more while others arrive", Some(18_000), Some(18_800), Some((&n2, 20_600)), (21_350, 3_350)),
             ("a registration may take long", Some(19_500), Some(19_900), Some((&n1, 20_100)), (28_500, 8_500)),
-            ("an older agent or leader", None, Some(19_900), None, (28_500, 8_500)),
+            ("no heartbeat is known", None, Some(19_900), None, (28_500, 8_500)),
             ("an outdated heartbeat", Some(10_000), Some(19_900), None, (28_500, 8_500)),
             ("long without a leader", Some(16_000), Some(16_500), None, (28_500, 8_500)),
             ("a server that has just started", Some(19_500), None, None, (28_500, 8_500)),

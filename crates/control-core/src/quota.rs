@@ -6,7 +6,6 @@ use crate::footprint;
 use domain::change::Change;
 use domain::id::{Key, Revision};
 use domain::record::{Store, StoreExt as _, store_of};
-use domain::status::NOTED_SINCE;
 use domain::workload::WorkloadKind;
 use domain::{Command, Draft, ObjectKind, Outcome, Rejection, Request, State};
 use std::collections::VecDeque;
@@ -36,8 +35,7 @@ impl Quota {
 
     /// Decides the request of a client, unless it would enlarge objects that have reached the quota.
     pub(crate) fn submit(&mut self, draft: &mut Draft, request: &Request, at_ms: u64) -> Result<Outcome, Rejection> {
-        // Below that level, a batch has no list of its changes.
-        let Some((store, key)) = target(&request.command).filter(|_| draft.state().event_level >= NOTED_SINCE) else {
+        let Some((store, key)) = target(&request.command) else {
             return draft.submit(request, at_ms);
         };
         let usage = self.usage.get_or_insert_with(|| Usage::of(draft.state()));

@@ -17,8 +17,6 @@ struct AgentSession {
     caller: AgentCaller,
     /// The node; `None` until its registration is committed.
     node: Option<(NodeName, Incarnation)>,
-    /// Whether the agent understands changes of an assignment. Otherwise it always gets the whole assignment.
-    takes_changes: bool,
     /// The assignment that the agent has, with all changes that were sent.
     sent: Option<Assignment>,
 }
@@ -97,13 +95,6 @@ impl Sessions {
         self.by_number.get(&session)?.node.as_ref().map(|(name, _)| name)
     }
 
-    /// Records a property that the agent gave when it registered.
-    pub(crate) fn note_agent(&mut self, session: u64, takes_changes: bool) {
-        if let Some(record) = self.by_number.get_mut(&session) {
-            record.takes_changes = takes_changes;
-        }
-    }
-
     /// Binds a session to its node; returns the former session of the node.
     pub(crate) fn register(&mut self, session: u64, node: &NodeName, incarnation: Incarnation) -> Option<u64> {
         let record = self.by_number.get_mut(&session)?;
@@ -136,10 +127,7 @@ impl Sessions {
             return Some(AgentUpdate::RegisterAgain { session });
         }
         let mut frame = match &mut record.sent {
-            Some(sent) => {
-                let change = assignments.change(node, sent, touch)?;
-                if record.takes_changes { ToAgent::Change(change) } else { ToAgent::Assign(sent.clone()) }
-            }
+            Some(sent) => ToAgent::Change(assignments.change(node, sent, touch)?),
             None => ToAgent::Assign(record.sent.insert(assignments.whole(node)?).clone()),
         };
         if let ToAgent::Assign(Assignment { seen, .. }) | ToAgent::Change(AssignmentChange { seen, .. }) = &mut frame {

@@ -154,7 +154,7 @@ impl Volume {
         Ok(self.call(&Request::Fired(fault.clone()))?.flatten())
     }
 
-    /// The count of a [`Fault::CountRejections`]. `None` if the daemon does not have it, such as one of an earlier release.
+    /// The count of a [`Fault::CountRejections`]. `None` if the daemon does not have it.
     pub fn rejections(&self, counter: &Fault) -> io::Result<Option<u64>> {
         Ok(self.call(&Request::Rejections(counter.clone()))?.flatten())
     }

@@ -44,10 +44,10 @@ pub const fn ip_of(address: u32) -> Ipv4Addr {
 /// From an agent to the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FromAgent {
-    /// The first message of a session. `takes_changes`: the agent understands [`ToAgent::Change`].
+    /// The first message of a session. `takes_changes` is always true: without it, a server of 0.6.0 sends no [`ToAgent::Change`].
     Register { node: NodeName, registration: Registration, running: Vec<Uid>, takes_changes: bool },
     /// The agent lives; `sent_at_ms` is its own clock, echoed. With `shutdown_within_ms`, its node is being shut down, and
-    /// its pods get at most this time to end. `looks_for_leader`: the agent asks the other servers after [`answer_ms_max`].
+    /// its pods get at most this time to end. `looks_for_leader` is always true: without it, a server of 0.6.0 shares no heartbeat.
     Heartbeat { sent_at_ms: u64, shutdown_within_ms: Option<u64>, looks_for_leader: bool },
     /// News, resent until acknowledged. `number` goes up.
     Report {
@@ -276,7 +276,7 @@ pub struct VolumeRemoval {
     pub volume: VolumeName,
     /// Its driver.
     pub driver: Name,
-    /// The driver's name for the storage; empty if that stays. An older agent, which would remove it, refuses an empty handle.
+    /// The driver's name for the storage; empty if that stays.
     pub handle: Name,
     /// The parameters for its driver.
     pub parameters: Labels,

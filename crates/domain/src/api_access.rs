@@ -12,7 +12,6 @@ use crate::spec::{
     Template,
 };
 use crate::state::State;
-use crate::status::NOTED_SINCE;
 use memchr::memmem;
 use std::sync::Arc;
 
@@ -95,8 +94,7 @@ impl State {
 
     /// The certificates of the authorities, without their keys.
     fn certificates(&self) -> impl Iterator<Item = &str> {
-        let authorities = self.access.authorities.iter().filter(|_| NOTED_SINCE <= self.event_level);
-        authorities.filter_map(|authority| {
+        self.access.authorities.iter().filter_map(|authority| {
             let pem = authority.pem.as_str();
             let start = memmem::find(pem.as_bytes(), b"-----BEGIN CERTIFICATE-----")?;
             let length = memmem::find(&pem.as_bytes()[start..], CERTIFICATE_END.as_bytes())? + CERTIFICATE_END.len();

@@ -34,11 +34,11 @@ pub(crate) use stored::namespace_labels;
 /// Servers that know less have no place in their snapshots for the pods that were left behind.
 const LEFT_BEHIND_SINCE: EventLevel = EventLevel(1);
 
-/// Older servers record neither the volumes of a pod that is left behind, nor the workloads of a held one.
+/// Events of a lower level record neither the volumes of a pod that is left behind, nor the workloads of a held one.
 const WRITERS_SINCE: EventLevel = EventLevel(4);
 
-/// Older servers record only when a pod became ready, and not when it ceased to be.
-pub(crate) const UNREADY_TIMES_SINCE: EventLevel = EventLevel(1);
+/// Events of a lower level record only when a pod became ready, and not when it ceased to be.
+const UNREADY_TIMES_SINCE: EventLevel = EventLevel(1);
 
 /// The label with the name of the pod.
 pub const LABEL_POD_NAME: &str = "statefulset.kubernetes.io/pod-name";

@@ -9,7 +9,7 @@ use crate::event::{Event, Registration, USER};
 use crate::id::{Incarnation, Key, Name, NodeName, Revision, ServerId};
 use crate::level::EventLevel;
 use crate::object_kind::StoredKind;
-use crate::roll_call::Memory;
+use crate::roll_call::{Inventory, Memory};
 use crate::state::State;
 
 /// Changes that are lost may have used the next revisions and incarnations. Agents and volumes remember them: a new pod
@@ -82,13 +82,15 @@ impl State {
         let nodes: Vec<_> = self.nodes.iter().map(|(name, node)| (name.clone(), node.boot_id.clone())).collect();
         let services: Vec<Key> = self.services.keys().cloned().collect();
         let (at_ms, mut draft) = (self.at_ms, Draft::new(self));
+        draft.submit(&Request::new(USER, Command::RaiseEventLevel { level: EventLevel::BASE }), at_ms)?;
         draft.record(Event::ClusterFormed { cluster });
         // The first leader draws another one.
         draft.record(Event::ClusterIdentified { identity: Name::default() });
         draft.record_all(without_shared_storage(draft.state()));
         for (node, former_boot) in nodes {
             // Without ids, the next agent of this name is accepted. Without capacity, the node gets no pods before that.
-            let registration = Registration { former_boot, ..Registration::default() };
+            let memory = Memory { inventory: Some(Inventory::default()), ..Memory::default() };
+            let registration = Registration { former_boot, memory: Some(memory.into()), ..Registration::default() };
             let command = Command::RegisterNode { node, registration, running: Vec::new() };
             draft.submit(&Request::new(USER, command), at_ms)?;
         }

@@ -5,12 +5,12 @@ use crate::command::{Command, Rejection, Request};
 use crate::decide::decide;
 use crate::event::{Batch, Event};
 use crate::id::{ClassName, Key, Revision};
+use crate::level::EventLevel;
 use crate::plan::notes::Unnoted;
 use crate::plan::placement::Memo;
 use crate::plan::rosters::Rosters;
 use crate::plan::turn::{CALL_WORK, EVENT_WORK, Planner, ROSTER_WORK, Share, TURNS, Turn};
 use crate::plan::{self, Awaited, Dirty};
-use crate::roll_call::ROLL_CALLS_SINCE;
 use crate::state::State;
 use crate::workload::WorkloadKind;
 use mutants::{Mutant, is_on};
@@ -146,7 +146,8 @@ impl Draft {
             return Err(Rejection::RequestIdReused { id: id.name().to_owned(), revision, change });
         }
         let base = self.state.revision;
-        let begins_term = self.begins_term && ROLL_CALLS_SINCE <= self.state.event_level;
+        // The batches that found a cluster precede its first raise, and level 0 records no terms.
+        let begins_term = self.begins_term && self.state.event_level >= EventLevel::BASE;
         let events = decide(&self.state, request, at_ms)?;
         if request.is_plain && !events.is_empty() && !request.command.is_exit() {
             self.state.requests.check_room_for_plain(self.state.at_ms.max(at_ms))?;

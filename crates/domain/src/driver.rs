@@ -142,7 +142,7 @@ pub fn refusal(node: &Node, driver: &Name) -> Option<String> {
     }
 }
 
-/// Stands between the handle and the cause in that message. Released agents send it, so it cannot change.
+/// Stands between the handle and the cause in that message. Agents of 0.6.0 send it, so it cannot change.
 const NOT_MADE: &str = " cannot be made: ";
 
 /// The message that an agent reports with [`REASON_NOT_MADE`].

@@ -371,11 +371,11 @@ pub struct Registration {
     /// The boot that the control plane had its node in, as far as its agent knows; empty when it knows of none. A new boot
     /// counts only if it names the one that it follows: a word that was on its way for long names one that was followed since.
     pub former_boot: BootId,
-    /// The agent's memory of the control plane. `None` in events, and for agents of older versions.
+    /// The agent's memory of the control plane. `None` in events.
     pub memory: Option<Arc<Memory>>,
     /// The addresses that its pods get, where they are its own.
     pub pod_range: Option<AddressRange>,
-    /// The random id of the agent's data directory, which one agent at a time can use. Empty for agents of older versions, and
+    /// The random id of the agent's data directory, which one agent at a time can use. Empty in the events of earlier releases, and
     /// for simulated ones, which have no directory.
     pub directory_id: Name,
     /// The CSI drivers that have registered with the agent, in the order of their names.

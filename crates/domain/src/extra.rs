@@ -3,7 +3,6 @@
 
 use crate::config::Blob;
 use crate::id::{Key, Name, Uid, uid_of_text};
-use crate::level::EventLevel;
 use crate::object::Meta;
 use crate::object_kind::ObjectKind;
 use std::sync::LazyLock;
@@ -112,9 +111,6 @@ impl Owner {
 pub const OWNERS_MAX: usize = 100;
 /// The longest text in a reference to one.
 pub const OWNER_TEXT_BYTES_MAX: usize = 317;
-
-/// Older servers do not know [`TemplateMeta`].
-pub const TEMPLATE_META_SINCE: EventLevel = EventLevel(3);
 
 /// The metadata of a template in a set, beside its labels, annotations and finalizers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

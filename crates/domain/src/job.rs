@@ -3,7 +3,6 @@
 
 use crate::event::Event;
 use crate::id::{Key, Name, Uid, uid_text};
-use crate::level::EventLevel;
 use crate::object::Pod;
 use crate::object_kind::ObjectKind;
 use crate::plan::stateful_set::is_over;
@@ -18,9 +17,6 @@ pub const LABEL_JOB_NAME: &str = "batch.kubernetes.io/job-name";
 pub const LABEL_JOB_UID: &str = "batch.kubernetes.io/controller-uid";
 /// The label and the annotation with the index of a pod.
 pub const COMPLETION_INDEX: &str = "batch.kubernetes.io/job-completion-index";
-
-/// Older servers do not know [`JobSpec::awaits_result`].
-pub const AWAITED_RESULTS_SINCE: EventLevel = EventLevel(4);
 
 /// The pause after a failure. It doubles with each further one in a row.
 const BACK_OFF_MS_FIRST: u64 = 10_000;

@@ -6,9 +6,8 @@ use crate::id::Uid;
 use crate::state::State;
 use crate::status::NOTED_SINCE;
 
-/// For each level, the first version of the program that knows its events; the index is the level. Level 0 is the released
-/// program (`docs/reference/compatibility.md`), and a released level gets no more events and fields. `codec::records` marks
-/// those that need a higher one.
+/// For each level, the first version of the program that knows its events; the index is the level. A released level gets no more
+/// events and fields. `codec::records` marks those that need a level above 0.
 const VERSIONS: [&str; 7] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"];
 
 /// A number for the events and fields that a program knows: those of this level, and of all lower ones.
@@ -16,6 +15,9 @@ const VERSIONS: [&str; 7] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0
 pub struct EventLevel(pub u32);
 
 impl EventLevel {
+    /// The lowest level at which a leader decides, and that a server must know. Stored data may have a lower one: it is read, and
+    /// the first leader raises it.
+    pub const BASE: Self = Self(5);
     /// The highest level that this program knows.
     pub const NEWEST: Self = Self(VERSIONS.len() as u32 - 1);
 
@@ -26,19 +28,32 @@ impl EventLevel {
     }
 }
 
+/// Why a server or an agent of this version is refused, with the way to upgrade; `None` if it knows [`EventLevel::BASE`].
+#[must_use]
+pub fn refusal_of_version(process: &str, version: &str) -> Option<String> {
+    VERSIONS[..EventLevel::BASE.0 as usize].contains(&version).then(|| {
+        format!(
+            "{process} has version {version}, and this cluster needs {} or later: stop all servers and agents, replace the \
+             program, and start them again",
+            EventLevel::BASE.version()
+        )
+    })
+}
+
 impl State {
-    /// Whether the object with this uid was made before all servers knew event level 2.
+    /// Whether the object with this uid was stored below event level 2.
     #[must_use]
     pub fn is_before_level_two(&self, uid: Uid) -> bool {
         self.event_level < NOTED_SINCE || uid.0 < self.level_two_since.0
     }
 
-    /// Refuses a request that needs this level while a server may not know it.
+    /// Refuses a request that needs this level while the state has a lower one.
     ///
     /// # Errors
     /// If the level is higher than that of the state.
     pub fn check_level(&self, needed: EventLevel) -> Result<(), Rejection> {
-        if needed <= self.event_level { Ok(()) } else { Err(Rejection::ServersOutdated { version: needed.version() }) }
+        let version = needed.max(EventLevel::BASE).version();
+        if needed <= self.event_level { Ok(()) } else { Err(Rejection::ServersOutdated { version }) }
     }
 }
 

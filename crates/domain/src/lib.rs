@@ -69,7 +69,7 @@ pub use custom_kind::CustomKind;
 pub use draft::{Draft, Outcome};
 pub use event::{Batch, Event, revisions_of};
 pub use id::uid_text;
-pub use level::EventLevel;
+pub use level::{EventLevel, refusal_of_version};
 pub use lookup::DEFAULT_ACCOUNT;
 pub use names::Names;
 pub use object_kind::{ObjectKind, StoredKind};

@@ -704,19 +704,6 @@ impl Node {
         self.info.iter().find(|(key, _)| key.as_str() == Self::INFO_ADDRESS).map(|(_, address)| address)
     }
 
-    /// Whether its agent is of version 0.1.0.
-    #[must_use]
-    pub fn has_first_agent(&self) -> bool {
-        self.info.get(&"agentVersion".into()).is_some_and(|version| version.as_str() == "0.1.0")
-    }
-
-    /// Whether its agent is of a release that knows no event level above 3.
-    #[must_use]
-    pub fn has_agent_below_level_four(&self) -> bool {
-        let version = self.info.get(&"agentVersion".into());
-        version.is_some_and(|version| (0..4).any(|level| crate::EventLevel(level).version() == version.as_str()))
-    }
-
     /// Whether its agent says that the feature with this key is on.
     #[must_use]
     pub fn has_feature(&self, key: &str) -> bool {
@@ -781,8 +768,6 @@ pub struct Stall {
 }
 
 impl Stall {
-    /// The event level from which stalls are recorded.
-    pub const LEVEL: crate::EventLevel = crate::EventLevel(5);
     /// The type of the node's condition, and the reason for which the node is not ready.
     pub const CONDITION: &str = "AgentStalled";
 }

@@ -11,8 +11,8 @@ use imbl::OrdMap;
 use mutants::{Mutant, is_on};
 use std::collections::BTreeMap;
 
-/// Older servers know nothing of this file.
-pub const ROLL_CALLS_SINCE: EventLevel = EventLevel(1);
+/// Events of a lower level leave no record for roll calls.
+pub(crate) const ROLL_CALLS_SINCE: EventLevel = EventLevel(1);
 
 /// The number of leaders whose first batches the state remembers.
 pub const TERMS_MAX: usize = 256;
@@ -25,7 +25,7 @@ pub const SEEN_MAX: u64 = 1 << 47;
 pub struct Seen {
     /// Its revision.
     pub revision: Revision,
-    /// Its time; 0 if an older server did not send it.
+    /// Its time; 0 if a stored ledger lacks it.
     pub at_ms: u64,
     /// Its [`Past::joins`].
     pub joins: u64,

@@ -217,7 +217,7 @@ pub struct Template {
     pub readiness_gates: Vec<Name>,
 }
 
-/// The fields of a template that older servers accept and drop. They count neither in its meaning nor in its digest,
+/// The fields of a template that earlier releases have not stored. They count neither in its meaning nor in its digest,
 /// because the same manifest would otherwise replace its pods after an upgrade. Only `has_no_token` counts in its meaning, so that
 /// no pod keeps a token that its template declines.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -327,26 +327,6 @@ impl Template {
         taken.filter(|(number, _)| *number != 0)
     }
 
-    /// Whether an agent of version 0.1.0 would run the pod in another way, or not at all.
-    #[must_use]
-    pub fn needs_new_agent(&self) -> bool {
-        let is_new_volume = |volume: &LocalVolume| {
-            matches!(volume.source, LocalSource::HostPath { .. } | LocalSource::Projected { .. })
-        };
-        self.has_node_network
-            || self.shares_processes
-            || !self.host_aliases.is_empty()
-            || self.restart != RestartPolicy::Always
-            || self.local_volumes.iter().any(is_new_volume)
-            || self.every_container().any(Container::needs_new_agent)
-    }
-
-    /// Whether it has a field that only agents from version 0.5.0 on carry out.
-    #[must_use]
-    pub fn needs_agent_of_level_four(&self) -> bool {
-        self.deadline_ms != 0 || !self.security.sysctls.is_empty()
-    }
-
     /// Whether it has a bidirectional mount or mounts devices, which needs a node that allows privileged containers.
     #[must_use]
     pub fn needs_privileged_node(&self) -> bool {
@@ -369,11 +349,6 @@ impl Template {
         };
         let sum = lasting.try_fold(0, add).filter(|sum| 0 < *sum)?;
         Some(self.init_containers.iter().map(|container| container.storage_limit_bytes).fold(sum, u64::max))
-    }
-
-    /// Removes the names that probes and hooks have for ports, and keeps the numbers. Servers of version 0.1 do not know them.
-    pub fn forget_port_names(&mut self) {
-        self.init_containers.iter_mut().chain(&mut self.containers).for_each(Container::forget_port_names);
     }
 
     /// Every container, in the order in which they start.
@@ -550,20 +525,6 @@ pub struct Container {
 }
 
 impl Container {
-    fn needs_new_agent(&self) -> bool {
-        let probes = [&self.readiness, &self.liveness, &self.startup].into_iter().flatten().map(|probe| &probe.http);
-        let hooks = [&self.post_start, &self.pre_stop].into_iter().flatten().filter_map(|hook| match hook {
-            Hook::HttpGet { http, .. } => Some(http),
-            Hook::Exec(_) | Hook::Sleep { .. } => None,
-        });
-        probes.chain(hooks).any(|http| *http != HttpOptions::default())
-            || self.ports.iter().any(|port| port.host_port != 0)
-            || self.mounts.iter().any(|mount| mount.has_variables)
-            || self.security.is_privileged
-            || !self.security.added_capabilities.is_empty()
-            || self.storage_limit_bytes != 0
-    }
-
     fn forget_port_names(&mut self) {
         let probes = [&mut self.readiness, &mut self.liveness, &mut self.startup].into_iter().flatten();
         probes.for_each(|probe| probe.port_name = Name::default());

@@ -21,9 +21,6 @@ use crate::workload::{ByKind, Workload, WorkloadKind};
 use imbl::{OrdMap, OrdSet};
 use std::sync::Arc;
 
-/// Older servers let a pod that has finished keep its place.
-const RELEASED_SINCE: EventLevel = EventLevel(2);
-
 /// The state.
 #[derive(Clone, Debug, Default)]
 pub struct State {
@@ -345,11 +342,6 @@ impl State {
     /// The pods of which a node has anything: the bound ones, then the released ones.
     pub(crate) fn pods_kept_by<'a>(&'a self, node: &NodeName) -> impl Iterator<Item = (&'a Key, &'a Arc<Pod>)> {
         self.pods_on(node).chain(self.released_on(node))
-    }
-
-    /// Whether a pod has finished, in a cluster whose servers all know how to release it. Its status is then final.
-    pub(crate) fn is_finished(&self, pod: &Pod) -> bool {
-        RELEASED_SINCE <= self.event_level && pod.has_finished()
     }
 
     /// The pods whose names belong to this set, with any owner, in key order.

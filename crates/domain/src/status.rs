@@ -28,10 +28,8 @@ const HELD_NAMES_MAX: usize = 10;
 const FINALIZER_NAMES_MAX: usize = 10;
 /// They are those of so many objects of each kind, because they are found anew for each change in the namespace.
 const FINALIZED_OBJECTS_MAX: usize = 100;
-/// Older servers do not know [`Remains::finalizers`].
-const REMAINING_FINALIZERS_SINCE: EventLevel = EventLevel(4);
 
-/// Older servers know neither noted statuses nor namespaces.
+/// A stored state of a lower level has neither noted statuses nor namespaces.
 pub const NOTED_SINCE: EventLevel = EventLevel(2);
 
 /// The last status that was noted of an object.
@@ -319,11 +317,9 @@ impl State {
         let held = self.held().filter(|(key, _)| key.namespace == *namespace).map(|(key, _)| key.name.clone());
         let kinds: Vec<ObjectKind> = self.kinds_in(namespace).collect();
         let mut finalizers: BTreeSet<&Name> = BTreeSet::new();
-        if self.event_level >= REMAINING_FINALIZERS_SINCE {
-            for &kind in &kinds {
-                let first = self.keys(kind, Some(namespace)).take(FINALIZED_OBJECTS_MAX);
-                finalizers.extend(first.flat_map(|key| self.finalizers(kind, &key)));
-            }
+        for &kind in &kinds {
+            let first = self.keys(kind, Some(namespace)).take(FINALIZED_OBJECTS_MAX);
+            finalizers.extend(first.flat_map(|key| self.finalizers(kind, &key)));
         }
         Remains {
             kinds,

@@ -14,12 +14,8 @@
 
 use crate::driver::{self, DRIVER_CEPHFS, DRIVER_LOOP, DriverInfo};
 use crate::id::{Key, Name, NodeName, Revision, VolumeName};
-use crate::level::EventLevel;
 use crate::object::{Volume, VolumePhase};
 use crate::state::State;
-
-/// Older servers know no clients, and no parameters of volumes.
-pub const CLIENTS_SINCE: EventLevel = EventLevel(2);
 
 /// The annotation with which a person lets the object of a volume go although its clients are not fenced. Its value is the highest
 /// fence of the volume, so it does not count for a later client.

@@ -1,18 +1,13 @@
 //! The names of storage: those that new volumes get, and when two volumes name the same storage.
 //!
 //! Two volumes on CephFS may share a handle if their groups differ, or if both name a file system and these differ.
-//! Agents before version 0.5.0 reject the later of two such volumes.
 
 use crate::driver::{CEPHFS_FILE_SYSTEM, CEPHFS_GROUP, DRIVER_CEPHFS};
 use crate::id::{Name, Revision, Uid, VolumeName, fnv1a};
-use crate::level::EventLevel;
 use crate::spec::VolumeSpec;
 use crate::state::State;
 
-/// Older servers know no aliases.
-pub(crate) const ALIASES_SINCE: EventLevel = EventLevel(4);
-
-/// Ends the handle in an alias. No handle has it, so an agent that knows no aliases refuses the volume.
+/// Ends the handle in an alias. No handle has it.
 const ALIAS_MARK: char = '@';
 
 /// The name of a volume that is provisioned for a claim, which is also its handle.

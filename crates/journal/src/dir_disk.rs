@@ -17,7 +17,7 @@ use crate::{DirLock, Disk, disk_fault};
 /// Files beginning with a dot are not part of the disk's content.
 const PREPARED_FILE: &str = ".prepared";
 /// Removed files that become the next prepared ones: their blocks and their pages in memory exist already. So many segments are
-/// dropped after a snapshot. Version 0.1.0 ignores these files, and later versions run without them.
+/// dropped after a snapshot. A server also runs without these files.
 const SPARE_FILES: [&str; 4] = [".spare-0", ".spare-1", ".spare-2", ".spare-3"];
 /// Smaller files are made as quickly as they are used again.
 const SPARE_BYTES_MIN: u64 = 4 << 20;

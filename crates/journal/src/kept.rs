@@ -9,7 +9,7 @@ use rustix::fs::Advice;
 
 use crate::{Disk, Seq, segment};
 
-/// The directory of the kept files. Version 0.1.0 ignores it, and later versions run without it.
+/// The directory of the kept files. A server also runs without it.
 pub const KEPT_DIR: &str = ".past";
 /// More files are not kept, however small they are.
 const FILES_MAX: usize = 1_000;

@@ -16,7 +16,7 @@ pub const SENT_AFTER_METADATA: &str = "holdfast-sent-after";
 /// The maximum size of a message to an agent: an assignment in which every pod has several large config maps.
 pub const SERVER_FRAME_BYTES_MAX: usize = 1 << 30;
 
-/// Further metadata of a call between servers and agents. Version 0.1.0 sends none of it, and ignores it.
+/// Further metadata of a call between servers and agents.
 #[derive(Clone, Copy, Debug)]
 pub enum Detail {
     /// The random identity of the caller's cluster.

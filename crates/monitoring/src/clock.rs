@@ -1,5 +1,5 @@
 //! The difference between two wall clocks. A call with the header [`HEADER`] gets the time of the server in the same header of
-//! its answer. The released program ignores the header.
+//! its answer.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime};

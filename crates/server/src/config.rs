@@ -70,7 +70,7 @@ pub struct ServerConfig {
     pub dns: dns::Listen,
     /// The callers that it serves.
     pub access: AccessConfig,
-    /// The highest event level that this server knows. A lower one makes it behave like an older program, for tests of
+    /// The highest event level that this server knows. [`EventLevel::BASE`] makes it behave like version 0.6.0, for tests of
     /// upgrades.
     pub event_level: EventLevel,
     /// The images of the nodes, if these are on the machine of the server.
@@ -79,7 +79,7 @@ pub struct ServerConfig {
     pub is_confined: bool,
 }
 
-/// The callers that a server serves. By default these are all, as in version 0.1.0.
+/// The callers that a server serves. By default these are all.
 #[derive(Clone, Debug, Default)]
 pub struct AccessConfig {
     /// The file with the authority of the cluster. The server makes it if it is missing, and writes it anew when the authority

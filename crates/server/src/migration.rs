@@ -1,4 +1,4 @@
-//! The change of sets that an older version has stored, which the leader makes once all servers are upgraded.
+//! The change of sets that an earlier release has stored, which the leader makes after the first raise of the event level.
 
 use domain::id::{Key, Name};
 use domain::object::Set;

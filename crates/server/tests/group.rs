@@ -24,6 +24,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 use tempfile::TempDir;
+use time_limit::CommandInTime as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::oneshot;
 use tonic::Code;
@@ -412,18 +413,22 @@ async fn a_server_joins_another_is_removed_and_none_comes_back_without_its_disk(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_event_level_is_raised_after_the_last_upgrade_and_older_servers_end_with_a_reason() {
-    let mut group = Group::start_at(EventLevel(0)).await;
+    let mut group = Group::start_at(EventLevel::BASE).await;
     group.settle().await;
     group.event_level = EventLevel::NEWEST;
     for id in 1..=3 {
         let asked = group.settle().await;
-        assert_eq!(group.status(asked, false).await.unwrap().event_level, 0, "server {id} has the old program");
+        assert_eq!(
+            group.status(asked, false).await.unwrap().event_level,
+            EventLevel::BASE.0,
+            "server {id} has the old program"
+        );
         group.stop_server(id).await;
         group.start_server(id);
     }
     let leader = group.wait_raised().await;
 
-    group.event_level = EventLevel(0);
+    group.event_level = EventLevel::BASE;
     let needed = format!("version {} or newer", EventLevel::NEWEST.version());
     let old = group.follower(leader);
     group.stop_server(old).await;
@@ -435,10 +440,65 @@ async fn the_event_level_is_raised_after_the_last_upgrade_and_older_servers_end_
     group.start_server(old);
     group.settle().await;
 
-    group.event_level = EventLevel(0);
+    group.event_level = EventLevel::BASE;
     group.join_server(4);
     let end = group.end_of(4).await;
     assert!(matches!(end, server::ServerError::NotAdded { .. }) && end.to_string().contains(&needed), "{end}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_majority_raises_the_level_of_stored_data_and_the_missing_server_catches_up() {
+    for release in ["2180a53", "fb7d8bb3"] {
+        let mut group = Group::prepared(EventLevel::NEWEST);
+        let archive = format!("{}/../../tests/released/{release}/data.tar.gz", env!("CARGO_MANIFEST_DIR"));
+        let mut tar = std::process::Command::new("tar");
+        tar.args(["--no-same-owner", "--strip-components=1", "-xzf", &archive, "-C"]).arg(group.directory.path());
+        assert!(tar.status_in_time().unwrap().success());
+        let description = std::fs::read(group.directory.path().join("cluster.json")).unwrap();
+        let description: serde_json::Value = serde_json::from_slice(&description).unwrap();
+        let start = |group: &mut Group, id| {
+            let cluster_id = description["cluster_id"].as_str().unwrap().to_owned();
+            group.start_with(id, ServerConfig { cluster_id, ..group.config(id) });
+        };
+
+        start(&mut group, 1);
+        start(&mut group, 2);
+        group.create_sets("new", 1).await;
+        let leader = group.settle().await;
+        assert_eq!(group.status(leader, false).await.unwrap().event_level, EventLevel::BASE.0, "{release}");
+        group.sets(leader).get(get("web")).await.unwrap();
+
+        start(&mut group, 3);
+        group.wait_raised().await;
+        group.stop_all().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_and_an_agent_before_the_base_level_are_refused_with_the_way_to_upgrade() {
+    const ADVICE: &str = "has version 0.5.0, and this cluster needs 0.6.0 or later: stop all servers and agents";
+    let mut group = Group::start().await;
+    let leader = group.wait_raised().await;
+
+    let batch = RaftBatch { from: group.follower(leader), event_level: 4, ..RaftBatch::default() };
+    let call = api::cluster::call("test", tokio_stream::once(batch));
+    let refused = PeerClient::new(group.channel(leader)).raft(call).await.unwrap_err();
+    assert!(refused.code() == Code::FailedPrecondition && refused.message().contains(ADVICE), "{refused}");
+
+    let register = async |version: &str| {
+        let registration =
+            Registration { info: [("agentVersion".into(), version.into())].into(), ..Registration::default() };
+        let frame = FromAgent::Register { node: "n1".into(), registration, running: Vec::new(), takes_changes: true };
+        let frame = AgentFrame { payload: codec::encode(&frame).into() };
+        let frames = tokio_stream::StreamExt::chain(tokio_stream::once(frame), tokio_stream::pending());
+        let mut answers = AgentsClient::new(group.channel(leader)).connect(frames).await.unwrap().into_inner();
+        codec::decode::<ToAgent>(&answers.message().await.unwrap().unwrap().payload).unwrap()
+    };
+    let refused = register("0.5.0").await;
+    assert!(matches!(&refused, ToAgent::Refused { reason } if reason.contains(ADVICE)), "{refused:?}");
+    let accepted = register("0.6.0").await;
+    assert!(matches!(accepted, ToAgent::Registered { .. }), "{accepted:?}");
+    group.stop_all().await;
 }
 
 /// An error with its causes.
@@ -449,8 +509,10 @@ fn reasons(error: &dyn std::error::Error) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn followers_commit_while_all_their_threads_for_clients_are_blocked() {
-    // At this level no authority is added, which would make the servers connect again.
-    let mut group = Group::start_at(EventLevel::default()).await;
+    // Without the third server no authority is added, which would make the servers connect again.
+    let mut group = Group::prepared(EventLevel::NEWEST);
+    group.start_impatient(1);
+    group.start_impatient(2);
     group.create_sets("before", 1).await;
     let leader = group.settle().await;
     let mut releases = Vec::new();
@@ -714,7 +776,7 @@ async fn connect_as(group: &Group, id: u64, node: &str) -> (tonic::Streaming<api
         pods_max: 10,
         ..Registration::default()
     };
-    let register = FromAgent::Register { node: node.into(), registration, running: Vec::new(), takes_changes: false };
+    let register = FromAgent::Register { node: node.into(), registration, running: Vec::new(), takes_changes: true };
     let first = AgentFrame { payload: codec::encode(&register).into() };
     // The stream stays open after its first message.
     let outgoing = tokio_stream::StreamExt::chain(tokio_stream::once(first), tokio_stream::pending());

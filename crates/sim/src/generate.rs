@@ -200,7 +200,7 @@ fn setup(seed: u64) -> Setup {
         snapshot_entries: chance.between(20..=300),
         segment_bytes: chance.between(4..=64) << 10,
         watch_events_max: usize::try_from(chance.between(50..=1_000)).expect("invariant: it is small"),
-        event_level: if has_upgrades(seed) { EventLevel(0) } else { EventLevel::NEWEST },
+        event_level: if has_upgrades(seed) { EventLevel::BASE } else { EventLevel::NEWEST },
         founders_ask: false,
         namesakes: Vec::new(),
         has_blocklist: false,
@@ -306,7 +306,7 @@ fn probe_failures(seed: u64, setup: &Setup) -> Vec<Step> {
     steps
 }
 
-/// In some seeds the servers begin with the released program.
+/// In some seeds the servers begin with version 0.6.0.
 fn has_upgrades(seed: u64) -> bool {
     Chance::new(seed, Stream::Upgrades).hits(UPGRADES_PERMILLE)
 }

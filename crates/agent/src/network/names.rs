@@ -1,7 +1,6 @@
 //! Receives the names of services and pods from the server of the session. They stay in use after the session has
 //! ended, until the next server sends newer ones.
 //!
-//! Version 0.1.0 expects each service with a list of its pods, so newer servers and agents use that form with it.
 //! Simulated nodes do not subscribe.
 
 use std::time::Duration;
@@ -18,7 +17,7 @@ use tonic::Status;
 
 /// The pauses before names are requested again from a server that does not send them.
 const BACKOFF: Backoff = Backoff::new(1_000, 4_000);
-/// The maximum size of a message: it has room for a service with a hundred thousand pods, as version 0.1.0 sends it.
+/// The maximum size of a message: it has room for a service with a hundred thousand written endpoints.
 const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// The known names, and whether a server keeps them up to date.

@@ -17,7 +17,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use crate::session::membership::Membership;
 use crate::session::{connecting, connector};
@@ -158,12 +158,7 @@ impl Contact {
         mut client: AgentsClient<Channel>,
         last: &watch::Receiver<Option<ServersFrame>>,
     ) -> Result<(), Status> {
-        // Servers of earlier releases count only the heartbeats in a session.
-        if let Err(status) = client.heartbeat(self.lookout.membership.call(self.lookout.heartbeat.clone())).await
-            && status.code() != Code::Unimplemented
-        {
-            return Err(status);
-        }
+        client.heartbeat(self.lookout.membership.call(self.lookout.heartbeat.clone())).await?;
         // The session may have gone to a stalled server since. Only one address of a leader repeats its claim, or the session
         // would move between them.
         if let Some(frame) = last.borrow().as_ref().filter(|frame| frame.id == self.id) {

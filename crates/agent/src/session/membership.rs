@@ -12,7 +12,7 @@ use api::internal::{ServersFrame, ServersRequest};
 use container_runtime::files;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use tonic::{Code, Request, Status, Streaming};
+use tonic::{Request, Status, Streaming};
 
 use crate::config::{AgentConfig, AgentError};
 use crate::session::server_addresses::{ByNumber, ServerAddresses};
@@ -140,23 +140,14 @@ impl Membership {
         channel: Channel,
         address: &'a str,
     ) -> Result<impl Future<Output = Status> + 'a, Status> {
-        let mut frames = match AgentsClient::new(channel).servers(self.servers_request()).await {
-            Ok(response) => Some(response.into_inner()),
-            // Version 0.1.0 does not know this call.
-            Err(status) if status.code() == Code::Unimplemented => None,
-            Err(status) => return Err(status),
-        };
-        match &mut frames {
-            Some(frames) => self.receive(frames, address).await?,
-            None => self.check("", address)?,
-        }
+        let mut frames = AgentsClient::new(channel).servers(self.servers_request()).await?.into_inner();
+        self.receive(&mut frames, address).await?;
         Ok(async move {
-            while let Some(frames) = &mut frames {
-                if let Err(status) = self.receive(frames, address).await {
+            loop {
+                if let Err(status) = self.receive(&mut frames, address).await {
                     return status;
                 }
             }
-            std::future::pending().await
         })
     }
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use access::Channel;
 use api::internal::RenewTokenRequest;
 use api::internal::agents_client::AgentsClient;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use crate::config::AgentConfig;
 use crate::session::retry::Retry;
@@ -30,8 +30,8 @@ impl Renewal {
         let Some(path) = &self.path else { return std::future::pending().await };
         let mut retry = Retry::default();
         while let Err(status) = renew(path, &self.node, channel.clone()).await {
-            // Version 0.1.0 has no tokens. A connection that breaks ends the session, and the next one asks again.
-            if status.code() == Code::Unimplemented || std::error::Error::source(&status).is_some() {
+            // A connection that breaks ends the session, and the next one asks again.
+            if std::error::Error::source(&status).is_some() {
                 tracing::debug!(%status, "the token of the node is not renewed over this connection");
                 return std::future::pending().await;
             }

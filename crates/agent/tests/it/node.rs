@@ -44,7 +44,7 @@ struct Server {
 impl Agents for Server {
     type ConnectStream = Pin<Box<dyn Stream<Item = Result<ServerFrame, Status>> + Send>>;
     type NamesStream = Streaming<NamesFrame>;
-    type ServersStream = Streaming<ServersFrame>;
+    type ServersStream = Pin<Box<dyn Stream<Item = Result<ServersFrame, Status>> + Send>>;
     type TunnelStream = Streaming<TunnelFrame>;
 
     async fn connect(&self, request: Request<Streaming<AgentFrame>>) -> Result<Response<Self::ConnectStream>, Status> {
@@ -69,15 +69,16 @@ impl Agents for Server {
     }
 
     async fn servers(&self, _: Request<ServersRequest>) -> Result<Response<Self::ServersStream>, Status> {
-        Err(Status::unimplemented("as version 0.1.0"))
+        let frame = ServersFrame { id: 1, is_leader: true, term: 1, ..ServersFrame::default() };
+        Ok(Response::new(Box::pin(tokio_stream::once(Ok(frame)).chain(tokio_stream::pending()))))
     }
 
     async fn heartbeat(&self, _: Request<NodeHeartbeat>) -> Result<Response<HeartbeatReply>, Status> {
-        Err(Status::unimplemented("as version 0.1.0"))
+        Ok(Response::new(HeartbeatReply {}))
     }
 
     async fn renew_token(&self, _: Request<RenewTokenRequest>) -> Result<Response<RenewTokenReply>, Status> {
-        Err(Status::unimplemented("this server gives no tokens"))
+        std::future::pending().await
     }
 }
 

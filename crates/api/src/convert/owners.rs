@@ -65,7 +65,7 @@ fn reference_from_wire(wire: &v1::OwnerReference) -> Owner {
         known: ObjectKind::from_name(&wire.kind)
             // Only the state tells a written revision from that of a set.
             .filter(|kind| *kind != ObjectKind::Stored(StoredKind::ControllerRevision))
-            // Most attachments are derived, and older servers know neither of these kinds.
+            // Most attachments are derived, and stored references to these kinds are foreign ones.
             .filter(|kind| !matches!(kind, ObjectKind::Stored(StoredKind::CSINode | StoredKind::VolumeAttachment)))
             .filter(|kind| api_version_of(*kind).map(group) == Some(group(&wire.api_version))),
         name: Name::new(&wire.name),

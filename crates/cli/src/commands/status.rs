@@ -189,15 +189,15 @@ mod tests {
 
     #[test]
     fn servers_that_may_not_know_the_newest_events_are_named() {
-        let [old, down, new] = [member("s1", "0.1.0", 0), member("s2", "", 0), member("s3", "0.2.0", 1)];
+        let [old, down, new] = [member("s1", "0.6.0", 5), member("s2", "", 0), member("s3", "0.7.0", 6)];
         let status = |members: &[&v1::Member], event_level| {
             let members = members.iter().copied().cloned().collect();
             outdated_servers(&v1::StatusReply { members, event_level, ..v1::StatusReply::default() })
         };
-        let named = status(&[&old, &down, &new], 0).unwrap();
-        assert!(named.ends_with("missing: s1 (version 0.1.0), s2 (not reachable)"), "{named}");
-        assert_eq!(status(&[&old, &old], 0), None, "there is nothing newer");
-        assert_eq!(status(&[&new, &new], 0), None, "the level is about to be raised");
-        assert_eq!(status(&[&new, &down], 1), None, "the one that is down knows them, too");
+        let named = status(&[&old, &down, &new], 5).unwrap();
+        assert!(named.ends_with("missing: s1 (version 0.6.0), s2 (not reachable)"), "{named}");
+        assert_eq!(status(&[&old, &old], 5), None, "there is nothing newer");
+        assert_eq!(status(&[&new, &new], 5), None, "the level is about to be raised");
+        assert_eq!(status(&[&new, &down], 6), None, "the one that is down knows them, too");
     }
 }

@@ -2,7 +2,7 @@
 //! no image needs a `tar`. Links inside of the copied directory are not followed, and no file is written outside of the
 //! target. The stream is a tar file, which other programs can make and read, too.
 //!
-//! Both sides may be of different versions: a stream has only kinds of entries that the first release unpacks, which are
+//! Both sides may be of different versions: a stream has only the kinds of entries that 0.6.0 unpacks, which are
 //! directories, files, sparse files and symbolic links. So each name of a file with several hard links becomes a file of
 //! its own.
 

@@ -41,8 +41,7 @@ impl Control {
                     Err(Rejection::NameIsInUse { node, boot }),
                 );
             }
-            FromAgent::Register { node, registration, running, takes_changes } => {
-                self.sessions.note_agent(session, takes_changes);
+            FromAgent::Register { node, registration, running, .. } => {
                 if let Some(leader) = &mut self.leader {
                     leader.leases.note_arrival(&node, self.at.now_ms);
                 }
@@ -50,9 +49,9 @@ impl Control {
                 let request = agent_request(&node, self.sessions.caller(session), command);
                 self.on_call(Call::new(Waiter::Register { session, node }, request));
             }
-            FromAgent::Heartbeat { sent_at_ms, shutdown_within_ms, looks_for_leader } => {
+            FromAgent::Heartbeat { sent_at_ms, shutdown_within_ms, .. } => {
                 let Some(node) = self.sessions.node(session).cloned() else { return };
-                self.on_heartbeat(session, &node, sent_at_ms, looks_for_leader);
+                self.on_heartbeat(session, &node, sent_at_ms);
                 self.note_shutdown(session, node, shutdown_within_ms);
             }
             FromAgent::Report { number, incarnation, pods, ended, removed_volumes } => {

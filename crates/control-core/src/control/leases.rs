@@ -7,7 +7,7 @@ use crate::leader::{Call, Leader, Waiter};
 use crate::lease::Timing;
 use domain::Command;
 use domain::id::NodeName;
-use domain::object::{Pod, Stall};
+use domain::object::Pod;
 use mutants::{Mutant, is_on};
 
 impl Control {
@@ -28,15 +28,11 @@ impl Control {
         }
     }
 
-    pub(super) fn on_heartbeat(&mut self, session: u64, node: &NodeName, sent_at_ms: u64, looks_for_leader: bool) {
+    pub(super) fn on_heartbeat(&mut self, session: u64, node: &NodeName, sent_at_ms: u64) {
         self.renew_lease(node);
         self.end_silence(node);
         self.note_agent_stall(node, false);
-        if looks_for_leader {
-            self.heartbeats.note(node, self.at.now_ms);
-        } else {
-            self.heartbeats.forget(node);
-        }
+        self.heartbeats.note(node, self.at.now_ms);
         let waiter = Waiter::Heartbeat { session, sent_at_ms, heartbeat_ms: self.slower_heartbeat_ms().unwrap_or(0) };
         self.answer_confirmed(waiter, Ok(Reply { revision: self.state.revision, changed: false }));
     }
@@ -98,7 +94,7 @@ impl Control {
     fn note_agent_stall(&mut self, node: &NodeName, is_stalled: bool) {
         let Some(draft) = self.leader.as_ref().and_then(Leader::draft) else { return };
         let Some(record) = draft.nodes.get(node) else { return };
-        if record.stall.is_some() != is_stalled && draft.event_level >= Stall::LEVEL {
+        if record.stall.is_some() != is_stalled {
             let command = Command::NoteStall { node: node.clone(), incarnation: record.incarnation, is_stalled };
             self.on_call(Call::own(self.config.id, "leases", command));
         }

@@ -2,7 +2,7 @@
 
 use super::Control;
 use crate::leader::Call;
-use domain::roll_call::{ROLL_CALLS_SINCE, SEEN_MAX};
+use domain::roll_call::SEEN_MAX;
 use domain::{Command, Rejection};
 
 impl Control {
@@ -13,20 +13,17 @@ impl Control {
         let draft = self.leader.as_ref().and_then(|leader| leader.draft());
         let both = draft.zip(registration.memory.as_deref());
         let Some((draft, memory)) = both.filter(|(draft, memory)| draft.lacks(node, memory)) else { return Some(call) };
-        let rule = if SEEN_MAX < memory.highest() {
-            format!("its agent remembers number {}, and the limit is {SEEN_MAX}", memory.highest())
-        } else if let Err(outdated) = draft.check_level(ROLL_CALLS_SINCE) {
-            format!("the servers have older data than its agent, and have to ask all nodes for their pods; {outdated}")
-        } else {
-            let commands = draft.roll_call_commands(memory, self.at.wall_ms);
-            self.calls.push_front(call);
-            for command in commands.into_iter().rev() {
-                self.calls.push_front(Call::own(self.config.id, "leases", command));
-            }
+        if memory.highest() > SEEN_MAX {
+            let rule = format!("its agent remembers number {}, and the limit is {SEEN_MAX}", memory.highest());
+            let refusal = Rejection::Invalid { kind: "node", name: node.to_string(), field: "revision", rule };
+            self.answer_confirmed(call.waiter, Err(refusal));
             return None;
-        };
-        let refusal = Rejection::Invalid { kind: "node", name: node.to_string(), field: "revision", rule };
-        self.answer_confirmed(call.waiter, Err(refusal));
+        }
+        let commands = draft.roll_call_commands(memory, self.at.wall_ms);
+        self.calls.push_front(call);
+        for command in commands.into_iter().rev() {
+            self.calls.push_front(Call::own(self.config.id, "leases", command));
+        }
         None
     }
 }

@@ -20,7 +20,7 @@ use crate::state::State;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-/// Older servers do not know [`Rules::admits_pods`](crate::profile::Rules::admits_pods).
+/// Servers of 0.6.0 do not know [`Rules::admits_pods`](crate::profile::Rules::admits_pods).
 pub const ADMISSION_SINCE: EventLevel = EventLevel(6);
 /// The annotation of a pod that has got resources from a limit range.
 pub(crate) const LIMITED: &str = "kubernetes.io/limit-ranger";

@@ -11,7 +11,7 @@ use crate::spec::Labels;
 use crate::state::State;
 use std::sync::Arc;
 
-/// Older servers delete the revisions of a set with it. They give a revision no labels and annotations of its own, and replace
+/// Servers of 0.6.0 delete the revisions of a set with it. They give a revision no labels and annotations of its own, and replace
 /// its cause at each rollout.
 pub(crate) const ORPHANED_REVISIONS_SINCE: EventLevel = EventLevel(6);
 

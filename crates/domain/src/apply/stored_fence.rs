@@ -6,7 +6,7 @@ use crate::object::Volume;
 use crate::state::State;
 use std::sync::Arc;
 
-/// Older servers do not keep stored fences, and all servers must have the same state.
+/// Events of a lower level keep no stored fences: the raise derives them.
 const SINCE: EventLevel = EventLevel(1);
 
 /// Storage that exists has seen this fence, or a higher one.

@@ -14,14 +14,10 @@ pub use volume::{CsiVolume, VolumeWait};
 
 use crate::driver::{DriverInfo, REASON_NOT_CLEANED};
 use crate::id::{Key, Name, NodeName};
-use crate::level::EventLevel;
 use crate::object::{Claim, Class, Node, Pod, Volume};
 use crate::object_kind::{ObjectKind, StoredKind};
 use crate::spec::{Labels, LocalSource, Template};
 use crate::state::State;
-
-/// Older servers know neither the drivers of nodes, nor stored attachments.
-pub const CSI_SINCE: EventLevel = EventLevel(4);
 
 /// The host path below which drivers have their sockets and their mounts.
 pub const KUBELET_DIR: &str = "/var/lib/kubelet";
@@ -101,7 +97,7 @@ impl Template {
 impl State {
     /// The class of a claim that is to get its volume from the provisioner of a CSI driver.
     pub(crate) fn provisioning_class(&self, claim: &Claim) -> Option<&Class> {
-        if claim.volume.is_some() || claim.spec.volume.is_some() || self.event_level < CSI_SINCE {
+        if claim.volume.is_some() || claim.spec.volume.is_some() {
             return None;
         }
         let class = self.classes.get(claim.spec.class.as_ref()?)?;

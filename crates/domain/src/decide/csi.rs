@@ -3,7 +3,7 @@
 use super::{Decision, deletion, not_found};
 use crate::command::{Command, Rejection};
 use crate::config::Blob;
-use crate::csi::{ATTACHMENT, CSI_SINCE, NodeDriver};
+use crate::csi::{ATTACHMENT, NodeDriver};
 use crate::draft::class_of;
 use crate::driver::DriverInfo;
 use crate::event::Event;
@@ -75,7 +75,6 @@ fn check_data_source(
     if !spec.has_data_source() || state.meta(kind, key).is_some() {
         return Ok(());
     }
-    state.check_level(CSI_SINCE)?;
     match class_of(state, spec.class.as_ref()) {
         Some((name, class)) if !DriverInfo::of(&class.spec.provisioner).is_csi => {
             let rule = format!("dataSource needs a CSI driver: a new volume of class {name} is always empty");
@@ -101,7 +100,7 @@ pub(super) fn confirm_growth(state: &State, key: &Key, size_bytes: u64) -> Decis
 pub(super) fn describe_node(state: &State, node: &NodeName, drivers: &[NodeDriver]) -> Option<Event> {
     let object = Key::cluster_wide(node.as_str());
     let known = state.stored.get(&(StoredKind::CSINode, object.clone()));
-    if known.is_none() && drivers.is_empty() || state.event_level < CSI_SINCE {
+    if known.is_none() && drivers.is_empty() {
         return None;
     }
     let entry = |driver: &NodeDriver| {

@@ -54,7 +54,7 @@ pub(super) fn delete_pod(
     with_propagation(state, ObjectKind::Pod, key, propagation, |state| pod::delete(state, key, grace_ms, force, None))
 }
 
-/// A set that nothing else depends on is deleted without finalizers, which older servers do not know.
+/// A set that nothing else depends on is deleted at once, without finalizers.
 pub(super) fn delete_set(state: &State, key: &Key, orphan: bool) -> Decision {
     let kind = ObjectKind::StatefulSet;
     let record = state.sets.get(key).ok_or_else(|| not_found(kind.word(), &key.name))?;

@@ -10,7 +10,7 @@ use crate::driver::REASON_NOT_CLEANED;
 use crate::event::{Event, Registration, RemovalCause, Witness};
 use crate::id::{BootId, Incarnation, Key, MachineId, Name, NodeName, Uid, VolumeName};
 use crate::notice::NOTICES_MAX;
-use crate::object::{Node, Phase, Pod, PodStatus, Silence, Stall, Volume};
+use crate::object::{Node, Phase, Pod, PodStatus, Silence, Volume};
 use crate::spec::{Labels, Taint};
 use crate::state::State;
 use mutants::{Mutant, is_on};
@@ -146,7 +146,7 @@ fn is_other_machine(node: &NodeName, known: &MachineId, offered: &MachineId) -> 
 }
 
 /// Whether two agents have different data directories. Both may then be alive and have pods, even if one of them is not
-/// heard, and even on one machine. Older agents send no id.
+/// heard, and even on one machine. A stored node may lack the id.
 fn is_other_directory(known: &Name, offered: &Name) -> bool {
     known != offered && !known.as_str().is_empty() && !offered.as_str().is_empty()
 }
@@ -256,7 +256,7 @@ pub(super) fn note_silence(state: &State, name: &NodeName, incarnation: Incarnat
 pub(super) fn note_stall(state: &State, name: &NodeName, incarnation: Incarnation, is_stalled: bool) -> Vec<Event> {
     let Some(node) = state.nodes.get(name) else { return Vec::new() };
     let is_outdated = node.incarnation != incarnation || node.unreachable.is_some();
-    if is_outdated || node.stall.is_some() == is_stalled || state.event_level < Stall::LEVEL {
+    if is_outdated || node.stall.is_some() == is_stalled {
         return Vec::new();
     }
     let node = name.clone();
@@ -344,7 +344,7 @@ pub(super) fn report(
             } else if report.is_gone {
                 gone.push((&report.pod, &**pod));
             } else if report.is_released {
-                released.extend(state.is_finished(pod).then_some((&report.pod, &**pod)));
+                released.extend(pod.has_finished().then_some((&report.pod, &**pod)));
             } else {
                 report_pod(state, name, pod, report, &mut grown, &mut events);
             }
@@ -424,7 +424,7 @@ fn report_pod<'a>(
         }
     }
     let status = agent_texts::shortened(&report.status, &pod.template);
-    if pod.status != *status && !state.is_finished(pod) {
+    if pod.status != *status && !pod.has_finished() {
         if matches!(status.phase, Phase::Succeeded | Phase::Failed) {
             events.extend(state.count_in_job(&report.pod, pod, status.phase == Phase::Succeeded));
         }

@@ -27,12 +27,10 @@ pub(super) fn register(state: &State, name: &NodeName, registration: &Registrati
     if !is_behind && !state.awaits(name) {
         return node::register(state, name, registration, running);
     }
-    // Older agents have no memory, and cannot be asked: their list of running pods is the answer.
-    let unanswered = || Rejection::RollCallUnanswered { node: name.clone() };
-    let inventory = memory.map(|memory| memory.inventory.as_ref().ok_or_else(unanswered)).transpose()?;
-    let joins = memory.map_or(0, |memory| memory.seen.joins);
+    let answer = memory.and_then(|memory| Some((memory.inventory.as_ref()?, memory.seen.joins)));
+    let (inventory, joins) = answer.ok_or_else(|| Rejection::RollCallUnanswered { node: name.clone() })?;
     let mut events = vec![Event::NodeAnswered { node: name.clone(), joins }];
-    let mut doubtful = inventory.map(|inventory| fenced_out(state, inventory)).unwrap_or_default();
+    let mut doubtful = fenced_out(state, inventory);
     // Only the first answer counts: a later one may have been on its way while the node got new pods.
     let is_same_boot = state.nodes.get(name).is_some_and(|node| node.boot_id == registration.boot_id);
     if state.awaits(name) && is_same_boot {
@@ -42,11 +40,8 @@ pub(super) fn register(state: &State, name: &NodeName, registration: &Registrati
         // Lost changes may have deleted a released pod, and given its uid to another one.
         ended.extend(state.released_on(name).map(|(key, pod)| (key, &**pod)));
         events.extend(removal_of_all(state, &ended, &RemovalCause::Stopped));
-        let goes_on = |key: &Key, pod: &Pod| match inventory {
-            Some(inventory) => inventory.pods.get(&pod.meta.uid) == Some(&assigned(state, name, key, pod).digest()),
-            // An older agent does not repeat its reports, so the pod would never count as ready.
-            None => pod.status.is_ready,
-        };
+        let goes_on =
+            |key: &Key, pod: &Pod| inventory.pods.get(&pod.meta.uid) == Some(&assigned(state, name, key, pod).digest());
         doubtful.extend(here.into_iter().filter(|(key, pod)| !goes_on(key, pod)).map(|(key, _)| key));
     }
     let mut after = state.clone();

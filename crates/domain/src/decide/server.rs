@@ -9,8 +9,7 @@ use crate::level::EventLevel;
 use crate::server::SERVERS_MAX;
 use crate::state::State;
 
-/// The first leader records the founders once. In a group that is older than this event, the first leader that knows
-/// the event does it.
+/// The first leader records the founders once. A stored log may lack this event: the next leader then adds it.
 pub(super) fn found(state: &State, servers: &[ServerId]) -> Vec<Event> {
     if state.servers.is_empty() { vec![Event::ServersFounded { servers: servers.to_vec() }] } else { Vec::new() }
 }
@@ -72,7 +71,7 @@ pub(super) fn remove(state: &State, server: ServerId) -> Decision {
     Ok(vec![Event::ServerRemoved { server }])
 }
 
-/// The leader asks for this once every server has said that it knows the level.
+/// The leader asks for [`EventLevel::BASE`] at once, and for a higher level once every server has said that it knows it.
 pub(super) fn raise_event_level(state: &State, level: EventLevel) -> Vec<Event> {
     if level <= state.event_level {
         return Vec::new();

@@ -9,7 +9,6 @@ use crate::object::{Pod, Set, TemplateRevision};
 use crate::plan::{claim_deletions, claims_after_scale_down, orphan_revisions};
 use crate::spec::{ClaimSpec, ClaimTemplate, Labels, Retention, SetSpec, Template};
 use crate::state::State;
-use crate::status::NOTED_SINCE;
 use std::cmp::Reverse;
 use std::sync::Arc;
 
@@ -91,7 +90,7 @@ fn claims_without_pods(state: &State, key: &Key, set: &Set, spec: &SetSpec) -> V
 }
 
 /// Whether claim templates differ only in their size, which may grow, and in metadata that has no effect. One without owners
-/// may get some, because older servers have dropped those of its manifest.
+/// may get some, because sets that were stored below event level 3 lack those of their manifests.
 fn is_resize(old: &[ClaimTemplate], new: &[ClaimTemplate]) -> bool {
     old.len() == new.len()
         && old.iter().zip(new).all(|(old, new)| {
@@ -243,8 +242,7 @@ const DELETED_WITH_SET_MAX: usize = 64;
 pub(crate) fn removal(state: &State, key: &Key, set: &Set, orphan: bool) -> Vec<Event> {
     let mut events = if orphan { orphan_revisions(state, key, set) } else { Vec::new() };
     let are_revisions_left = events.is_empty();
-    // An older server that becomes the leader would not delete the rest.
-    let pods_max = if orphan || state.event_level < NOTED_SINCE { usize::MAX } else { DELETED_WITH_SET_MAX };
+    let pods_max = if orphan { usize::MAX } else { DELETED_WITH_SET_MAX };
     for (pod_key, pod) in state.members(key).take(pods_max) {
         if orphan {
             events.push(Event::PodOrphaned { pod: pod_key.clone(), uid: pod.meta.uid });
@@ -255,7 +253,7 @@ pub(crate) fn removal(state: &State, key: &Key, set: &Set, orphan: bool) -> Vec<
     if !orphan {
         events.extend(claims_of_deleted(state, key, set));
     }
-    if are_revisions_left && NOTED_SINCE <= state.event_level {
+    if are_revisions_left {
         // Watchers of revisions get an event with a number of its own for each.
         let forget =
             |one: &Arc<TemplateRevision>| Event::RevisionForgotten { set: key.clone(), revision: one.name.clone() };

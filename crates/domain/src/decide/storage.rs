@@ -17,8 +17,7 @@ use crate::plan::claim;
 use crate::plan::claim::reclaimed;
 use crate::spec::{BudgetSpec, ClaimSpec, ClassSpec, Labels, Reclaim, ServiceSpec, VolumeSpec};
 use crate::state::State;
-use crate::storage_client::CLIENTS_SINCE;
-use crate::storage_name::{ALIASES_SINCE, alias};
+use crate::storage_name::alias;
 use std::cmp::Ordering;
 
 pub(super) fn apply_claim(
@@ -110,7 +109,7 @@ pub(super) fn apply_volume(
     let Some(known) = state.volumes.get(name) else {
         let spec = VolumeSpec { parameters: parameters_for(state, name, &spec)?, ..spec };
         refuse_same_storage(state, name, &spec)?;
-        let spec = VolumeSpec { alias: alias_for(state, &spec)?, ..spec };
+        let spec = VolumeSpec { alias: alias_for(state, &spec), ..spec };
         // Its claim was deleted while the provisioner worked. The provisioner deletes the storage of a released volume.
         let is_surplus = spec.reclaim == Reclaim::Delete && claim::is_for_former_claim(state, &spec);
         let released = is_surplus.then(|| Event::VolumeReleased { volume: name.clone() });
@@ -159,11 +158,7 @@ pub(super) fn apply_volume(
 
 /// The parameters of a volume that a person makes. Its class says where a driver with clients finds the storage.
 fn parameters_for(state: &State, name: &VolumeName, spec: &VolumeSpec) -> Result<Labels, Rejection> {
-    if !DriverInfo::of(&spec.driver).has_clients {
-        return Ok(Labels::new());
-    }
-    state.check_level(CLIENTS_SINCE)?;
-    if spec.class.as_str().is_empty() {
+    if !DriverInfo::of(&spec.driver).has_clients || spec.class.as_str().is_empty() {
         return Ok(Labels::new());
     }
     let class = state.classes.get(&spec.class).filter(|class| class.spec.provisioner == spec.driver);
@@ -238,12 +233,9 @@ fn refuse_same_storage(state: &State, name: &VolumeName, spec: &VolumeSpec) -> R
 }
 
 /// The alias of a new volume, which needs one only if another volume has its handle.
-fn alias_for(state: &State, spec: &VolumeSpec) -> Result<Name, Rejection> {
-    if !state.volumes.values().any(|volume| volume.spec.has_handle_of(spec)) {
-        return Ok(Name::default());
-    }
-    state.check_level(ALIASES_SINCE)?;
-    Ok(alias(&spec.handle, state.revision))
+fn alias_for(state: &State, spec: &VolumeSpec) -> Name {
+    let is_taken = state.volumes.values().any(|volume| volume.spec.has_handle_of(spec));
+    if is_taken { alias(&spec.handle, state.revision) } else { Name::default() }
 }
 
 /// Refuses the deletion of a volume that a claim has.

@@ -7,7 +7,7 @@ use crate::id::{Name, NodeName, VolumeName};
 use crate::object::Volume;
 use crate::spec::Labels;
 use crate::state::State;
-use crate::storage_client::{CLIENTS_SINCE, MountReport, StorageClient};
+use crate::storage_client::{MountReport, StorageClient};
 use mutants::{Mutant, is_on};
 
 /// A longer address or day is no word of a storage, and is not recorded.
@@ -20,7 +20,7 @@ const FENCED_MAX: usize = 16;
 /// The events for reports about pods that are bound to this node. A mount counts only while the node has its volume.
 pub(super) fn report(state: &State, node: &NodeName, reports: &[&PodReport]) -> Vec<Event> {
     let is_silent = |report: &&PodReport| report.mounts.is_empty() && report.unmounted.is_empty();
-    if state.event_level < CLIENTS_SINCE || reports.iter().all(is_silent) {
+    if reports.iter().all(is_silent) {
         return Vec::new();
     }
     // Several pods may share a mount, and report the same.

@@ -46,7 +46,7 @@ pub struct NamedService {
     pub address: u32,
     /// Its ports.
     pub ports: Vec<ServicePort>,
-    /// The pods behind it that have an address, named or not, by their names. Version 0.1.0 knows only this form.
+    /// The pods behind it that have an address, named or not, by their names.
     pub pods: OrdMap<Name, Endpoint>,
     /// The labels of its pods.
     pub selector: Labels,
@@ -174,7 +174,7 @@ impl NamedService {
     }
 
     /// The same service with a list instead of its selector.
-    pub(super) fn listing<'a>(&self, pods: impl Iterator<Item = (&'a Name, Endpoint)>) -> Self {
+    fn listing<'a>(&self, pods: impl Iterator<Item = (&'a Name, Endpoint)>) -> Self {
         let pods = pods.map(|(name, endpoint)| (name.clone(), endpoint)).collect();
         Self { address: self.address, ports: self.ports.clone(), pods, ..Self::default() }
     }

@@ -65,23 +65,6 @@ impl Names {
         news.extend(isolations.into_iter().map(|one| NamesUpdate { isolations: vec![one], ..none() }));
         numbered(news.into_iter(), self.revision, known.is_none())
     }
-
-    /// The same for an agent of version 0.1.0: each service whose pods may have changed, with the list of all of them. The lists are
-    /// made one at a time.
-    pub fn listed_news_since<'a>(&'a self, known: Option<&'a Self>) -> impl Iterator<Item = NamesUpdate> {
-        let (_, removed) = changes(known.map(|known| &known.services), &self.services);
-        let pods = known.map(|known| self.changed_pods(known)).unwrap_or_default();
-        let has_changed = move |(key, service): &(&Key, &NamedService)| {
-            known.and_then(|known| known.service(key)) != Some(service)
-                || pods.iter().any(|(pod_key, pod)| pod_key.namespace == key.namespace && service.selects(&pod.labels))
-        };
-        let listed = self.services().filter(has_changed).map(|(key, service)| NamesUpdate {
-            services: vec![(key.clone(), Arc::new(service.listing(self.endpoints(key))))],
-            ..NamesUpdate::default()
-        });
-        let removals = (!removed.is_empty()).then(|| NamesUpdate { removed, ..NamesUpdate::default() });
-        numbered(removals.into_iter().chain(listed), self.revision, known.is_none())
-    }
 }
 
 /// The entries that are new or different, and the keys that are gone.

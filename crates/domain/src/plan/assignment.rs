@@ -211,7 +211,7 @@ pub(crate) fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> 
         forces_unmount: pod.deletion.as_ref().is_some_and(|deletion| deletion.is_forced) && state.has_csi_volumes(pod),
         predecessor: pod.predecessor,
         checks_only_root: pod.template.options.checks_only_root,
-        is_finished: state.is_finished(pod),
+        is_finished: pod.has_finished(),
         stop_within_ms: pod.deletion.as_ref().map(|d| d.grace_ms),
         annotations: pod.meta.annotations.clone(),
     }

@@ -10,7 +10,6 @@ use crate::object::{Claim, Pod, Volume, VolumePhase};
 use crate::object_kind::ObjectKind;
 use crate::spec::{ClaimSpec, Labels, Reclaim, VolumeSpec};
 use crate::state::State;
-use crate::storage_client::CLIENTS_SINCE;
 use crate::storage_name::volume_name;
 use mutants::{Mutant, is_on};
 
@@ -114,9 +113,6 @@ pub(crate) fn bind(state: &State, seed: u64, key: &Key, claim: &Claim, waits: bo
         return Vec::new();
     }
     let has_clients = DriverInfo::of(provisioner).has_clients;
-    if has_clients && state.event_level < CLIENTS_SINCE {
-        return Vec::new();
-    }
     let volume = volume_name(state, claim.meta.uid, seed);
     let spec = VolumeSpec {
         capacity_bytes: claim.spec.request_bytes,

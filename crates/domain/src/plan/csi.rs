@@ -5,7 +5,7 @@
 
 use super::{pod, stateful_set};
 use crate::affinity::NodeTerm;
-use crate::csi::{ATTACHMENT, CSI_SINCE, CsiAttachment, PROVISIONER, PROVISIONER_BETA, SELECTED_NODE};
+use crate::csi::{ATTACHMENT, CsiAttachment, PROVISIONER, PROVISIONER_BETA, SELECTED_NODE};
 use crate::decide::deletion;
 use crate::draft::Draft;
 use crate::driver;
@@ -64,7 +64,7 @@ pub(super) fn reconcile_attachments(draft: &mut Draft, name: &VolumeName) {
     let state = draft.state();
     let Some(volume) = state.volumes.get(name).filter(|volume| volume.is_csi()).cloned() else { return };
     // During a roll call, a pod that the state does not have may use the volume.
-    if state.event_level < CSI_SINCE || state.open_roll_call().is_some() {
+    if state.open_roll_call().is_some() {
         return;
     }
     let left: Vec<_> =

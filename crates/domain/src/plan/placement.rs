@@ -243,7 +243,6 @@ struct Search<'a> {
     pod: &'a Pod,
     requests: Resources,
     host_ports: BTreeSet<(u32, &'a Name)>,
-    needs_new_agent: bool,
     needs_privileged_node: bool,
     /// The number of pods that each node has of the same set.
     siblings: Option<&'a OrdMap<NodeName, u32>>,
@@ -284,14 +283,12 @@ impl<'a> Search<'a> {
             }
         }
         let (requests, host_ports) = (pod.template.requests(), pod.template.host_ports().collect());
-        let needs_new_agent = pod.template.needs_new_agent();
         Self {
             state,
             key,
             pod,
             requests,
             host_ports,
-            needs_new_agent,
             needs_privileged_node: pod.template.needs_privileged_node(),
             siblings,
             siblings_min,
@@ -365,12 +362,6 @@ impl<'a> Search<'a> {
             return Some("node still ends pods of a former assignment".into());
         }
         let template = &self.pod.template;
-        if self.needs_new_agent && node.has_first_agent() {
-            return Some("node has an agent of version 0.1.0, which lacks a feature of the pod".into());
-        }
-        if template.needs_agent_of_level_four() && node.has_agent_below_level_four() {
-            return Some("node has an agent older than version 0.5.0, which lacks a feature of the pod".into());
-        }
         if self.needs_privileged_node && !node.has_feature(PRIVILEGED_FEATURE) {
             return Some(NOT_PRIVILEGED.into());
         }

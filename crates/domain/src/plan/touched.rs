@@ -102,12 +102,8 @@ impl Touched {
             | Event::PodReleased { pod, .. }
             | Event::PodRemoved { pod, .. } => self.note_bound_pod(state, pod),
             // A pod that has finished is to be released.
-            Event::PodReported { pod, .. } if state.pods.get(pod).is_some_and(|pod| state.is_finished(pod)) => {
+            Event::PodReported { pod, .. } if state.pods.get(pod).is_some_and(|pod| pod.has_finished()) => {
                 self.note_bound_pod(state, pod);
-            }
-            Event::EventLevelRaised { .. } => {
-                let finished = state.pods.iter().filter(|(_, pod)| state.is_finished(pod));
-                finished.for_each(|(pod, _)| self.note_bound_pod(state, pod));
             }
             // The client of the node becomes a former one for all others, and so does its VolumeAttachment.
             Event::AttachmentReleased { volume, .. }
@@ -265,6 +261,7 @@ impl Touched {
             | Event::ServerAddressed { .. }
             | Event::ServerNamed { .. }
             | Event::ClusterIdentified { .. }
+            | Event::EventLevelRaised { .. }
             | Event::RulesChanged { .. }
             | Event::ServerRemoved { .. }
             | Event::AuthorityAdded { .. }

@@ -3,7 +3,7 @@
 use super::{Exit, Explanation, Reason, csi, listed};
 use crate::draft::{class_of, class_or_default, display_name};
 use crate::driver::{self, DRIVER_DIR, DriverInfo};
-use crate::extra::{Owner, TEMPLATE_META_SINCE};
+use crate::extra::Owner;
 use crate::id::{ClassName, Key, Name, VolumeName};
 use crate::object::{Claim, Class, Volume, VolumePhase};
 use crate::object_kind::ObjectKind;
@@ -11,7 +11,6 @@ use crate::plan::claim::{Misfit, has_driver, is_for_former_claim, misfit};
 use crate::plan::{inherited, ordinal_of, other_owner, templates_of};
 use crate::spec::{Retention, SetSpec};
 use crate::state::State;
-use crate::storage_client::CLIENTS_SINCE;
 use std::collections::BTreeSet;
 
 /// The most warnings about the owners in one set.
@@ -173,8 +172,6 @@ fn not_provisioned_by(state: &State, claim: &Claim, class: &ClassName, record: &
         (Reason::NoVolumeFits, format!("no free volume fits, and storage class {class} makes none"))
     } else if record.spec.waits_for_consumer {
         (Reason::WaitsForConsumer, format!("class {class} waits for a pod that uses it"))
-    } else if let Some(Err(outdated)) = info.has_clients.then(|| state.check_level(CLIENTS_SINCE)) {
-        (Reason::DriverNotFound, format!("class {class} needs volume driver {driver}: {outdated}"))
     } else if !has_driver(state, driver) {
         let refusal = state.nodes.values().find_map(|node| node.info.get(&driver::feature(driver.as_str())));
         let said = refusal.map(|said| format!(" ({said})")).unwrap_or_default();
@@ -235,13 +232,10 @@ pub fn missing_owners(state: &State, set: &Key, spec: &SetSpec) -> Vec<String> {
 
 /// The warning for a claim template that has its owners only in the spelling of its set.
 #[must_use]
-pub fn owners_without_effect(state: &State, template: &Name) -> String {
-    let until = match state.check_level(TEMPLATE_META_SINCE) {
-        Err(_) => format!("all servers have version {}", TEMPLATE_META_SINCE.version()),
-        Ok(()) => "the set is scaled down: the copies in all its claims would be too large".to_owned(),
-    };
+pub fn owners_without_effect(template: &Name) -> String {
     format!(
-        "the claim template {template} keeps the owners that the Kubernetes API has written; they have no effect until {until}"
+        "the claim template {template} keeps the owners that the Kubernetes API has written; they have no effect until the set is \
+         scaled down: the copies in all its claims would be too large"
     )
 }
 

@@ -1,7 +1,7 @@
 //! What pods get to call the Kubernetes API, before and after an upgrade.
 
 use crate::story::objects::object;
-use crate::story::{Story, key, running, set};
+use crate::story::{Story, key, set};
 use domain::api_access::{ApiAccess, ROOT_CONFIG, SERVICE};
 use domain::extra::Propagation;
 use domain::{Command, EventLevel, ObjectKind};
@@ -13,7 +13,9 @@ fn add_authority(story: &mut Story) {
 
 #[test]
 fn an_upgrade_replaces_no_pod_and_gives_no_former_set_the_variables_of_services() {
-    let mut story = running(set(1));
+    let mut story = Story::at_level(EventLevel(1), 3);
+    story.apply("web", set(1));
+    story.settle();
     add_authority(&mut story);
     let (uid, api) = (story.uid("web-0"), |story: &Story, pod| story.pod(pod).unwrap().api);
     story.ask(Command::RaiseEventLevel { level: EventLevel::NEWEST });

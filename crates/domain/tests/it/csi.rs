@@ -15,7 +15,7 @@ use domain::spec::{
     VolumeSpec,
 };
 use domain::why::Exit;
-use domain::{Command, EventLevel, ObjectKind, Rejection, StoredKind, uid_text};
+use domain::{Command, ObjectKind, Rejection, StoredKind, uid_text};
 use std::sync::Arc;
 
 const DRIVER: &str = "disk.example.com";
@@ -477,10 +477,6 @@ fn a_built_in_driver_never_gives_an_empty_volume_in_place_of_a_data_source() {
         annotations: Labels::new(),
     });
     assert!(story.why(&object(ObjectKind::PersistentVolumeClaim, CLAIM)).sentence.contains("needs a CSI driver"));
-
-    let mut older = Story::with_nodes(1);
-    older.ask(Command::RaiseEventLevel { level: EventLevel(3) });
-    assert!(matches!(older.submit(apply_claim(of_class("disk"))), Err(Rejection::ServersOutdated { .. })));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use domain::object::Phase::{Failed, Running, Succeeded};
 use domain::object::{ContainerStatus, PodStatus};
 use domain::spec::RestartPolicy;
 use domain::workload::{WorkloadKind, WorkloadSpec};
-use domain::{Command, EventLevel, ObjectKind, Reason};
+use domain::{Command, ObjectKind, Reason};
 use std::sync::Arc;
 
 const HOUR_MS: u64 = 3_600_000;
@@ -192,24 +192,6 @@ fn the_result_of_a_pod_is_final_and_is_counted_once() {
     story.delete_pod(&pod);
     story.rest();
     assert_eq!((story.run().succeeded, story.run().failed), (1, 0));
-}
-
-#[test]
-fn a_finished_pod_keeps_its_place_until_all_servers_know_how_to_release_it() {
-    let mut story = Story::with_nodes(1);
-    story.ask(Command::RaiseEventLevel { level: EventLevel(1) });
-    story.ask(Command::ApplyPod { pod: key("once"), template: job(1, None).template });
-    story.report(
-        "once",
-        PodReport { status: PodStatus { phase: Succeeded, ..PodStatus::default() }, ..PodReport::default() },
-    );
-    let is_ordered =
-        |story: &Story| domain::assignment(story.draft.state(), &node_name("n1")).unwrap().pods[0].is_finished;
-    assert!(!is_ordered(&story));
-    story.ask(Command::RaiseEventLevel { level: EventLevel::NEWEST });
-    assert!(is_ordered(&story));
-    story.rest();
-    assert!(story.pod("once").is_some_and(|pod| pod.released.is_some() && pod.status.phase == Succeeded));
 }
 
 #[test]

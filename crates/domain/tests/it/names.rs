@@ -13,42 +13,27 @@ struct Told {
     story: Story,
     names: Names,
     seen: domain::State,
-    /// The same as an agent or a server of version 0.1.0 has them.
-    listed: Names,
 }
 
 impl Told {
     fn new() -> Self {
-        Self {
-            story: Story::with_nodes(3),
-            names: Names::default(),
-            seen: domain::State::default(),
-            listed: Names::default(),
-        }
+        Self { story: Story::with_nodes(3), names: Names::default(), seen: domain::State::default() }
     }
 
     fn look(&mut self) -> &Names {
         let now = self.story.draft.state().clone();
-        let before = self.names.clone();
         self.names.follow(&self.seen, &now);
-        for update in self.names.listed_news_since(Some(&before)) {
-            self.listed.update(update);
+        for (key, service) in &now.services {
+            let listed = NamedService::of(&now.pods, key, service).pods;
+            assert!(self.names.endpoints(key).eq(listed.iter().map(|(name, endpoint)| (name, endpoint.clone()))));
         }
-        let lists: Vec<_> =
-            now.services.iter().map(|(key, service)| (key, NamedService::of(&now.pods, key, service))).collect();
-        assert!(
-            self.listed.services().eq(lists.iter().map(|(key, list)| (*key, list))),
-            "both forms have the same pods"
-        );
         self.seen = now;
         assert_eq!(self.names, Names::of(&self.seen), "names kept up are those that follow from the state");
         &self.names
     }
 
     fn find(&mut self, name: &str) -> Found {
-        let found = self.look().find(name, Wanted::Address);
-        assert_eq!(self.listed.find(name, Wanted::Address), found, "both forms give the same answers");
-        found
+        self.look().find(name, Wanted::Address)
     }
 
     #[track_caller]
@@ -343,9 +328,8 @@ fn a_bare_pod_has_a_name_below_its_subdomain_only_with_a_host_name() {
     assert_eq!(told.find("alpha.web.default.svc"), told.addresses(&["one"]));
     assert_eq!((told.find("one.web.default.svc"), told.find("two.web.default.svc")), (Found::NoName, Found::NoName));
     let binding = told.story.pod("one").unwrap().binding.clone().unwrap();
-    for name in [told.names.name_of(binding.address), told.listed.name_of(binding.address)] {
-        assert!(name.as_ref().is_some_and(|name| name.starts_with("alpha.web.default.svc")), "{name:?}");
-    }
+    let name = told.names.name_of(binding.address);
+    assert!(name.as_ref().is_some_and(|name| name.starts_with("alpha.web.default.svc")), "{name:?}");
     let assignment = domain::assignment(told.story.draft.state(), &binding.node).unwrap();
     assert!(assignment.pods.iter().any(|pod| pod.hostname() == "alpha" && pod.service_name.as_str() == "web"));
 }

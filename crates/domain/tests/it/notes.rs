@@ -1,19 +1,19 @@
 //! Noted statuses and namespaces, which end the batches from event level 2 on.
 
-use crate::story::{Story, key, labels, running, set};
+use crate::story::{Story, key, labels, set};
 use domain::id::{Key, Revision};
 use domain::names::NamedService;
 use domain::record::{Store, StoreExt as _};
 use domain::spec::{Amount, BudgetBound, BudgetSpec, Labels, ServiceSpec};
-use domain::status::NOTED_SINCE;
 use domain::{Command, Event, EventLevel, assignment, budget_state};
 
 const SERVICES: [&str; 3] = ["web", "all", "other"];
 
 /// Three pods, with a budget and [`SERVICES`], at a level.
 fn story_at(level: EventLevel) -> Story {
-    let mut story = running(set(3));
-    story.ask(Command::RaiseEventLevel { level });
+    let mut story = Story::at_level(level, 3);
+    story.apply("web", set(3));
+    story.settle();
     for name in SERVICES {
         let selector = labels(&[("app", if name == "other" { "other" } else { "web" })]);
         let spec = ServiceSpec { selector, publish_not_ready: name == "all", ..ServiceSpec::default() };
@@ -68,7 +68,7 @@ fn endpoints(story: &Story, name: &str) -> (Revision, NamedService) {
 
 #[test]
 fn endpoints_get_a_new_version_exactly_when_their_content_changes() {
-    let mut story = story_at(NOTED_SINCE);
+    let mut story = story_at(EventLevel::BASE);
     let mut known = SERVICES.map(|name| endpoints(&story, name));
     let mut counts = [0; SERVICES.len()];
     go_through_changes(&mut story, |story| {
@@ -88,7 +88,7 @@ fn noted_statuses_equal_those_that_are_counted_from_scratch() {
     for bound in
         [BudgetBound::Unset, BudgetBound::MinAvailable(Amount::Count(2)), BudgetBound::MaxUnavailable(Amount::Count(1))]
     {
-        let mut story = story_at(NOTED_SINCE);
+        let mut story = story_at(EventLevel::BASE);
         apply_budget(&mut story, bound);
         go_through_changes(&mut story, |story| assert_eq!(story.draft.overlooked(), []));
     }
@@ -96,7 +96,7 @@ fn noted_statuses_equal_those_that_are_counted_from_scratch() {
 
 #[test]
 fn a_budget_expects_the_pods_of_a_new_set_while_those_of_its_namesake_stop() {
-    let mut story = story_at(NOTED_SINCE);
+    let mut story = story_at(EventLevel::BASE);
     story.ask(Command::DeleteSet { set: key("web"), orphan: false });
     story.apply("web", set(2));
     let (state, key) = (story.draft.state(), key("web"));
@@ -106,7 +106,7 @@ fn a_budget_expects_the_pods_of_a_new_set_while_those_of_its_namesake_stop() {
 
 #[test]
 fn a_note_is_no_conflict_for_a_client_that_expects_a_revision() {
-    let mut story = story_at(NOTED_SINCE);
+    let mut story = story_at(EventLevel::BASE);
     let modified = story.draft.state().sets[&key("web")].meta.modified;
     story.partition(&story.node_of("web-1"));
     assert!(modified < story.draft.state().sets[&key("web")].meta.version());
@@ -116,7 +116,7 @@ fn a_note_is_no_conflict_for_a_client_that_expects_a_revision() {
 
 #[test]
 fn a_namespace_is_made_once_with_its_first_object() {
-    let mut story = story_at(NOTED_SINCE);
+    let mut story = story_at(EventLevel::BASE);
     for name in ["a", "b"] {
         let (labels, annotations) = (Labels::new(), Labels::new());
         story.ask(Command::ApplySet { set: Key::new("blue", name), labels, annotations, spec: set(0) });
@@ -126,14 +126,7 @@ fn a_namespace_is_made_once_with_its_first_object() {
 }
 
 #[test]
-fn nothing_is_noted_at_level_1() {
-    let mut story = story_at(EventLevel(1));
-    go_through_changes(&mut story, |_| {});
-    assert!(!story.log.iter().any(|event| event.is_note() || matches!(event, Event::RevisionForgotten { .. })));
-}
-
-#[test]
-fn the_raise_to_level_2_adds_notes_and_changes_no_assignment() {
+fn the_raise_of_a_stored_state_adds_notes_and_changes_no_assignment() {
     let mut story = story_at(EventLevel(1));
     let assigned = |story: &Story| -> Vec<_> {
         let state = story.draft.state();
@@ -141,7 +134,7 @@ fn the_raise_to_level_2_adds_notes_and_changes_no_assignment() {
     };
     let before = assigned(&story);
     story.log.clear();
-    story.ask(Command::RaiseEventLevel { level: NOTED_SINCE });
+    story.ask(Command::RaiseEventLevel { level: EventLevel::BASE });
     assert!(story.log[1..].iter().all(Event::is_note), "{:?}", story.log);
     assert_eq!(assigned(&story), before);
     assert_eq!(story.draft.state().sets[&key("web")].noted().ready, 3);

@@ -138,9 +138,9 @@ fn a_request_id_repeats_only_its_own_change() {
     );
     assert!(matches!(send(RequestId::new("plain"), 4), Ok(Outcome::Committed(_))));
     assert_eq!(send(RequestId::of_change("job", 2), 2), repeat, "the same change after another");
-    assert_eq!(send(RequestId::new("job"), 2), repeat, "through an older server");
+    assert_eq!(send(RequestId::new("job"), 2), repeat, "an id without a checksum");
     assert!(
         matches!(send(RequestId::of_change("plain", 5), 5), Ok(Outcome::Repeat(_))),
-        "first through an older server"
+        "a stored id without a checksum"
     );
 }

@@ -7,9 +7,9 @@ use domain::object::VolumePhase;
 use domain::spec::{AccessModes, ClaimSpec, ClassSpec, Labels, Reclaim, VolumeSpec};
 use domain::{Command, Draft, Event, EventLevel, Outcome, Rejection};
 
-fn cluster(level: EventLevel) -> Story {
+fn cluster() -> Story {
     let mut story = Story::with_nodes(1);
-    story.ask(Command::RaiseEventLevel { level });
+    story.ask(Command::RaiseEventLevel { level: EventLevel::NEWEST });
     story
 }
 
@@ -58,7 +58,7 @@ fn claim(story: &mut Story, class: &str) -> Key {
 #[test]
 fn the_policy_acts_only_when_a_claim_releases_the_volume() {
     for driver in [DRIVER_DIR, DRIVER_LOOP, DRIVER_CEPHFS] {
-        let mut story = cluster(EventLevel::NEWEST);
+        let mut story = cluster();
         import(&mut story, "disk", driver, &[]).unwrap();
         story.ask(Command::DeleteVolume { volume: "disk".into() });
         assert!(story.draft.state().volumes.is_empty(), "{driver}");
@@ -73,7 +73,7 @@ fn the_policy_acts_only_when_a_claim_releases_the_volume() {
 
 #[test]
 fn the_same_data_gives_a_new_volume_another_name_after_another_start() {
-    let older = cluster(EventLevel::NEWEST).draft.state().clone();
+    let older = cluster().draft.state().clone();
     let volume = |seed| {
         let mut story = Story { draft: Draft::resumed(older.clone()).with_seed(seed), ..Story::default() };
         let claim = claim(&mut story, "standard");
@@ -102,7 +102,7 @@ fn a_subvolume_is_identified_by_its_file_system_its_group_and_its_name() {
         (DRIVER_DIR, &[(GROUP, "a")], &[(GROUP, "b")], true),
     ];
     for (driver, first, second, is_same) in table {
-        let mut story = cluster(EventLevel::NEWEST);
+        let mut story = cluster();
         import(&mut story, "first", driver, first).unwrap();
         let result = import(&mut story, "second", driver, second);
         assert_eq!(result.is_err(), is_same, "{driver} {first:?} {second:?}: {result:?}");
@@ -114,12 +114,4 @@ fn a_subvolume_is_identified_by_its_file_system_its_group_and_its_name() {
             assert!(matches!(domain::storage_name::split_alias(handles[1].as_str()), ("archive", Some(_))));
         }
     }
-}
-
-#[test]
-fn a_second_subvolume_of_one_name_waits_for_all_servers() {
-    let mut story = cluster(EventLevel(3));
-    import(&mut story, "first", DRIVER_CEPHFS, &[]).unwrap();
-    let refused = import(&mut story, "second", DRIVER_CEPHFS, &[("subvolumeGroup", "a")]);
-    assert!(matches!(refused, Err(Rejection::ServersOutdated { .. })), "{refused:?}");
 }

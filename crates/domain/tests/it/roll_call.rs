@@ -63,9 +63,7 @@ fn pods_are_ready_again_only_after_the_answer_and_keep_running() {
     assert!(story.draft.state().pods.values().all(|pod| !pod.is_ready()));
     let unasked = register(&mut story, "n1", Memory { inventory: None, ..memory(&lost, "n1") });
     assert!(matches!(unasked, Err(Rejection::RollCallUnanswered { .. })), "{unasked:?}");
-    answer(&mut story, &lost, &["n1", "n3"]);
-    // An agent of the released version has no memory.
-    story.heal("n2", &[lost.uid("web-1")]);
+    answer(&mut story, &lost, &["n1", "n2", "n3"]);
     assert_eq!(story.draft.state().open_roll_call(), None);
     story.settle();
     assert!(story.removed().is_empty() && story.draft.state().pods.values().all(|pod| pod.is_ready()));

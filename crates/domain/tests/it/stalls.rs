@@ -15,9 +15,9 @@ fn is_stalled(story: &Story) -> bool {
 }
 
 /// One pod on the only node.
-fn running(level: EventLevel) -> Story {
+fn running() -> Story {
     let mut story = Story::with_nodes(1);
-    story.ask(Command::RaiseEventLevel { level });
+    story.ask(Command::RaiseEventLevel { level: EventLevel::NEWEST });
     story.apply("web", set(1));
     story.settle();
     story.log.clear();
@@ -26,7 +26,7 @@ fn running(level: EventLevel) -> Story {
 
 #[test]
 fn a_stall_leaves_the_pods_of_the_node_as_they_are() {
-    let mut story = running(EventLevel::NEWEST);
+    let mut story = running();
     for is_stalled in [true, true, false, false] {
         note(&mut story, "n1", is_stalled);
     }
@@ -39,7 +39,7 @@ fn a_stall_leaves_the_pods_of_the_node_as_they_are() {
 
 #[test]
 fn a_new_pod_waits_until_the_stall_ends() {
-    let mut story = running(EventLevel::NEWEST);
+    let mut story = running();
     note(&mut story, "n1", true);
     story.scale("web", 2);
     let why = explain(story.draft.state(), ObjectKind::Pod, &key("web-1")).expect("it is there");
@@ -50,7 +50,7 @@ fn a_new_pod_waits_until_the_stall_ends() {
 
 #[test]
 fn why_names_the_stall_for_the_node_its_pods_and_their_sets() {
-    let mut story = running(EventLevel::NEWEST);
+    let mut story = running();
     note(&mut story, "n1", true);
     let assert_named = |story: &Story, kind, name: &str, reason| {
         let why = explain(story.draft.state(), kind, &key(name)).expect("it is there");
@@ -69,7 +69,7 @@ fn why_names_the_stall_for_the_node_its_pods_and_their_sets() {
 
 #[test]
 fn silence_replaces_a_stall_by_a_hold() {
-    let mut story = running(EventLevel::NEWEST);
+    let mut story = running();
     note(&mut story, "n1", true);
     story.partition("n1");
     note(&mut story, "n1", true);
@@ -77,12 +77,8 @@ fn silence_replaces_a_stall_by_a_hold() {
 }
 
 #[test]
-fn a_stall_needs_its_event_level_and_the_present_incarnation() {
-    let mut story = running(EventLevel(4));
-    note(&mut story, "n1", true);
-    assert!(!is_stalled(&story));
-
-    let mut story = running(EventLevel::NEWEST);
+fn a_stall_needs_the_present_incarnation() {
+    let mut story = running();
     story.ask(Command::NoteStall { node: "n1".into(), incarnation: Incarnation(0), is_stalled: true });
     assert!(!is_stalled(&story));
 }

@@ -66,7 +66,7 @@ fn a_volume_that_is_given_to_another_claim_still_needs_its_storage() {
 #[test]
 fn volumes_from_before_an_upgrade_need_their_storage() {
     for replicas_at_upgrade in [0, 1] {
-        let mut story = Story::with_nodes(1);
+        let mut story = Story::at_level(EventLevel(0), 1);
         story.apply("web", set(1));
         story.settle();
         scale(&mut story, replicas_at_upgrade);

@@ -151,9 +151,9 @@ fn a_claim_waits_for_its_class_to_allow_growth() {
     assert_eq!(sizes(&story, "www-web-0"), Some((LARGE, LARGE)));
 }
 
-/// A log of an older program may end in such a wait.
+/// The stored log of an earlier release may end in such a wait.
 #[test]
-fn a_higher_event_level_ends_waits_that_older_servers_overlooked() {
+fn a_higher_event_level_ends_waits_that_an_earlier_release_overlooked() {
     let mut story = Story::with_nodes(1);
     story.apply("web", with_claims(1, "late", SMALL));
     let mut state = story.draft.state().clone();
@@ -161,7 +161,7 @@ fn a_higher_event_level_ends_waits_that_older_servers_overlooked() {
     state.apply(&Event::ClassApplied { class: "late".into(), spec: for_consumers(), labels, annotations });
     story.draft = Draft::new(state);
     assert!(!story.draft.overlooked().is_empty(), "the pod waits for a class that is there");
-    story.ask(Command::RaiseEventLevel { level: EventLevel(1) });
+    story.ask(Command::RaiseEventLevel { level: EventLevel::NEWEST });
     assert_eq!(story.node_of("web-0"), "n1");
     assert_eq!(story.draft.overlooked(), []);
 }

@@ -92,12 +92,8 @@ pub(crate) struct Cluster(Draft);
 
 impl Cluster {
     pub(crate) fn new() -> Self {
-        Self::at(EventLevel::NEWEST)
-    }
-
-    fn at(level: EventLevel) -> Self {
         let mut cluster = Self(Draft::default());
-        cluster.submit(Command::RaiseEventLevel { level });
+        cluster.submit(Command::RaiseEventLevel { level: EventLevel::NEWEST });
         let capacity = Resources { cpu_milli: 1_000, memory_bytes: 1 << 30 };
         let registration = Registration { boot_id: "b".into(), capacity, pods_max: 9, ..Registration::default() };
         cluster.submit(Command::RegisterNode { node: "n1".into(), registration, running: Vec::new() });
@@ -525,33 +521,6 @@ fn only_an_export_keeps_the_spelling_of_an_object_that_was_created_on_a_whole_se
     };
     assert_ne!(names(&export), names(&shown));
     assert_eq!(names(&cluster.get(&set)), names(&export));
-}
-
-#[test]
-fn metadata_that_was_written_beside_an_older_server_is_moved_into_the_typed_fields() {
-    let (mut cluster, mut set, key) = (Cluster::at(EventLevel(2)), set(), Key::new("default", "db"));
-    let owners = json!([{"apiVersion": "v1", "kind": "Pod", "name": "a", "uid": "b", "controller": false}]);
-    let claim = &mut set["spec"]["volumeClaimTemplates"][0]["metadata"];
-    (claim["namespace"], claim["ownerReferences"]) = ("shop".into(), owners);
-    cluster.put(&set).unwrap();
-    let stored = |cluster: &Cluster| cluster.state().sets[&key].spec.clone();
-    let migration = |cluster: &Cluster| crate::migration(cluster.state(), &key, &cluster.state().sets[&key]);
-    assert_eq!(stored(&cluster).claim_templates[0].metadata, domain::extra::TemplateMeta::default());
-    let shown = cluster.get(&set)["spec"].take();
-    assert_eq!(shown["volumeClaimTemplates"][0]["metadata"], set["spec"]["volumeClaimTemplates"][0]["metadata"]);
-
-    cluster.submit(Command::RaiseEventLevel { level: EventLevel::NEWEST });
-    cluster.submit(migration(&cluster).unwrap());
-    let mut new = Cluster::new();
-    new.put(&set).unwrap();
-    assert_eq!(stored(&cluster), stored(&new));
-    assert_eq!((&cluster.get(&set)["spec"], cluster.revisions(), migration(&cluster)), (&shown, 1, None));
-
-    // gRPC leaves out the `false`. What it removes does not come back.
-    crate::json::take(&mut set["spec"]["template"]["metadata"], "name");
-    cluster.apply_typed(&set);
-    assert_eq!(stored(&cluster).claim_templates[0].metadata.owners[0].is_controller, Some(false));
-    assert_eq!((&cluster.get(&set)["spec"]["template"]["metadata"]["name"], migration(&cluster)), (&Value::Null, None));
 }
 
 #[test]

@@ -8,8 +8,7 @@ use api::convert;
 use api::manifest::{self, ManifestError, Object};
 use api::v1;
 use domain::ObjectKind;
-use domain::extra::{TEMPLATE_META_SINCE, TemplateMeta};
-use domain::job::AWAITED_RESULTS_SINCE;
+use domain::extra::TemplateMeta;
 use domain::record::{Record, Value as Typed};
 use domain::spec::{Amount, KeptFields, SetSpec, Template};
 use domain::workload::{Rolling, Rollout, Workload, WorkloadKind, WorkloadSpec};
@@ -34,14 +33,13 @@ impl Planning<'_> {
     /// The typed spec of an object, completed from the stored one.
     pub(super) fn convert(&self, object: &Value, warnings: &mut Vec<String>) -> Result<Converted, Causes> {
         if let Some(kind) = WorkloadKind::of(self.kind) {
-            let mut spec = match kind {
+            let spec = match kind {
                 WorkloadKind::CronJob => self.cron_job(object, warnings)?,
                 WorkloadKind::Job => self.job(object, warnings)?,
                 WorkloadKind::DaemonSet | WorkloadKind::Deployment | WorkloadKind::ReplicaSet => {
                     self.workload(kind, object, warnings)?
                 }
             };
-            spec.job.awaits_result &= self.state.event_level >= AWAITED_RESULTS_SINCE;
             let value = Typed::Workload(kind, Arc::new(Workload { spec, ..Workload::default() }));
             return Ok(Converted { value, drops_claim: false });
         }
@@ -103,15 +101,15 @@ impl Planning<'_> {
         spec
     }
 
-    /// While an older server runs, the further metadata of a set's templates is kept in its spelling, and [moved](crate::migration())
-    /// after the upgrade. It stays there as long as the set is too large for that, so that the set can be scaled down.
+    /// A set that was stored below event level 3 has the further metadata of its templates in its spelling, until that is
+    /// [moved](crate::migration()). It stays there as long as the set is too large for that, so that the set can be scaled down.
     fn with_usable_metadata(&self, spec: SetSpec, object: &Value, warnings: &mut Vec<String>) -> SetSpec {
         let mut spec = spec.in_cluster(&self.state.cluster);
         metadata::spell_claim_owners(&mut spec, &object["spec"]);
         let has_spelled = self.state.sets.get(&self.key).is_some_and(|set| !crate::with_spelled_owners(set).is_empty());
-        if self.state.event_level < TEMPLATE_META_SINCE || (has_spelled && !spec.is_within_copy_limit()) {
+        if has_spelled && !spec.is_within_copy_limit() {
             let owned = spec.claim_templates.iter().filter(|claim| !claim.metadata.owners.is_empty());
-            warnings.extend(owned.map(|claim| domain::why::owners_without_effect(self.state, &claim.name)));
+            warnings.extend(owned.map(|claim| domain::why::owners_without_effect(&claim.name)));
             spec.forget_template_meta();
         }
         warnings.extend(domain::why::missing_owners(self.state, &self.key, &spec));
@@ -144,7 +142,7 @@ impl Planning<'_> {
         }
         let Ok(Converted { mut value, .. }) = self.convert(object, &mut Vec::new()) else { return false };
         if let (Typed::Set(new), Typed::Set(known)) = (&mut value, &live.record.value) {
-            // An older server has dropped the further metadata of the same manifest.
+            // An earlier release has not stored the further metadata of the same manifest.
             let pairs = Arc::make_mut(new).spec.claim_templates.iter_mut().zip(&known.spec.claim_templates);
             for (new, known) in pairs {
                 if known.metadata == TemplateMeta::default() {

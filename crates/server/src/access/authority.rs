@@ -3,15 +3,13 @@
 use super::Guard;
 use crate::engine::forward::Forward;
 use ::access::{Authority, owner_token, private_file};
+use domain::Command;
 use domain::access::{Access, Role};
 use domain::id::ServerId;
-use domain::{Command, EventLevel};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The events about authorities have this level.
-const AUTHORITIES_SINCE: EventLevel = EventLevel(1);
 /// How long one attempt to record the authority may take.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// The pause after a failed attempt.
@@ -34,7 +32,8 @@ impl Guard {
         // A channel that is closed ends with the process.
         let recorded = async { drop(access.wait_for(has_one).await) };
         let recording = async {
-            let _ = states.wait_for(|state| AUTHORITIES_SINCE <= state.event_level).await;
+            // Until the cluster has its identity, a missing server may have an authority that the others have lost.
+            let _ = states.wait_for(|state| !state.identity.as_str().is_empty()).await;
             drop(states);
             loop {
                 let _ = topology.wait_for(|topology| topology.leader == Some(self.shared.id)).await;

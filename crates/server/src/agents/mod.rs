@@ -27,6 +27,7 @@ use api::name::check_subdomain;
 use control_core::{AgentCaller, Input};
 use domain::agent::INVALID_NODE_NAME;
 use domain::agent::{FromAgent, ToAgent};
+use domain::event::Registration;
 use domain::id::NodeName;
 use domain::{Names, State};
 use std::pin::Pin;
@@ -161,9 +162,9 @@ impl Agents for AgentService {
         Ok(Response::new(HeartbeatReply {}))
     }
 
-    async fn names(&self, request: Request<NamesRequest>) -> Result<Response<Self::NamesStream>, Status> {
+    async fn names(&self, _: Request<NamesRequest>) -> Result<Response<Self::NamesStream>, Status> {
         let (sender, frames) = mpsc::channel(names::FRAMES_MAX);
-        tokio::spawn(names::tell(self.names.clone(), request.into_inner().takes_selectors, sender));
+        tokio::spawn(names::tell(self.names.clone(), sender));
         Ok(Response::new(ReceiverStream::new(frames)))
     }
 
@@ -234,8 +235,8 @@ impl Agent {
                     break;
                 }
             };
-            if let FromAgent::Register { node, .. } = &frame {
-                if let Some(reason) = self.refuse(node) {
+            if let FromAgent::Register { node, registration, .. } = &frame {
+                if let Some(reason) = self.refuse(node, registration) {
                     if let Some(refusals) = self.refusals.upgrade() {
                         // The agent may have disconnected.
                         let _ = refusals.send(ToAgent::Refused { reason }).await;
@@ -253,9 +254,14 @@ impl Agent {
 
     /// Why the agent may not register as this node. The core refuses another node, too. Here it is refused before tunnels to that
     /// node could go to this agent.
-    fn refuse(&self, node: &NodeName) -> Option<String> {
+    fn refuse(&self, node: &NodeName, registration: &Registration) -> Option<String> {
         if !self.caller.may_speak_for_node(node.as_str()) {
             return Some(of_other_name(&self.caller, &format!("node {node}")).message().to_owned());
+        }
+        if let Some(version) = registration.info.get(&"agentVersion".into())
+            && let Some(refusal) = domain::refusal_of_version("this agent", version.as_str())
+        {
+            return Some(refusal);
         }
         let status = self.core.status();
         // The state of another server may lack nodes, and the core redirects the agent to the leader.
@@ -277,7 +283,6 @@ fn refuse_name(state: &State, node: &NodeName) -> Option<String> {
 mod tests {
     use super::*;
     use domain::Event;
-    use domain::event::Registration;
     use domain::id::Incarnation;
 
     #[test]

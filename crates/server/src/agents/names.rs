@@ -8,7 +8,6 @@ use crate::engine::core::Core;
 use crate::engine::long_work::make_room;
 use api::internal::NamesFrame;
 use domain::Names;
-use domain::names::NamesUpdate;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -42,21 +41,14 @@ pub(crate) fn keep(core: &Core) -> watch::Receiver<Names> {
 }
 
 /// Sends all names to a subscriber, and then the changes, until it disconnects.
-pub(crate) async fn tell(
-    mut names: watch::Receiver<Names>,
-    takes_selectors: bool,
-    frames: mpsc::Sender<Result<NamesFrame, Status>>,
-) {
+pub(crate) async fn tell(mut names: watch::Receiver<Names>, frames: mpsc::Sender<Result<NamesFrame, Status>>) {
     let mut known = None;
     loop {
         let now = names.borrow_and_update().clone();
-        let sent = if takes_selectors {
-            send(now.news_since(known.as_ref(), OBJECTS_PER_FRAME_MAX), &frames).await
-        } else {
-            send(now.listed_news_since(known.as_ref()), &frames).await
-        };
-        if sent.is_none() {
-            return;
+        for update in now.news_since(known.as_ref(), OBJECTS_PER_FRAME_MAX) {
+            if frames.send(Ok(NamesFrame { update: codec::encode(&update).into() })).await.is_err() {
+                return;
+            }
         }
         known = Some(now);
         tokio::select! {
@@ -66,15 +58,4 @@ pub(crate) async fn tell(
             },
         }
     }
-}
-
-/// `None` if the subscriber has disconnected.
-async fn send(
-    news: impl Iterator<Item = NamesUpdate>,
-    frames: &mpsc::Sender<Result<NamesFrame, Status>>,
-) -> Option<()> {
-    for update in news {
-        frames.send(Ok(NamesFrame { update: codec::encode(&update).into() })).await.ok()?;
-    }
-    Some(())
 }

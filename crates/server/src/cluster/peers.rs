@@ -27,7 +27,7 @@ use consensus::Repetitions;
 use control_core::{Input, SenderRefused, SharedHeartbeats, check_sender};
 use domain::EventLevel;
 use domain::id::{Revision, ServerId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
@@ -424,17 +424,19 @@ pub(crate) struct PeerService {
     tunnels: Tunnels,
     connected: Connected,
     core_runtime: Handle,
+    /// The outdated servers that the log has named. They connect again several times a second.
+    outdated: Arc<Mutex<BTreeSet<u64>>>,
 }
 
 impl PeerService {
-    pub(crate) const fn new(
+    pub(crate) fn new(
         addresses: Addresses,
         forward: Forward,
         tunnels: Tunnels,
         connected: Connected,
         core_runtime: Handle,
     ) -> Self {
-        Self { addresses, forward, tunnels, connected, core_runtime }
+        Self { addresses, forward, tunnels, connected, core_runtime, outdated: Arc::default() }
     }
 
     /// Refuses a removed server, and one that speaks with the number of another.
@@ -468,6 +470,16 @@ impl PeerService {
         Err(crate::cluster::addresses::other_identity(self.addresses.cluster(), &own, "none").into())
     }
 
+    /// Refuses a server that does not know the events which a leader writes without asking.
+    fn check_level(&self, from: u64, level: EventLevel) -> Result<(), ApiError> {
+        let name = format!("server {}", ServerId(from).name());
+        let Some(refusal) = domain::refusal_of_version(&name, level.version()) else { return Ok(()) };
+        if self.outdated.lock().unwrap_or_else(PoisonError::into_inner).insert(from) {
+            tracing::warn!("{refusal}");
+        }
+        Err(ApiError::new(api::reason::SERVERS_OUTDATED, refusal))
+    }
+
     /// Passes the messages of a stream to the core. Runs in the core's thread.
     async fn receive_messages(self, request: Request<Streaming<RaftBatch>>) -> Result<Response<RaftReply>, Status> {
         let handover = request.extensions().get::<Origin>().map(|origin| origin.handover.clone()).unwrap_or_default();
@@ -481,6 +493,7 @@ impl PeerService {
                     self.check_sender(&caller, from)?;
                     if peer.is_none() {
                         self.check_known(from, has_identity)?;
+                        self.check_level(from, EventLevel(event_level))?;
                         // While the disk blocks this thread, new connections stay where they can still be closed.
                         handover.take_over();
                     }

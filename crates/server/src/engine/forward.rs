@@ -121,7 +121,6 @@ impl Forward {
             if let Attempt::Retry { leader: Some(leader), .. } = attempt
                 && leader != self.id
             {
-                retries.check(&self.core.state(), request.id.as_ref())?;
                 // Boxed, because it is rare: otherwise the future of every call would have the size for it.
                 attempt = Box::pin(self.propose_at(leader, request, retries.sent_after(), until)).await;
             }
@@ -205,7 +204,7 @@ impl Forward {
         };
         let command = match control_core::known_to_all(&self.core.state(), request.clone()) {
             Ok(request) => bytes::Bytes::from(codec::encode(&request)),
-            // An older leader would skip the fields that it does not know.
+            // A leader of 0.6.0 would skip the fields that it does not know.
             Err(rejection) => return Attempt::Refused(rejection.into()),
         };
         let attempt_until = until.min(Instant::now() + Duration::from_millis(ATTEMPT_MS));

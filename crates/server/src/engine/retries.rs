@@ -81,16 +81,6 @@ impl Retries {
         }
     }
 
-    /// Rejects a retry that even the state of this server shows to be too late. A leader of an earlier release does not check that.
-    pub(super) fn check(&self, state: &State, id: Option<&RequestId>) -> Result<(), ApiError> {
-        match (&self.doubt, id, self.sent_after) {
-            (Some(_), Some(id), Some(revision)) if state.requests.may_have_forgotten(id, revision) => {
-                Err(outcome_forgotten())
-            }
-            _ => Ok(()),
-        }
-    }
-
     /// The error for the caller, if `last` is that of the last attempt.
     pub(super) fn give_up(&mut self, last: ApiError) -> ApiError {
         self.doubt.take().unwrap_or(last)

@@ -162,7 +162,6 @@ fn take_views(members: &mut [Member], views: &[StatusReply]) {
             if seen.name == view.answered_by {
                 member.applied = seen.applied;
                 member.event_level = seen.event_level;
-                // The released program says its version here alone.
                 member.version.clone_from(&view.version);
             }
             if view.leader == view.answered_by {

@@ -6,8 +6,6 @@ use crate::registry::Found;
 use api::convert::set_revisions_to_wire;
 use api::kinds::STATEFUL_SET;
 use api::v1;
-use domain::State;
-use domain::extra::TEMPLATE_META_SINCE;
 use domain::object::Set;
 use domain::spec::ClaimTemplate;
 use domain::why::{missing_classes, missing_owners, owners_without_effect};
@@ -36,7 +34,7 @@ impl v1::stateful_sets_server::StatefulSets for StatefulSets {
                 warnings.extend(self.0.registry.template_warnings(&outcome));
             }
             // A mask cannot name owners that are only in the spelling, because its client has not seen them.
-            warnings.extend(unchanged_owners(state, set, &given));
+            warnings.extend(unchanged_owners(set, &given));
         }
         Ok(reply)
     }
@@ -130,20 +128,16 @@ fn given_owners(request: &v1::ApplyStatefulSetRequest) -> BTreeMap<String, bool>
 }
 
 /// Warnings about the claim templates that have not lost their owners, or have not got any.
-fn unchanged_owners(state: &State, stored: &Set, given: &BTreeMap<String, bool>) -> Vec<String> {
+fn unchanged_owners(stored: &Set, given: &BTreeMap<String, bool>) -> Vec<String> {
     let spelled = resources::with_spelled_owners(stored);
     let warning = |template: &ClaimTemplate| {
         let name = template.name.as_str();
         match given.get(name)? {
             _ if template.metadata.owners.is_empty() && spelled.contains(&&template.name) => {
-                Some(owners_without_effect(state, &template.name))
+                Some(owners_without_effect(&template.name))
             }
             false if !template.metadata.owners.is_empty() => Some(format!(
                 "the claim template {name} keeps its owners: they cannot be removed from it, only from each claim"
-            )),
-            true if state.event_level < TEMPLATE_META_SINCE => Some(format!(
-                "the owners of the claim template {name} are dropped: apply the set again when all servers have version {}",
-                TEMPLATE_META_SINCE.version()
             )),
             _ => None,
         }

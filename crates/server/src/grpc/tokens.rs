@@ -16,7 +16,7 @@ use api::v1::{
 };
 use domain::access::{Access, Role, Token};
 use domain::id::{Name, RequestId, Revision};
-use domain::{Command, EventLevel, Rejection, State};
+use domain::{Command, Rejection, State};
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 use tokio::time::{Instant, timeout_at};
@@ -30,10 +30,6 @@ const JOIN_SECONDS: u64 = 3_600;
 const EXPIRES_SECONDS_MAX: u64 = 100 * 365 * 24 * 3_600;
 /// How long a call waits for the authority of a new cluster.
 const AUTHORITY_WAIT: Duration = Duration::from_secs(5);
-/// The events about tokens have this level.
-const TOKENS_SINCE: EventLevel = EventLevel(1);
-/// From this level on, the leader knows who revokes a token.
-const REVOKERS_SINCE: EventLevel = EventLevel(2);
 /// How many names an error lists.
 const NAMES_MAX: usize = 10;
 
@@ -116,19 +112,10 @@ impl Tokens {
         (self.guard.is_closed() && !self.guard.asks_for_users()).then(|| grant.role.key(&grant.name))
     }
 
-    /// The command that revokes a token. The leader refuses it if no administrator would be left; during an upgrade, this server
-    /// does.
+    /// The command that revokes a token. The leader refuses it if no administrator would be left.
     async fn revocation(&self, token: Name, by: Option<Name>, until: Instant) -> Result<Command, ApiError> {
         self.check_majority_without(&token, until).await?;
-        let Some(by) = by else { return Ok(Command::RevokeToken { token, by: Name::default() }) };
-        let state = self.api.read(false, until).await?;
-        if REVOKERS_SINCE <= state.event_level {
-            return Ok(Command::RevokeToken { token, by });
-        }
-        if state.access.is_last_administrator(&token, &by, now_ms()) {
-            return Err(Rejection::AdministratorIsLast { token: token.to_string() }.into());
-        }
-        Ok(Command::RevokeToken { token, by: Name::default() })
+        Ok(Command::RevokeToken { token, by: by.unwrap_or_default() })
     }
 
     /// Refuses to revoke the token of a server that the reachable ones need for their majority.
@@ -304,7 +291,7 @@ impl tokens_server::Tokens for Tokens {
         let expires_at_ms = end_of(role, request.expires_in_seconds, now_ms)?;
         let key = role.key(name_of(&request.name)?);
         let state = self.api.read(false, until).await?;
-        if state.access.authorities.is_empty() && TOKENS_SINCE <= state.event_level {
+        if state.access.authorities.is_empty() {
             self.wait_for_authority(until).await?;
         }
         let command = Command::CreateToken { token: key.clone(), role, expires_at_ms };

@@ -11,7 +11,6 @@ use monitoring::{REVIEW_INTERVAL, clock};
 use std::error::Error as _;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
-use tonic::Code;
 
 /// The pause between two calls to a server that answers.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
@@ -104,8 +103,6 @@ async fn probe(id: u64, channels: &Channels) -> Result<Option<f64>, String> {
     let call = client.founding(clock::asking(channels.call(FoundingRequest::default())));
     match tokio::time::timeout(PROBE_TIMEOUT, call).await {
         Ok(Ok(answer)) => Ok(clock::offset(&answer, clock::wall_ms(), sent_at.elapsed())),
-        // The released program does not know the call.
-        Ok(Err(status)) if status.code() == Code::Unimplemented => Ok(None),
         Ok(Err(status)) => {
             let cause = std::iter::successors(status.source(), |&error| error.source()).last();
             Err(format!("{address}: {}", cause.map_or_else(|| status.message().to_owned(), ToString::to_string)))

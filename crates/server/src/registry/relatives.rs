@@ -6,7 +6,6 @@ use api::manifest::Object;
 use api::{ApiError, v1};
 use domain::extra::{Details, Owner};
 use domain::id::{Key, Name, Revision, Uid};
-use domain::status::NOTED_SINCE;
 use domain::{Command, ObjectKind, State};
 
 /// Exported manifests have these finalizers, which nobody here would remove.
@@ -59,9 +58,7 @@ impl Relatives {
         let meta = state.meta(kind, &key);
         let known = meta.map_or(&[][..], |meta| meta.owners());
         let mut more = Vec::new();
-        // Older servers ignore owners and prefixes.
-        let are_stored = state.event_level >= NOTED_SINCE;
-        if are_stored && let Some(generate_name) = self.generate_name.clone() {
+        if let Some(generate_name) = self.generate_name.clone() {
             let known = meta.map(|meta| meta.extra().details.clone()).unwrap_or_default();
             if generate_name != known.generate_name {
                 more.push(Command::SetDetails {
@@ -71,7 +68,7 @@ impl Relatives {
                 });
             }
         }
-        if are_stored && let Some(given) = &self.owners {
+        if let Some(given) = &self.owners {
             let set = if kind == ObjectKind::Pod { state.pods.get(&key).and_then(|pod| pod.owner) } else { None };
             let owners = desired_owners(state, given, known, set)?;
             if owners != known {

@@ -39,8 +39,6 @@ pub(super) fn objection(
         Some("which the anti-affinity of another pod closes to it")
     } else if !is_named && !is_even(state, key, pod, name) {
         Some("which breaks one of its spread constraints")
-    } else if template.needs_agent_of_level_four() && node.has_agent_below_level_four() {
-        Some("whose agent is too old for it")
     } else {
         None
     }
@@ -49,9 +47,7 @@ pub(super) fn objection(
 /// Whether the agent of a node has the features that a pod needs. This is no [`objection`], because earlier releases have placed
 /// such pods anyway, and their logs are still judged.
 pub(super) fn has_features(node: &Node, pod: &Pod) -> bool {
-    let is_too_old = pod.template.needs_new_agent() && node.has_first_agent();
-    let lacks_privileges = pod.template.needs_privileged_node() && !node.has_feature(PRIVILEGED_FEATURE);
-    !is_too_old && !lacks_privileges
+    !pod.template.needs_privileged_node() || node.has_feature(PRIVILEGED_FEATURE)
 }
 
 /// Whether a pod in the zone of a node has a required anti-affinity that selects this one.

@@ -1,11 +1,9 @@
 //! `known-events`: the program of every server knows the events that the log may have, also while the servers are upgraded one
-//! after another. Once nothing is broken, the event level is as high as all of them allow, and every set is migrated.
+//! after another. Once nothing is broken, the event level is as high as all of them allow.
 
 use super::{Checker, Committed};
 use crate::history::{Fact, What};
 use crate::scene::Scene;
-use crate::world::migration;
-use domain::extra::TEMPLATE_META_SINCE;
 use domain::id::ServerId;
 use domain::{Event, EventLevel, State};
 use std::collections::BTreeMap;
@@ -40,11 +38,6 @@ impl KnownEvents {
         }
         let Some(known) = members(state).filter_map(|server| self.programs.get(&server)).min() else { return Ok(()) };
         self.judged_count += 1;
-        if TEMPLATE_META_SINCE <= state.event_level
-            && let Some((key, _)) = state.sets.iter().find(|(key, set)| migration::of_set(state, key, set).is_some())
-        {
-            return Err(format!("the log has event level {}, and set {key} is not migrated", state.event_level.0));
-        }
         if *known <= state.event_level {
             return Ok(());
         }

@@ -14,7 +14,7 @@ use domain::{Event, EventLevel, ObjectKind, State};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Older servers keep the current revision of a set without pods. The log of a kept run may be theirs.
+/// Servers of 0.6.0 keep the current revision of a set without pods. The log of a kept run may be theirs.
 const EMPTY_SETS_END_SINCE: EventLevel = EventLevel(6);
 
 /// See the module.

@@ -12,7 +12,7 @@ use crate::scenario::{Operation, Process};
 use control_core::LogEnd;
 use domain::agent::{FromAgent, ToAgent};
 use domain::id::Revision;
-use domain::roll_call::{Obstacle, ROLL_CALLS_SINCE};
+use domain::roll_call::Obstacle;
 use domain::{EventLevel, State};
 use journal::Options;
 use server_store::{Owner, ServerStore, StoreError};
@@ -70,8 +70,6 @@ impl World<'_> {
     }
 
     fn copy_all(&self) -> Option<Copies> {
-        // Below this level, the state does not record its leaders.
-        self.newest_ever.check_level(ROLL_CALLS_SINCE).ok()?;
         let mut copies = Copies { disks: BTreeMap::new(), newest: self.newest_ever.revision };
         for (number, server) in &self.servers {
             if server.is_gone || server.rot.is_some() || server.disks.are_empty() {

@@ -19,7 +19,6 @@ mod late_changes;
 mod links;
 mod lookout;
 mod machine;
-pub(crate) mod migration;
 mod mounts;
 mod object_changes;
 mod object_specs;

@@ -6,7 +6,7 @@ use super::workload::{self, NAMESPACE, node_name};
 use crate::checker::counter;
 use crate::scenario::ObjectChange;
 use domain::config::Blob;
-use domain::extra::{Owner, Propagation, TEMPLATE_META_SINCE};
+use domain::extra::{Owner, Propagation};
 use domain::facts::Facts;
 use domain::id::{Key, Name, Revision, Uid};
 use domain::spec::{Labels, Taint};
@@ -109,7 +109,7 @@ fn creation(change: &ObjectChange, state: &State) -> Option<Command> {
             let (set, mut spec) = (key(namespace, name)?, workload::spec(name, replicas, flavor));
             // Every other new set names an owner for its claims.
             let pick = pick / SETS.len() as u64;
-            if pick % 2 == 1 && TEMPLATE_META_SINCE <= state.event_level && !state.sets.contains_key(&set) {
+            if pick % 2 == 1 && !state.sets.contains_key(&set) {
                 let owners = Vec::from_iter(reference(state, &set, pick / 2, flavor == 0));
                 spec.claim_templates.iter_mut().for_each(|claim| claim.metadata.owners.clone_from(&owners));
             }

@@ -263,7 +263,6 @@ impl Server {
             keep_entries: KEEP_ENTRIES,
             event_level: self.event_level,
             rules: setup.profile.rules(),
-            migration: super::migration::of_set,
             first_term,
             ..usual
         };

@@ -5,17 +5,15 @@ use super::world::{Answer, World, apply_set, request};
 use codec::CodecError;
 use control_core::CallError;
 use domain::EventLevel;
-use domain::access::Role;
 use domain::agent::ToAgent;
-use domain::command::{Command, Rejection, Request};
-use domain::extra::TemplateMeta;
+use domain::command::{Command, Rejection};
 use domain::id::Key;
-use domain::spec::ClaimTemplate;
+use domain::profile::Rules;
 
-const OLD: EventLevel = EventLevel(0);
+const OLD: EventLevel = EventLevel::BASE;
 const NEW: EventLevel = EventLevel::NEWEST;
 
-/// Three servers with the old program.
+/// Three servers with version 0.6.0.
 fn old_group() -> World {
     World::with(3, |config| config.event_level = OLD)
 }
@@ -48,6 +46,20 @@ fn the_level_is_raised_once_the_last_server_is_upgraded() {
     upgrade(&mut world, 3);
     wait_raised(&mut world);
     world.assert_equal_states();
+}
+
+#[test]
+fn a_majority_reaches_the_base_level_and_the_identity_waits_for_all() {
+    let mut world = World::with(3, |config| config.drawn_identity = "drawn".into());
+    world.stop(3);
+    let leader = world.elect();
+    done(ask(&mut world, leader, "web", apply_set("web", 0)));
+    assert_eq!(level(&world, leader), EventLevel::BASE);
+    assert_eq!(world.control(leader).state().identity.as_str(), "");
+    world.start(3);
+    wait_raised(&mut world);
+    world.assert_equal_states();
+    assert_eq!(world.control(3).state().identity.as_str(), "drawn");
 }
 
 #[test]
@@ -162,65 +174,21 @@ fn a_request_that_some_servers_do_not_know_is_refused() {
     let mut world = old_group();
     upgrade(&mut world, 1);
     let leader = world.elect();
-    let newer = Command::RaiseEventLevel { level: NEW };
-    // Both commands are of the first level after the old one.
-    let version = EventLevel(OLD.0 + 1).version();
-    let refused = Answer::Replied(Err(CallError::Rejected(Rejection::ServersOutdated { version })));
-    assert_eq!(ask(&mut world, leader, "newer", newer), refused);
-    let token = Command::CreateToken { token: "anna".into(), role: Role::Admin, expires_at_ms: 0 };
-    assert_eq!(ask(&mut world, leader, "token", token), refused);
+    let newer = Command::SetRules { rules: Rules { admits_pods: true, ..Rules::default() } };
+    let refused = Rejection::ServersOutdated { version: NEW.version() };
+    assert_eq!(ask(&mut world, leader, "newer", newer), Answer::Replied(Err(CallError::Rejected(refused))));
     done(ask(&mut world, leader, "known", apply_set("web", 0)));
 }
 
-#[test]
-fn a_caller_that_some_servers_do_not_know_is_left_out() {
-    let mut world = old_group();
-    upgrade(&mut world, 1);
-    let leader = world.elect();
-    let by_anna = Request { caller: "token/anna".into(), ..request("web", apply_set("web", 0)) };
-    let ticket = world.call(leader, by_anna);
-    world.run_until("the call is answered", |world| world.has_answer(leader, ticket));
-    done(world.answer(leader, ticket));
-    world.steps(20);
-    world.assert_equal_states();
-}
-
-#[test]
-fn the_further_metadata_of_templates_is_left_out_until_all_servers_know_it() {
-    let mut world = World::with(3, |config| config.event_level = EventLevel(2));
-    let mut command = apply_set("web", 0);
-    let Command::ApplySet { set, spec, .. } = &mut command else { panic!("it applies a set") };
-    let metadata = TemplateMeta { namespace: "shop".into(), ..TemplateMeta::default() };
-    std::sync::Arc::make_mut(&mut spec.template).options.metadata = metadata.clone();
-    spec.claim_templates =
-        vec![ClaimTemplate { name: "data".into(), metadata: metadata.clone(), ..ClaimTemplate::default() }];
-    let set = set.clone();
-    for (id, expected) in [("early", TemplateMeta::default()), ("late", metadata)] {
-        let leader = world.elect();
-        done(ask(&mut world, leader, id, command.clone()));
-        let stored = &world.control(leader).state().sets[&set].spec;
-        assert_eq!([&stored.template.options.metadata, &stored.claim_templates[0].metadata], [&expected; 2]);
-        (1..=3).for_each(|id| upgrade(&mut world, id));
-        wait_raised(&mut world);
-    }
-}
-
-/// Three servers at level 2, whose migration scales a set without replicas to 2.
-fn migrating_group() -> World {
-    World::with(3, |config| {
-        config.event_level = EventLevel(2);
+/// A group whose migration scales a set without replicas to 2, and its leader, which has looked at all sets before it got the set
+/// `left`.
+fn with_unmigrated_set() -> (World, u64) {
+    let mut world = World::with(3, |config| {
         config.migration = |_, key, set| {
             let scale = Command::ScaleSet { set: key.clone(), replicas: 2, current: None, force_unready: false };
             (set.spec.replicas == 0).then_some(scale)
         };
-    })
-}
-
-/// An upgraded group and its leader, which has looked at all sets before it got the set `left`.
-fn with_unmigrated_set() -> (World, u64) {
-    let mut world = migrating_group();
-    (1..=3).for_each(|id| upgrade(&mut world, id));
-    wait_raised(&mut world);
+    });
     let leader = world.elect();
     done(ask(&mut world, leader, "left", apply_set("left", 0)));
     (world, leader)
@@ -228,32 +196,6 @@ fn with_unmigrated_set() -> (World, u64) {
 
 fn replicas(world: &World, id: u64) -> Vec<u32> {
     world.control(id).state().sets.values().map(|set| set.spec.replicas).collect()
-}
-
-#[test]
-fn sets_are_migrated_after_the_raise_and_not_before() {
-    let mut world = migrating_group();
-    let leader = world.elect();
-    for (name, replicas) in [("a", 0), ("b", 1), ("c", 0)] {
-        done(ask(&mut world, leader, name, apply_set(name, replicas)));
-    }
-    upgrade(&mut world, 1);
-    upgrade(&mut world, 2);
-    let leader = world.elect();
-    done(ask(&mut world, leader, "d", apply_set("d", 0)));
-    assert_eq!(replicas(&world, leader), [0, 1, 0, 0]);
-
-    upgrade(&mut world, 3);
-    world.run_until("a server has the level", |world| world.servers().any(|id| level(world, id) == NEW));
-    let leader = world.elect();
-    let set = Key::new("default", "d");
-    done(ask(
-        &mut world,
-        leader,
-        "scale",
-        Command::ScaleSet { set, replicas: 3, current: Some(2), force_unready: false },
-    ));
-    assert_eq!(replicas(&world, leader), [2, 1, 2, 3]);
 }
 
 #[test]

@@ -7,11 +7,12 @@ mod stalls;
 mod world;
 
 use control_core::{AgentCaller, CallError, FallbackHeartbeat, Input, Output, Reply, SharedHeartbeats};
-use domain::agent::{FromAgent, ToAgent};
+use domain::agent::{AssignedPod, FromAgent, ToAgent};
 use domain::command::{Command, PodReport, Rejection};
 use domain::event::Registration;
 use domain::id::{Key, NodeName, Revision, Uid};
 use domain::object::{Phase, PodStatus};
+use std::sync::Arc;
 use world::{Answer, World, apply_set, registration, request};
 
 #[test]
@@ -192,8 +193,7 @@ fn a_silent_node_becomes_unreachable_and_its_pod_is_held() {
     let session = world.register(leader, "n1", "boot-1");
     let applied = world.call(leader, request("r1", apply_set("web", 1)));
     world.run_until("the pod is assigned", |world| {
-        world.has_answer(leader, applied)
-            && world.frames(session).iter().any(|frame| matches!(frame, ToAgent::Assign(work) if work.pods.len() == 1))
+        world.has_answer(leader, applied) && has_one_pod(world.frames(session))
     });
     let pod = Key::new("default", "web-0");
     let uid = world.control(leader).state().pods[&pod].meta.uid;
@@ -225,6 +225,15 @@ fn a_silent_node_becomes_unreachable_and_its_pod_is_held() {
     assert!(back.hold.is_none() && back.meta.uid == uid, "the same pod goes on");
 }
 
+/// Whether an agent was sent one pod.
+fn has_one_pod(frames: &[ToAgent]) -> bool {
+    frames.iter().any(|frame| match frame {
+        ToAgent::Assign(whole) => whole.pods.len() == 1,
+        ToAgent::Change(change) => change.pods.len() == 1,
+        _ => false,
+    })
+}
+
 const fn heartbeat(sent_at_ms: u64, shutdown_within_ms: Option<u64>) -> FromAgent {
     FromAgent::Heartbeat { sent_at_ms, shutdown_within_ms, looks_for_leader: true }
 }
@@ -235,15 +244,15 @@ fn a_heartbeat_says_that_the_node_is_being_shut_down_and_the_next_that_it_is_not
     let leader = world.elect();
     let session = world.register(leader, "n1", "boot-1");
     let applied = world.call(leader, request("r1", apply_set("web", 1)));
-    let is_told = |world: &World, work: fn(&domain::agent::Assignment) -> bool| {
-        world.frames(session).iter().any(|frame| matches!(frame, ToAgent::Assign(assigned) if work(assigned)))
-    };
     world.run_until("the pod is assigned", |world| {
-        world.has_answer(leader, applied) && is_told(world, |work| work.pods.len() == 1)
+        world.has_answer(leader, applied) && has_one_pod(world.frames(session))
     });
     world.say(leader, session, heartbeat(1, Some(7_000)));
     world.run_until("the agent hears that this is known, and that the pod is to stop", |world| {
-        is_told(world, |work| work.is_shutting_down && work.pods.iter().all(|pod| pod.stop_within_ms.is_some()))
+        let is_stopping = |pods: &[Arc<AssignedPod>]| matches!(pods, [pod] if pod.stop_within_ms.is_some());
+        let is_told =
+            |frame: &ToAgent| matches!(frame, ToAgent::Change(change) if change.is_shutting_down && is_stopping(&change.pods));
+        world.frames(session).iter().any(is_told)
     });
     let revision = world.control(leader).state().revision;
     world.say(leader, session, heartbeat(2, Some(7_000)));
@@ -274,14 +283,12 @@ fn a_new_leader_gives_every_node_a_whole_lease() {
 
 #[test]
 fn a_node_that_fails_together_with_the_leader_is_noticed_when_its_lease_ends() {
-    for (servers, looks_for_leader, expected_ms) in
-        [(3, true, 2_500..3_000), (5, true, 2_500..3_000), (3, false, 8_500..11_000)]
-    {
+    for servers in [3, 5] {
         let mut world = World::new(servers);
         let old = world.elect();
         let session = world.register(old, "n1", "boot-1");
         world.run_until("the node is there", |world| 1 < world.frames(session).len());
-        world.say(old, session, FromAgent::Heartbeat { sent_at_ms: 1, shutdown_within_ms: None, looks_for_leader });
+        world.say(old, session, heartbeat(1, None));
         let sent_at_ms = world.now_ms();
         world.run_until("it is answered", |world| {
             world.frames(session).iter().any(|frame| matches!(frame, ToAgent::HeartbeatAcked { .. }))
@@ -292,7 +299,7 @@ fn a_node_that_fails_together_with_the_leader_is_noticed_when_its_lease_ends() {
             world.control(new).state().nodes[&NodeName::new("n1")].unreachable.is_some()
         });
         let took_ms = world.now_ms() - sent_at_ms;
-        assert!(expected_ms.contains(&took_ms), "{servers} servers: {took_ms} ms");
+        assert!((2_500..3_000).contains(&took_ms), "{servers} servers: {took_ms} ms");
     }
 }
 
@@ -456,7 +463,7 @@ fn a_node_whose_agent_hung_up_at_once_is_noticed() {
         node: "n1".into(),
         registration: registration("boot-1"),
         running: Vec::new(),
-        takes_changes: false,
+        takes_changes: true,
     };
     let session = 1_000;
     let opened = Input::AgentOpened { session, caller: AgentCaller::default() };
@@ -512,7 +519,7 @@ fn a_new_boot_waits_until_the_agent_of_the_former_one_is_gone() {
         let session = world.open_session(leader);
         let registration = Registration { former_boot: "boot-1".into(), ..registration("boot-2") };
         let register =
-            FromAgent::Register { node: "n1".into(), registration, running: Vec::new(), takes_changes: false };
+            FromAgent::Register { node: "n1".into(), registration, running: Vec::new(), takes_changes: true };
         world.say(leader, session, register);
         session
     };
@@ -664,7 +671,7 @@ impl World {
         self.say(
             server,
             session,
-            FromAgent::Register { node: node.into(), registration: registration(boot), running, takes_changes: false },
+            FromAgent::Register { node: node.into(), registration: registration(boot), running, takes_changes: true },
         );
         session
     }

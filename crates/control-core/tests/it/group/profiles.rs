@@ -4,12 +4,12 @@ use super::world::{World, apply_set, request};
 use control_core::{FallbackHeartbeat, Input, TICK_MS};
 use domain::extra::Propagation;
 use domain::id::{Key, NodeName};
-use domain::profile::{Profile, Rules};
-use domain::{Command, EventLevel, ObjectKind};
+use domain::profile::Profile;
+use domain::{Command, ObjectKind};
 
 /// Three servers, and their leader. The node `n1` has a pod, and is silent from now on.
-fn with_silent_node(level: EventLevel) -> (World, u64) {
-    let mut world = World::with(3, |config| (config.rules, config.event_level) = (Profile::Kubernetes.rules(), level));
+fn with_silent_node() -> (World, u64) {
+    let mut world = World::with(3, |config| config.rules = Profile::Kubernetes.rules());
     let leader = world.elect();
     world.register(leader, "n1", "boot-1");
     world.call(leader, request("r1", apply_set("web", 1)));
@@ -27,7 +27,7 @@ fn is_unreachable(world: &World, server: u64) -> bool {
 
 #[test]
 fn a_silent_node_counts_as_reachable_for_about_fifty_seconds() {
-    let (mut world, leader) = with_silent_node(EventLevel::NEWEST);
+    let (mut world, leader) = with_silent_node();
     pass(&mut world, 45);
     assert!(!is_unreachable(&world, leader));
     pass(&mut world, 10);
@@ -50,7 +50,7 @@ fn heartbeat(world: &mut World, leader: u64) {
 
 #[test]
 fn the_log_has_the_silence_from_the_end_of_the_lease_until_the_next_heartbeat() {
-    let (mut world, leader) = with_silent_node(EventLevel::NEWEST);
+    let (mut world, leader) = with_silent_node();
     for _ in 0..2 {
         heartbeat(&mut world, leader);
         pass(&mut world, 1);
@@ -62,7 +62,7 @@ fn the_log_has_the_silence_from_the_end_of_the_lease_until_the_next_heartbeat() 
 
 #[test]
 fn a_new_leader_does_not_begin_the_patience_anew() {
-    let (mut world, mut leader) = with_silent_node(EventLevel::NEWEST);
+    let (mut world, mut leader) = with_silent_node();
     heartbeat(&mut world, leader);
     for ticket in 1_000..1_004 {
         pass(&mut world, 11);
@@ -91,18 +91,11 @@ fn no_exit_waits_for_that() {
         Command::ConfirmRestart { node, ended_boot: "boot-1".into(), new_boot: "".into(), is_proven: false },
         Command::DeletePod { pod: pod.clone(), grace_ms: Some(0), force: true, uid: None },
     ] {
-        let (mut world, leader) = with_silent_node(EventLevel::NEWEST);
+        let (mut world, leader) = with_silent_node();
         let uid = world.control(leader).state().pods[&pod].meta.uid;
         pass(&mut world, 10);
         world.call(leader, request("r2", exit.clone()));
         pass(&mut world, 1);
         assert_ne!(world.control(leader).state().pods[&pod].meta.uid, uid, "{exit:?}");
     }
-}
-
-#[test]
-fn a_cluster_with_older_servers_gets_no_rules() {
-    let (mut world, leader) = with_silent_node(EventLevel(4));
-    pass(&mut world, 10);
-    assert_eq!(world.control(leader).state().rules, Rules::default());
 }

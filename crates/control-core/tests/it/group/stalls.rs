@@ -3,13 +3,12 @@
 use super::heartbeat;
 use super::world::{World, apply_set, request};
 use control_core::{FallbackHeartbeat, Input, TICK_MS};
-use domain::EventLevel;
 use domain::id::NodeName;
 use domain::object::Node;
 
-/// Three servers of one event level, their leader, and the session of a node with a pod.
-fn with_node(level: EventLevel) -> (World, u64, u64) {
-    let mut world = World::with(3, |config| config.event_level = level);
+/// Three servers, their leader, and the session of a node with a pod.
+fn with_node() -> (World, u64, u64) {
+    let mut world = World::new(3);
     let leader = world.elect();
     let session = world.register(leader, "n1", "boot-1");
     world.call(leader, request("r1", apply_set("web", 1)));
@@ -34,7 +33,7 @@ fn fall_back(world: &mut World, seconds: u64) {
 
 #[test]
 fn a_stall_outlasts_its_leader_and_ends_with_a_heartbeat_in_a_session() {
-    let (mut world, old, _) = with_node(EventLevel::NEWEST);
+    let (mut world, old, _) = with_node();
     let pods = world.control(old).state().pods.clone();
     fall_back(&mut world, 19);
     assert_eq!(node(&world, old).stall, None);
@@ -57,7 +56,7 @@ fn a_stall_outlasts_its_leader_and_ends_with_a_heartbeat_in_a_session() {
 
 #[test]
 fn the_next_leader_finds_a_stall_that_was_not_recorded_yet() {
-    let (mut world, old, _) = with_node(EventLevel::NEWEST);
+    let (mut world, old, _) = with_node();
     fall_back(&mut world, 10);
     world.stop(old);
     fall_back(&mut world, 30);
@@ -67,7 +66,7 @@ fn the_next_leader_finds_a_stall_that_was_not_recorded_yet() {
 
 #[test]
 fn late_heartbeats_and_slow_reconnects_are_no_stall() {
-    let (mut world, leader, session) = with_node(EventLevel::NEWEST);
+    let (mut world, leader, session) = with_node();
     let revision = world.control(leader).state().revision;
     for round in 0..3 {
         fall_back(&mut world, 18);
@@ -78,11 +77,4 @@ fn late_heartbeats_and_slow_reconnects_are_no_stall() {
         world.register(leader, "n1", "boot-1");
     }
     assert_eq!(world.control(leader).state().revision, revision);
-}
-
-#[test]
-fn a_cluster_with_older_servers_records_no_stall() {
-    let (mut world, leader, _) = with_node(EventLevel(4));
-    fall_back(&mut world, 30);
-    assert!(node(&world, leader).stall.is_none() && node(&world, leader).unreachable.is_none());
 }

@@ -4,7 +4,6 @@
 
 use super::revision::revision_for;
 use super::{budget, is_available};
-use crate::apply::UNREADY_TIMES_SINCE;
 use crate::id::Key;
 use crate::object::{Pod, Set};
 use crate::spec::PodManagement;
@@ -43,9 +42,9 @@ pub(super) fn stuck(state: &State, set: &Set, pod: &Pod) -> Option<Stuck> {
     is_given_up.then_some(Stuck::Failing)
 }
 
-/// Whether a pod that was ready has not been ready for too long. Older servers do not record since when.
+/// Whether a pod that was ready has not been ready for too long.
 fn has_run_out(state: &State, pod: &Pod) -> bool {
-    UNREADY_TIMES_SINCE <= state.event_level && pod.ready_at_ms.saturating_add(PATIENCE_MS) <= state.at_ms
+    pod.ready_at_ms.saturating_add(PATIENCE_MS) <= state.at_ms
 }
 
 /// Whether a wanted pod is being deleted, or was created at the revision that it should have, for at most

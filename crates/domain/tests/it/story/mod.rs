@@ -8,7 +8,7 @@ use domain::event::Registration;
 use domain::id::{Key, NodeName, Ordinal, Revision, Uid};
 use domain::object::{Phase, Pod, PodStatus};
 use domain::spec::{AccessModes, ClaimSpec, ClaimTemplate, ClassSpec, Labels, Resources, SetSpec, Template};
-use domain::{Command, Draft, Event, Outcome, Rejection, Request};
+use domain::{Command, Draft, Event, EventLevel, Outcome, Rejection, Request};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -74,8 +74,14 @@ pub(crate) fn running(spec: SetSpec) -> Story {
 impl Story {
     /// A cluster with a default class and `n1` to `n<count>`.
     pub(crate) fn with_nodes(count: u32) -> Self {
+        Self::at_level(EventLevel::BASE, count)
+    }
+
+    /// The same at any level. Below [`EventLevel::BASE`], its state stands in for the stored data of an earlier release.
+    pub(crate) fn at_level(level: EventLevel, count: u32) -> Self {
         let mut story = Self::default();
         story.ask(Command::FormCluster { cluster: "00c0ffee".into() });
+        story.ask(Command::RaiseEventLevel { level });
         let spec =
             ClassSpec { provisioner: domain::driver::DRIVER_DIR.into(), is_default: true, ..ClassSpec::default() };
         story.ask(Command::ApplyClass {

@@ -161,17 +161,15 @@ fn a_workload_has_an_event_for_each_pod_that_it_creates() {
 }
 
 #[test]
-fn an_ending_namespace_names_the_finalizers_of_its_objects_once_all_servers_can() {
+fn an_ending_namespace_names_the_finalizers_of_its_objects() {
     let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}});
     let metadata = json!({"name": "c", "namespace": "shop", "finalizers": ["a.test/b"]});
-    let mut cluster = Cluster::at(EventLevel(3));
+    let mut cluster = Cluster::new();
     cluster.put(&namespace).unwrap();
     cluster.put(&json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata})).unwrap();
     cluster.write(&namespace, Content::Delete(Deletion::default())).unwrap();
-    let condition = |cluster: &Cluster| condition_of(&cluster.get(&namespace), "NamespaceFinalizersRemaining");
-    assert!(condition(&cluster).is_null());
-    cluster.submit(Command::RaiseEventLevel { level: EventLevel(4) });
-    assert!(text(&condition(&cluster)["message"]).ends_with("a.test/b"));
+    let condition = condition_of(&cluster.get(&namespace), "NamespaceFinalizersRemaining");
+    assert!(text(&condition["message"]).ends_with("a.test/b"));
 }
 
 #[test]

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// Waits until this founder may begin, and answers the messages to its core meanwhile. Returns the term in which it begins,
 /// or `None` if it is stopped before. `early` gets an input for the core that has arrived meanwhile.
@@ -111,20 +111,12 @@ async fn ask(founder: u64, own_id: u64, channels: Channels) -> Result<Response, 
     let channel =
         channels.get(founder).ok_or_else(|| Status::unavailable("its address is not known: --peer names it"))?;
     let request = Detail::Receiver.add(&founder.to_string(), channels.call(FoundingRequest {}));
-    let reply = match PeerClient::new(channel.clone()).founding(request).await {
-        Ok(reply) => Some(reply.into_inner()),
-        // The released program does not know this call.
-        Err(status) if status.code() == Code::Unimplemented => None,
-        Err(status) => return Err(status),
-    };
-    let differs = reply.as_ref().is_some_and(|reply| reply.founders != channels.addresses().founders());
-    if reply.as_ref().is_some_and(|reply| !reply.has_data) {
+    let reply = PeerClient::new(channel.clone()).founding(request).await?.into_inner();
+    let differs = reply.founders != channels.addresses().founders();
+    if !reply.has_data {
         return Ok(if differs { Response::OtherFounders } else { Response::Empty });
     }
     let members = ClusterClient::new(channel).list_members(ListMembersRequest { stale: true }).await?.into_inner();
-    if reply.is_none() && members.cluster != channels.addresses().cluster() {
-        return Err(Status::unimplemented("its version does not say whether it has data"));
-    }
     let holder = holder(&members, own_id);
     let is_member = members.members.iter().any(|member| member.id == own_id);
     let is_foreign = holder.asker == Asker::New && (differs || !is_member && members.last_id != 0);
