@@ -12,6 +12,7 @@ use crate::spec::{
     Template,
 };
 use crate::state::State;
+use crate::status::NOTED_SINCE;
 use memchr::memmem;
 use std::sync::Arc;
 
@@ -92,9 +93,10 @@ impl State {
         has_name && self.meta(kind, key).is_none_or(|meta| !self.is_before_level_two(meta.uid))
     }
 
-    /// The certificates of the authorities, without their keys.
+    /// The certificates of the authorities, without their keys. Pods that were stored below level 2 got none.
     fn certificates(&self) -> impl Iterator<Item = &str> {
-        self.access.authorities.iter().filter_map(|authority| {
+        let authorities = self.access.authorities.iter().filter(|_| NOTED_SINCE <= self.event_level);
+        authorities.filter_map(|authority| {
             let pem = authority.pem.as_str();
             let start = memmem::find(pem.as_bytes(), b"-----BEGIN CERTIFICATE-----")?;
             let length = memmem::find(&pem.as_bytes()[start..], CERTIFICATE_END.as_bytes())? + CERTIFICATE_END.len();

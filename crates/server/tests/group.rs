@@ -15,7 +15,7 @@ use api::v1::{
     ScaleStatefulSetRequest, StatusReply, StatusRequest, TransferLeaderRequest, WatchRequest, commit_request::Mutation,
 };
 use domain::EventLevel;
-use domain::agent::{FromAgent, ToAgent};
+use domain::agent::{Assignment, AssignmentChange, FromAgent, ToAgent};
 use domain::event::Registration;
 use server::{ServerConfig, serve};
 use server_store::DataDirError;
@@ -740,8 +740,9 @@ async fn an_agent_registers_with_the_leader_and_hears_what_to_run() {
     let assigned = async {
         loop {
             let frame = incoming.message().await.unwrap().unwrap();
-            if let ToAgent::Assign(assignment) = codec::decode(&frame.payload).unwrap()
-                && let Some(pod) = assignment.pods.first()
+            if let ToAgent::Assign(Assignment { pods, .. }) | ToAgent::Change(AssignmentChange { pods, .. }) =
+                codec::decode(&frame.payload).unwrap()
+                && let Some(pod) = pods.first()
             {
                 return pod.pod.name.to_string();
             }

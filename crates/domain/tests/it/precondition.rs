@@ -97,6 +97,7 @@ fn what_follows_from_a_request_is_the_planners_and_not_the_callers() {
         "persistentvolume-controller", // ClaimBound
         "default-scheduler",           // PodBound
         "attachdetach-controller",     // AttachmentRequested
+        "status-controller",           // StatusNoted
     ];
     assert_eq!(by, expected, "{:#?}", batch.events);
 }

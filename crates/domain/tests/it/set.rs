@@ -27,7 +27,8 @@ fn pods_are_made_one_after_another_from_the_lowest() {
 fn one_command_is_one_batch_down_to_the_attachment() {
     let mut story = Story::with_nodes(1);
     story.apply("web", set(1));
-    let kinds: Vec<String> = story.log.iter().rev().take(7).map(|e| format!("{e:?}")).collect();
+    let kinds: Vec<String> =
+        story.log.iter().rev().filter(|e| !e.is_note()).take(7).map(|e| format!("{e:?}")).collect();
     assert!(kinds[0].starts_with("AttachmentRequested"), "{kinds:#?}");
     assert!(kinds[1].starts_with("PodBound"), "{kinds:#?}");
 }
