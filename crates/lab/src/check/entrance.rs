@@ -14,7 +14,7 @@ use console::error::CliError;
 use console::print::some_names;
 use domain::State;
 use domain::id::{Key, Name};
-use domain::spec::{Labels, TargetPort};
+use domain::spec::{TargetPort, Template};
 use domain::workload::WorkloadKind;
 use tokio::time::Instant;
 
@@ -86,7 +86,8 @@ pub(super) async fn find(
     (load, probe): (&Load, &Probe),
     target: &mut Target,
 ) -> Result<(), CliError> {
-    let mut candidates = candidates(objects, target);
+    let ranked = candidates(objects, target);
+    let mut candidates = ranked.clone();
     let recipe = target.pods.protocol.as_ref().and_then(|(protocol, _)| protocol.recipe.as_ref());
     let ignores_address = recipe.is_some_and(|recipe| !recipe.takes_address());
     let (state, data) = (discovery.installed.state()?, target.pods.clone());
@@ -127,11 +128,14 @@ pub(super) async fn find(
             let entrance = Entrance::of(&candidate, target);
             target.found.push(Found::new(SUBJECT, entrance.words(), source));
             target.entrance = Some(entrance);
-            if let Some(cron_job) = cron_job_behind(&state, &target.pods.namespace, &candidate) {
-                doubt(
-                    target,
-                    &format!("the Service {} also selects the pods of CronJob {cron_job}", candidate.service),
-                );
+            for other in ranked.iter().filter(|one| one.is_declared) {
+                let Some(cron_job) = cron_job_behind(&state, &target.pods.namespace, other) else { continue };
+                let sentence = format!("the Service {} also selects the pods of CronJob {cron_job}", other.service);
+                if other.service == candidate.service {
+                    doubt(target, &sentence);
+                } else {
+                    target.untried.push(Untried::note(format!("another way of an application: {sentence}")));
+                }
             }
             let source = "the network policies and the limits of the namespace";
             target.found.extend(target.application.words().map(|words| Found::new("client", words, source)));
@@ -153,14 +157,20 @@ pub(super) async fn find(
 fn cron_job_behind<'a>(state: &'a State, namespace: &str, candidate: &Candidate) -> Option<&'a Name> {
     let service = &state.services.get(&Key::new(namespace, candidate.service.as_str()))?.spec;
     let port = service.ports.iter().find(|port| port.port == u32::from(candidate.port))?;
-    // A port with a name leads only to the pods that have it, and a client tries all pods of a headless Service.
-    if matches!(port.target, Some(TargetPort::Named(_))) || !service.has_address || service.selector.is_empty() {
+    // A client tries all pods of a headless Service.
+    if !service.has_address || service.selector.is_empty() {
         return None;
     }
-    let selects = |labels: &Labels| service.selector.iter().all(|(key, value)| labels.get(key) == Some(value));
+    let is_behind = |template: &Template| {
+        let mut ports = template.every_container().flat_map(|container| &container.ports);
+        let has_port = match &port.target {
+            Some(TargetPort::Named(name)) => ports.any(|port| port.name == *name),
+            Some(TargetPort::Number(_)) | None => true,
+        };
+        has_port && service.selector.iter().all(|(key, value)| template.labels.get(key) == Some(value))
+    };
     let mut cron_jobs = state.workloads[WorkloadKind::CronJob].iter();
-    let (key, _) =
-        cron_jobs.find(|(key, one)| key.namespace.as_str() == namespace && selects(&one.spec.template.labels))?;
+    let (key, _) = cron_jobs.find(|(key, one)| key.namespace.as_str() == namespace && is_behind(&one.spec.template))?;
     Some(&key.name)
 }
 

@@ -112,6 +112,14 @@ fn a_way_that_is_broken_or_was_not_tried_does_not_pass() {
         let said = alone(&place, &format!("check db.yaml --events delete-pod --nodes 1 {FLAGS}"));
         assert!(said.code == Some(3) && said.stdout.contains(text), "{said:#?}");
     }
+
+    let primary = "selector: {statefulset.kubernetes.io/pod-name: db-0}, ports: [{port: 6379}]";
+    let replicas = "selector: {app: typo}, ports: [{port: 6379}]";
+    let place = place_with(&[("db.yaml", set + backup + &service("db-master", primary) + &service("db-ro", replicas))]);
+    let said = alone(&place, &format!("check db.yaml --events delete-pod --nodes 1 {FLAGS}"));
+    let is_named =
+        ["the Service front also selects", "reads through db-ro:6379"].map(|text| said.stdout.contains(text));
+    assert!(said.code == Some(0) && is_named == [true; 2], "{said:#?}");
 }
 
 #[test]
