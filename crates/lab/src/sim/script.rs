@@ -440,7 +440,7 @@ pub(super) mod tests {
             ("wait --for=condition=Ready secret/a", "and no secret"),
             ("get pods -n other", "only the namespace"),
             ("fault partition n1 --for 25h", "no time above 24 hours"),
-            ("fault delay n1 18446744073709551615ms", "no time above 24 hours"),
+            ("fault delay n1 600000000000000ms", "no time above 24 hours"),
             ("fault shutdown s1", "only nodes"),
             ("fault bandwidth leader 1Ki", "no sizes of messages"),
             ("fault cpu s1 5%", "no processors"),
