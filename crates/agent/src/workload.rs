@@ -1,6 +1,7 @@
 //! Small workloads that the holdfast binary brings along: a file server, a writer for fault experiments, a pause.
 //! They know nothing of the cluster but their environment.
 
+use html_escape::encode_quoted_attribute as escape;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -312,10 +313,6 @@ fn list(dir: &Path, path: &str) -> HttpResponse {
         .map(|name| format!("<li><a href=\"./{}\">{}</a></li>\n", escape(&encode(name)), escape(name)))
         .collect();
     HttpResponse::html(format!("<h1>Index of {}</h1>\n<ul>\n{items}</ul>\n", escape(path)).into_bytes())
-}
-
-fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
 fn encode(name: &str) -> String {

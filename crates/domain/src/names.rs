@@ -9,8 +9,7 @@ mod news;
 mod records;
 mod written;
 
-pub(crate) use endpoint::selects;
-pub use endpoint::{Endpoint, NamedPod, NamedService};
+pub use endpoint::{Endpoint, NamedPod, NamedService, selects};
 pub use news::NamesUpdate;
 pub use records::{CLUSTER_DOMAIN, Found, Target, Wanted, pod_host, service_host};
 

@@ -3,6 +3,7 @@
 
 use crate::affinity::{NodeTerm, Operator, Requirement, node_label};
 use crate::id::{Name, NodeName};
+use crate::kept::elements;
 use crate::labels::Labels;
 use crate::object::Node;
 use crate::spec::{Taint, Template};
@@ -93,10 +94,6 @@ impl Spread {
     fn has_zones(&self, state: &State) -> bool {
         state.nodes.iter().any(|(name, node)| self.zone_of(name, node).is_some())
     }
-}
-
-fn elements(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 impl State {

@@ -422,12 +422,7 @@ fn repository(image: &str) -> &str {
 
 /// Matches a text with a pattern, in which `*` stands for any characters.
 fn glob(pattern: &str, text: &str) -> bool {
-    match pattern.split_once('*') {
-        None => pattern == text,
-        Some((before, after)) => text
-            .strip_prefix(before)
-            .is_some_and(|rest| rest.char_indices().any(|(at, _)| glob(after, &rest[at..])) || glob(after, "")),
-    }
+    wildmatch::WildMatch::new(pattern).matches(text)
 }
 
 fn fill(text: &str, context: &ImageContext) -> String {

@@ -48,18 +48,23 @@ pub(crate) fn table(kind: &Kind, objects: &[AnyObject], options: TableOptions<'_
         let own = headings.iter().zip(cells(object, now_ms)).filter(|(heading, _)| is_shown(heading));
         let own = own.map(|(heading, cell)| match heading.name {
             NAME if options.has_kind => kind.output_name(&cell),
-            // kubectl leaves an empty cell blank, whereas a table would show `<none>`.
-            _ if cell.is_empty() => " ".to_owned(),
-            _ => cell,
+            _ => blank_if_empty(cell),
         });
         let namespace = namespace.map(|_| object.namespace().to_owned());
         let of_object = object.metadata().map(|metadata| &metadata.labels);
-        let value = |label: &String| of_object.and_then(|labels| labels.get(label)).cloned().unwrap_or_default();
+        let value = |label: &String| {
+            blank_if_empty(of_object.and_then(|labels| labels.get(label)).cloned().unwrap_or_default())
+        };
         let chosen = options.labels.iter().map(value);
         let labels = labels.map(|_| labels_of(object));
         table.row(namespace.into_iter().chain(own).chain(chosen).chain(labels).collect());
     }
     table
+}
+
+/// kubectl leaves an empty cell blank, whereas a table would show `<none>`.
+fn blank_if_empty(cell: String) -> String {
+    if cell.is_empty() { " ".to_owned() } else { cell }
 }
 
 /// The server sends the headings of a kind without a message with each object.

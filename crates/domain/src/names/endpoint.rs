@@ -134,7 +134,8 @@ impl NamedPod {
 }
 
 /// Whether the selector of a service matches the labels of a pod. An empty one selects no pods.
-pub(crate) fn selects(selector: &Labels, labels: &Labels) -> bool {
+#[must_use]
+pub fn selects(selector: &Labels, labels: &Labels) -> bool {
     !selector.is_empty() && selector.iter().all(|(label, value)| labels.get(label) == Some(value))
 }
 

@@ -158,7 +158,7 @@ fn cron_job_behind<'a>(state: &'a State, namespace: &str, candidate: &Candidate)
     let service = &state.services.get(&Key::new(namespace, candidate.service.as_str()))?.spec;
     let port = service.ports.iter().find(|port| port.port == u32::from(candidate.port))?;
     // A client tries all pods of a headless Service.
-    if !service.has_address || service.selector.is_empty() {
+    if !service.has_address {
         return None;
     }
     let is_behind = |template: &Template| {
@@ -167,7 +167,7 @@ fn cron_job_behind<'a>(state: &'a State, namespace: &str, candidate: &Candidate)
             Some(TargetPort::Named(name)) => ports.any(|port| port.name == *name),
             Some(TargetPort::Number(_)) | None => true,
         };
-        has_port && service.selector.iter().all(|(key, value)| template.labels.get(key) == Some(value))
+        has_port && domain::names::selects(&service.selector, &template.labels)
     };
     let mut cron_jobs = state.workloads[WorkloadKind::CronJob].iter();
     let (key, _) = cron_jobs.find(|(key, one)| key.namespace.as_str() == namespace && is_behind(&one.spec.template))?;

@@ -41,7 +41,7 @@ fn glossary(outcome: &Outcome) -> String {
 }
 
 pub(crate) fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;").replace('\'', "&#39;")
+    html_escape::encode_quoted_attribute(text).into_owned()
 }
 
 pub(super) fn time(at_ms: i64) -> String {

@@ -64,7 +64,7 @@ mod tests {
         let redaction =
             Redaction::new(&["class", "a<b'c"].map(value).into(), &["/home/ann/work".into(), "/tmp".into()]);
         let page =
-            "<style>.class > a {}</style><a class='class' title='a&lt;b&#39;c'>class &amp; /home/ann/work/x /tmp</a>";
+            "<style>.class > a {}</style><a class='class' title='a&lt;b&#x27;c'>class &amp; /home/ann/work/x /tmp</a>";
         let expected =
             "<style>.class > a {}</style><a class='class' title='‹hidden›'>‹hidden› &amp; ‹directory›/x /tmp</a>";
         assert_eq!(redaction.content(Document::Html(page)), expected);

@@ -3,7 +3,7 @@
 use crate::report::html::escape;
 
 const ENTITIES: [(&str, &str); 6] =
-    [("&lt;", "<"), ("&gt;", ">"), ("&quot;", "\""), ("&#39;", "'"), ("&nbsp;", "\u{a0}"), ("&amp;", "&")];
+    [("&lt;", "<"), ("&gt;", ">"), ("&quot;", "\""), ("&#x27;", "'"), ("&nbsp;", "\u{a0}"), ("&amp;", "&")];
 
 /// Changes the texts, titles and links of a report. Each text of a user is escaped there, so every angle bracket and single quote
 /// belongs to the markup.
