@@ -16,9 +16,9 @@ pub(crate) struct Rules {
     pub(crate) values: fn(&Field<'_>),
     /// Reports the forbidden differences from the object that it replaces.
     pub(crate) update: fn(&Field<'_>, &Value),
-    /// Reports the further values that only the Kubernetes API refuses.
+    /// Reports the further values that break a rule.
     pub(crate) strict: fn(&Field<'_>),
-    /// Reports the further differences that only the Kubernetes API refuses.
+    /// Reports the further forbidden differences.
     pub(crate) strict_update: fn(&Field<'_>, &Value),
 }
 

@@ -75,7 +75,7 @@ fn an_object_that_kubernetes_refuses_or_changes_makes_the_check_undecided() {
     let objects = "{apiVersion: policy/v1beta1, kind: PodDisruptionBudget, metadata: {name: db},
         spec: {maxUnavailable: 1, selector: {matchLabels: {app: db}}}}
 ---
-{apiVersion: v1, kind: Service, metadata: {name: metrics}, spec: {ports: [{name: first, port: 1}, {port: 2}]}}
+{apiVersion: v1, kind: Service, metadata: {name: metrics}, spec: {ports: [{port: 1, targetPort: '2'}]}}
 ---
 {apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, metadata: {name: db},
         spec: {minReplicas: 2, maxReplicas: 3, scaleTargetRef: {apiVersion: apps/v1, kind: StatefulSet, name: db}}}";

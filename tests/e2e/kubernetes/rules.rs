@@ -1,4 +1,4 @@
-//! Rules that the Kubernetes API enforces, and of which gRPC only warns.
+//! Rules that both APIs enforce.
 
 use super::driver::{Kubectl, assert_has};
 use crate::harness::{Cluster, SMALL};
@@ -11,7 +11,7 @@ const DEFINITION: &str = "
 const STORE: &str = "{apiVersion: example.com/v1, kind: Store, metadata: {name: a}, spec: {size: 2}}";
 const DEPLOYMENT: &str = "
 {apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {replicas: 0, selector: {matchLabels: {a: b}}, template: {
-  metadata: {labels: {a: b}}, spec: {securityContext: {fsGroupChangePolicy: Misspelt}, containers: [{name: a, image: pause}]}}}}";
+  metadata: {labels: {a: b}}, spec: {securityContext: {fsGroupChangePolicy: OnRootMismatch}, containers: [{name: a, image: pause}]}}}}";
 const HOOK: &str = "
 {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingWebhookConfiguration, metadata: {name: guard}, webhooks: [{
   name: guard.example.com, admissionReviewVersions: [v1], sideEffects: None, clientConfig: {service: {namespace: default, name: absent}},
@@ -28,14 +28,14 @@ fn apply(cluster: &Cluster, manifest: &str) -> String {
 
 #[test]
 #[ignore = "needs kubectl"]
-fn an_object_that_breaks_a_rule_is_applied_with_a_warning_and_stays_editable() {
+fn an_object_that_breaks_a_rule_is_refused_by_both_apis() {
     let cluster = Cluster::up_with(&SMALL);
     let kubectl = Kubectl::newest(&cluster);
-    let warnings = apply(&cluster, DEPLOYMENT);
-    assert_eq!(warnings.matches("Misspelt").count(), 1, "{warnings}");
-    kubectl.ok("label deployment/a team=red");
-    kubectl.ok("delete deployment/a");
-    kubectl.fails("create -f object.yaml", "Misspelt");
+    for kind in ["Deployment", "StatefulSet"] {
+        cluster.file("object.yaml", &DEPLOYMENT.replace("Deployment", kind).replace("OnRootMismatch", "Misspelt"));
+        assert_has(&cluster.refused(&["apply", "-f", "object.yaml"]), &["object.yaml:3:", "Misspelt"]);
+        kubectl.fails("create -f object.yaml", "Misspelt");
+    }
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn a_scenario_does_not_begin_without_its_deployments() {
     let stuck = DEPLOYMENT.replace("replicas: 0", "replicas: 1, progressDeadlineSeconds: 1");
     cluster.file(
         "object.yaml",
-        &stuck.replace("securityContext: {fsGroupChangePolicy: Misspelt}", "nodeSelector: {a: b}"),
+        &stuck.replace("securityContext: {fsGroupChangePolicy: OnRootMismatch}", "nodeSelector: {a: b}"),
     );
     cluster.file("scenario.yaml", "{servers: 1, nodes: 1, apply: [object.yaml], steps: [], rest: 0s}");
     let said = cluster.run(&["experiment", "run", "scenario.yaml"]);

@@ -3,7 +3,6 @@
 use super::check::{At, FieldError, labels_to_wire};
 use super::set::number;
 use super::template::selector_from_wire;
-use crate::name::{check_label, check_label_key};
 use crate::v1;
 use domain::affinity::{HOSTNAME, NodeTerm, Operator, PodTerm, Requirement};
 use domain::spec::{AntiAffinity, Labels, Template};
@@ -14,8 +13,6 @@ const TERMS_MAX: usize = 64;
 const VALUES_MAX: usize = 1_000;
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
-/// The only field of a node that a term can name.
-const NAME_FIELD: &str = "metadata.name";
 /// The last two are for nodes only.
 const OPERATORS: [(&str, Operator); 6] = [
     ("In", Operator::In),
@@ -45,7 +42,7 @@ pub(super) fn affinities_from_wire(wire: Option<&v1::Affinity>, at: At<'_>) -> R
         at.to(PREFERRED).at_most(TERMS_MAX, preferred.len())?;
         for (index, term) in preferred.iter().enumerate() {
             let at = at.item(PREFERRED, index);
-            let (weight, at) = (weight_from_wire(term.weight, at)?, at.to("preference"));
+            let (weight, at) = (at.to("weight").count(term.weight)?, at.to("preference"));
             all.nodes.push(node_term_from_wire(at.required(term.preference.as_ref())?, Some(weight), at)?);
         }
     }
@@ -83,17 +80,10 @@ impl Affinities {
         }
         for (index, term) in preferred.iter().enumerate() {
             let at = at.item(PREFERRED, index);
-            let (weight, at) = (weight_from_wire(term.weight, at)?, at.to("podAffinityTerm"));
+            let (weight, at) = (at.to("weight").count(term.weight)?, at.to("podAffinityTerm"));
             add(at.required(term.pod_affinity_term.as_ref())?, Some(weight), at)?;
         }
         Ok(())
-    }
-}
-
-fn weight_from_wire(weight: i32, at: At<'_>) -> Result<u32, FieldError> {
-    match u32::try_from(weight) {
-        Ok(weight @ 1..=100) => Ok(weight),
-        _ => Err(at.to("weight").refuse(format_args!("must be 1 to 100, and is {weight}"))),
     }
 }
 
@@ -108,13 +98,9 @@ fn pod_term_from_wire(wire: &v1::PodAffinityTerm, at: At<'_>) -> Result<PodTerm,
     Ok(PodTerm {
         labels,
         conditions,
-        namespaces: wire
-            .namespaces
-            .iter()
-            .map(|name| at.to("namespaces").name(name, check_label))
-            .collect::<Result<_, _>>()?,
+        namespaces: wire.namespaces.iter().map(|name| name.as_str().into()).collect(),
         is_in_all_namespaces: wire.namespace_selector.is_some(),
-        topology: at.to("topologyKey").name(&wire.topology_key, check_label_key)?,
+        topology: wire.topology_key.as_str().into(),
         ..PodTerm::default()
     })
 }
@@ -132,9 +118,6 @@ pub(super) fn label_selector_from_wire(
 /// Reads the terms of which a node must meet one.
 pub(super) fn nodes_from_wire(wire: Option<&v1::NodeSelector>, at: At<'_>) -> Result<Vec<NodeTerm>, FieldError> {
     let Some(v1::NodeSelector { node_selector_terms: terms }) = wire else { return Ok(Vec::new()) };
-    if terms.is_empty() {
-        return Err(at.to("nodeSelectorTerms").refuse("must hold at least one"));
-    }
     at.to("nodeSelectorTerms").at_most(TERMS_MAX, terms.len())?;
     terms
         .iter()
@@ -144,9 +127,6 @@ pub(super) fn nodes_from_wire(wire: Option<&v1::NodeSelector>, at: At<'_>) -> Re
 }
 
 fn node_term_from_wire(wire: &v1::NodeSelectorTerm, weight: Option<u32>, at: At<'_>) -> Result<NodeTerm, FieldError> {
-    if wire.match_fields.iter().any(|field| field.key != NAME_FIELD) {
-        return Err(at.to("matchFields").refuse(format_args!("may name only {NAME_FIELD}")));
-    }
     Ok(NodeTerm {
         labels: conditions_from_wire(&wire.match_expressions, &OPERATORS, "matchExpressions", at)?,
         names: conditions_from_wire(&wire.match_fields, &OPERATORS[..2], "matchFields", at)?,
@@ -165,18 +145,14 @@ fn conditions_from_wire(
         let at = at.item(field, index);
         let operator = at.to("operator").word(at.to("operator").not_empty(&wire.operator)?, operators)?;
         at.to("values").at_most(VALUES_MAX, wire.values.len())?;
-        let (is_right, rule) = match (operator, &wire.values[..]) {
-            (Operator::In | Operator::NotIn, values) => (!values.is_empty(), "must hold at least one"),
-            (Operator::Exists | Operator::DoesNotExist, values) => (values.is_empty(), "must be empty"),
-            (Operator::Above | Operator::Below, values) => {
-                (matches!(values, [one] if one.parse::<i64>().is_ok()), "must hold one whole number")
-            }
-        };
-        if !is_right {
-            return Err(at.to("values").refuse(format_args!("{rule} with the operator {}", wire.operator)));
+        if matches!(operator, Operator::Above | Operator::Below)
+            && wire.values.iter().any(|one| one.parse::<i64>().is_err())
+        {
+            let rule = format_args!("must hold one whole number with the operator {}", wire.operator);
+            return Err(at.to("values").refuse(rule));
         }
         let values = wire.values.iter().map(|value| value.as_str().into()).collect();
-        Ok(Requirement { key: at.to("key").name(&wire.key, check_label_key)?, operator, values })
+        Ok(Requirement { key: wire.key.as_str().into(), operator, values })
     };
     wire.iter().enumerate().map(condition).collect()
 }

@@ -2,7 +2,7 @@
 
 use super::check::{At, FieldError};
 use super::meta::all_marks_from_wire;
-use super::template::{Owner, check_size, pod_template_from_wire, tolerations_from_wire};
+use super::template::{check_size, pod_template_from_wire, tolerations_from_wire};
 use crate::name::check_pod_name;
 use crate::v1;
 use codec::template_hash;
@@ -18,7 +18,7 @@ pub fn pod_from_wire(wire: &v1::Pod) -> Result<(Key, Template), FieldError> {
     let at = At::root("spec");
     let spec = at.required(wire.spec.as_ref())?;
     check_size(spec, at)?;
-    let mut template = pod_template_from_wire((wire.metadata.as_ref(), At::root("metadata")), (spec, at), Owner::User)?;
+    let mut template = pod_template_from_wire((wire.metadata.as_ref(), At::root("metadata")), (spec, at), &[])?;
     template.hash = template_hash(&template);
     Ok((key, template))
 }

@@ -1,16 +1,16 @@
-//! Disruption budgets: reads them with their rules, and writes them with their status.
+//! Disruption budgets: reads them, and writes them with their status.
 
 use super::Desired;
 use super::affinity::{label_selector_from_wire, label_selector_to_wire};
 use super::check::{At, FieldError};
 use super::meta::{Marks, marks_from_wire, meta_to_wire};
-use super::set::{amount_text, number, parse_amount};
+use super::set::{amount_from_wire, amount_text, number};
 use crate::name::check_subdomain;
 use crate::v1;
 use domain::State;
 use domain::id::Key;
 use domain::object::Budget;
-use domain::spec::{Amount, BudgetBound, BudgetSpec};
+use domain::spec::{BudgetBound, BudgetSpec};
 
 /// Reads a budget.
 ///
@@ -21,8 +21,7 @@ pub fn budget_from_wire(wire: &v1::PodDisruptionBudget) -> Result<Desired<Budget
     let at = At::root("spec");
     let spec = at.required(wire.spec.as_ref())?;
     let bound = match (spec.min_available.as_deref(), spec.max_unavailable.as_deref()) {
-        (Some(_), Some(_)) => return Err(at.to("maxUnavailable").refuse("cannot be combined with minAvailable")),
-        (Some(text), None) => BudgetBound::MinAvailable(amount_from_wire(text, at.to("minAvailable"))?),
+        (Some(text), _) => BudgetBound::MinAvailable(amount_from_wire(text, at.to("minAvailable"))?),
         (None, Some(text)) => BudgetBound::MaxUnavailable(amount_from_wire(text, at.to("maxUnavailable"))?),
         (None, None) => BudgetBound::Unset,
     };
@@ -35,10 +34,6 @@ pub fn budget_from_wire(wire: &v1::PodDisruptionBudget) -> Result<Desired<Budget
         evicts_unready: at.to("unhealthyPodEvictionPolicy").word(&spec.unhealthy_pod_eviction_policy, &policies)?,
     };
     Ok(Desired { key, labels, annotations, spec })
-}
-
-fn amount_from_wire(text: &str, at: At<'_>) -> Result<Amount, FieldError> {
-    parse_amount(text).ok_or_else(|| at.refuse(format_args!("must be a number, or 0% to 100%, and is {text:?}")))
 }
 
 /// Writes a budget, with how it stands.

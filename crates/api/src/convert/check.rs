@@ -5,10 +5,10 @@ use domain::spec::Labels;
 use messages::limits::{ANNOTATION_BYTES_MAX, LABEL_BYTES_MAX};
 use messages::object::LAST_APPLIED;
 use schema::size::parse_json;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
-use crate::name::{NameError, check_label_key, check_label_value};
+use crate::name::{NameError, check_annotation_key, check_label_key, check_label_value};
 
 /// The maximum size of the fields without effect in a specification, and the most parts in the path of one.
 const KEPT_BYTES_MAX: usize = 64 << 10;
@@ -129,9 +129,7 @@ impl<'a> At<'a> {
     /// Keys as in labels but in any case, and values of any kind.
     pub(super) fn annotations(&self, wire: &BTreeMap<String, String>) -> Result<Labels, FieldError> {
         self.within(ANNOTATION_BYTES_MAX, wire.iter().filter(|(key, _)| *key != LAST_APPLIED))?;
-        self.pairs(wire, |key, _| {
-            check_label_key(key).or_else(|error| check_label_key(&key.to_ascii_lowercase()).or(Err(error)))
-        })
+        self.pairs(wire, |key, _| check_annotation_key(key))
     }
 
     /// Refuses keys and values of more than `max` bytes together.
@@ -184,11 +182,6 @@ impl Display for At<'_> {
         f.write_str(self.name)?;
         self.index.map_or(Ok(()), |index| write!(f, "[{index}]"))
     }
-}
-
-/// Refuses a name that is there already.
-pub(super) fn once<'n>(seen: &mut BTreeSet<&'n str>, name: &'n str, at: At<'_>) -> Result<(), FieldError> {
-    if seen.insert(name) { Ok(()) } else { Err(at.refuse(format_args!("{name:?} appears twice"))) }
 }
 
 /// Milliseconds as the seconds that [`At::seconds`] reads as the same time.

@@ -13,7 +13,6 @@ use domain::id::{Key, Name};
 use messages::limits::CONFIG_BYTES_MAX;
 use std::collections::BTreeMap;
 
-const KEY_LEN_MAX: usize = 253;
 const SECRET_TYPE_DEFAULT: &str = "Opaque";
 
 type Entries = BTreeMap<Name, Blob>;
@@ -25,11 +24,7 @@ type Entries = BTreeMap<Name, Blob>;
 pub fn config_map_from_wire(wire: &v1::ConfigMap) -> Result<Desired<ConfigSpec>, FieldError> {
     let Marks { key, labels, annotations } = marks_from_wire(wire.metadata.as_ref(), check_subdomain)?;
     let data = entries(&wire.data, At::root("data"), |text, _| Ok(text.as_bytes().to_vec()))?;
-    let binary_at = At::root("binaryData");
-    let binary_data = entries(&wire.binary_data, binary_at, decoded)?;
-    if let Some(twice) = binary_data.keys().find(|key| data.contains_key(*key)) {
-        return Err(binary_at.to(twice.as_str()).refuse("is also in data"));
-    }
+    let binary_data = entries(&wire.binary_data, At::root("binaryData"), decoded)?;
     let spec = ConfigSpec { data, binary_data, type_name: Name::default(), is_immutable: wire.immutable };
     check_size(&spec)?;
     Ok(Desired { key, labels, annotations, spec })
@@ -55,21 +50,7 @@ fn entries(
     at: At<'_>,
     content: impl Fn(&str, At<'_>) -> Result<Vec<u8>, FieldError>,
 ) -> Result<Entries, FieldError> {
-    let entry = |(key, text): (&String, &String)| {
-        let at = at.to(key);
-        check_key(key).map_err(|rule| at.refuse(rule))?;
-        Ok((Name::new(key), Blob::from(content(text, at)?)))
-    };
-    wire.iter().map(entry).collect()
-}
-
-/// A key is a file name, too.
-pub(super) fn check_key(key: &str) -> Result<(), &'static str> {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    if key.is_empty() || KEY_LEN_MAX < key.len() || !key.chars().all(is_plain) {
-        return Err("must be a key of 1 to 253 letters, digits, '-', '_' and '.'");
-    }
-    if key == "." || key.starts_with("..") { Err("must not begin with \"..\"") } else { Ok(()) }
+    wire.iter().map(|(key, text)| Ok((Name::new(key), Blob::from(content(text, at.to(key))?)))).collect()
 }
 
 fn decoded(text: &str, at: At<'_>) -> Result<Vec<u8>, FieldError> {

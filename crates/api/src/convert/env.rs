@@ -1,7 +1,6 @@
 //! Variables of a container's environment, both ways: written out, or taken from elsewhere.
 
 use super::check::{At, FieldError};
-use super::config::check_key;
 use crate::name::check_subdomain;
 use crate::quantity::{format_bytes, format_cpu_milli, parse_bytes, parse_cpu_milli};
 use crate::v1;
@@ -9,46 +8,24 @@ use domain::config::{ConfigKind, ConfigRef};
 use domain::id::Name;
 use domain::spec::{EnvFrom, EnvValue, EnvVar};
 
-/// Fields of the pod that the environment may show, beside single labels and annotations.
-const ENV_FIELDS: [&str; 9] = [
-    "metadata.name",
-    "metadata.namespace",
-    "metadata.uid",
-    "spec.nodeName",
-    "spec.serviceAccountName",
-    "status.podIP",
-    "status.podIPs",
-    "status.hostIP",
-    "status.hostIPs",
-];
-/// Fields of the pod that files may show, beside single labels and annotations.
-const FILE_FIELDS: [&str; 5] =
-    ["metadata.name", "metadata.namespace", "metadata.uid", "metadata.labels", "metadata.annotations"];
 const CPU: [(&str, &str); 2] = [("limits.cpu", "limits.cpu"), ("requests.cpu", "requests.cpu")];
 const MEMORY: [(&str, &str); 2] = [("limits.memory", "limits.memory"), ("requests.memory", "requests.memory")];
 
 pub(super) fn env_from_wire(wire: &[v1::EnvVar], at: At<'_>) -> Result<Vec<EnvVar>, FieldError> {
     let variable = |(index, variable): (usize, &v1::EnvVar)| {
         let at = at.item("env", index);
-        let name = at.to("name").not_empty(&variable.name)?;
-        if name.contains(['=', '\0']) {
-            return Err(at.to("name").refuse("must not contain '='"));
-        }
         let value = match &variable.value_from {
             None => EnvValue::Text(variable.value.clone()),
-            Some(_) if !variable.value.is_empty() => {
-                return Err(at.to("valueFrom").refuse("cannot be combined with value"));
-            }
             Some(source) => source_from_wire(source, at.to("valueFrom"))?,
         };
-        Ok(EnvVar { name: name.into(), value })
+        Ok(EnvVar { name: variable.name.as_str().into(), value })
     };
     wire.iter().enumerate().map(variable).collect()
 }
 
 fn source_from_wire(wire: &v1::EnvVarSource, at: At<'_>) -> Result<EnvValue, FieldError> {
     match (&wire.field_ref, &wire.resource_field_ref, &wire.config_map_key_ref, &wire.secret_key_ref) {
-        (Some(field), None, None, None) => field_from_wire(field, &ENV_FIELDS, at.to("fieldRef")),
+        (Some(field), None, None, None) => field_from_wire(field, at.to("fieldRef")),
         (None, Some(resource), None, None) => resource_from_wire(resource, at.to("resourceFieldRef")),
         (None, None, Some(key), None) => {
             key_from_wire(ConfigKind::ConfigMap, &key.name, &key.key, key.optional, at.to("configMapKeyRef"))
@@ -60,24 +37,11 @@ fn source_from_wire(wire: &v1::EnvVarSource, at: At<'_>) -> Result<EnvValue, Fie
     }
 }
 
-/// A field that a file shows.
-pub(super) fn file_field_from_wire(wire: &v1::ObjectFieldSelector, at: At<'_>) -> Result<EnvValue, FieldError> {
-    field_from_wire(wire, &FILE_FIELDS, at)
-}
-
-fn field_from_wire(wire: &v1::ObjectFieldSelector, known: &[&str], at: At<'_>) -> Result<EnvValue, FieldError> {
-    let path = &wire.field_path;
-    let is_one_of_many = ["metadata.labels['", "metadata.annotations['"]
-        .iter()
-        .any(|prefix| path.starts_with(prefix) && path.ends_with("']"));
-    if !is_one_of_many && !known.contains(&path.as_str()) {
-        let rule = format_args!(
-            "must be {} or metadata.labels['KEY'] or metadata.annotations['KEY'], and is {path:?}",
-            known.join(" or ")
-        );
-        return Err(at.to("fieldPath").refuse(rule));
+pub(super) fn field_from_wire(wire: &v1::ObjectFieldSelector, at: At<'_>) -> Result<EnvValue, FieldError> {
+    if wire.field_path == "spec.host" {
+        return Err(at.to("fieldPath").refuse("is not supported under this former name: write spec.nodeName"));
     }
-    Ok(EnvValue::Field(path.clone()))
+    Ok(EnvValue::Field(wire.field_path.clone()))
 }
 
 pub(super) fn resource_from_wire(wire: &v1::ResourceFieldSelector, at: At<'_>) -> Result<EnvValue, FieldError> {
@@ -93,10 +57,7 @@ pub(super) fn resource_from_wire(wire: &v1::ResourceFieldSelector, at: At<'_>) -
 }
 
 fn key_from_wire(kind: ConfigKind, name: &str, key: &str, optional: bool, at: At<'_>) -> Result<EnvValue, FieldError> {
-    let config = config_ref(kind, name, optional, at)?;
-    let key = at.to("key").not_empty(key)?;
-    check_key(key).map_err(|rule| at.to("key").refuse(rule))?;
-    Ok(EnvValue::Key { config, key: key.into() })
+    Ok(EnvValue::Key { config: config_ref(kind, name, optional, at)?, key: key.into() })
 }
 
 /// Names a config map or a secret.
@@ -107,9 +68,6 @@ pub(super) fn config_ref(kind: ConfigKind, name: &str, is_optional: bool, at: At
 pub(super) fn sources_from_wire(wire: &[v1::EnvFromSource], at: At<'_>) -> Result<Vec<EnvFrom>, FieldError> {
     let source = |(index, source): (usize, &v1::EnvFromSource)| {
         let at = at.item("envFrom", index);
-        if source.prefix.contains(['=', '\0']) {
-            return Err(at.to("prefix").refuse("must not contain '='"));
-        }
         let config = match (&source.config_map_ref, &source.secret_ref) {
             (Some(of), None) => config_ref(ConfigKind::ConfigMap, &of.name, of.optional, at.to("configMapRef"))?,
             (None, Some(of)) => config_ref(ConfigKind::Secret, &of.name, of.optional, at.to("secretRef"))?,

@@ -1,15 +1,14 @@
 //! Volumes that are made with the pod and end with it, both ways.
 
 use super::check::{At, FieldError};
-use super::config::check_key;
-use super::env::{config_ref, field_to_wire, file_field_from_wire, resource_from_wire, resource_to_wire};
+use super::env::{config_ref, field_from_wire, field_to_wire, resource_from_wire, resource_to_wire};
+use crate::name::check_data_key;
 use crate::quantity::{format_bytes, parse_bytes};
 use crate::v1;
 use domain::config::ConfigKind;
 use domain::spec::{EnvValue, FieldFile, KeyFile, LocalSource, LocalVolume, Projection};
 
 const MODE_DEFAULT: u32 = 0o644;
-const MODE_MAX: i32 = 0o777;
 /// More sources than this in a projected volume are refused: each may have 1 MiB.
 const PROJECTIONS_MAX: usize = 100;
 
@@ -37,27 +36,18 @@ pub(super) fn source_from_wire(wire: &v1::Volume, at: At<'_>) -> Result<Option<L
         wire.host_path.as_ref().map(|wire| host_path_from_wire(wire, at.to("hostPath"))),
         wire.projected.as_ref().map(|wire| projected_from_wire(wire, at.to("projected"))),
     ];
-    let mut given = sources.into_iter().flatten();
-    match (given.next(), given.next()) {
-        (source, None) => source.transpose(),
-        (_, Some(_)) => Err(at.refuse("must have one source only")),
-    }
+    sources.into_iter().flatten().next().transpose()
 }
 
 fn host_path_from_wire(wire: &v1::HostPathVolumeSource, at: At<'_>) -> Result<LocalSource, FieldError> {
-    let path = at.to("path").not_empty(&wire.path)?;
-    if path.split('/').any(|part| part == "..") {
-        return Err(at.to("path").refuse("must be a path without \"..\""));
-    }
+    let path = wire.path.as_str();
     if wire.r#type == "Socket" || path.ends_with(".sock") {
         return Err(at.refuse("a pod gets directories and files of its node, and no sockets of the machine"));
     }
     if wire.r#type.ends_with("Device") && !domain::security::is_host_path_in(path, "dev") {
         return Err(at.to("path").refuse("must be below /dev for a device"));
     }
-    let kinds = ["", "Directory", "DirectoryOrCreate", "File", "FileOrCreate", "CharDevice", "BlockDevice"];
-    let kinds = kinds.map(|kind| (kind, kind));
-    Ok(LocalSource::HostPath { path: path.to_owned(), kind: at.to("type").word(&wire.r#type, &kinds)?.into() })
+    Ok(LocalSource::HostPath { path: path.to_owned(), kind: wire.r#type.as_str().into() })
 }
 
 fn projected_from_wire(wire: &v1::ProjectedVolumeSource, at: At<'_>) -> Result<LocalSource, FieldError> {
@@ -97,11 +87,9 @@ fn items_from_wire(wire: &[v1::KeyToPath], at: At<'_>) -> Result<Vec<KeyFile>, F
     let mut items = Vec::with_capacity(wire.len());
     for (index, item) in wire.iter().enumerate() {
         let at = at.item("items", index);
-        let key = at.to("key").not_empty(&item.key)?;
-        check_key(key).map_err(|rule| at.to("key").refuse(rule))?;
         file_path(&item.path, at.to("path"))?;
         items.push(KeyFile {
-            key: key.into(),
+            key: at.to("key").name(&item.key, check_data_key)?,
             path: item.path.clone(),
             mode: mode_from_wire(item.mode, at.to("mode"))?,
         });
@@ -115,12 +103,8 @@ fn fields_from_wire(wire: &[v1::DownwardApiVolumeFile], at: At<'_>) -> Result<Ve
         let at = at.item("items", index);
         file_path(&item.path, at.to("path"))?;
         let value = match (&item.field_ref, &item.resource_field_ref) {
-            (Some(field), None) => file_field_from_wire(field, at.to("fieldRef"))?,
-            (None, Some(resource)) => {
-                let at = at.to("resourceFieldRef");
-                at.to("containerName").not_empty(&resource.container_name)?;
-                resource_from_wire(resource, at)?
-            }
+            (Some(field), None) => field_from_wire(field, at.to("fieldRef"))?,
+            (None, Some(resource)) => resource_from_wire(resource, at.to("resourceFieldRef"))?,
             _ => return Err(at.refuse("must have one of fieldRef and resourceFieldRef")),
         };
         items.push(FieldFile { path: item.path.clone(), value, mode: mode_from_wire(item.mode, at.to("mode"))? });
@@ -140,11 +124,7 @@ fn mode_or_default(wire: Option<i32>, at: At<'_>) -> Result<u32, FieldError> {
 }
 
 fn mode_from_wire(wire: Option<i32>, at: At<'_>) -> Result<Option<u32>, FieldError> {
-    match wire {
-        None => Ok(None),
-        Some(mode @ 0..=MODE_MAX) => Ok(Some(mode.unsigned_abs())),
-        Some(mode) => Err(at.refuse(format_args!("must be 0 to 0777 (511), and is {mode}"))),
-    }
+    wire.map(|mode| at.count(mode)).transpose()
 }
 
 pub(super) fn local_volume_to_wire(volume: &LocalVolume) -> v1::Volume {

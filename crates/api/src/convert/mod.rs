@@ -1,6 +1,6 @@
-//! Conversions between the messages of users (`v1`) and the objects of the domain. Each object is checked once, here,
-//! and is valid from then on. These are the rules for single objects; the domain has the rules that depend on other
-//! objects.
+//! Conversions between the messages of users (`v1`) and the objects of the domain. They refuse only what the domain cannot hold,
+//! or what is beyond a limit of Holdfast. So a caller must also apply the rules of Kubernetes, which `schema::validation` has for
+//! both APIs: see [`broken_rules`](crate::manifest::broken_rules). The domain has the rules that depend on other objects.
 
 mod affinity;
 mod bare_pod;

@@ -17,15 +17,12 @@ use domain::{ObjectKind, StoredKind, uid_text};
 /// The first field that breaks a rule.
 pub fn owners_from_wire(cluster: &Name, wire: &[v1::OwnerReference]) -> Result<Vec<Owner>, FieldError> {
     let at = At::root("metadata");
-    if 1 < wire.iter().filter(|owner| owner.controller).count() {
-        return Err(at.to("ownerReferences").refuse("may have only one controller"));
-    }
     at.to("ownerReferences").at_most(OWNERS_MAX, wire.len())?;
     for (index, wire) in wire.iter().enumerate() {
         let at = at.item("ownerReferences", index);
         let texts = [("uid", &wire.uid), ("apiVersion", &wire.api_version), ("kind", &wire.kind), ("name", &wire.name)];
         for (field, text) in texts {
-            if OWNER_TEXT_BYTES_MAX < at.to(field).not_empty(text)?.len() {
+            if text.len() > OWNER_TEXT_BYTES_MAX {
                 return Err(at.to(field).refuse(format_args!("may have {OWNER_TEXT_BYTES_MAX} bytes")));
             }
         }

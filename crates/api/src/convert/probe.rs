@@ -43,7 +43,7 @@ pub(super) fn probe_from_wire(
 fn action_from_wire(wire: &v1::Probe, ports: &[Port], at: At<'_>) -> Result<(ProbeAction, Name), FieldError> {
     let unnamed = |action| (action, Name::default());
     match (&wire.exec, &wire.http_get, &wire.tcp_socket, &wire.grpc) {
-        (Some(exec), None, None, None) => Ok(unnamed(ProbeAction::Exec(command_from_wire(exec, at.to("exec"))?))),
+        (Some(exec), None, None, None) => Ok(unnamed(ProbeAction::Exec(exec.command.clone()))),
         (None, Some(get), None, None) => {
             let (path, (port, name)) = page_from_wire(get, ports, at.to("httpGet"))?;
             Ok((ProbeAction::HttpGet { path, port, host: String::new() }, name))
@@ -61,10 +61,6 @@ fn action_from_wire(wire: &v1::Probe, ports: &[Port], at: At<'_>) -> Result<(Pro
     }
 }
 
-fn command_from_wire(wire: &v1::ExecAction, at: At<'_>) -> Result<Vec<String>, FieldError> {
-    if wire.command.is_empty() { Err(at.to("command").refuse("is required")) } else { Ok(wire.command.clone()) }
-}
-
 fn page_from_wire(wire: &v1::HttpGetAction, ports: &[Port], at: At<'_>) -> Result<(String, (u32, Name)), FieldError> {
     let path = if wire.path.is_empty() { "/" } else { &wire.path };
     Ok((path.to_owned(), port_from_wire(&wire.port, ports, at.to("port"))?))
@@ -73,9 +69,6 @@ fn page_from_wire(wire: &v1::HttpGetAction, ports: &[Port], at: At<'_>) -> Resul
 fn http_from_wire(wire: &v1::HttpGetAction, at: At<'_>) -> Result<HttpOptions, FieldError> {
     let header = |(index, wire): (usize, &v1::HttpHeader)| {
         let at = at.item("httpHeaders", index);
-        if wire.name.is_empty() || !wire.name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
-            return Err(at.to("name").refuse("must consist of letters, digits and \"-\""));
-        }
         if wire.value.contains(char::is_control) {
             return Err(at.to("value").refuse("must be one line of text"));
         }
@@ -101,7 +94,7 @@ pub(super) fn hook_from_wire(
 ) -> Result<Option<Hook>, FieldError> {
     let Some(wire) = wire else { return Ok(None) };
     let hook = match (&wire.exec, &wire.http_get, &wire.sleep) {
-        (Some(exec), None, None) => Hook::Exec(command_from_wire(exec, at.to("exec"))?),
+        (Some(exec), None, None) => Hook::Exec(exec.command.clone()),
         (None, Some(get), None) => {
             let (path, (port, port_name)) = page_from_wire(get, ports, at.to("httpGet"))?;
             Hook::HttpGet { path, port, host: String::new(), port_name, http: http_from_wire(get, at.to("httpGet"))? }

@@ -1,14 +1,10 @@
 //! Security contexts: the user and the groups of processes, and the privileges that they drop.
 
-use super::check::{At, FieldError, once};
+use super::check::{At, FieldError};
 use crate::text::quoted;
 use crate::v1;
 use domain::id::Name;
 use domain::security::{ALL_CAPABILITIES, CAPABILITIES, ContainerSecurity, PodSecurity, SAFE_SYSCTLS, Sysctl};
-use std::collections::BTreeSet;
-
-/// As Kubernetes has it.
-const ID_MAX: i64 = i32::MAX as i64;
 
 pub(super) fn pod_security_from_wire(
     wire: Option<&v1::PodSecurityContext>,
@@ -29,7 +25,7 @@ pub(super) fn pod_security_from_wire(
 }
 
 fn sysctls_from_wire(wire: &[v1::Sysctl], at: At<'_>) -> Result<Vec<Sysctl>, FieldError> {
-    let (mut seen, mut sysctls) = (BTreeSet::new(), Vec::new());
+    let mut sysctls = Vec::new();
     for (index, v1::Sysctl { name, value }) in wire.iter().enumerate() {
         let (at, sysctl) =
             (at.item("sysctls", index), Sysctl { name: name.as_str().into(), value: value.as_str().into() });
@@ -38,7 +34,6 @@ fn sysctls_from_wire(wire: &[v1::Sysctl], at: At<'_>) -> Result<Vec<Sysctl>, Fie
                 format_args!("must be one of the safe sysctls, and is {}: {}", quoted(name), SAFE_SYSCTLS.join(", "));
             return Err(at.to("name").refuse(rule));
         }
-        once(&mut seen, name, at.to("name"))?;
         sysctls.push(sysctl);
     }
     Ok(sysctls)
@@ -73,8 +68,7 @@ fn id(wire: Option<i64>, at: At<'_>) -> Result<Option<u32>, FieldError> {
 }
 
 fn number(id: i64, at: At<'_>) -> Result<u32, FieldError> {
-    let refused = || at.refuse(format_args!("must be 0 to {ID_MAX}, and is {id}"));
-    if id <= ID_MAX { u32::try_from(id).map_err(|_| refused()) } else { Err(refused()) }
+    u32::try_from(id).map_err(|_| at.refuse(format_args!("must be the id of a user or a group, and is {id}")))
 }
 
 /// The usual spelling of a capability. Runtimes also take `all` and `CAP_NET_RAW`.

@@ -1,7 +1,7 @@
 //! Services, both ways, and the pods behind them, one way.
 
 use super::Desired;
-use super::check::{At, FieldError, labels_to_wire, once};
+use super::check::{At, FieldError, labels_to_wire};
 use super::meta::{Marks, marks_from_wire, meta_to_wire};
 use super::pod::address_text;
 use super::set::number;
@@ -12,7 +12,7 @@ use domain::id::{Key, Name, uid_text};
 use domain::names::{Endpoint, NamedService};
 use domain::object::{Meta, Service, Stored};
 use domain::spec::{Exposure, ServicePort, ServiceSpec, TargetPort};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 /// More ports than this are refused: every server and every node keeps the ports of each pod behind a service.
@@ -29,9 +29,6 @@ pub fn service_from_wire(wire: &v1::Service) -> Result<(Desired<ServiceSpec>, Op
     let at = At::root("spec");
     let spec = at.required(wire.spec.as_ref())?;
     let exposure = at.to("type").word(&spec.r#type, &EXPOSURES)?;
-    if exposure != Exposure::ClusterIp && spec.cluster_ip == "None" {
-        return Err(at.to("clusterIP").refuse(format_args!("must not be \"None\" with the type {}", spec.r#type)));
-    }
     let address = match spec.cluster_ip.as_str() {
         "" | "None" => None,
         text => {
@@ -40,17 +37,9 @@ pub fn service_from_wire(wire: &v1::Service) -> Result<(Desired<ServiceSpec>, Op
         }
     };
     at.to("ports").at_most(PORTS_MAX, spec.ports.len())?;
-    let mut seen = BTreeSet::new();
-    let mut ports = Vec::with_capacity(spec.ports.len());
-    for (index, port) in spec.ports.iter().enumerate() {
-        let at = at.item("ports", index);
-        once(&mut seen, &port.name, at.to("name"))?;
-        ports.push(port_from_wire(port, at)?);
-    }
+    let ports = spec.ports.iter().enumerate().map(|(index, port)| port_from_wire(port, at.item("ports", index)));
+    let ports = ports.collect::<Result<_, _>>()?;
     let has_address = spec.cluster_ip != "None";
-    if has_address && ports.is_empty() {
-        return Err(at.to("ports").refuse("must not be empty, unless clusterIP is \"None\""));
-    }
     let selector = at.to("selector").labels(&spec.selector)?;
     let (publish_not_ready, kept) = (spec.publish_not_ready_addresses, at.kept(&spec.kept_fields)?);
     let spec = ServiceSpec { selector, ports, publish_not_ready, has_address, exposure, kept };
@@ -58,10 +47,7 @@ pub fn service_from_wire(wire: &v1::Service) -> Result<(Desired<ServiceSpec>, Op
 }
 
 fn port_from_wire(wire: &v1::ServicePort, at: At<'_>) -> Result<ServicePort, FieldError> {
-    let name = match wire.name.as_str() {
-        "" => Name::default(),
-        name => at.to("name").name(name, check_label)?,
-    };
+    let name = Name::new(&wire.name);
     let port = at.to("port").port(wire.port)?;
     let target = match wire.target_port.as_deref() {
         None | Some("") => None,
@@ -76,7 +62,7 @@ fn port_from_wire(wire: &v1::ServicePort, at: At<'_>) -> Result<ServicePort, Fie
 fn target_from_wire(target: &str, at: At<'_>) -> Result<TargetPort, FieldError> {
     match target.parse::<i32>() {
         Ok(number) => at.port(number).map(TargetPort::Number),
-        Err(_) => at.name(target, check_label).map(TargetPort::Named),
+        Err(_) => Ok(TargetPort::Named(target.into())),
     }
 }
 

@@ -1,15 +1,15 @@
-//! StatefulSets: reads them with their rules, and writes them with the counts of their pods.
+//! StatefulSets: reads them, and writes them with the counts of their pods.
 
 use super::Desired;
 use super::affinity::label_selector_to_wire;
-use super::check::{At, FieldError, labels_to_wire, once};
+use super::check::{At, FieldError, labels_to_wire};
 use super::meta::{Marks, condition, marks_from_wire, meta_to_wire, owner_to_wire, refuse_finalizers};
 use super::owners::{template_meta_from_wire, template_meta_to_wire};
 use super::storage::{claim_spec_from_wire, claim_spec_to_wire};
-use super::template::{Owner, template_from_wire};
+use super::template::template_from_wire;
 use super::template_out::template_to_wire;
 use super::workload::workload_selector_from_wire;
-use crate::name::{check_label, check_set_name};
+use crate::name::check_set_name;
 use crate::time::format_ms;
 use crate::v1;
 use codec::template_hash;
@@ -18,7 +18,7 @@ use domain::extra::TemplateMeta;
 use domain::id::{Key, Name, Ordinal};
 use domain::object::Set;
 use domain::spec::{
-    Amount, ClaimRetention, ClaimTemplate, Labels, PodManagement, Retention, SetSpec, Template, UpdateStrategy,
+    Amount, ClaimRetention, ClaimTemplate, PodManagement, Retention, SetSpec, Template, UpdateStrategy,
 };
 use domain::uid_text;
 use std::collections::BTreeSet;
@@ -47,17 +47,12 @@ pub fn set_from_wire(wire: &v1::StatefulSet) -> Result<Desired<SetSpec>, FieldEr
     let (selector, conditions) = workload_selector_from_wire(&v1::LabelSelector { match_labels, match_expressions })?;
     let claim_templates = claim_templates_from_wire(&spec.volume_claim_templates, spec.replicas.unwrap_or(1), at)?;
     let names: Vec<_> = claim_templates.iter().map(|claim| claim.name.as_str()).collect();
-    let mut template = template_from_wire(spec.template.as_ref(), Owner::Set(&names), at.to("template"))?;
+    let mut template = template_from_wire(spec.template.as_ref(), &names, at.to("template"))?;
     if let Some(meta) = spec.template.as_ref().and_then(|template| template.metadata.as_ref()) {
         template.options.metadata = template_meta_from_wire(meta);
     }
-    check_selector(&selector, &template, at)?;
     let start = spec.ordinals.as_ref().map_or(0, |ordinals| ordinals.start);
     let start = Ordinal(at.to("ordinals").to("start").count(start)?);
-    let service_name = match spec.service_name.as_str() {
-        "" => Name::default(),
-        name => at.to("serviceName").name(name, check_label)?,
-    };
     let policies = [("OrderedReady", PodManagement::OrderedReady), ("Parallel", PodManagement::Parallel)];
     let history_at = at.to("revisionHistoryLimit");
     let history = history_at.count(spec.revision_history_limit.unwrap_or(REVISION_HISTORY_DEFAULT))?;
@@ -69,7 +64,7 @@ pub fn set_from_wire(wire: &v1::StatefulSet) -> Result<Desired<SetSpec>, FieldEr
         start,
         selector,
         conditions,
-        service_name,
+        service_name: spec.service_name.as_str().into(),
         policy: at.to("podManagementPolicy").word(&spec.pod_management_policy, &policies)?,
         update: update_from_wire(spec.update_strategy.as_ref(), at.to("updateStrategy"))?,
         template: Arc::new(Template { hash: template_hash(&template), ..template }),
@@ -82,9 +77,6 @@ pub fn set_from_wire(wire: &v1::StatefulSet) -> Result<Desired<SetSpec>, FieldEr
         )?,
         is_paused: spec.paused,
     };
-    if !spec.selects(&spec.template.labels) {
-        return Err(at.to("template").to("metadata").to("labels").refuse("must match spec.selector.matchExpressions"));
-    }
     Ok(Desired { key, labels, annotations, spec })
 }
 
@@ -109,16 +101,6 @@ pub fn set_onto(known: &Set, wire: &v1::StatefulSet, spec: SetSpec) -> SetSpec {
     }
 }
 
-fn check_selector(selector: &Labels, template: &Template, at: At<'_>) -> Result<(), FieldError> {
-    match selector.iter().find(|(key, value)| template.labels.get(*key) != Some(*value)) {
-        None => Ok(()),
-        Some((key, value)) => {
-            let rule = format_args!("must match spec.selector: {key}={value} is missing");
-            Err(at.to("template").to("metadata").to("labels").refuse(rule))
-        }
-    }
-}
-
 fn claim_templates_from_wire(
     wire: &[v1::PersistentVolumeClaim],
     replicas: i32,
@@ -131,9 +113,11 @@ fn claim_templates_from_wire(
         let at = at.item("volumeClaimTemplates", index);
         let meta_at = at.to("metadata");
         let meta = meta_at.required(claim.metadata.as_ref())?;
-        let name = meta_at.to("name").name(&meta.name, check_label)?;
+        let name = Name::new(&meta.name);
         refuse_finalizers(meta, meta_at)?;
-        once(&mut seen, &meta.name, meta_at.to("name"))?;
+        if !seen.insert(&meta.name) {
+            return Err(meta_at.to("name").refuse(format_args!("{:?} appears twice", meta.name)));
+        }
         let spec = claim_spec_from_wire(claim.spec.as_ref(), at.to("spec"))?;
         if spec.volume.is_some() && 1 < replicas {
             return Err(at.to("spec").to("volumeName").refuse("cannot be the same for several pods"));
@@ -174,31 +158,24 @@ fn update_from_wire(wire: Option<&v1::StatefulSetUpdateStrategy>, at: At<'_>) ->
     let rolling = at.to("type").word(&wire.r#type, &[("RollingUpdate", true), ("OnDelete", false)])?;
     let at = at.to("rollingUpdate");
     match &wire.rolling_update {
-        Some(_) if !rolling => Err(at.refuse("is allowed only with the type RollingUpdate")),
-        None if !rolling => Ok(UpdateStrategy::OnDelete),
+        _ if !rolling => Ok(UpdateStrategy::OnDelete),
         None => Ok(UpdateStrategy::default()),
         Some(bounds) => {
             let partition = Ordinal(at.to("partition").count(bounds.partition.unwrap_or(0))?);
-            let max_unavailable = amount_from_wire(bounds.max_unavailable.as_deref(), at.to("maxUnavailable"))?;
+            let max_unavailable = bounds.max_unavailable.as_deref().filter(|text| !text.is_empty()).unwrap_or("1");
+            let max_unavailable = amount_from_wire(max_unavailable, at.to("maxUnavailable"))?;
             Ok(UpdateStrategy::RollingUpdate { partition, max_unavailable })
         }
     }
 }
 
-fn amount_from_wire(wire: Option<&str>, at: At<'_>) -> Result<Amount, FieldError> {
-    let Some(text) = wire.filter(|text| !text.is_empty()) else { return Ok(Amount::Count(1)) };
-    match parse_amount(text) {
-        Some(amount) if amount != Amount::Count(0) && amount != Amount::Percent(0) => Ok(amount),
-        _ => Err(at.refuse(format_args!("must be a number above 0, or 1% to 100%, and is {text:?}"))),
-    }
-}
-
-/// A count, or a share of at most 100%.
-pub(super) fn parse_amount(text: &str) -> Option<Amount> {
-    match text.strip_suffix('%') {
-        Some(percent) => percent.parse().ok().filter(|percent| *percent <= 100).map(Amount::Percent),
-        None => text.parse().ok().map(Amount::Count),
-    }
+/// A count, or a share.
+pub(super) fn amount_from_wire(text: &str, at: At<'_>) -> Result<Amount, FieldError> {
+    let amount = match text.strip_suffix('%') {
+        Some(percent) => percent.parse().map(Amount::Percent),
+        None => text.parse().map(Amount::Count),
+    };
+    amount.map_err(|_| at.refuse(format_args!("must be a number or a percentage, and is {text:?}")))
 }
 
 /// An amount as it is written.

@@ -62,11 +62,7 @@ pub(super) fn claim_spec_from_wire(
         Some(requests) => quantity(requests, "storage", parse_bytes, requests_at)?,
         None => None,
     };
-    let class = match wire.storage_class_name.as_deref() {
-        None => None,
-        Some("") => Some(ClassName::default()),
-        Some(name) => Some(ClassName::from(at.to("storageClassName").name(name, check_subdomain)?.as_str())),
-    };
+    let class = wire.storage_class_name.as_deref().map(ClassName::from);
     let volume = match wire.volume_name.as_str() {
         "" => None,
         name => Some(at.to("volumeName").name(name, check_subdomain)?),
@@ -101,12 +97,6 @@ fn access_from_wire(wire: &[String], at: At<'_>) -> Result<AccessModes, FieldErr
                 return Err(at.refuse(rule));
             }
         }
-    }
-    if access.count() == 0 {
-        return Err(at.refuse("is required"));
-    }
-    if access.read_write_once_pod && 1 < access.count() {
-        return Err(at.refuse("ReadWriteOncePod cannot be combined with another mode"));
     }
     Ok(access)
 }
@@ -217,10 +207,7 @@ pub fn volume_from_wire(wire: &v1::PersistentVolume) -> Result<Desired<VolumeSpe
         .filter(|bytes| 0 < *bytes)
         .ok_or_else(|| capacity_at.to("storage").refuse("is required, and must be above 0"))?;
     let reclaims = [("Retain", Reclaim::Retain), ("Delete", Reclaim::Delete)];
-    let class = match spec.storage_class_name.as_str() {
-        "" => ClassName::default(),
-        name => ClassName::from(at.to("storageClassName").name(name, check_subdomain)?.as_str()),
-    };
+    let class = ClassName::from(spec.storage_class_name.as_str());
     let (driver, handle) = match &spec.csi {
         None => (DRIVER_DIR.into(), key.name.clone()),
         Some(csi) => {

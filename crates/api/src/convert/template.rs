@@ -1,7 +1,7 @@
-//! Reads pod templates, with their rules.
+//! Reads pod templates.
 
 use super::affinity::affinities_from_wire;
-use super::check::{At, FieldError, once};
+use super::check::{At, FieldError};
 use super::env::{env_from_wire, sources_from_wire};
 use super::local_volume;
 use super::meta::finalizers_from_wire;
@@ -9,12 +9,12 @@ use super::probe::{hook_from_wire, probe_from_wire};
 use super::security::{container_security_from_wire, pod_security_from_wire};
 use super::storage::claim_spec_from_wire;
 use crate::kept::{FLAGS, LINKS_SERVICES, MOUNTS_TOKEN};
-use crate::name::{check_label, check_label_key, check_subdomain};
+use crate::name::check_subdomain;
 use crate::quantity::{QuantityError, parse_bytes, parse_cpu_milli};
 use crate::v1;
 use domain::config::Blob;
-use domain::id::{Name, NodeName};
-use domain::security::{Sysctl, is_host_path_in};
+use domain::id::Name;
+use domain::security::is_host_path_in;
 use domain::spec::{
     ClaimTemplate, Container, HostAlias, Labels, LocalVolume, Mount, NamedClaim, PodOptions, Port, Resources,
     RestartPolicy, Template, Toleration,
@@ -38,17 +38,6 @@ pub(super) const BIDIRECTIONAL: &str = "Bidirectional";
 pub(super) const EPHEMERAL_STORAGE: &str = "ephemeral-storage";
 pub(super) const RESTART_POLICIES: [(&str, RestartPolicy); 3] =
     [("Always", RestartPolicy::Always), ("OnFailure", RestartPolicy::OnFailure), ("Never", RestartPolicy::Never)];
-const EFFECTS: [(&str, &str); 4] =
-    [("", ""), ("NoSchedule", "NoSchedule"), ("PreferNoSchedule", "PreferNoSchedule"), ("NoExecute", "NoExecute")];
-
-/// The maker of a pod.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Owner<'a> {
-    /// A set with the claim templates of these names.
-    Set(&'a [&'a str]),
-    Job,
-    User,
-}
 
 /// Refuses a template that is too large, before any of it is read.
 pub(super) fn check_size(template: &impl prost::Message, at: At<'_>) -> Result<(), FieldError> {
@@ -61,16 +50,16 @@ pub(super) fn check_size(template: &impl prost::Message, at: At<'_>) -> Result<(
     }
 }
 
-/// Reads a template. Its digest is left to the caller.
+/// Reads a template, whose containers can also mount the claim templates of these names. Its digest is left to the caller.
 pub(super) fn template_from_wire(
     wire: Option<&v1::PodTemplateSpec>,
-    owner: Owner<'_>,
+    claims: &[&str],
     at: At<'_>,
 ) -> Result<Template, FieldError> {
     let wire = at.required(wire)?;
     check_size(wire, at)?;
     let (meta_at, at) = (at.to("metadata"), at.to("spec"));
-    pod_template_from_wire((wire.metadata.as_ref(), meta_at), (at.required(wire.spec.as_ref())?, at), owner)
+    pod_template_from_wire((wire.metadata.as_ref(), meta_at), (at.required(wire.spec.as_ref())?, at), claims)
 }
 
 /// The first mistake of each container and each volume, and of the other parts of a pod.
@@ -97,16 +86,11 @@ pub(super) fn findings_in_parts(spec: &v1::PodSpec, claims: &[&str], at: At<'_>)
 pub(super) fn pod_template_from_wire(
     (meta, meta_at): (Option<&v1::ObjectMeta>, At<'_>),
     (spec, at): (&v1::PodSpec, At<'_>),
-    owner: Owner<'_>,
+    claims: &[&str],
 ) -> Result<Template, FieldError> {
     let empty = v1::ObjectMeta::default();
     let meta = meta.unwrap_or(&empty);
-    let (claims, policies) = match owner {
-        Owner::Set(claims) => (claims, &RESTART_POLICIES[..1]),
-        Owner::Job => (&[][..], &RESTART_POLICIES[..1]),
-        Owner::User => (&[][..], &RESTART_POLICIES[..]),
-    };
-    let restart = at.to("restartPolicy").word(&spec.restart_policy, policies)?;
+    let restart = at.to("restartPolicy").word(&spec.restart_policy, &RESTART_POLICIES)?;
     let (volumes, mut local_volumes) = volumes_from_wire(&spec.volumes, at)?;
     let mountable = Mountable::of(spec, claims);
     // A claim template has precedence over a volume of the pod template with the same name.
@@ -114,9 +98,6 @@ pub(super) fn pod_template_from_wire(
     let mut ephemeral = ephemeral_from_wire(spec, at)?;
     ephemeral.retain(|volume| !mountable.claims.contains(volume.name.as_str()));
     let security = pod_security_from_wire(spec.security_context.as_ref(), at.to("securityContext"))?;
-    if spec.host_network && security.sysctls.iter().any(Sysctl::is_of_network) {
-        return Err(at.to("securityContext").to("sysctls").refuse("may not concern the network with hostNetwork"));
-    }
     let (init_containers, containers) = containers_from_wire(spec, &mountable, at)?;
     let affinities = affinities_from_wire(spec.affinity.as_ref(), at.to("affinity"))?;
     let grace = match spec.termination_grace_period_seconds {
@@ -146,33 +127,18 @@ pub(super) fn pod_template_from_wire(
         host_aliases: host_aliases_from_wire(&spec.host_aliases, at)?,
         restart,
         kept: kept_from_wire(spec, at)?,
-        node_name: match spec.node_name.as_str() {
-            "" => NodeName::default(),
-            name => at.to("nodeName").name(name, check_subdomain)?.shared().into(),
-        },
+        node_name: spec.node_name.as_str().into(),
         spelling: Blob::default(),
         options: options_from_wire(spec, at)?,
         ephemeral,
-        deadline_ms: deadline_from_wire(spec.active_deadline_seconds, owner, at.to("activeDeadlineSeconds"))?,
+        deadline_ms: at.to("activeDeadlineSeconds").seconds(spec.active_deadline_seconds.unwrap_or(0))?,
         readiness_gates: gates_from_wire(&spec.readiness_gates, at)?,
     })
 }
 
 fn gates_from_wire(wire: &[v1::PodReadinessGate], at: At<'_>) -> Result<Vec<Name>, FieldError> {
     at.to("readinessGates").at_most(GATES_MAX, wire.len())?;
-    let gate = |(index, wire): (usize, &v1::PodReadinessGate)| {
-        at.item("readinessGates", index).to("conditionType").name(&wire.condition_type, check_label_key)
-    };
-    wire.iter().enumerate().map(gate).collect()
-}
-
-fn deadline_from_wire(seconds: Option<i64>, owner: Owner<'_>, at: At<'_>) -> Result<u64, FieldError> {
-    match (seconds, owner) {
-        (None, _) => Ok(0),
-        (Some(_), Owner::Set(_)) => Err(at.refuse("is allowed only for bare pods and the pods of jobs")),
-        (Some(..=0), _) => Err(at.refuse("must be greater than 0")),
-        (Some(seconds), Owner::Job | Owner::User) => at.seconds(seconds),
-    }
+    Ok(wire.iter().map(|gate| gate.condition_type.as_str().into()).collect())
 }
 
 /// The templates of the claims of ephemeral volumes, each with the name of its volume.
@@ -256,24 +222,17 @@ impl<'a> Mountable<'a> {
 /// The claims among the volumes, and those that end with the pod on its node.
 fn volumes_from_wire(wire: &[v1::Volume], at: At<'_>) -> Result<(Vec<NamedClaim>, Vec<LocalVolume>), FieldError> {
     at.to("volumes").at_most(VOLUMES_MAX, wire.len())?;
-    let mut seen = BTreeSet::new();
     let (mut claims, mut locals) = (Vec::new(), Vec::new());
-    for (index, volume) in wire.iter().enumerate() {
+    for (index, volume) in wire.iter().enumerate().filter(|(_, volume)| volume.ephemeral.is_none()) {
         let at = at.item("volumes", index);
-        let name = at.to("name").name(&volume.name, check_label)?;
-        once(&mut seen, &volume.name, at.to("name"))?;
-        match (local_volume::source_from_wire(volume, at)?, &volume.persistent_volume_claim) {
-            (None, None) if volume.ephemeral.is_some() => {}
-            _ if volume.ephemeral.is_some() => return Err(at.refuse("must have one source only")),
-            (None, Some(source)) => {
-                let source_at = at.to("persistentVolumeClaim");
-                let claim = source_at.to("claimName").name(&source.claim_name, check_subdomain)?;
-                claims.push(NamedClaim { volume: name, claim });
-            }
-            (Some(source), None) => locals.push(LocalVolume { name, source }),
-            (Some(_), Some(_)) => return Err(at.refuse("must have one source only")),
+        let name = Name::new(&volume.name);
+        if let Some(source) = &volume.persistent_volume_claim {
+            let source_at = at.to("persistentVolumeClaim");
+            let claim = source_at.to("claimName").name(&source.claim_name, check_subdomain)?;
+            claims.push(NamedClaim { volume: name, claim });
+        } else {
             // As in Kubernetes, a volume of which nothing is said is an empty directory.
-            (None, None) => locals.push(LocalVolume { name, ..LocalVolume::default() }),
+            locals.push(LocalVolume { name, source: local_volume::source_from_wire(volume, at)?.unwrap_or_default() });
         }
     }
     Ok((claims, locals))
@@ -285,22 +244,15 @@ fn containers_from_wire(
     mountable: &Mountable<'_>,
     at: At<'_>,
 ) -> Result<(Vec<Container>, Vec<Container>), FieldError> {
-    if spec.containers.is_empty() {
-        return Err(at.to("containers").refuse("must hold at least one"));
-    }
     at.to("containers").at_most(CONTAINERS_MAX, spec.containers.len().saturating_add(spec.init_containers.len()))?;
-    let mut seen = BTreeSet::new();
     let (mut init_containers, mut containers) = (Vec::new(), Vec::new());
     for (index, container) in spec.init_containers.iter().enumerate() {
         let at = at.item("initContainers", index);
-        once(&mut seen, &container.name, at.to("name"))?;
         let is_sidecar = at.to("restartPolicy").word(&container.restart_policy, &[("", false), ("Always", true)])?;
-        refuse_watching(container, is_sidecar, at)?;
         init_containers.push(Container { is_sidecar, ..container_from_wire(container, mountable, at)? });
     }
     for (index, container) in spec.containers.iter().enumerate() {
         let at = at.item("containers", index);
-        once(&mut seen, &container.name, at.to("name"))?;
         if !container.restart_policy.is_empty() {
             return Err(at.to("restartPolicy").refuse("is allowed only in initContainers"));
         }
@@ -309,47 +261,15 @@ fn containers_from_wire(
     Ok((init_containers, containers))
 }
 
-/// Refuses probes and hooks of an init container, which ends by itself.
-fn refuse_watching(wire: &v1::Container, is_sidecar: bool, at: At<'_>) -> Result<(), FieldError> {
-    let there = [
-        ("lifecycle", wire.lifecycle.is_some()),
-        ("livenessProbe", wire.liveness_probe.is_some()),
-        ("readinessProbe", wire.readiness_probe.is_some()),
-        ("startupProbe", wire.startup_probe.is_some()),
-    ];
-    match there.into_iter().find(|(_, is_there)| *is_there && !is_sidecar) {
-        Some((field, _)) => Err(at.to(field).refuse("needs restartPolicy \"Always\" in an init container")),
-        None => Ok(()),
-    }
-}
-
 fn container_from_wire(wire: &v1::Container, mountable: &Mountable<'_>, at: At<'_>) -> Result<Container, FieldError> {
-    let policies = [("Always", ()), ("IfNotPresent", ()), ("Never", ())];
-    at.to("imagePullPolicy").word(&wire.image_pull_policy, &policies)?;
     let ports = ports_from_wire(&wire.ports, at)?;
     let (requests, limits, (storage_request_bytes, storage_limit_bytes)) =
         resources_from_wire(wire.resources.as_ref(), at.to("resources"))?;
-    let watching = |wire: Option<&v1::Probe>, at: At<'_>| {
-        let probe = probe_from_wire(wire, &ports, at)?;
-        match probe {
-            Some(probe) if probe.success_threshold != 1 => {
-                Err(at.to("successThreshold").refuse("must be 1 for a liveness or startup probe"))
-            }
-            probe => Ok(probe),
-        }
-    };
-    let liveness = watching(wire.liveness_probe.as_ref(), at.to("livenessProbe"))?;
-    let startup = watching(wire.startup_probe.as_ref(), at.to("startupProbe"))?;
-    let readiness_at = at.to("readinessProbe");
-    if wire.readiness_probe.as_ref().is_some_and(|probe| probe.termination_grace_period_seconds.is_some()) {
-        let rule = "is not allowed in a readiness probe, which never stops the container";
-        return Err(readiness_at.to("terminationGracePeriodSeconds").refuse(rule));
-    }
     let empty = v1::Lifecycle::default();
     let (lifecycle, hooks_at) = (wire.lifecycle.as_ref().unwrap_or(&empty), at.to("lifecycle"));
     Ok(Container {
-        name: at.to("name").name(&wire.name, check_label)?,
-        image: at.to("image").not_empty(&wire.image)?.into(),
+        name: wire.name.as_str().into(),
+        image: wire.image.as_str().into(),
         command: wire.command.clone(),
         args: wire.args.clone(),
         working_dir: wire.working_dir.clone(),
@@ -357,9 +277,9 @@ fn container_from_wire(wire: &v1::Container, mountable: &Mountable<'_>, at: At<'
         requests,
         limits,
         mounts: mounts_from_wire(wire, mountable, at)?,
-        readiness: probe_from_wire(wire.readiness_probe.as_ref(), &ports, readiness_at)?,
-        liveness,
-        startup,
+        readiness: probe_from_wire(wire.readiness_probe.as_ref(), &ports, at.to("readinessProbe"))?,
+        liveness: probe_from_wire(wire.liveness_probe.as_ref(), &ports, at.to("livenessProbe"))?,
+        startup: probe_from_wire(wire.startup_probe.as_ref(), &ports, at.to("startupProbe"))?,
         post_start: hook_from_wire(lifecycle.post_start.as_ref(), &ports, hooks_at.to("postStart"))?,
         pre_stop: hook_from_wire(lifecycle.pre_stop.as_ref(), &ports, hooks_at.to("preStop"))?,
         is_sidecar: false,
@@ -375,19 +295,11 @@ fn container_from_wire(wire: &v1::Container, mountable: &Mountable<'_>, at: At<'
 }
 
 fn ports_from_wire(wire: &[v1::ContainerPort], at: At<'_>) -> Result<Vec<Port>, FieldError> {
-    let mut seen = BTreeSet::new();
     let mut ports = Vec::with_capacity(wire.len());
     for (index, port) in wire.iter().enumerate() {
         let at = at.item("ports", index);
-        let name = match port.name.as_str() {
-            "" => Name::default(),
-            name => {
-                once(&mut seen, name, at.to("name"))?;
-                at.to("name").name(name, check_label)?
-            }
-        };
         ports.push(Port {
-            name,
+            name: port.name.as_str().into(),
             port: at.to("containerPort").port(port.container_port)?,
             protocol: at.to("protocol").protocol(&port.protocol)?,
             host_port: if port.host_port == 0 { 0 } else { at.to("hostPort").port(port.host_port)? },
@@ -421,13 +333,7 @@ fn resources_from_wire(
         let limit = quantity(&wire.limits, name, parse, at.to("limits"))?;
         let request = quantity(&wire.requests, name, parse, at.to("requests"))?;
         // Without a request, the limit is the request, as in Kubernetes.
-        let request = request.or(limit).unwrap_or(0);
-        match limit {
-            Some(limit) if limit < request => {
-                Err(at.to("requests").refuse(format_args!("{name} must not be above its limit")))
-            }
-            _ => Ok((request, limit.unwrap_or(0))),
-        }
+        Ok::<_, FieldError>((request.or(limit).unwrap_or(0), limit.unwrap_or(0)))
     };
     let (cpu, cpu_limit) = read("cpu", parse_cpu_milli)?;
     let (memory, memory_limit) = read("memory", parse_bytes)?;
@@ -450,34 +356,21 @@ pub(super) fn quantity(
 }
 
 fn mounts_from_wire(wire: &v1::Container, mountable: &Mountable<'_>, at: At<'_>) -> Result<Vec<Mount>, FieldError> {
-    let mut seen = BTreeSet::new();
     let mut mounts = Vec::with_capacity(wire.volume_mounts.len());
     for (index, mount) in wire.volume_mounts.iter().enumerate() {
         let at = at.item("volumeMounts", index);
-        let name = at.to("name").not_empty(&mount.name)?;
+        let name = mount.name.as_str();
         let is_claim = mountable.claims.contains(name);
         let volume = mountable.volumes.get(name);
-        if !is_claim && volume.is_none() {
-            let rule = format_args!("{name:?} is neither a volume claim template nor a volume of the pod");
-            return Err(at.to("name").refuse(rule));
-        }
-        let path = at.to("mountPath").not_empty(&mount.mount_path)?;
+        let path = mount.mount_path.as_str();
         if path.split('/').any(|part| part == "..") {
             return Err(at.to("mountPath").refuse("must be a path without \"..\""));
         }
-        once(&mut seen, path, at.to("mountPath"))?;
         // The source of a volume does not matter if a claim template has the same name.
         let source = volume.and_then(|volume| volume.persistent_volume_claim.as_ref()).filter(|_| !is_claim);
         let read_only = mount.read_only || source.is_some_and(|source| source.read_only);
         let has_variables = !mount.sub_path_expr.is_empty();
-        if has_variables && !mount.sub_path.is_empty() {
-            return Err(at.refuse("must not have both subPath and subPathExpr"));
-        }
-        let (field, sub_path) =
-            if has_variables { ("subPathExpr", &mount.sub_path_expr) } else { ("subPath", &mount.sub_path) };
-        if sub_path.starts_with('/') || sub_path.split('/').any(|part| part == "..") {
-            return Err(at.to(field).refuse("must be a relative path without \"..\""));
-        }
+        let sub_path = if has_variables { &mount.sub_path_expr } else { &mount.sub_path }.clone();
         // As in Kubernetes, a relative path begins at the root.
         let path = if path.starts_with('/') { path.to_owned() } else { format!("/{path}") };
         let host_path = if is_claim { None } else { volume.and_then(|volume| volume.host_path.as_ref()) };
@@ -485,15 +378,10 @@ fn mounts_from_wire(wire: &v1::Container, mountable: &Mountable<'_>, at: At<'_>)
         if !is_privileged && host_path.is_some_and(|source| is_host_path_in(&source.path, "dev")) {
             return Err(at.refuse("only a privileged container gets devices of the machine"));
         }
-        let propagations = [("None", false), (HOST_TO_CONTAINER, false), (BIDIRECTIONAL, true)];
-        let is_bidirectional = at.to("mountPropagation").word(&mount.mount_propagation, &propagations)?;
-        if is_bidirectional && !is_privileged {
-            return Err(at.to("mountPropagation").refuse("\"Bidirectional\" needs a privileged container"));
-        }
+        let is_bidirectional = mount.mount_propagation == BIDIRECTIONAL;
         if is_bidirectional && host_path.is_none() {
             return Err(at.to("mountPropagation").refuse("\"Bidirectional\" is supported only for hostPath volumes"));
         }
-        let sub_path = sub_path.clone();
         mounts.push(Mount { volume: name.into(), path, read_only, sub_path, has_variables, is_bidirectional });
     }
     Ok(mounts)
@@ -509,16 +397,10 @@ pub(super) fn tolerations_from_wire(wire: &[v1::Toleration], at: At<'_>) -> Resu
     let toleration = |(index, wire): (usize, &v1::Toleration)| {
         let at = at.item("tolerations", index);
         let is_equal = at.to("operator").word(&wire.operator, &[("Equal", true), ("Exists", false)])?;
-        if is_equal && wire.key.is_empty() {
-            return Err(at.to("operator").refuse("must be \"Exists\" if there is no key"));
-        }
-        if !is_equal && !wire.value.is_empty() {
-            return Err(at.to("value").refuse("must be empty with the operator \"Exists\""));
-        }
         Ok(Toleration {
             key: wire.key.as_str().into(),
             value: is_equal.then(|| wire.value.as_str().into()),
-            effect: at.to("effect").word(&wire.effect, &EFFECTS)?.into(),
+            effect: wire.effect.as_str().into(),
         })
     };
     wire.iter().enumerate().map(toleration).collect()
@@ -528,8 +410,8 @@ fn host_aliases_from_wire(wire: &[v1::HostAlias], at: At<'_>) -> Result<Vec<Host
     at.to("hostAliases").at_most(HOST_ALIASES_MAX, wire.len())?;
     let alias = |(index, wire): (usize, &v1::HostAlias)| {
         let at = at.item("hostAliases", index);
-        let names = wire.hostnames.iter().map(|name| at.to("hostnames").name(name, check_subdomain));
-        Ok(HostAlias { address: address_from_wire(&wire.ip, at.to("ip"))?, names: names.collect::<Result<_, _>>()? })
+        let names = wire.hostnames.iter().map(|name| name.as_str().into()).collect();
+        Ok(HostAlias { address: address_from_wire(&wire.ip, at.to("ip"))?, names })
     };
     wire.iter().enumerate().map(alias).collect()
 }

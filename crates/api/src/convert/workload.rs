@@ -2,7 +2,7 @@
 
 use super::affinity::{label_selector_from_wire, label_selector_to_wire};
 use super::check::{At, FieldError};
-use super::template::{Owner, template_from_wire};
+use super::template::template_from_wire;
 use crate::v1;
 use codec::template_hash;
 use domain::affinity::Requirement;
@@ -18,14 +18,9 @@ pub fn workload_from_wire(
     selector: &v1::LabelSelector,
     template: Option<&v1::PodTemplateSpec>,
 ) -> Result<WorkloadSpec, FieldError> {
-    let at = At::root("spec");
     let (selector, conditions) = workload_selector_from_wire(selector)?;
     let template = workload_template_from_wire(template, RestartPolicy::Always)?;
-    let spec = WorkloadSpec { selector, conditions, template, ..WorkloadSpec::default() };
-    if !spec.selects(&spec.template.labels) {
-        return Err(at.to("template").to("metadata").to("labels").refuse("must match spec.selector"));
-    }
-    Ok(spec)
+    Ok(WorkloadSpec { selector, conditions, template, ..WorkloadSpec::default() })
 }
 
 /// Reads a selector.
@@ -33,12 +28,7 @@ pub fn workload_from_wire(
 /// # Errors
 /// The first field that breaks a rule.
 pub fn workload_selector_from_wire(selector: &v1::LabelSelector) -> Result<(Labels, Vec<Requirement>), FieldError> {
-    let at = At::root("spec");
-    let (selector, conditions) = label_selector_from_wire(Some(selector), at.to("selector"))?;
-    if selector.is_empty() && conditions.is_empty() {
-        return Err(at.to("selector").refuse("must not be empty"));
-    }
-    Ok((selector, conditions))
+    label_selector_from_wire(Some(selector), At::root("spec").to("selector"))
 }
 
 /// Reads a template, and gives it this restart policy.
@@ -49,8 +39,7 @@ pub fn workload_template_from_wire(
     template: Option<&v1::PodTemplateSpec>,
     restart: RestartPolicy,
 ) -> Result<Arc<Template>, FieldError> {
-    let owner = if restart == RestartPolicy::Always { Owner::Set(&[]) } else { Owner::Job };
-    let mut template = Template { restart, ..template_from_wire(template, owner, At::root("spec").to("template"))? };
+    let mut template = Template { restart, ..template_from_wire(template, &[], At::root("spec").to("template"))? };
     template.hash = template_hash(&template);
     Ok(Arc::new(template))
 }

@@ -1,5 +1,4 @@
-//! Finds the faults that Kubernetes would refuse in a manifest. The judges are the table of types and the validation of the
-//! Kubernetes API. A value of a wrong type is a mistake here, too; the other faults get a warning.
+//! Holds messages and manifests to the types and the validation of the Kubernetes API.
 
 use schema::validation::{self, Cause};
 use schema::{Message, Mismatch, defaults};
@@ -7,6 +6,7 @@ use serde_json::Value;
 
 use super::Object;
 use super::node::Node;
+use crate::convert::FieldError;
 use crate::kinds::Verb;
 use crate::text::{quoted, shown};
 
@@ -28,7 +28,37 @@ impl Objection {
     }
 }
 
-/// The objections to a manifest, of which Holdfast has read `object`. There are none if the conversions refuse it.
+/// The rules of Kubernetes that the values of a message break. The faults of `stored`, which it is to replace, are left out.
+#[must_use]
+pub fn broken_rules(object: &Object, stored: Option<&Object>) -> Vec<FieldError> {
+    let Some(message) = type_of(object) else { return Vec::new() };
+    let mut json = match normalized(object, message) {
+        Ok(json) => without_status(json),
+        Err(mismatch) => return vec![FieldError { path: mismatch.path, rule: mismatch.message }],
+    };
+    let former = stored.and_then(|stored| normalized(stored, message).ok());
+    if let Some(former) = &former {
+        defaults::after_update(&mut json, former);
+    }
+    let causes = validation::check_values(&json, former.as_ref());
+    causes.into_iter().map(|cause| FieldError { path: cause.field, rule: cause.message }).collect()
+}
+
+/// A message as the Kubernetes API would have read it, with its defaults.
+fn normalized(object: &Object, message: &'static Message) -> Result<Value, Mismatch> {
+    let mut json =
+        serde_json::to_value(object).expect("invariant: a message that was converted can be written as JSON");
+    // A client need not name the type of a message.
+    json["kind"] = object.resource().kind.as_ref().into();
+    json["apiVersion"] = object.resource().api_version.as_ref().into();
+    schema::conform(&mut json, message);
+    schema::normalize(&mut json, message)?;
+    defaults::fill(&mut json);
+    Ok(json)
+}
+
+/// The objections to the text of a manifest, such as a port number in quotes, which its message `object` no longer shows. There are
+/// none if a server would refuse that message.
 ///
 /// # Errors
 /// The first value of a wrong type. As in Kubernetes, it ends the check.
@@ -72,14 +102,7 @@ pub fn objections_to_change(before: &Object, after: &Object) -> Vec<String> {
     let Some(message) = type_of(after).filter(|_| before != after) else { return Vec::new() };
     let kind = after.kind().kind;
     let object_name = after.name();
-    let normalized = |object: &Object| {
-        let mut json = serde_json::to_value(object).expect("invariant: every message can be written as JSON");
-        schema::conform(&mut json, message);
-        schema::normalize(&mut json, message).ok()?;
-        defaults::fill(&mut json);
-        Some(json)
-    };
-    let (Some(before), Some(after)) = (normalized(before), normalized(after)) else { return Vec::new() };
+    let (Ok(before), Ok(after)) = (normalized(before, message), normalized(after, message)) else { return Vec::new() };
     // The manifest has had its warnings for these.
     let of_values = validation::check(&after, None);
     let causes = validation::check(&after, Some(&before)).into_iter().filter(|cause| !of_values.contains(cause));

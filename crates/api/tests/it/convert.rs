@@ -9,9 +9,10 @@ use api::convert::Desired;
 use api::convert::{
     FieldError, LAST_APPLIED, claim_from_wire, claim_onto, claim_to_wire, class_from_wire, class_to_wire,
     config_map_from_wire, config_map_to_wire, drops_claim, endpoints_to_wire, events_to_wire, marks_of, node_to_wire,
-    pod_to_wire, secret_from_wire, secret_to_wire, sentence, service_from_wire, service_to_wire, set_from_wire,
-    set_onto, set_to_wire, volume_from_wire, volume_onto, volume_to_wire, why_to_wire,
+    pod_to_wire, secret_to_wire, sentence, service_to_wire, set_onto, set_to_wire, volume_from_wire, volume_onto,
+    volume_to_wire, why_to_wire,
 };
+use api::manifest::{Object, broken_rules};
 use api::v1;
 use codec::Variants as _;
 use domain::config::Config;
@@ -25,6 +26,24 @@ use domain::{Batch, Event, EventLevel, ObjectKind, State};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// As a server reads a message: it converts it, and then applies the rules of Kubernetes.
+fn checked<T>(wire: impl Into<Object>, converted: Result<T, FieldError>) -> Result<T, FieldError> {
+    let converted = converted?;
+    broken_rules(&wire.into(), None).into_iter().next().map_or(Ok(converted), Err)
+}
+
+fn set_from_wire(wire: &v1::StatefulSet) -> Result<Desired<domain::spec::SetSpec>, FieldError> {
+    checked(wire.clone(), api::convert::set_from_wire(wire))
+}
+
+fn service_from_wire(wire: &v1::Service) -> Result<(Desired<domain::spec::ServiceSpec>, Option<u32>), FieldError> {
+    checked(wire.clone(), api::convert::service_from_wire(wire))
+}
+
+fn secret_from_wire(wire: &v1::Secret) -> Result<Desired<domain::config::ConfigSpec>, FieldError> {
+    checked(wire.clone(), api::convert::secret_from_wire(wire))
+}
 
 fn set_json() -> Value {
     json!({
@@ -569,7 +588,7 @@ fn a_service_is_headless_or_has_an_address() {
     refused(changed("/spec", json!({})), "spec.ports");
     refused(changed("/spec/clusterIP", json!("any")), "spec.clusterIP");
     refused(changed("/spec/clusterIP", json!("0.0.0.0")), "spec.clusterIP");
-    refused(changed("/spec/type", json!("NodePort")), "spec.clusterIP");
+    refused(changed("/spec/type", json!("NodePort")), "spec.clusterIPs[0]");
     refused(changed("/spec/type", json!("ExternalName")), "spec.type");
     refused(changed("/spec/ports/0/port", json!(70_000)), "spec.ports[0].port");
     refused(changed("/spec/ports/0/targetPort", json!(70_000)), "spec.ports[0].targetPort");
@@ -735,8 +754,8 @@ fn config_maps_and_secrets_come_back_as_they_were_written() {
 fn contents_have_keys_that_are_file_names_and_a_limit() {
     let secret = |data: Value| read::<v1::Secret>(&json!({"metadata": {"name": "keys"}, "data": data}));
     refused(secret_from_wire(&secret(json!({"a": "not base64!"}))), "data.a");
-    refused(secret_from_wire(&secret(json!({"a/b": ""}))), "data.a/b");
-    refused(secret_from_wire(&secret(json!({"..data": ""}))), "data...data");
+    refused(secret_from_wire(&secret(json!({"a/b": ""}))), "data[a/b]");
+    refused(secret_from_wire(&secret(json!({"..data": ""}))), "data[..data]");
     let map = |len: usize| {
         let text = "x".repeat(len);
         config_map_from_wire(&read::<v1::ConfigMap>(&json!({"metadata": {"name": "m"}, "data": {"a": text}})))
@@ -788,7 +807,7 @@ fn references_that_cannot_be_meant_are_refused_with_their_field() {
             "env[0].valueFrom.resourceFieldRef.resource",
         ),
         ("envFrom", json!([{"prefix": "A"}]), "envFrom[0]"),
-        ("volumeMounts/1/subPath", json!("../x"), "volumeMounts[1].subPath"),
+        ("volumeMounts/1/subPath", json!("../x"), "volumeMounts.subPath"),
     ];
     for (field, value, path) in table {
         let pointer = format!("/spec/template/spec/containers/0/{field}");
@@ -800,7 +819,7 @@ fn references_that_cannot_be_meant_are_refused_with_their_field() {
         refused(set_from_wire(&set), &format!("spec.template.spec.containers[0].{path}"));
     }
     let volumes = json!([{"name": "extra", "emptyDir": {}, "secret": {"secretName": "keys"}}]);
-    refused(set_from_wire(&set_with("/spec/template/spec/volumes", &volumes)), "spec.template.spec.volumes[0]");
+    refused(set_from_wire(&set_with("/spec/template/spec/volumes", &volumes)), "spec.template.spec.volumes[0].secret");
 }
 
 #[test]
@@ -865,12 +884,12 @@ fn the_turns_of_a_containers_life_come_back() {
     spec["containers"][0]["lifecycle"] =
         json!({"postStart": {"exec": {"command": ["true"]}}, "preStop": {"sleep": {"seconds": 5}}});
     spec["containers"][0]["startupProbe"] =
-        json!({"httpGet": {"port": "http"}, "terminationGracePeriodSeconds": 0, "failureThreshold": 30});
+        json!({"httpGet": {"port": "http"}, "terminationGracePeriodSeconds": 2, "failureThreshold": 30});
     let Desired { key, spec, .. } = set_from_wire(&read(&json)).unwrap();
     let template = &spec.template;
     assert_eq!(template.requests().cpu_milli, 4_000, "a sidecar and the init container after it");
     assert_eq!(template.containers[0].pre_stop, Some(Hook::Sleep { ms: 5_000 }));
-    assert_eq!(template.containers[0].startup.as_ref().unwrap().grace_ms, Some(0));
+    assert_eq!(template.containers[0].startup.as_ref().unwrap().grace_ms, Some(2_000));
     let back = set_to_wire(&State::default(), &key, &Set { spec: spec.clone(), ..Set::default() });
     let Desired { spec: again, .. } = set_from_wire(&back).unwrap();
     assert!(template.means_same(&again.template), "{back:#?}");
@@ -902,7 +921,7 @@ fn turns_that_cannot_be_meant_are_refused_with_their_field() {
     let table = [
         (init(json!({"livenessProbe": probe})), "initContainers[0].livenessProbe"),
         (init(json!({"restartPolicy": "Never"})), "initContainers[0].restartPolicy"),
-        (init(json!({"name": "web"})), "containers[0].name"),
+        (init(json!({"name": "web"})), "initContainers[0].name"),
         ((&*policy, json!("Always")), "containers[0].restartPolicy"),
         ((&*hook, json!({"preStop": {}})), "containers[0].lifecycle.preStop"),
         (

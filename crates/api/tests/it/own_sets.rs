@@ -90,13 +90,15 @@ fn bidirectional_mounts_and_devices_need_a_privileged_container_and_node() {
         ("hostPath: {path: //dev/sda}", false, "None", Err("only a privileged container")),
         ("hostPath: {path: /a}", false, "Bidirectional", Err("needs a privileged container")),
         ("emptyDir: {}", true, "Bidirectional", Err("only for hostPath")),
-        ("emptyDir: {}", true, "Both", Err("must be \"None\" or")),
+        ("emptyDir: {}", true, "Both", Err("Unsupported value: \"Both\"")),
     ] {
         let text = set_mounting(source, is_privileged, propagation);
         let Object::StatefulSet(set) = manifest::parse("f", &text).unwrap().remove(0).object else { panic!("a set") };
-        match set_from_wire(&set) {
-            Ok(set) => assert_eq!(Ok(set.spec.template.needs_privileged_node()), expected, "{text}"),
-            Err(error) => assert!(expected.is_err_and(|part| error.to_string().contains(part)), "{text}: {error}"),
+        match findings(&Object::StatefulSet(set.clone())).first() {
+            None => {
+                assert_eq!(Ok(set_from_wire(&set).unwrap().spec.template.needs_privileged_node()), expected, "{text}")
+            }
+            Some(error) => assert!(expected.is_err_and(|part| error.to_string().contains(part)), "{text}: {error}"),
         }
     }
 }
@@ -110,13 +112,13 @@ fn a_field_that_would_change_the_program_is_refused_with_the_reason() {
         ("volumes: [{name: a, nfs: {}}]", "no node has this storage"),
         ("volumes: [{name: a, hostPath: {path: /run/a.sock}}]", "no sockets"),
         ("volumes: [{name: a, hostPath: {path: /a, type: CharDevice}}]", "must be below /dev"),
-        ("volumes: [{name: a, hostPath: {path: /a/../../b}}]", "without \"..\""),
+        ("volumes: [{name: a, hostPath: {path: /a/../../b}}]", "must not have the segment \"..\""),
         (
             "initContainers: [{name: a, image: a, resources: {limits: {example.com/gpu: 1}}}]",
             "no node has \"example.com/gpu\"",
         ),
         ("hostAliases: [{ip: \"1.2.3.4\\n\", hostnames: [a]}]", "must be an IP address"),
-        ("restartPolicy: Never", "must be \"Always\""),
+        ("restartPolicy: Never", "supported values: \"Always\""),
     ] {
         let content = manifest::read("f", &set_with(&format!("containers: [{{name: db, image: a}}], {fields}")));
         let of_values =

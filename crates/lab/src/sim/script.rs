@@ -196,6 +196,9 @@ fn objects(file: &Scenario, manifests: &[Manifest]) -> Result<Vec<Operation>, St
         if !["", NAMESPACE].contains(&object.namespace()) {
             return Err(refusal(&"the simulator has only the namespace \"default\""));
         }
+        if let Some(first) = api::convert::findings(object).first() {
+            return Err(refusal(first));
+        }
         let name = object.name().to_owned();
         operations.push(match object {
             Object::StatefulSet(set) => {

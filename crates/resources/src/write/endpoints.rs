@@ -32,7 +32,7 @@ impl Planning<'_> {
             put(&mut by_kind, kind, self.recreated(live, deletion)?);
         } else {
             let object = self.desired(now_ms, &mut plan.warnings)?;
-            self.validate(&object, &mut plan.warnings)?;
+            self.validate(&object)?;
             self.check_size(&object)?;
             let [written, former] = [&object, &live.normal].map(|object| &object["metadata"]);
             if written["finalizers"] != former["finalizers"] {

@@ -205,7 +205,7 @@ struct Planning<'a> {
 }
 
 impl Write {
-    /// Whether a creation or an update has come through the Kubernetes API. gRPC mends some mistakes, and only warns of others.
+    /// Whether a creation or an update has come through the Kubernetes API. gRPC mends some mistakes.
     #[must_use]
     pub const fn is_of_kubernetes(&self) -> bool {
         self.manager.is_some()
@@ -371,7 +371,7 @@ impl Planning<'_> {
         if self.live.is_none() {
             self.check_creation()?;
         }
-        self.validate(&object, warnings)?;
+        self.validate(&object)?;
         let json_bytes = self.check_size(&object)?;
         let commands = self.commands(&object, warnings).map_err(|causes| self.invalid(causes))?;
         if self.live.is_none() {
@@ -388,36 +388,19 @@ impl Planning<'_> {
         Ok(Some((Command::Put { kind: self.kind, object: self.key.clone(), commands }, json_bytes)))
     }
 
-    /// Refuses an object that breaks a rule of Kubernetes. Over gRPC, a rule that is not essential gives only a warning.
-    fn validate(&self, object: &Value, warnings: &mut Vec<String>) -> Result<(), Refusal> {
+    /// Refuses an object that breaks a rule of Kubernetes, or of its definition.
+    fn validate(&self, object: &Value) -> Result<(), Refusal> {
         let of = self.write.resource.object_type();
         let mut causes = of.validate(object, self.former());
-        if !causes.is_empty() && (self.is_respelled(object) || self.is_same_mutated_pod(object)) {
-            return Ok(());
-        }
-        let is_extension = self.write.resource.is_custom() || self.kind == ObjectKind::Stored(DEFINITION);
         if causes.is_empty() {
             causes = of.check_rules(object, self.former());
-            // An operator relies on the rules of its definition.
-            if self.write.resource.is_custom() && !causes.is_empty() {
-                return Err(self.invalid(causes));
-            }
-            if is_extension {
+            if self.write.resource.is_custom() || self.kind == ObjectKind::Stored(DEFINITION) {
                 causes.extend(schema::validation::check_extension(object, self.former()));
             }
-        } else if !self.write.is_of_kubernetes() {
-            let essential =
-                if is_extension { causes.clone() } else { schema::validation::check_essential(object, self.former()) };
-            if !essential.is_empty() {
-                return Err(self.invalid(essential));
-            }
+        } else if self.is_respelled(object) || self.is_same_mutated_pod(object) {
+            return Ok(());
         }
-        if self.write.is_of_kubernetes() && !causes.is_empty() {
-            return Err(self.invalid(causes));
-        }
-        warnings
-            .extend(causes.iter().map(|one| format!("Kubernetes would refuse this: {}: {}", one.field, one.message)));
-        Ok(())
+        if causes.is_empty() { Ok(()) } else { Err(self.invalid(causes)) }
     }
 
     /// Refuses a new pod whose account or class is missing, in both profiles. Over gRPC, that gives only a warning.

@@ -1,4 +1,4 @@
-//! The typed fields of an object, by the conversions that gRPC uses: one set of checks for both APIs.
+//! The typed fields of an object, by the conversions that gRPC uses.
 
 use super::refusal::{Causes, cause, cause_of};
 use super::{Content, Live, Planning, copy};
@@ -122,7 +122,7 @@ impl Planning<'_> {
         let is_same = |new: Converted| matches!(new.value, Typed::Pod(new) if new.template.means_same(&known.template));
         self.mutated.is_some()
             && !self.write.is_of_kubernetes()
-            && validation::check_essential(object, None).is_empty()
+            && validation::check_values(object, self.former()).is_empty()
             && self.convert(object, &mut Vec::new()).is_ok_and(is_same)
     }
 
@@ -137,7 +137,7 @@ impl Planning<'_> {
             }
             _ => false,
         };
-        if !has_none || !validation::check_essential(object, None).is_empty() {
+        if !has_none || !validation::check_values(object, self.former()).is_empty() {
             return false;
         }
         let Ok(Converted { mut value, .. }) = self.convert(object, &mut Vec::new()) else { return false };

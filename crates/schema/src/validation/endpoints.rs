@@ -57,10 +57,7 @@ pub(crate) fn check_slice(slice: &Field<'_>) {
     }
     slice.at("ports").unique_by("name");
     for port in slice.at("ports").items() {
-        // Kubernetes takes any number here.
-        if !slice.report.is_strict() {
-            port.at("port").within(PORTS);
-        }
+        // Kubernetes takes any number as the port.
         check_port(&port);
     }
 }
@@ -78,8 +75,8 @@ fn check_address(address: &Field<'_>, is_v4: Option<bool>) {
 
 fn check_domain(name: &Field<'_>) {
     match name.text().strip_suffix('.') {
-        Some(stem) if name.report.is_strict() => name.key_is(stem, SUBDOMAIN),
-        _ => name.is(SUBDOMAIN),
+        Some(stem) => name.key_is(stem, SUBDOMAIN),
+        None => name.is(SUBDOMAIN),
     }
 }
 

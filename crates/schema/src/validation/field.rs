@@ -23,19 +23,9 @@ pub(super) struct Report {
     is_excusing: Cell<bool>,
     /// During a trial, whether it has found a fault.
     trial: Cell<Option<bool>>,
-    is_strict: bool,
 }
 
 impl Report {
-    /// A report that follows Kubernetes strictly. The default one has the essential rules.
-    pub(super) fn strict() -> Self {
-        Self { is_strict: true, ..Self::default() }
-    }
-
-    pub(super) fn is_strict(&self) -> bool {
-        self.is_strict
-    }
-
     /// Runs checks without reporting their faults. Each of those faults excuses one equal fault that is found later.
     pub(super) fn excuse(&self, checks: impl FnOnce()) {
         self.is_excusing.set(true);
@@ -82,19 +72,39 @@ impl Report {
     }
 }
 
-/// The steps to a field. Paths share their beginnings, so a step costs the same at any depth.
-#[derive(Clone, Default)]
-struct Path(Option<Rc<(Self, String)>>);
+#[derive(Clone, Copy)]
+enum Step<'a> {
+    Field(&'a str),
+    Key(&'a str),
+    Index(usize),
+}
 
-impl Path {
-    fn join(&self, step: String) -> Self {
-        Self(Some(Rc::new((self.clone(), step))))
+/// The steps to a field, which become text only for a fault. Paths share their beginnings, so a step costs the same at any depth.
+#[derive(Clone, Default)]
+struct Path<'a> {
+    outer: Option<Rc<Self>>,
+    last: Option<Step<'a>>,
+}
+
+impl Path<'_> {
+    /// The same steps, in the form that further steps can share.
+    fn shared(&self) -> Option<Rc<Self>> {
+        if self.last.is_some() { Some(Rc::new(self.clone())) } else { self.outer.clone() }
     }
 }
 
-impl fmt::Display for Path {
+impl fmt::Display for Path<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.as_deref().map_or(Ok(()), |(outer, step)| write!(formatter, "{outer}{step}"))
+        if let Some(outer) = &self.outer {
+            write!(formatter, "{outer}")?;
+        }
+        let dot = if self.outer.is_some() { "." } else { "" };
+        match self.last {
+            Some(Step::Field(name)) => write!(formatter, "{dot}{}", cut(name, NAME_SHOWN_MAX)),
+            Some(Step::Key(key)) => write!(formatter, "[{}]", cut(key, NAME_SHOWN_MAX)),
+            Some(Step::Index(index)) => write!(formatter, "[{index}]"),
+            None => Ok(()),
+        }
     }
 }
 
@@ -102,7 +112,7 @@ impl fmt::Display for Path {
 #[derive(Clone)]
 pub(crate) struct Field<'a> {
     pub(super) value: &'a Value,
-    path: Path,
+    path: Path<'a>,
     pub(super) report: &'a Report,
 }
 
@@ -112,18 +122,19 @@ impl<'a> Field<'a> {
         Self { value, path: Path::default(), report }
     }
 
-    pub(crate) fn at(&self, name: &str) -> Self {
-        let dot = if self.is_root() { "" } else { "." };
-        let path = self.path.join(format!("{dot}{}", cut(name, NAME_SHOWN_MAX)));
-        Self { value: &self.value[name], path, report: self.report }
+    pub(crate) fn at(&self, name: &'a str) -> Self {
+        self.child(Step::Field(name), &self.value[name])
     }
 
-    pub(super) fn key(&self, key: &str) -> Self {
-        Self {
-            value: &self.value[key],
-            path: self.path.join(format!("[{}]", cut(key, NAME_SHOWN_MAX))),
-            report: self.report,
-        }
+    pub(super) fn key(&self, key: &'a str) -> Self {
+        self.child(Step::Key(key), &self.value[key])
+    }
+
+    /// Only a map or a list is likely to have children, so no other field allocates its path.
+    fn child(&self, step: Step<'a>, value: &'a Value) -> Self {
+        let path = Path { outer: self.path.shared(), last: Some(step) };
+        let path = if value.is_object() || value.is_array() { Path { outer: path.shared(), last: None } } else { path };
+        Self { value, path, report: self.report }
     }
 
     /// The same path with another value. Kubernetes reports some faults at a path other than the value's own.
@@ -140,7 +151,7 @@ impl<'a> Field<'a> {
     }
 
     /// The field `name`, reported as `shown`.
-    pub(super) fn renamed(&self, name: &str, shown: &str) -> Self {
+    pub(super) fn renamed(&self, name: &str, shown: &'a str) -> Self {
         self.at(shown).with(&self.value[name])
     }
 
@@ -150,7 +161,7 @@ impl<'a> Field<'a> {
     }
 
     /// The field `name`, if it is set.
-    pub(super) fn get(&self, name: &str) -> Option<Self> {
+    pub(super) fn get(&self, name: &'a str) -> Option<Self> {
         self.has(name).then(|| self.at(name))
     }
 
@@ -161,12 +172,8 @@ impl<'a> Field<'a> {
     }
 
     pub(super) fn items(&self) -> impl Iterator<Item = Field<'a>> + use<'a> {
-        let (path, report) = (self.path.clone(), self.report);
-        self.elements().enumerate().map(move |(index, value)| Field {
-            value,
-            path: path.join(format!("[{index}]")),
-            report,
-        })
+        let list = self.clone();
+        self.elements().enumerate().map(move |(index, value)| list.child(Step::Index(index), value))
     }
 
     pub(super) fn elements(&self) -> impl Iterator<Item = &'a Value> + use<'a> {
@@ -178,7 +185,7 @@ impl<'a> Field<'a> {
     }
 
     pub(super) fn is_root(&self) -> bool {
-        self.path.0.is_none()
+        self.path.outer.is_none() && self.path.last.is_none()
     }
 
     pub(super) fn is_set(&self) -> bool {

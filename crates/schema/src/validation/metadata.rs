@@ -97,8 +97,10 @@ fn check_finalizers(finalizers: &Field<'_>, kind: &str) {
             | "RuntimeClass"
             | "ValidatingAdmissionPolicy"
             | "ValidatingAdmissionPolicyBinding"
-    ) || (finalizers.report.is_strict()
-        && matches!(kind, "Event" | "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration"));
+            | "Event"
+            | "MutatingWebhookConfiguration"
+            | "ValidatingWebhookConfiguration"
+    );
     for finalizer in finalizers.items() {
         finalizers.with(finalizer.value).is(QUALIFIED);
         if !takes_any_name {

@@ -1,4 +1,4 @@
-//! The rules of Kubernetes for the values of an object, with Kubernetes' reasons and field paths.
+//! The rules of Kubernetes for the values of an object, with Kubernetes' reasons and field paths. Both APIs enforce them.
 //!
 //! Holdfast rejects these, which Kubernetes accepts:
 //!
@@ -39,7 +39,7 @@ mod selector;
 pub(crate) mod service;
 pub(crate) mod storage;
 pub(crate) mod strict;
-mod syntax;
+pub mod syntax;
 #[cfg(test)]
 mod tests;
 pub(crate) mod update;
@@ -61,48 +61,47 @@ pub struct Cause {
 
 /// Returns the faults of an object that has its defaults, at most 100.
 ///
-/// `former` is the object that an update replaces, also with its defaults. A fault that it already has is not reported: an object
-/// created over gRPC may break these rules, and must remain editable.
+/// `former` is the object that an update replaces, also with its defaults. A fault that it already has is not reported: an earlier
+/// release may have stored an object that breaks these rules, and it must remain editable.
 #[must_use]
 pub fn check(object: &Value, former: Option<&Value>) -> Vec<Cause> {
-    collect(object, former, Report::strict())
-}
-
-/// Like [`check`], with only the rules that refuse a write over gRPC. The code that reads an object can rely on these.
-#[must_use]
-pub fn check_essential(object: &Value, former: Option<&Value>) -> Vec<Cause> {
-    collect(object, former, Report::default())
-}
-
-fn collect(object: &Value, former: Option<&Value>, report: Report) -> Vec<Cause> {
     if object["kind"] == crate::custom::KIND {
         return crate::custom::Definition::validate(object, former);
     }
-    let root = Field::root(object, &report);
+    let report = Report::default();
     if let Some(former) = former {
+        let root = Field::root(object, &report);
         update::check_metadata(&root, former);
         if let Some(rules) = crate::kinds::rules(object["kind"].as_str().unwrap_or_default()) {
             (rules.update)(&root, former);
-            if report.is_strict() {
-                (rules.strict_update)(&root, former);
-            }
+            (rules.strict_update)(&root, former);
         }
-        report.excuse(|| check_values(&Field::root(former, &report)));
     }
-    check_values(&root);
+    add_new_faults(report, object, former)
+}
+
+/// Like [`check`] for a built-in kind, without the rules about the fields that may change.
+#[must_use]
+pub fn check_values(object: &Value, former: Option<&Value>) -> Vec<Cause> {
+    add_new_faults(Report::default(), object, former)
+}
+
+fn add_new_faults(report: Report, object: &Value, former: Option<&Value>) -> Vec<Cause> {
+    if let Some(former) = former {
+        report.excuse(|| check_object(&Field::root(former, &report)));
+    }
+    check_object(&Field::root(object, &report));
     report.into_causes()
 }
 
-fn check_values(object: &Field<'_>) {
+fn check_object(object: &Field<'_>) {
     let kind = object.value["kind"].as_str().unwrap_or_default();
     metadata::check(&object.at("metadata"), kind);
     check_conditions(&object.at("status").at("conditions"));
     if let Some(rules) = crate::kinds::rules(kind) {
         (rules.values)(object);
-        if object.report.is_strict() {
-            strict::check_metadata(&object.at("metadata"));
-            (rules.strict)(object);
-        }
+        strict::check_metadata(&object.at("metadata"));
+        (rules.strict)(object);
     }
 }
 

@@ -7,17 +7,17 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 /// A form of text, and the sentence that describes it.
-#[derive(Clone, Copy)]
-pub(super) struct Syntax {
-    pub(super) accepts: fn(&str) -> bool,
-    pub(super) rule: &'static str,
+#[derive(Clone, Copy, Debug)]
+pub struct Syntax {
+    pub accepts: fn(&str) -> bool,
+    pub rule: &'static str,
 }
 
 pub(super) const PORTS: RangeInclusive<i64> = 1..=65_535;
 pub(super) const POSITIVE: RangeInclusive<i64> = 1..=i32::MAX as i64;
 pub(super) const PROTOCOLS: &[&str] = &["SCTP", "TCP", "UDP"];
 
-pub(super) const LABEL: Syntax = Syntax {
+pub const LABEL: Syntax = Syntax {
     accepts: is_label,
     rule: "must be an RFC 1123 label: at most 63 lowercase letters, digits and '-', with no '-' at either end",
 };
@@ -29,7 +29,7 @@ pub(super) const KIND: Syntax = Syntax {
     accepts: |text| (SERVICE_NAME.accepts)(&text.to_ascii_lowercase()),
     rule: "must be at most 63 letters, digits and '-', with a letter first and no '-' last",
 };
-pub(super) const SUBDOMAIN: Syntax = Syntax {
+pub const SUBDOMAIN: Syntax = Syntax {
     accepts: is_subdomain,
     rule: "must be an RFC 1123 subdomain: at most 253 characters, in parts of lowercase letters, digits and inner '-' joined by '.'",
 };
@@ -52,14 +52,14 @@ pub(super) const PATH_SEGMENT: Syntax = Syntax {
 };
 const QUALIFIED_RULE: &str = "must be a name of at most 63 letters, digits, '-', '_' and '.' with a letter or digit at each end, after an \
                               optional DNS subdomain and '/'";
-pub(super) const QUALIFIED: Syntax = Syntax { accepts: is_qualified, rule: QUALIFIED_RULE };
-pub(super) const QUALIFIED_ANY_CASE: Syntax =
+pub const QUALIFIED: Syntax = Syntax { accepts: is_qualified, rule: QUALIFIED_RULE };
+pub const QUALIFIED_ANY_CASE: Syntax =
     Syntax { accepts: |text| is_qualified(&text.to_ascii_lowercase()), rule: QUALIFIED_RULE };
-pub(super) const LABEL_VALUE: Syntax = Syntax {
+pub const LABEL_VALUE: Syntax = Syntax {
     accepts: |text| text.is_empty() || is_word(text),
     rule: "must be empty, or at most 63 letters, digits, '-', '_' and '.' with a letter or digit at each end",
 };
-pub(super) const DATA_KEY: Syntax = Syntax {
+pub const DATA_KEY: Syntax = Syntax {
     accepts: |text| {
         (1..=253).contains(&text.len()) && text.bytes().all(is_word_byte) && text != "." && !text.starts_with("..")
     },

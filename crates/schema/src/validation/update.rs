@@ -18,7 +18,7 @@ pub(super) fn check_metadata(object: &Field<'_>, former: &Value) {
 
 pub(crate) fn check_pod(spec: &Field<'_>, former: &Value) {
     // The strict rules let tolerations be added.
-    if !equal_in(spec.value, former, |name| name != "tolerations" || !spec.report.is_strict()) {
+    if !equal_in(spec.value, former, |name| name != "tolerations") {
         spec.forbidden("the spec of a pod cannot change: replace the pod");
     }
 }
@@ -121,9 +121,7 @@ pub(crate) fn check_stateful_set(spec: &Field<'_>, former: &Value) {
 }
 
 pub(crate) fn check_service(spec: &Field<'_>, former: &Value) {
-    if spec.report.is_strict() {
-        super::strict::service::check_update(spec, former);
-    }
+    super::strict::service::check_update(spec, former);
     if spec.value["type"] != "ExternalName"
         && let Some(first) = spec.at("clusterIPs").items().next()
         && former["clusterIP"].is_string()

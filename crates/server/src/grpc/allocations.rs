@@ -12,7 +12,7 @@ use tonic::service::Routes;
 use tower::ServiceExt as _;
 
 const ROUNDS: u64 = 100;
-const CHANGE_MAX: u64 = 103;
+const CHANGE_MAX: u64 = 168;
 const READ_MAX: u64 = 51;
 
 fn request(method: &str, message: &impl Message) -> http::Request<Body> {

@@ -45,14 +45,9 @@ impl Change {
             defaulting = if spec.volume.is_some() { Defaulting::Known } else { Defaulting::None };
         }
         let relatives = Relatives::of(&object, false)?;
-        Self::with_relatives(
-            Verb::Apply,
-            kind,
-            key_of_object(&object)?,
-            Mutation::Command(command, defaulting),
-            relatives,
-            options,
-        )
+        let mutation = Mutation::Command(command, defaulting);
+        let change = Self::with_relatives(Verb::Apply, kind, key_of_object(&object)?, mutation, relatives, options)?;
+        Ok(if check_rules(&object, None).is_ok() { change } else { change.with_faulty(object) })
     }
 }
 
@@ -61,7 +56,12 @@ fn key_of_object(object: &Object) -> Result<Key, ApiError> {
     key_of(&metadata.namespace, &metadata.name)
 }
 
-/// Checks an object. Returns the command that applies it, and the data that the command lacks.
+/// Refuses a converted object that breaks a rule of Kubernetes, unless the stored one has the same fault.
+pub(super) fn check_rules(object: &Object, stored: Option<&Object>) -> Result<(), ApiError> {
+    api::manifest::broken_rules(object, stored).into_iter().next().map_or(Ok(()), |first| Err(first.into()))
+}
+
+/// Converts an object. Returns the command that applies it, and the data that the command lacks.
 pub(super) fn command_of(object: &Object) -> Result<(Command, Defaulting), ApiError> {
     let command = command_from_wire(object)?.ok_or_else(|| unsupported(Verb::Apply, object.resource()))?;
     let defaulting = match (object, &command) {

@@ -1,6 +1,7 @@
 //! A change to an object: checked as far as possible without the state, then authorized, completed from the state, and executed.
 
 use super::admission::Admission;
+use super::apply::check_rules;
 use super::authorize::authorize;
 use super::defaulting::Defaulting;
 use super::patch::{Edit, Edited};
@@ -10,6 +11,7 @@ use super::{Context, Registry, find};
 use crate::engine::forward::Forward;
 use crate::engine::retries::check_remembered;
 use api::kinds::{ApiResource, Verb};
+use api::manifest::Object;
 use api::{ApiError, reason};
 use domain::event::USER;
 use domain::id::{Key, Name, RequestId, Revision};
@@ -57,6 +59,8 @@ struct Inner {
     is_dry_run: bool,
     mutation: Mutation,
     relatives: Relatives,
+    /// The applied object, if it breaks a rule. It is refused unless the stored one has the same faults.
+    faulty: Option<Box<Object>>,
 }
 
 /// The content of a change.
@@ -234,7 +238,13 @@ impl Change {
             is_dry_run: options.dry_run,
             mutation,
             relatives,
+            faulty: None,
         })))
+    }
+
+    pub(super) fn with_faulty(mut self, object: Object) -> Self {
+        self.0.faulty = Some(Box::new(object));
+        self
     }
 
     /// The request that the change becomes in a state.
@@ -375,6 +385,7 @@ impl Inner {
 
     fn needs_state(&self) -> bool {
         self.is_dry_run
+            || self.faulty.is_some()
             || !self.relatives.is_empty()
             || !matches!(self.mutation, Mutation::Command(_, Defaulting::None))
     }
@@ -385,6 +396,11 @@ impl Inner {
 
     /// Completes the command from `state`. The request is refused if the object has changed when it is executed.
     fn complete(&self, state: &State, caller: Name) -> Result<Request, ApiError> {
+        if let Some(object) = &self.faulty {
+            let stored = super::records::find(self.kind.store, state, &self.key);
+            let stored = stored.map(|record| api::convert::record_to_wire(state, &record));
+            check_rules(object, stored.as_ref())?;
+        }
         let mut expected = self.expected;
         let Edited { mut command, defaulting, relatives } = match &self.mutation {
             Mutation::Command(command, defaulting) => {

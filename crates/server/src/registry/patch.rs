@@ -1,6 +1,6 @@
 //! Changes to a part of an object that exists.
 
-use super::apply::command_of;
+use super::apply::{check_rules, command_of};
 use super::change::{Change, Mutation, WriteOptions, now_ms};
 use super::defaulting::Defaulting;
 use super::relatives::Relatives;
@@ -87,12 +87,15 @@ impl Edit {
     pub(super) fn apply_to(&self, stored: Object) -> Result<Edited, ApiError> {
         let edited = match self {
             Self::Fields { given, mask } => mask.merge(&stored, given).map_err(|why| ApiError::invalid(MASK, &why))?,
-            Self::Images { images, cause } => {
-                with_images(v1::StatefulSet::of(stored).expect("invariant: only sets have images"), images, cause)?
-                    .into()
-            }
+            Self::Images { images, cause } => with_images(
+                v1::StatefulSet::of(stored.clone()).expect("invariant: only sets have images"),
+                images,
+                cause,
+            )?
+            .into(),
         };
         let (command, defaulting) = command_of(&edited)?;
+        check_rules(&edited, Some(&stored))?;
         // The object has all finalizers that it shall have, even if there are none.
         let defaulting = if defaulting == Defaulting::Finalizers { Defaulting::Known } else { defaulting };
         Ok(Edited { command, defaulting, relatives: Relatives::of(&edited, true)? })

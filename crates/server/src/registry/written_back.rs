@@ -1,6 +1,5 @@
 //! Reading an object and writing it back changes nothing, whichever of its fields are given, missing or zero.
 
-use super::apply::command_of;
 use super::fixture::{self, context};
 use super::*;
 use access::Role;
@@ -96,7 +95,7 @@ fn edit(part: &mut Value, choice: Index) {
 }
 
 fn accepted(sample: &Value) -> Option<Object> {
-    manifest::parse_json(sample).ok().filter(|object| command_of(object).is_ok())
+    manifest::parse_json(sample).ok().filter(|object| api::convert::findings(object).is_empty())
 }
 
 async fn write(registry: &Registry, object: Object, mask: &[String]) -> Result<Committed, ApiError> {
@@ -125,6 +124,31 @@ async fn check(object: Object) -> Result<(), ApiError> {
 async fn the_samples_are_written_back_without_a_change() {
     for sample in samples() {
         check(manifest::parse_json(&sample).unwrap()).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_stored_object_that_breaks_a_rule_stays_editable_and_gets_no_further_fault() {
+    let service = |ports: Value, team: &str| {
+        let metadata = json!({"name": "db", "labels": {"team": team}});
+        let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": {"ports": ports}});
+        manifest::parse_json(&service).unwrap()
+    };
+    // Of several ports, each needs a name.
+    let faulty = json!([{"port": 1}, {"name": "b", "port": 2}]);
+    let registry = fixture::registry();
+    let refusal = write(&registry, service(faulty.clone(), "red"), &[]).await.unwrap_err();
+    assert!(refusal.to_string().contains("spec.ports[0].name"), "{refusal}");
+
+    let stored = service(faulty.clone(), "red");
+    let command = api::convert::command_from_wire(&stored).unwrap().unwrap();
+    let unchecked = Change::patch(stored.resource(), key_of("", "db").unwrap(), command, WriteOptions::default());
+    registry.execute(&context(Role::Admin), unchecked.unwrap()).await.unwrap();
+    let worse = json!([{"port": 1}, {"name": "b", "port": 2}, {"name": "c", "port": 2}]);
+    for (team, mask) in [("blue", Vec::new()), ("green", vec!["metadata.labels".to_owned(), "spec.ports".to_owned()])] {
+        assert!(write(&registry, service(faulty.clone(), team), &mask).await.unwrap().changed);
+        let refusal = write(&registry, service(worse.clone(), team), &mask).await.unwrap_err();
+        assert!(refusal.to_string().contains("spec.ports[2]"), "{refusal}");
     }
 }
 

@@ -203,7 +203,8 @@ const FAULTS: &str = "
 fn a_manifest_that_the_kubernetes_api_refuses_gets_a_refusal_or_a_warning_over_grpc() {
     let read = |set: &Value| {
         let content = manifest::read("set.json", &set.to_string());
-        let is_refused = content.documents.first().is_none_or(|document| command_from_wire(&document.object).is_err());
+        let is_refused =
+            content.documents.first().is_none_or(|document| !api::convert::findings(&document.object).is_empty());
         (is_refused, content.objections)
     };
     let good = objects().remove(0);
@@ -221,7 +222,7 @@ fn a_manifest_that_the_kubernetes_api_refuses_gets_a_refusal_or_a_warning_over_g
         }
         warned_count += usize::from(!is_refused);
     }
-    assert!(warned_count >= 5, "{warned_count}");
+    assert_eq!(warned_count, 2, "only the port in quotes and `paused` are right as messages");
 }
 
 #[test]

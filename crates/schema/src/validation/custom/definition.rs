@@ -101,7 +101,7 @@ fn check_fixed(spec: &Field<'_>, former: &Value) {
 }
 
 /// One field of each version. Kubernetes reports a field that is equal in all versions once, as `shared` in the spec.
-pub(super) fn of_versions<'a>(spec: &Field<'a>, name: &str, shared: &str) -> Vec<Field<'a>> {
+pub(super) fn of_versions<'a>(spec: &Field<'a>, name: &'a str, shared: &'a str) -> Vec<Field<'a>> {
     let fields: Vec<_> = spec.at("versions").items().map(|version| version.at(name)).collect();
     match fields.first() {
         Some(first) if fields.iter().all(|field| field.value == first.value) => vec![spec.at(shared).with(first.value)],

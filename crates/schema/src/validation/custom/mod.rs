@@ -55,8 +55,8 @@ fn check_metadata(object: &Field<'_>, former: Option<&Value>, kind: &str) {
     }
 }
 
-fn check_scale(object: &Field<'_>, scale: &Scale) {
-    let at = |path: &str| object.at(path).with(value_at(object.value, path));
+fn check_scale<'a>(object: &Field<'a>, scale: &'a Scale) {
+    let at = |path: &'a str| object.at(path).with(value_at(object.value, path));
     for replicas in [at(&scale.spec_replicas), at(&scale.status_replicas)] {
         if replicas.is_set() && !replicas.value.is_i64() {
             replicas.invalid("must be an integer");

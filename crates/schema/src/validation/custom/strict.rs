@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 /// already are left out.
 #[must_use]
 pub fn check_extension(object: &Value, former: Option<&Value>) -> Vec<Cause> {
-    let report = Report::strict();
+    let report = Report::default();
     if let Some(former) = former {
         report.excuse(|| check(&Field::root(former, &report)));
     }
@@ -61,7 +61,7 @@ fn check_defaults(properties: &Field<'_>) {
     let check_as = |default: &Field<'_>, name: &str, value: Value| {
         let mut resource = json!({"apiVersion": "v1", "kind": "Any"});
         resource[name] = value;
-        // An empty name counts as none. A value of a wrong type is an essential fault.
+        // An empty name counts as none. A value of a wrong type is a fault of the basic rules.
         _ = crate::normalize(&mut resource["metadata"], Message::named(OBJECT_META));
         if default.is_set() && !default.report.passes(|| check_embedded(&default.with(&resource))) {
             default.invalid(&format!("must give the resource a valid {name}"));

@@ -1,7 +1,7 @@
-//! The rules that only the Kubernetes API enforces. They run after the essential rules, and do not repeat them.
+//! The further rules of each kind. They run after the basic ones, and do not repeat them.
 //!
-//! Objects that came over gRPC may break these rules, so no other code can rely on them. To keep such an object editable, a fault
-//! quotes only the value that causes it: see `Report::excuse`.
+//! Stored objects may break these rules, so no other code can rely on them. To keep such an object editable, a fault quotes only
+//! the value that causes it: see `Report::excuse`.
 
 pub(crate) mod admission;
 mod annotations;

@@ -104,7 +104,7 @@ pub(super) fn check_pod(spec: &Field<'_>) {
 }
 
 /// The greatest sum of each resource among containers that run together. `side` is `limits` or `requests`.
-fn peak_amounts<'a>(spec: &Field<'a>, side: &str) -> BTreeMap<&'a str, f64> {
+fn peak_amounts<'a>(spec: &Field<'a>, side: &'a str) -> BTreeMap<&'a str, f64> {
     let mut running: BTreeMap<_, f64> = BTreeMap::new();
     let mut peaks: BTreeMap<_, f64> = BTreeMap::new();
     for list in ["initContainers", "containers"] {

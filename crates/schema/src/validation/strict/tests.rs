@@ -1,6 +1,6 @@
 //! Compares the rules with the verdicts of kube-apiserver in `cases/`. `tests/conformance/record_checks.py` describes the format, and records them.
 
-use crate::validation::{Cause, check_essential, check_extension};
+use crate::validation::{Cause, check_extension};
 use crate::{Message, defaults};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -145,15 +145,13 @@ fn an_object_that_breaks_a_rule_stays_editable() {
 }
 
 #[test]
-fn strict_rules_are_not_essential() {
+fn a_faulty_pod_can_get_tolerations() {
     let pod = with_defaults(parse(
         "{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, envFrom: [{}]}]}}",
     ));
     assert_eq!(verdict(&check(&pod, None), "spec.containers[0]"), "Invalid ~.envFrom, Required ~.image");
-    assert_eq!(verdict(&check_essential(&pod, None), "spec.containers[0]"), "Required ~.image");
 
     let mut tolerant = pod.clone();
     tolerant["spec"]["tolerations"] = json!([{"operator": "Exists"}]);
     assert_eq!(verdict(&check(&tolerant, Some(&pod)), ""), "ok");
-    assert_eq!(verdict(&check_essential(&tolerant, Some(&pod)), ""), "Forbidden spec");
 }
