@@ -1,8 +1,9 @@
 //! Holds messages and manifests to the types and the validation of the Kubernetes API.
 
+use domain::driver::DRIVER_DIR;
 use schema::validation::{self, Cause};
 use schema::{Message, Mismatch, defaults};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::Object;
 use super::node::Node;
@@ -52,9 +53,27 @@ fn normalized(object: &Object, message: &'static Message) -> Result<Value, Misma
     json["kind"] = object.resource().kind.as_ref().into();
     json["apiVersion"] = object.resource().api_version.as_ref().into();
     schema::conform(&mut json, message);
+    fill_own_defaults(&mut json, object);
     schema::normalize(&mut json, message)?;
     defaults::fill(&mut json);
     Ok(json)
+}
+
+/// Fills in the defaults that messages have, and Kubernetes lacks.
+fn fill_own_defaults(json: &mut Value, object: &Object) {
+    if let Some(bound) = json.pointer_mut("/spec/updateStrategy/rollingUpdate/maxUnavailable")
+        && *bound == ""
+    {
+        *bound = 1.into();
+    }
+    // The driver `dir` is the source of a volume that names none. A message also shows it beside a source that is only kept.
+    if let (Object::PersistentVolume(_), Some(Value::Object(spec))) = (object, json.get_mut("spec")) {
+        if !spec.keys().any(|field| field != "csi" && validation::is_volume_source(field)) {
+            spec.entry("csi").or_insert_with(|| json!({"driver": DRIVER_DIR, "volumeHandle": object.name()}));
+        } else if spec.get("csi").is_some_and(|csi| csi["driver"] == DRIVER_DIR) {
+            spec.remove("csi");
+        }
+    }
 }
 
 /// The objections to the text of a manifest, such as a port number in quotes, which its message `object` no longer shows. There are

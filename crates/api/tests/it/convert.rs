@@ -299,6 +299,7 @@ fn max_unavailable_is_a_positive_number_or_a_percentage() {
         }
     };
     assert_eq!(read("5"), Ok(Amount::Count(5)));
+    assert_eq!(read(""), Ok(Amount::Count(1)));
     assert_eq!(read("100%"), Ok(Amount::Percent(100)));
     for text in ["0", "0%", "101%", "-1", "many", "%"] {
         refused(read(text), "spec.updateStrategy.rollingUpdate.maxUnavailable");
@@ -567,6 +568,34 @@ fn a_volume_made_by_hand_has_defaults_of_its_own() {
     refused(volume_from_wire(&read(&bad)), "spec.csi.volumeHandle");
     bad["spec"] = json!({"accessModes": ["ReadWriteOnce"]});
     refused(volume_from_wire(&read(&bad)), "spec.capacity.storage");
+}
+
+#[test]
+fn the_default_driver_of_a_volume_is_neither_a_missing_source_nor_a_second_one() {
+    let dir = json!({"driver": "dir.holdfast.dev", "volumeHandle": "v"});
+    let other = json!({"driver": "disk.example.com", "volumeHandle": "v"});
+    for (mut spec, is_valid) in [
+        (json!({}), true),
+        (json!({"hostPath": {"path": "/a"}}), true),
+        (json!({"hostPath": {"path": "/a"}, "csi": dir}), true),
+        (json!({"hostPath": {"path": "/a"}, "csi": other}), false),
+    ] {
+        spec["capacity"] = json!({"storage": "1Gi"});
+        spec["accessModes"] = json!(["ReadWriteOnce"]);
+        let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "v"}, "spec": spec});
+        let findings = api::convert::findings(&api::manifest::parse_json(&volume).unwrap());
+        assert_eq!(findings.is_empty(), is_valid, "{volume}: {findings:?}");
+    }
+}
+
+#[test]
+fn a_stored_fault_of_a_security_context_is_excused_while_its_other_fields_change() {
+    let set = |user: u32| {
+        let context = json!({"privileged": true, "allowPrivilegeEscalation": false, "runAsUser": user});
+        Object::from(set_with("/spec/template/spec/containers/0/securityContext", &context))
+    };
+    assert_eq!(broken_rules(&set(1), None).len(), 1);
+    assert_eq!(broken_rules(&set(2), Some(&set(1))), []);
 }
 
 #[test]

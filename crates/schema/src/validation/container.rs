@@ -65,7 +65,7 @@ fn check(container: &Field<'_>) {
     }
     let security = container.at("securityContext");
     if security.value["privileged"] == true && security.value["allowPrivilegeEscalation"] == false {
-        security.invalid("a privileged container must allow privilege escalation");
+        security.without_value().invalid("a privileged container must allow privilege escalation");
     }
 }
 

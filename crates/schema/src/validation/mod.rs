@@ -2,8 +2,8 @@
 //!
 //! Holdfast rejects these, which Kubernetes accepts:
 //!
-//! * in a StatefulSet's template: an invalid `hostname` or `subdomain`, or an invalid volume that a claim template
-//!   overrides;
+//! * in a StatefulSet's template: an invalid `hostname` or `subdomain`, or a volume that a claim template overrides, and that
+//!   breaks a basic rule;
 //! * in a Job: an empty manual selector, a change of `manualSelector`, or a selector without it; invalid labels in a
 //!   `jobTemplate`;
 //! * in storage: `reclaimPolicy: ""`, a `dataSource` without a kind, adding `controllerExpandSecretRef` to a volume, or
@@ -48,6 +48,7 @@ pub(crate) mod workload;
 pub use custom::strict::check_extension;
 use field::{Field, Report};
 use serde_json::Value;
+pub use storage::is_source as is_volume_source;
 
 /// One fault of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]

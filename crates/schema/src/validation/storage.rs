@@ -18,7 +18,9 @@ const VOLUME_SETTINGS: [&str; 9] = [
     "volumeMode",
 ];
 
-pub(super) fn is_source(field: &str) -> bool {
+/// Whether a field of a volume's spec is its source.
+#[must_use]
+pub fn is_source(field: &str) -> bool {
     !VOLUME_SETTINGS.contains(&field)
 }
 

@@ -368,7 +368,8 @@ impl tokens_server::Tokens for Tokens {
 }
 
 fn no_authority() -> ApiError {
-    let text = "this cluster has no authority yet, which signs tokens: the servers make one soon after their start";
+    let text =
+        "this cluster has no authority yet, which signs tokens: the servers make one once all of them have started";
     ApiError::new(api::reason::NO_AUTHORITY, text)
 }
 
