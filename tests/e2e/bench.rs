@@ -34,6 +34,12 @@ fn pods_of_simulated_agents_become_ready() {
 }
 
 #[test]
+fn reads_of_the_past_are_measured() {
+    let found = measured(&["past", "--pods", "10", "--events", "100"]);
+    assert!(found.pointer("/past/0/watched_s").and_then(Value::as_f64).is_some_and(|rate| 0.0 < rate), "{found}");
+}
+
+#[test]
 fn all_simulated_nodes_start_although_only_some_may_at_a_time() {
     let found = measured(&["schedule", "--pods", "1", "--agents", "70", "--calm", "1"]);
     assert_eq!(found.pointer("/calm/0/nodes_ready"), Some(&Value::from(70)), "{found}");

@@ -66,7 +66,17 @@ const CALLS: [(&str, &[(&str, Right)]); 19] = [
         ],
     ),
     ("holdfast.v1.Disruptions", &[("Apply", Admin), ("Get", View), ("List", View), ("Delete", Admin)]),
-    ("holdfast.v1.History", &[("Watch", View), ("Why", View), ("ListProblems", View)]),
+    (
+        "holdfast.v1.History",
+        &[
+            ("Watch", View),
+            ("WatchChanges", View),
+            ("Diff", View),
+            ("FindMoment", View),
+            ("Why", View),
+            ("ListProblems", View),
+        ],
+    ),
     (
         "holdfast.v1.Nodes",
         &[

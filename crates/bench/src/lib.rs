@@ -18,6 +18,7 @@ mod local;
 mod machine;
 mod names;
 mod network;
+mod past;
 pub mod peer;
 mod pull;
 mod report;
@@ -54,6 +55,8 @@ pub enum Bench {
     Schedule(schedule::Schedule),
     /// Measure a large state: memory per pod, latency of changes, start of a server.
     State(state::State),
+    /// Measure reads of the past, and a watch of changes from the beginning.
+    Past(past::Past),
     /// Measure how much a large set, a snapshot or a large ConfigMap delays other changes.
     Large(large::Large),
     /// Measure `get pods` in a large state: time until the first line, and memory.
@@ -156,6 +159,7 @@ async fn measure(bench: &Bench, cluster: Option<&str>) -> Result<(), CliError> {
         Bench::Commit(args) => (&args.common, Box::pin(commit::run(args, cluster)).await?),
         Bench::Schedule(args) => (&args.common, Box::pin(schedule::run(args, cluster)).await?),
         Bench::State(args) => (&args.common, Box::pin(state::run(args)).await?),
+        Bench::Past(args) => (&args.common, Box::pin(past::run(args)).await?),
         Bench::Large(args) => (&args.common, Box::pin(large::run(args)).await?),
         Bench::List(args) => (&args.common, Box::pin(list::run(args)).await?),
         Bench::Names(args) => (&args.common, Box::pin(names::run(args)).await?),

@@ -19,10 +19,10 @@ use super::schedule::{Workload, fill};
 use super::unary::Unary;
 
 /// How many pods of one set are scheduled together.
-const PODS_OF_SET: u32 = 1_000;
+pub(super) const PODS_OF_SET: u32 = 1_000;
 /// How many pods a simulated node gets.
-const PODS_OF_NODE: u32 = 100;
-const AGENTS_MAX: u32 = 5_000;
+pub(super) const PODS_OF_NODE: u32 = 100;
+pub(super) const AGENTS_MAX: u32 = 5_000;
 /// The duration of the measurement of single changes.
 const CHANGES: Duration = Duration::from_secs(3);
 
@@ -130,7 +130,7 @@ async fn measure(args: &State, pods: u32) -> Result<Vec<Cell>, CliError> {
 }
 
 /// Runs a client, and returns the latencies of its requests.
-async fn ask(client: Client, mode: Mode, channel: &Channel) -> Result<Latencies, CliError> {
+pub(super) async fn ask(client: Client, mode: Mode, channel: &Channel) -> Result<Latencies, CliError> {
     let done = client.run(mode, channel.clone()).await;
     done.refused.map_or(Ok(done.latencies), |why| Err(refused(&why)))
 }

@@ -15,6 +15,7 @@ mod conflicts;
 pub mod daemon;
 mod deletion;
 pub mod deployments;
+pub mod differences;
 mod fault_objects;
 pub mod globals;
 pub mod helmignore;

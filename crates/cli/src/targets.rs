@@ -278,7 +278,8 @@ pub(crate) async fn find_pod_name(client: &Client, namespace: &str, text: &str) 
 
 /// All of these pods in their order, at least one.
 pub(crate) async fn find_pods(client: &Client, namespace: &str, target: &PodTarget) -> Result<Vec<v1::Pod>, CliError> {
-    let get = |name: &str| v1::GetRequest { namespace: namespace.to_owned(), name: name.to_owned(), stale: false };
+    let get =
+        |name: &str| v1::GetRequest { namespace: namespace.to_owned(), name: name.to_owned(), stale: false, at: None };
     let (what, selector) = match target {
         PodTarget::Pod(name) => {
             let reply = read!(client, PodsClient.get(get(name)))?;

@@ -231,9 +231,9 @@ async fn read(verb: &Verb, address: &ClusterAddress, globals: &Globals) -> Resul
     let given_namespace = globals.namespace.as_deref();
     let namespace = globals.namespace();
     match verb {
-        Verb::Get(args) => commands::get::run(&view(args.at)?, args, namespace).await,
-        Verb::Describe(args) => commands::describe::run(&view(args.at)?, address, args, namespace).await,
-        Verb::Why(args) => commands::why::run(&view(args.at)?, args, given_namespace).await,
+        Verb::Get(args) => commands::get::run(&view(args.at).await?, args, namespace).await,
+        Verb::Describe(args) => commands::describe::run(&view(args.at).await?, address, args, namespace).await,
+        Verb::Why(args) => commands::why::run(&view(args.at).await?, args, given_namespace).await,
         Verb::Events(args) => commands::events::run(address, past, args, given_namespace).await,
         other => unreachable!("invariant: {other:?} cannot read the past"),
     }

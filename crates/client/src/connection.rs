@@ -55,6 +55,8 @@ pub struct Client {
     inner: Arc<Inner>,
     /// How long a call tries to get an answer.
     pub(crate) answer_ms: u64,
+    /// The moment that it reads; `None` for the present.
+    pub(crate) past: Option<messages::v1::FindMomentReply>,
 }
 
 #[derive(Debug)]
@@ -226,7 +228,7 @@ impl Client {
             health,
             revision: RecentRevision::default(),
         });
-        Ok(Self { inner, answer_ms: LASTING_ANSWER_MS_MAX })
+        Ok(Self { inner, answer_ms: LASTING_ANSWER_MS_MAX, past: None })
     }
 
     /// The same connections, with another time for which each call tries to get an answer.
@@ -235,6 +237,7 @@ impl Client {
         Self {
             inner: Arc::clone(&self.inner),
             answer_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).into(),
+            past: self.past,
         }
     }
 
@@ -309,7 +312,7 @@ impl Client {
             health: None,
             revision: RecentRevision::default(),
         };
-        Self { inner: Arc::new(inner), answer_ms: ANSWER_MS_MAX }
+        Self { inner: Arc::new(inner), answer_ms: ANSWER_MS_MAX, past: None }
     }
 
     /// Opens another connection to the server at this address, `host:port`, with the token of this client.
@@ -340,7 +343,25 @@ impl Client {
         F: Future<Output = Result<Response<T>, Status>> + Send,
         T: Send,
     {
-        self.read_within(self.answer_ms, call).await
+        match self.past {
+            None => self.read_within(self.answer_ms, call).await,
+            Some(_) => Box::pin(self.read_past(call)).await,
+        }
+    }
+
+    /// Calls a method that reads the past. A server that has been away lacks a part of it, so then the others are asked, too.
+    pub(crate) async fn read_past<T, F>(&self, mut call: impl FnMut(Channel) -> F + Send) -> Result<T, Error>
+    where
+        F: Future<Output = Result<Response<T>, Status>> + Send,
+        T: Send,
+    {
+        for _ in 1..self.servers()?.len() {
+            match self.read_within(self.answer_ms, &mut call).await {
+                Err(error) if error.reason() == reason::COMPACTED => self.prefer_next(),
+                answer => return answer,
+            }
+        }
+        self.read_within(self.answer_ms, &mut call).await
     }
 
     /// Calls a method that only reads, and gives up after this time.
@@ -379,6 +400,9 @@ impl Client {
         F: Future<Output = Result<Response<T>, Status>> + Send,
         T: Send,
     {
+        if self.past.is_some() {
+            return Err(Error::Past);
+        }
         self.call(self.servers()?, call, within_ms, true).await.map_err(|unanswered| match unanswered {
             Unanswered::NotDone(status) => Error::NotDone(status),
             Unanswered::Status(status) if is_worth_another_try(&status) => {

@@ -69,6 +69,9 @@ pub enum Error {
     /// Objects of this kind are removed by the cluster alone.
     #[error("a {} cannot be deleted", .0.word())]
     NotDeletable(Resource),
+    /// A client of [the past](crate::Client::at) was asked for a change or a watch.
+    #[error("the past can be neither changed nor watched")]
+    Past,
     /// Events are listed, and not asked for by name.
     #[error("an event cannot be requested by name")]
     EventName,

@@ -107,11 +107,16 @@ fn page_boxed<'a>(
             stale: false,
             limit: PAGE,
             continue_token,
+            at: client.at_field(),
         };
         macro_rules! all {
             ($client:ident.$method:ident) => {{
                 let reply = read!(client, $client.$method(request))?;
-                (reply.revision, reply.items.into_iter().map(Object::from).collect(), reply.continue_token)
+                (
+                    client.check_moment(reply.revision)?,
+                    reply.items.into_iter().map(Object::from).collect(),
+                    reply.continue_token,
+                )
             }};
         }
         Ok(match resource {
@@ -156,11 +161,16 @@ fn get_boxed<'a>(
     name: &'a str,
 ) -> BoxFuture<'a, Result<(u64, Object), Error>> {
     Box::pin(async move {
-        let request = v1::GetRequest { namespace: namespace.to_owned(), name: name.to_owned(), stale: false };
+        let request = v1::GetRequest {
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+            stale: false,
+            at: client.at_field(),
+        };
         macro_rules! one {
             ($client:ident.$method:ident) => {{
                 let reply = read!(client, $client.$method(request)).map_err(|error| about(error, resource, name))?;
-                (reply.revision, Object::from(reply.object.ok_or(Error::NoObject)?))
+                (client.check_moment(reply.revision)?, Object::from(reply.object.ok_or(Error::NoObject)?))
             }};
         }
         Ok(match resource {

@@ -90,7 +90,12 @@ impl Set {
 
     /// How far the rollout is.
     pub async fn rollout_status(&self) -> Result<v1::RolloutStatusReply, Error> {
-        let request = v1::GetRequest { namespace: self.namespace.clone(), name: self.name.clone(), stale: false };
+        let request = v1::GetRequest {
+            namespace: self.namespace.clone(),
+            name: self.name.clone(),
+            stale: false,
+            at: self.client.at_field(),
+        };
         read!(self.client, StatefulSetsClient.rollout_status(request))
     }
 

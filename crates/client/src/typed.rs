@@ -95,6 +95,8 @@ impl Client {
     /// As [`Client::read`].
     pub async fn why<T: Typed>(&self, namespace: &str, name: &str) -> Result<v1::WhyReply, Error> {
         let (kind, namespace, name) = (T::KIND.kind.to_owned(), namespace.to_owned(), name.to_owned());
-        read!(self, HistoryClient.why(v1::WhyRequest { kind, namespace, name, stale: false }))
+        let request = v1::WhyRequest { kind, namespace, name, stale: false, at: self.at_field() };
+        let reply = read!(self, HistoryClient.why(request))?;
+        self.check_moment(reply.revision).and(Ok(reply))
     }
 }

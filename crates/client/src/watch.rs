@@ -15,7 +15,7 @@ pub fn whole_history() -> v1::WatchRequest {
     v1::WatchRequest { from_oldest: true, until_now: true, ..v1::WatchRequest::default() }
 }
 
-/// All events of a watch that ends at the present ([`v1::WatchRequest::until_now`]).
+/// All events of a watch that ends at the present ([`v1::WatchRequest::until_now`]). For a client of the past, those up to its moment.
 ///
 /// # Errors
 /// As [`Watch::next`].
@@ -25,10 +25,16 @@ pub async fn past_events(client: &Client, request: v1::WatchRequest) -> Result<V
 
 fn past_events_boxed(client: &Client, request: v1::WatchRequest) -> BoxFuture<'_, Result<Vec<v1::Event>, Error>> {
     Box::pin(async move {
-        let mut watch = Watch::start(client, request).await?;
+        let (mut present, mut is_first) = (client.clone(), request.from_oldest);
+        let last = present.past.take().map_or(u64::MAX, |past| past.revision);
+        let mut watch = Watch::start(&present, request).await?;
         let mut events = Vec::new();
         while let Some(reply) = watch.next().await? {
-            events.extend(reply.events);
+            if std::mem::take(&mut is_first) && last < reply.revision {
+                let text = format!("the events up to revision {} are no longer listed", reply.revision);
+                return Err(Error::Status(tonic::Status::out_of_range(text)));
+            }
+            events.extend(reply.events.into_iter().filter(|event| event.revision <= last));
         }
         Ok(events)
     })
@@ -49,6 +55,9 @@ impl Watch {
     /// # Errors
     /// As [`Client::read`]; a status with the code `OUT_OF_RANGE` if events after `since_revision` are not kept any more.
     pub async fn start(client: &Client, mut request: v1::WatchRequest) -> Result<Self, Error> {
+        if client.past.is_some() {
+            return Err(Error::Past);
+        }
         if client.is_lasting() && request.since_revision.is_none() && !request.from_oldest {
             // Without a revision, the watch could not go on if it breaks before its first reply.
             request.since_revision = Some(crate::objects::status(client, false, client.answer_ms).await?.revision);

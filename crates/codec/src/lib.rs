@@ -20,7 +20,7 @@ use domain::spec::Template;
 use domain::{EventLevel, State};
 pub use entry::{EntryWriter, decode_entry};
 pub use history::{decode_history, encode_history};
-pub use state::{decode_state, decode_state_within, encode_in_pieces};
+pub use state::{decode_revision_and_time, decode_state, decode_state_within, encode_in_pieces};
 use std::convert::Infallible;
 pub use wire::{Decoder, Encoder};
 

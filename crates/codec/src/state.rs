@@ -218,6 +218,22 @@ fn decode_snapshot(mut input: Decoder<'_>, known: EventLevel) -> Result<State, C
     State::decode_fields(&mut input)
 }
 
+/// Decodes only the revision and the time of a snapshot.
+///
+/// # Errors
+/// If the bytes are not a snapshot.
+pub fn decode_revision_and_time(snapshot: &[u8]) -> Result<(domain::id::Revision, u64), CodecError> {
+    let (mut input, mut revision, mut at_ms) = (Decoder::new(snapshot), None, None);
+    while let Some((number, wire)) = input.key()? {
+        match number {
+            1 => Field::read_field(&mut revision, wire, &mut input)?,
+            2 => Field::read_field(&mut at_ms, wire, &mut input)?,
+            _ => input.skip(number, wire)?,
+        }
+    }
+    Ok((Field::finish(revision)?, Field::finish(at_ms)?))
+}
+
 /// Reads only the level and its version, because the rest may have unknown fields.
 fn check_level(mut input: Decoder<'_>, known: EventLevel) -> Result<(), CodecError> {
     let (mut level, mut version) = (None, None);

@@ -5,6 +5,7 @@
 //! durability promise of the protocol depends on this one rule, so no other part of this crate has to wait.
 
 mod buffer;
+mod committed;
 mod error;
 mod incoming;
 mod interface;
@@ -21,6 +22,7 @@ mod succession;
 pub mod testing;
 mod wire;
 
+pub use committed::{EntriesAfter, RecordStart, record_start};
 pub use error::{ConsensusError, RecordError};
 pub use interface::{Config, ELECTION_TICKS, HEARTBEAT_TICKS, Input, Output};
 pub use members::{ChangeRefused, MemberChange, Members};

@@ -45,6 +45,14 @@ pub(crate) struct Store {
     entries: VecDeque<Entry>,
 }
 
+/// The payload that was proposed with an entry.
+pub(crate) fn payload_of(entry: &Entry) -> Bytes {
+    match entry.get_entry_type() {
+        EntryType::EntryNormal => entry.data.clone(),
+        EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => entry.context.clone(),
+    }
+}
+
 impl Store {
     pub(crate) fn new(hard_state: HardState, snapshot: SnapshotMeta, entries: VecDeque<Entry>) -> Self {
         let (base_index, base_term) = (snapshot.index, snapshot.term);
@@ -75,11 +83,7 @@ impl Store {
     /// The payloads of the entries after the snapshot up to this index, without the empty ones that start a term.
     pub(crate) fn payloads_up_to(&self, index: u64) -> Vec<Bytes> {
         let wanted = self.entries.iter().take_while(|entry| entry.index <= index);
-        let payloads = wanted.map(|entry| match entry.get_entry_type() {
-            EntryType::EntryNormal => entry.data.clone(),
-            EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => entry.context.clone(),
-        });
-        payloads.filter(|payload| !payload.is_empty()).collect()
+        wanted.map(payload_of).filter(|payload| !payload.is_empty()).collect()
     }
 
     pub(crate) fn snapshot_meta(&self) -> &SnapshotMeta {

@@ -14,6 +14,7 @@ mod budget;
 pub mod change;
 pub mod command;
 pub mod config;
+pub mod consequences;
 mod continuation;
 pub mod cron;
 pub mod csi;

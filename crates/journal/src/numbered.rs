@@ -50,6 +50,11 @@ impl<D: Disk> NumberedFiles<D> {
         Ok(files)
     }
 
+    /// The files in a directory that somebody else writes.
+    pub(crate) const fn for_reading(disk: D, kind: Kind) -> Self {
+        Self { disk, kind }
+    }
+
     /// Removes the files whose writing did not end.
     pub(crate) fn remove_unfinished(&mut self) -> Result<(), FileError> {
         let prefix = self.kind.prefix;

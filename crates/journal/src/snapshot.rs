@@ -51,6 +51,11 @@ impl<D: Disk> SnapshotStore<D> {
         Ok(Self { files: NumberedFiles::open(disk, SNAPSHOT)? })
     }
 
+    /// The snapshots in a directory that somebody else writes.
+    pub const fn for_reading(disk: D) -> Self {
+        Self { files: NumberedFiles::for_reading(disk, SNAPSHOT) }
+    }
+
     /// Keeps a snapshot and removes all but the newest [`SNAPSHOTS_KEPT`]. It is durable when this returns; an error
     /// is final.
     pub fn save(&mut self, index: u64, term: u64, bytes: &[u8]) -> Result<(), FileError> {

@@ -18,6 +18,7 @@
 //! * With `holdfast patch` or a kustomization, changing the type of `updateStrategy` also removes the fields of the old
 //!   type. A `holdfast patch` that removes `replicas` from a set leaves the number unchanged.
 
+pub mod changes;
 mod columns;
 mod custom;
 mod daemon_set;
@@ -36,6 +37,7 @@ mod posted;
 mod resize;
 mod resource;
 pub mod rights;
+pub mod secrets;
 mod similar_pods;
 mod spelling;
 mod stored_kinds;

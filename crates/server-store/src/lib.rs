@@ -9,6 +9,7 @@ mod data_dir;
 mod founders;
 mod log;
 mod owner;
+pub mod past;
 mod stopped;
 
 use control_core::{Recovered, SnapshotBytes};

@@ -37,6 +37,8 @@ use api::internal::relay_server::RelayServer;
 use domain::{AppliedBatch, Names};
 use futures_util::future::LocalBoxFuture;
 use monitoring::listen;
+use server_store::DataDir;
+use server_store::past::Past;
 use std::future::Future;
 use std::sync::Arc;
 use tokio::net::TcpListener;
@@ -172,7 +174,8 @@ async fn answer(
     let relay = RelayServer::new(agents.clone()).max_decoding_message_size(agents::MESSAGE_BYTES_MAX);
     let agents = AgentsServer::new(agents).max_decoding_message_size(agents::MESSAGE_BYTES_MAX);
     let monitor = Monitor::new(config, core.clone(), channels.clone());
-    let api = Api::new(Arc::clone(config), forward.clone(), channels, tunnels);
+    let past = Past::in_directory(DataDir(&config.data_dir));
+    let api = Api::new(Arc::clone(config), forward.clone(), channels, tunnels, past);
     let kube = Kube::new(api.registry().clone(), guard.clone(), api.tunnels().clone());
     let handing_out = api.registry().clone().run();
     let joining = JoiningServer::new(JoiningService::new(api.clone(), guard.clone()));

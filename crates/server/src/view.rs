@@ -14,6 +14,7 @@ use access::Caller;
 use control_core::watch::Ring;
 use domain::{AppliedBatch, State};
 use futures_util::future::BoxFuture;
+use server_store::past::Past;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -22,11 +23,12 @@ use tokio_stream::StreamExt as _;
 use tonic::service::Routes;
 use tonic::transport::Server;
 
-/// Answers the calls of one connection. `batches` are those that led to the state, as far as they are known.
+/// Answers the calls of one connection. `batches` are those that led from `origin` to the state.
 ///
 /// # Errors
 /// If the connection fails.
 pub fn show(
+    origin: State,
     state: Arc<State>,
     batches: Vec<Arc<AppliedBatch>>,
     connection: DuplexStream,
@@ -34,7 +36,7 @@ pub fn show(
     Box::pin(async move {
         let (core, mut waiting) = Core::new(Latest { state: Arc::clone(&state), ..Latest::default() }, Vec::new());
         *core.ring() = Ring::of(batches, state.revision, usize::MAX);
-        let (api, guard) = detached(&core);
+        let (api, guard) = detached(&core, origin);
         let answering = async {
             while let Some(message) = waiting.recv().await {
                 // Every other message is dropped, and its call fails.
@@ -55,13 +57,13 @@ pub fn show(
     })
 }
 
-/// The services of a server that has a core, and no other servers.
-pub(crate) fn detached(core: &Core) -> (Api, Guard) {
+/// The services of a server that has a core, and no other servers. Its ring begins at `origin`.
+pub(crate) fn detached(core: &Core, origin: State) -> (Api, Guard) {
     let nowhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let config = Arc::new(ServerConfig::new(0, nowhere, "/".into(), BTreeMap::new(), core.state().cluster.as_str()));
     let guard = Guard::new(&config, None, core.clone());
     let channels = Channels::new(Addresses::new(&config), OwnTokens::new(0, core.clone(), guard.clone()));
     let forward = Forward::new(0, core.clone(), channels.clone());
     let tunnels = Tunnels::new(0, core.clone(), channels.clone(), 0);
-    (Api::new(config, forward, channels, tunnels), guard)
+    (Api::new(config, forward, channels, tunnels, Past::without_files(origin)), guard)
 }

@@ -9,6 +9,7 @@ pub mod objects;
 pub mod recovery;
 mod rivals;
 pub mod runs;
+pub mod secrets;
 pub mod server;
 pub mod source;
 pub mod spans;

@@ -42,6 +42,18 @@ impl FromStr for Moment {
     }
 }
 
+impl Moment {
+    /// Its time, if it is one that does not depend on a scenario. `end_ms` is the present, or the end of a run.
+    pub const fn time(self, end_ms: u64) -> Option<u64> {
+        match self {
+            Self::Time(at_ms) => Some(at_ms),
+            Self::OfDay(ms) => Some(end_ms.saturating_sub((end_ms % DAY_MS + DAY_MS - ms) % DAY_MS)),
+            Self::BeforeEnd(ms) => Some(end_ms.saturating_sub(ms)),
+            Self::Revision(_) | Self::AfterBeginning(_) => None,
+        }
+    }
+}
+
 /// Two moments; one that is left out is the beginning or the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Range {
@@ -91,10 +103,8 @@ impl Trace {
                 let at_ms = self.facts.commits[..count].last().copied();
                 return Ok(at_ms.map_or(self.beginning(), |at_ms| Position { count, at_ms }));
             }
-            Moment::Time(at_ms) => at_ms,
-            Moment::OfDay(ms) => end.at_ms.saturating_sub((end.at_ms % DAY_MS + DAY_MS - ms) % DAY_MS),
             Moment::AfterBeginning(ms) => self.facts.began_ms.saturating_add(ms),
-            Moment::BeforeEnd(ms) => end.at_ms.saturating_sub(ms),
+            Moment::Time(_) | Moment::OfDay(_) | Moment::BeforeEnd(_) => moment.time(end.at_ms).ok_or_else(outside)?,
         };
         if at_ms < self.beginning().at_ms || end.at_ms < at_ms {
             return Err(outside());

@@ -102,16 +102,21 @@ impl fmt::Display for FieldChange {
     }
 }
 
-/// The fields that differ, in the order of their paths.
+/// The fields that differ, in the order of their paths. Long values are replaced.
 pub fn changed_fields(before: &Value, after: &Value) -> Vec<FieldChange> {
+    let shorten =
+        |text: &str| if text.len() > VALUE_BYTES_MAX { format!("({} bytes)", text.len()) } else { text.to_owned() };
+    whole_changed_fields(before, after).iter().map(|change| change.map_values(shorten)).collect()
+}
+
+/// The same with whole values.
+pub fn whole_changed_fields(before: &Value, after: &Value) -> Vec<FieldChange> {
     let [before, after] = [before, after].map(fields_of);
     let text = |value: &&Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let change = |path: &String| {
         let [before, after] = [&before, &after].map(|fields| fields.get(path).map(text));
         let is_long = after.as_ref().is_some_and(|text| text.len() > VALUE_BYTES_MAX);
-        FieldChange { path: path.clone(), before, after, is_long }.map_values(|text| {
-            if text.len() > VALUE_BYTES_MAX { format!("({} bytes)", text.len()) } else { text.to_owned() }
-        })
+        FieldChange { path: path.clone(), before, after, is_long }
     };
     let paths: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     paths.into_iter().filter(|path| before.get(*path) != after.get(*path)).map(change).collect()

@@ -83,6 +83,9 @@ def heal():
     hold(NODE)
     shows("#summary", "Faults: 1.")
     shows("#events", "PodHeld")
+    click('#events li[data-heading*="is held"]')
+    shows("#difference[open] #fields", "status.conditions[")
+    click("#difference button")
     shows("#faults", "by the page")
     go_back_to("the time before the cut", f"{CARD} .pod.ready")
     assert is_absent(f"{CARD} button"), "the past has no buttons"

@@ -30,6 +30,7 @@ pub fn events_to_wire(
             at_ms: batch.at_ms,
             actor: actor.to_owned(),
             caller: batch.called_by(index).to_owned(),
+            request_id: batch.request.as_ref().map(ToString::to_string).unwrap_or_default(),
             uid: subjects.get(index).copied().flatten().map(|uid| uid_text(cluster, uid)).unwrap_or_default(),
             ..event_to_wire(revision, event)
         };

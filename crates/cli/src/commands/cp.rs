@@ -158,7 +158,8 @@ async fn open(
     start: v1::CopyStart,
 ) -> Result<(mpsc::Sender<v1::CopyRequest>, Streaming<v1::CopyReply>), CliError> {
     // This finds a server that answers, which then gets the copy.
-    let request = v1::GetRequest { namespace: start.namespace.clone(), name: start.name.clone(), stale: false };
+    let request =
+        v1::GetRequest { namespace: start.namespace.clone(), name: start.name.clone(), stale: false, at: None };
     read!(client, PodsClient.get(request))?;
     let (requests, stream) = mpsc::channel(PIECES_MAX);
     // The channel is empty, so the first message fits.

@@ -93,10 +93,14 @@ fn text(object: &AnyObject) -> Result<String, CliError> {
     Ok(manifest::to_yaml(&value)?)
 }
 
-/// The differences between two texts as a unified diff. Its time and memory grow with the texts, not with their product.
 fn unified(name: &str, old: &str, new: &str) -> String {
+    format!("--- LIVE/{name}\n+++ MERGED/{name}\n{}", hunks(old, new))
+}
+
+/// The differences between two texts, as in a unified diff. Its time and memory grow with the texts, not with their product.
+pub(crate) fn hunks(old: &str, new: &str) -> String {
     let (old, new): (Vec<&str>, Vec<&str>) = (old.lines().collect(), new.lines().collect());
-    let mut text = format!("--- LIVE/{name}\n+++ MERGED/{name}\n");
+    let mut text = String::new();
     let deadline = Some(Instant::now() + SEARCH_TIME);
     for hunk in group_diff_ops(capture_diff_slices_deadline(Algorithm::Myers, &old, &new, deadline), CONTEXT) {
         let (Some(first), Some(last)) = (hunk.first(), hunk.last()) else { continue };

@@ -1,21 +1,25 @@
 //! `events`: shows the event log.
 
+mod printer;
+mod source;
+
 use std::path::PathBuf;
 
-use api::{manifest, v1};
+use api::v1;
 use clap::Args;
-use client::{ClusterAddress, Watch, whole_history};
+use client::{ClusterAddress, whole_history};
 use console::error::CliError;
 use console::print;
 use regex_lite::Regex;
 use trace::moment::{Moment, Range};
 
+use self::printer::Printer;
+use self::source::Source;
 use crate::kinds::built_in_rows;
 use crate::object_events::ObjectEvents;
 use crate::output::Output;
-use crate::output::columns::events_table;
 use crate::past;
-use crate::past::view::{At, View};
+use crate::past::view::{At, View, for_servers};
 use crate::targets::Targets;
 
 #[derive(Debug, Args)]
@@ -32,6 +36,13 @@ pub struct Events {
     /// Print only the events that this caller asked for, such as token/anna, node/n1 or user/1000.
     #[arg(long, value_name = "CALLER")]
     by: Option<String>,
+    /// Print only the events of the request with this id, which -o wide shows. If it changed a set, add the later events
+    /// of that set, its pods, their claims and their volumes, up to the set's next change.
+    #[arg(long, value_name = "ID", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    request: Option<String>,
+    /// Print every field that an event has changed, below the event. In JSON and YAML, add them as `changes`.
+    #[arg(long)]
+    diff: bool,
     /// Print only the events between two moments, as --at takes them: +14s..+17s, 300..327.
     #[arg(long, value_name = "FROM..TO", allow_hyphen_values = true, conflicts_with_all = ["since", "watch"])]
     pub(crate) between: Option<Range>,
@@ -62,17 +73,29 @@ fn parse_kind(word: &str) -> Result<String, String> {
 
 impl Events {
     /// The server to ask, the revision after which events are wanted, and the last one.
-    fn open(&self, address: &ClusterAddress, past: Option<&PathBuf>) -> Result<(View, Option<u64>, u64), CliError> {
+    async fn open(
+        &self,
+        address: &ClusterAddress,
+        past: Option<&PathBuf>,
+    ) -> Result<(View, Option<u64>, u64), CliError> {
         let revision = |moment: Option<Moment>| {
             moment.map(|moment| if let Moment::Revision(number) = moment { Ok(number) } else { Err(()) }).transpose()
         };
         let Some(range) = self.between else {
-            return Ok((View::open(address, past, At { at: None })?, self.since, u64::MAX));
+            return Ok((View::open(address, past, At { at: None }).await?, self.since, u64::MAX));
         };
-        if let (ClusterAddress::Servers(_), None, Ok(from), Ok(to)) =
-            (address, past, revision(range.from), revision(range.to))
-        {
-            return Ok((View::present(address), from, to.unwrap_or(u64::MAX)));
+        if let (ClusterAddress::Servers(_), None) = (address, past) {
+            let view = View::present(address);
+            let mut revisions = [None; 2];
+            for (moment, found) in [range.from, range.to].into_iter().zip(&mut revisions) {
+                *found = match moment.map(for_servers).transpose()? {
+                    Some(client::Moment::Revision(revision)) => Some(revision),
+                    Some(time) => view.client.at(time).await?.moment().map(|last| last.revision),
+                    None => None,
+                };
+            }
+            let (from, to) = (revisions[0], revisions[1].unwrap_or(u64::MAX));
+            return if from <= Some(to) { Ok((view, from, to)) } else { Err(trace::Error::ReversedRange.into()) };
         }
         let trace = past::read(&past::directory(past, address)?)?;
         let (from, to) = trace.find_range(range)?;
@@ -82,11 +105,13 @@ impl Events {
 
     fn wants(&self, event: &v1::Event) -> bool {
         let has_type = match self.types.as_slice() {
-            [] if self.about.is_some() || self.by.is_some() => !event.is_note(),
+            [] if self.about.is_some() || self.by.is_some() || self.request.is_some() => !event.is_note(),
             [] => !event.is_routine(),
             patterns => patterns.iter().any(|pattern| pattern.is_match(&event.r#type)),
         };
-        has_type && self.left_out.iter().all(|kind| *kind != event.kind)
+        has_type
+            && self.by.as_ref().is_none_or(|by| *by == event.caller)
+            && self.left_out.iter().all(|kind| *kind != event.kind)
     }
 }
 
@@ -97,7 +122,7 @@ pub(crate) async fn run(
     args: &Events,
     namespace: Option<&str>,
 ) -> Result<(), CliError> {
-    let (view, since, upto) = args.open(address, past)?;
+    let (view, since, upto) = args.open(address, past).await?;
     let client = view.client_for(args.watch)?;
     let mut request = whole_history();
     request.from_oldest = since.is_none();
@@ -123,26 +148,24 @@ pub(crate) async fn run(
         check_caller(by)?;
         request.caller.clone_from(by);
     }
-    let mut watch = Watch::start(client, request).await?;
-    let mut is_first = true;
-    let mut widths = Vec::new();
+    let mut source = Source::open(client, request, args.request.as_deref(), upto).await?;
+    let mut printer = Printer::new(client, args.output, args.diff);
     let mut pending = Vec::new();
-    let mut is_beginning = since.is_none() && !view.is_past;
-    while let Some(reply) = watch.next().await? {
-        if std::mem::take(&mut is_beginning) && reply.revision != 0 {
-            print::note(format!("events up to revision {} are no longer available", reply.revision));
+    let mut is_beginning = since.is_none() && !view.is_past && args.request.is_none();
+    while let Some((revision, events)) = source.next().await? {
+        if std::mem::take(&mut is_beginning) && revision != 0 {
+            print::note(format!("events up to revision {revision} are no longer available"));
         }
-        let events = reply.events.into_iter().filter(|event| own.as_ref().is_none_or(|own| own.selects(event)));
+        let events = events.into_iter().filter(|event| own.as_ref().is_none_or(|own| own.selects(event)));
         pending.extend(events.filter(|event| !event.derived && event.revision <= upto && args.wants(event)));
         if args.watch {
-            show_events(&pending, args.output, &mut widths, &mut is_first)?;
-            pending.clear();
+            printer.print(std::mem::take(&mut pending)).await?;
         }
         if print::is_closed() {
             return Ok(());
         }
     }
-    show_events(&pending, args.output, &mut widths, &mut is_first)
+    printer.print(pending).await
 }
 
 /// The kinds of callers that events name.
@@ -157,36 +180,6 @@ fn check_caller(by: &str) -> Result<(), CliError> {
             CALLERS.join(", ")
         ))),
     }
-}
-
-fn show_events(
-    events: &[v1::Event],
-    output: Option<Output>,
-    widths: &mut Vec<usize>,
-    is_first: &mut bool,
-) -> Result<(), CliError> {
-    if events.is_empty() {
-        return Ok(());
-    }
-    match output {
-        Some(Output::Json) => {
-            for event in events {
-                print::line(serde_json::to_string(event)?);
-            }
-        }
-        Some(Output::Yaml) => {
-            for event in events {
-                print::data(format!("---\n{}", manifest::to_yaml(event)?).as_bytes());
-            }
-        }
-        _ => {
-            let table = events_table(events, output == Some(Output::Wide));
-            *widths = table.widths(widths);
-            print::data(table.render(widths, *is_first).as_bytes());
-        }
-    }
-    *is_first = false;
-    Ok(())
 }
 
 #[cfg(test)]

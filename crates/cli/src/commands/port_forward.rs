@@ -106,7 +106,8 @@ impl PodPort {
     async fn find_server(&self, client: &Client) -> Result<(), CliError> {
         let mut answered_at = self.answered_at.lock().await;
         if answered_at.is_none_or(|at| ANSWER_AGE_MAX <= at.elapsed()) {
-            let request = v1::GetRequest { namespace: self.namespace.clone(), name: self.pod.clone(), stale: false };
+            let request =
+                v1::GetRequest { namespace: self.namespace.clone(), name: self.pod.clone(), stale: false, at: None };
             *answered_at = None;
             read!(client, PodsClient.get(request))?;
             *answered_at = Some(Instant::now());
@@ -123,7 +124,8 @@ pub(crate) async fn run(client: Client, args: &PortForward, namespace: &str) -> 
     let pod = targets::find_pod(&client, namespace, &target).await?;
     let service = match &target {
         PodTarget::Service(name) => {
-            let request = v1::GetRequest { namespace: namespace.to_owned(), name: name.clone(), stale: false };
+            let request =
+                v1::GetRequest { namespace: namespace.to_owned(), name: name.clone(), stale: false, at: None };
             read!(client, ServicesClient.get(request))?.object.and_then(|service| service.spec)
         }
         PodTarget::Pod(_) | PodTarget::Set(_) | PodTarget::Workload { .. } => None,

@@ -51,7 +51,8 @@ impl<'a> Waiting<'a> {
         // The time counts from the end of the last pull.
         let (mut counted_from, mut pulls, mut shown) = (began, Pulls::default(), BTreeSet::new());
         loop {
-            let request = v1::GetRequest { namespace: namespace.to_owned(), name: name.to_owned(), stale: false };
+            let request =
+                v1::GetRequest { namespace: namespace.to_owned(), name: name.to_owned(), stale: false, at: None };
             let rollout = read!(self.client, StatefulSetsClient.rollout_status(request))?;
             let uid = rollout.object.and_then(|set| set.metadata).unwrap_or_default().uid;
             for pod in self.pods().await? {

@@ -164,7 +164,7 @@ async fn status(
     let deadline = within_ms.map(|ms| Instant::now() + Duration::from_millis(ms));
     let mut shown = String::new();
     loop {
-        let request = v1::GetRequest { namespace: namespace.to_owned(), name: name.clone(), stale: false };
+        let request = v1::GetRequest { namespace: namespace.to_owned(), name: name.clone(), stale: false, at: None };
         let reply = read!(client, StatefulSetsClient.rollout_status(request))?;
         if reply.message != shown {
             print::line(&reply.message);
@@ -189,7 +189,7 @@ fn request(name: String, namespace: &str, request_id: Option<&String>) -> Result
 
 async fn history(client: &Client, target: &[String], namespace: &str, revision: Option<i64>) -> Result<(), CliError> {
     let name = Targets::parse_set(target)?;
-    let request = v1::GetRequest { namespace: namespace.to_owned(), name: name.clone(), stale: false };
+    let request = v1::GetRequest { namespace: namespace.to_owned(), name: name.clone(), stale: false, at: None };
     let revisions = read!(client, StatefulSetsClient.rollout_history(request))?.items;
     let Some(wanted) = revision.filter(|number| *number != 0) else {
         print::line(format!("statefulset.apps/{name}"));

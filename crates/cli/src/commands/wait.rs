@@ -209,7 +209,7 @@ async fn wait_until_met(
 /// Whether a pod that does not exist will be created again, because its set still wants it. The servers explain only those.
 async fn is_owed(client: &Client, namespace: &str, name: &str) -> Result<bool, CliError> {
     let (kind, namespace, name) = (Resource::Pod.kind().to_owned(), namespace.to_owned(), name.to_owned());
-    match read!(client, HistoryClient.why(v1::WhyRequest { kind, namespace, name, stale: false })) {
+    match read!(client, HistoryClient.why(v1::WhyRequest { kind, namespace, name, stale: false, at: None })) {
         Ok(_) => Ok(true),
         Err(error) if error.is_not_found() => Ok(false),
         Err(error) => Err(error.into()),

@@ -42,8 +42,14 @@ pub(crate) async fn run(view: &View, args: &Why, namespace: Option<&str>) -> Res
 /// Lists what is wrong in the cluster. If anything is, the result is an error without a message, for the exit code.
 async fn list_problems(view: &View, namespace: &str) -> Result<(), CliError> {
     let client = &view.client;
-    let request = v1::ListProblemsRequest { namespace: namespace.to_owned(), limit: PROBLEMS_MAX, stale: false };
+    let request = v1::ListProblemsRequest {
+        namespace: namespace.to_owned(),
+        limit: PROBLEMS_MAX,
+        stale: false,
+        at: client.at_field(),
+    };
     let reply = read!(client, HistoryClient.list_problems(request))?;
+    client.check_moment(reply.revision)?;
     print::warnings(&reply.warnings);
     // The log does not say which servers answered.
     let members = match view.is_past {
@@ -128,10 +134,12 @@ pub fn ask<'a>(
             namespace: if kind.is_namespaced() { namespace.to_owned() } else { String::new() },
             name: name.to_owned(),
             stale: false,
+            at: client.at_field(),
         };
         match read!(client, HistoryClient.why(request)) {
             Err(error) if error.is_not_found() => Ok(None),
-            reply => Ok(Some(reply?)),
+            Err(error) => Err(error.into()),
+            Ok(reply) => Ok(client.check_moment(reply.revision).and(Ok(Some(reply)))?),
         }
     })
 }

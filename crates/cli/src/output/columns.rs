@@ -151,7 +151,7 @@ pub(crate) fn events_table(events: &[v1::Event], is_wide: bool) -> Table {
     let mut header = vec!["REVISION", "AGE", "EVENT", "OBJECT", "MESSAGE"];
     if is_wide {
         header.splice(2..2, ["TIME", "BY"]);
-        header.push("CALLER");
+        header.extend(["CALLER", "REQUEST"]);
     }
     let mut table = Table::new(header);
     let now_ms = duration::shown_ms();
@@ -170,7 +170,7 @@ pub(crate) fn events_table(events: &[v1::Event], is_wide: bool) -> Table {
         ];
         if is_wide {
             cells.splice(2..2, [api::time::format_ms(event.at_ms), event.actor.clone()]);
-            cells.push(event.caller.clone());
+            cells.extend([event.caller.clone(), event.request_id.clone()]);
         }
         table.row(cells);
     }

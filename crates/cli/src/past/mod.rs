@@ -1,7 +1,6 @@
 //! Lets verbs read the past of a local cluster or of a kept run.
 
-pub(crate) mod secrets;
-pub(crate) mod view;
+pub mod view;
 
 use std::path::{Path, PathBuf};
 
@@ -16,7 +15,7 @@ pub fn directory(past: Option<&PathBuf>, address: &ClusterAddress) -> Result<Pat
         (Some(run), _) => Ok(runs::find(run)?),
         (None, ClusterAddress::Directory(dir)) => Ok(dir.clone()),
         (None, ClusterAddress::Servers(_)) => Err(CliError::usage(
-            "the past is read from files: expected a data directory in --cluster or --run, not servers",
+            "this reads the files of a cluster: expected a data directory in --cluster or --run, not servers",
         )),
     }
 }

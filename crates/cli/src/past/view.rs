@@ -1,7 +1,9 @@
-//! Lets the verbs that read work on a moment of the past: a server within this process shows the state of that moment.
+//! Lets the verbs that read work on a moment of the past. Servers that are named by their addresses are asked for it. For a directory,
+//! a server within this process shows the state of that moment.
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Args;
 use client::{Client, ClusterAddress};
@@ -21,16 +23,16 @@ const BUFFER_BYTES: usize = 64 << 10;
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct At {
-    /// Show an earlier state of a local cluster: at a log revision (327), after the beginning of its last scenario
-    /// (+10s), before now (-30s), or at a time in UTC (02:21:06). Without a cluster, show the last kept run.
+    /// Show an earlier state: at a log revision (327), before now (-30s), at a time in UTC (02:21:06), or after the
+    /// beginning of a local cluster's last scenario (+10s). Without a cluster, show the last kept run.
     #[arg(long, value_name = "MOMENT", allow_hyphen_values = true)]
     pub(crate) at: Option<Moment>,
 }
 
 /// The present or a moment of the past.
 #[derive(Debug)]
-pub(crate) struct View {
-    pub(crate) client: Client,
+pub struct View {
+    pub client: Client,
     pub(crate) is_past: bool,
 }
 
@@ -40,15 +42,27 @@ impl View {
     }
 
     /// The view that `--run` and `--at` ask for.
-    pub(crate) fn open(address: &ClusterAddress, past: Option<&PathBuf>, At { at }: At) -> Result<Self, CliError> {
+    pub(crate) async fn open(
+        address: &ClusterAddress,
+        past: Option<&PathBuf>,
+        At { at }: At,
+    ) -> Result<Self, CliError> {
         if past.is_none() && at.is_none() {
             return Ok(Self::present(address));
+        }
+        if let (ClusterAddress::Servers(_), None, Some(moment)) = (address, past, at) {
+            let client = Client::new(address).at(for_servers(moment)?).await?;
+            duration::show_past(
+                moment.time(duration::wall_ms()).or(client.moment().map(|last| last.at_ms)).unwrap_or_default(),
+            );
+            return Ok(Self { client, is_past: true });
         }
         let trace = super::read(&super::directory(past, address)?)?;
         Self::of(&trace, at.map_or(Ok(trace.end()), |moment| trace.find(moment))?)
     }
 
-    pub(crate) fn of(trace: &Trace, position: Position) -> Result<Self, CliError> {
+    /// The view of a place in a trace.
+    pub fn of(trace: &Trace, position: Position) -> Result<Self, CliError> {
         let (mut state, mut batches) = (State::clone(&trace.log.start), Vec::new());
         let mut since_ms = position.at_ms;
         for (at_ms, batch) in trace.batches().take(position.count) {
@@ -56,11 +70,11 @@ impl View {
             batches.push(Arc::new(AppliedBatch::new((**batch).clone(), &state, 0)));
             since_ms = at_ms;
         }
-        super::secrets::hide_values(&mut state);
+        resources::secrets::hide_in_state(&mut state);
         duration::show_past(state.at_ms + position.at_ms.saturating_sub(since_ms));
         let (near, far) = tokio::io::duplex(BUFFER_BYTES);
         // If it fails, so do the calls.
-        tokio::spawn(server::view::show(Arc::new(state), batches, far));
+        tokio::spawn(server::view::show(State::clone(&trace.log.start), Arc::new(state), batches, far));
         let channel = Endpoint::from_static("http://past").connect_with_connector_lazy(Once(Some(near)));
         Ok(Self { client: Client::through(channel, NAME)?, is_past: true })
     }
@@ -72,6 +86,17 @@ impl View {
         }
         Ok(&self.client)
     }
+}
+
+/// A moment as servers take it.
+pub(crate) fn for_servers(moment: Moment) -> Result<client::Moment, CliError> {
+    if let Moment::Revision(revision) = moment {
+        return Ok(revision.into());
+    }
+    let time = moment.time(duration::wall_ms()).map(|at_ms| UNIX_EPOCH + Duration::from_millis(at_ms));
+    time.map(Into::into).ok_or_else(|| {
+        CliError::usage("servers know no scenarios: expected a revision, a time, or a data directory in --cluster")
+    })
 }
 
 /// A connector that has one connection.

@@ -73,9 +73,10 @@ async fn read_one(
         name: name.to_owned(),
         stale: false,
         with_table,
+        at: client.at_field(),
     };
     let reply = read!(client, ObjectsClient.get(request))?;
-    Ok((reply.revision, DynamicObject::from_wire(reply.object, &reply.columns.into())?))
+    Ok((client.check_moment(reply.revision)?, DynamicObject::from_wire(reply.object, &reply.columns.into())?))
 }
 
 /// The selected objects, and the revision of the first page: a watch from there misses no change.
@@ -118,6 +119,7 @@ impl<'a> Pages<'a> {
             limit: PAGE,
             continue_token: String::new(),
             with_table: with_cells,
+            at: client.at_field(),
         };
         Self { client, request: Some(request) }
     }
@@ -134,6 +136,6 @@ impl<'a> Pages<'a> {
         let objects = items.into_iter().map(|item| DynamicObject::from_wire(Some(item), &columns));
         let objects = objects.collect::<Result<_, _>>()?;
         self.request = (!continue_token.is_empty()).then_some(v1::ListObjectsRequest { continue_token, ..request });
-        Ok(Some((revision, objects)))
+        Ok(Some((self.client.check_moment(revision)?, objects)))
     }
 }

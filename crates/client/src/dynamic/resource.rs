@@ -19,7 +19,7 @@ impl ApiResource {
     /// # Errors
     /// As [`Client::read`].
     pub async fn all(client: &Client) -> Result<Vec<Self>, Error> {
-        match read!(client, ObjectsClient.list_kinds(v1::ListKindsRequest::default())) {
+        match read!(client, ObjectsClient.list_kinds(v1::ListKindsRequest { at: client.at_field() })) {
             Ok(reply) => Ok(reply.items.into_iter().map(|kind| Self(Arc::new(kind))).collect()),
             Err(error) if error.reason() == reason::SERVERS_OUTDATED => Ok(Vec::new()),
             Err(error) => Err(error),

@@ -54,6 +54,9 @@ impl Watch {
         options: &ListOptions,
         since: Option<u64>,
     ) -> Result<Self, Error> {
+        if client.past.is_some() {
+            return Err(Error::Past);
+        }
         let since = match since {
             Some(revision) => revision,
             // Without a revision, the watch could not go on if it breaks before its first reply.

@@ -170,9 +170,9 @@ impl Outcome {
         let trace = run.trace();
         let facts = &trace.facts;
         let of_secrets = Secrets::of(values.hidden.iter().map(|value| value.bytes.as_slice()));
-        let secrets = Secrets::with_config_values(&values, &secrets::config_values(&trace, scenario));
+        let secrets = secrets::with_config_values(&values, &secrets::config_values(&trace, scenario));
         let mut judgement =
-            judge(scenario, run, checked).map_texts(|one| secrets.hide_in(one), |text| secrets.hide(text));
+            judge(scenario, run, checked).map_texts(|one| secrets::hide_in(&secrets, one), |text| secrets.hide(text));
         let steps = steps(run, &trace, scenario, &secrets);
         let activity = writes::of(&trace, &of_secrets);
         let endings = endings::of(&trace, &secrets);
@@ -337,7 +337,7 @@ fn steps(run: &Run, trace: &Trace, scenario: &Scenario, secrets: &Secrets) -> Ve
         planned.extend(step.when.iter().map(|asked| format!("when: {}", secrets.hide(&asked.text))));
         Some(Step {
             line: step.place.line,
-            command: secrets.command(step),
+            command: secrets::command_line(secrets, step),
             planned: if planned.is_empty() { "next".to_owned() } else { planned.join(", ") },
             at_ms: relative(trace, done.at_ms),
             took_ms: done.took_ms,

@@ -1,16 +1,20 @@
 //! Watches, events, and the explanations of `why`.
 
-use super::{Api, context};
+use super::stream::Replies;
+use super::{Api, changes, context, differences};
 use crate::engine::forward::deadline;
-use crate::registry::{WatchFilter, WatchOptions, key_of, parse_selector};
+use crate::registry::{WatchFilter, WatchOptions, When, key_of, parse_selector};
 use api::ApiError;
 use api::convert::{problem_to_wire, why_to_wire};
 use api::kinds::Kinds;
-use api::v1::{ListProblemsReply, ListProblemsRequest, WatchReply, WatchRequest, WhyReply, WhyRequest, history_server};
+use api::v1::{
+    self, ListProblemsReply, ListProblemsRequest, WatchReply, WatchRequest, WhyReply, WhyRequest, history_server,
+};
 use api::watched::SELECTOR_BYTES_MAX;
 use domain::id::{Key, NodeName, Revision};
 use domain::{ObjectKind, State, StoredKind};
 use resources::Resource;
+use server_store::past::{Past, Position, Target};
 use std::collections::BTreeSet;
 use std::pin::Pin;
 use tokio::task::spawn_blocking;
@@ -27,9 +31,9 @@ const DEFINITION: ObjectKind = ObjectKind::Stored(StoredKind::CustomResourceDefi
 
 impl History {
     /// The kinds of the cluster. Only a name with a group, such as `Widget.example.com`, needs the custom ones.
-    async fn kinds(&self, names: &[String], until: Instant) -> Result<Vec<ObjectKind>, Status> {
+    async fn kinds(&self, names: &[String], past: Option<Target>, until: Instant) -> Result<Vec<ObjectKind>, Status> {
         if names.iter().any(|name| name.contains('.')) {
-            return Ok(self.0.read(false, until).await?.kinds().collect());
+            return Ok(self.0.registry.state(When { stale: false, past }, until).await?.kinds().collect());
         }
         Ok(ObjectKind::ALL.to_vec())
     }
@@ -37,12 +41,17 @@ impl History {
 
 impl history_server::History for History {
     type WatchStream = Pin<Box<dyn Stream<Item = Result<WatchReply, Status>> + Send>>;
+    type WatchChangesStream = Replies<v1::WatchChangesReply>;
 
     async fn watch(&self, request: Request<WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
         let context = context(&request);
         let request = request.into_inner();
         let options = WatchOptions {
-            filter: filter_of(&request, self.0.registry.kinds(), &self.kinds(&request.kinds, context.deadline).await?)?,
+            filter: filter_of(
+                &request,
+                self.0.registry.kinds(),
+                &self.kinds(&request.kinds, None, context.deadline).await?,
+            )?,
             since: request.since_revision.map(Revision),
             from_oldest: request.from_oldest,
             until_now: request.until_now,
@@ -51,10 +60,34 @@ impl history_server::History for History {
         Ok(Response::new(Box::pin(replies.map(|reply| reply.map_err(Status::from)))))
     }
 
+    async fn watch_changes(
+        &self,
+        request: Request<v1::WatchChangesRequest>,
+    ) -> Result<Response<Self::WatchChangesStream>, Status> {
+        Ok(Response::new(changes::start(&self.0.registry, context(&request), request.into_inner()).await?))
+    }
+
+    async fn diff(&self, request: Request<v1::DiffRequest>) -> Result<Response<v1::DiffReply>, Status> {
+        Ok(Response::new(differences::find(&self.0.registry, context(&request), request.into_inner()).await?))
+    }
+
+    async fn find_moment(
+        &self,
+        request: Request<v1::FindMomentRequest>,
+    ) -> Result<Response<v1::FindMomentReply>, Status> {
+        let (registry, when) = (&self.0.registry, When::new(false, request.get_ref().at)?);
+        let Position { revision, at_ms } = match when.past {
+            Some(_) => Position::of(&*registry.state(when, deadline(&request)).await?),
+            None => registry.past().read(Past::oldest).await?,
+        };
+        Ok(Response::new(v1::FindMomentReply { revision: revision.0, at_ms }))
+    }
+
     async fn why(&self, request: Request<WhyRequest>) -> Result<Response<WhyReply>, Status> {
         let context = context(&request);
         let request = request.into_inner();
-        let mut explained = self.kinds(std::slice::from_ref(&request.kind), context.deadline).await?;
+        let when = When::new(request.stale, request.at)?;
+        let mut explained = self.kinds(std::slice::from_ref(&request.kind), when.past, context.deadline).await?;
         explained.retain(|kind| ![ObjectKind::Cluster, ObjectKind::Server, ObjectKind::Token].contains(kind));
         let kind = kind_of("kind", &request.kind, &explained)?;
         let key = key_of(&request.namespace, &request.name)?;
@@ -63,7 +96,7 @@ impl history_server::History for History {
         let read = if matches!(kind, ObjectKind::Stored(StoredKind::Custom(_))) { DEFINITION } else { kind };
         let resource = Resource::all().iter().find(|resource| resource.kind == Some(read));
         let row = &resource.expect("invariant: the kind is that of a resource").row;
-        let state = self.0.registry.read(&context, row, request.stale).await?;
+        let state = self.0.registry.read(&context, row, when).await?;
         let explanation = domain::explain(&state, kind, &key)
             .ok_or_else(|| ApiError::not_found(&kind.as_str().to_lowercase(), key.name.as_str()))?;
         let mut reply = why_to_wire(&explanation, state.revision);
@@ -76,7 +109,7 @@ impl history_server::History for History {
         request: Request<ListProblemsRequest>,
     ) -> Result<Response<ListProblemsReply>, Status> {
         let (until, request) = (deadline(&request), request.into_inner());
-        let state = self.0.read(request.stale, until).await?;
+        let state = self.0.registry.state(When::new(request.stale, request.at)?, until).await?;
         let revision = state.revision.0;
         // It looks at every object, which takes long in a large cluster: other calls need this thread meanwhile.
         let namespace = request.namespace;
@@ -115,7 +148,7 @@ fn filter_of(request: &WatchRequest, table: &Kinds, all: &[ObjectKind]) -> Resul
 }
 
 /// The kind that a field names, which must be one of `accepted`.
-fn kind_of(field: &str, name: &str, accepted: &[ObjectKind]) -> Result<ObjectKind, ApiError> {
+pub(super) fn kind_of(field: &str, name: &str, accepted: &[ObjectKind]) -> Result<ObjectKind, ApiError> {
     accepted.iter().copied().find(|kind| kind.as_str() == name).ok_or_else(|| {
         let names: Vec<_> = accepted.iter().map(|kind| kind.as_str()).collect();
         ApiError::invalid(field, &format!("must be one of {}, and is {name:?}", names.join(", ")))

@@ -3,9 +3,11 @@
 #[cfg(test)]
 mod allocations;
 mod backups;
+mod changes;
 mod cluster;
 mod commit;
 mod configs;
+mod differences;
 mod digests;
 mod disruptions;
 mod dynamic;
@@ -43,6 +45,7 @@ use api::v1;
 use digests::Digests;
 use domain::id::{Name, Revision};
 use domain::{Command, State};
+use server_store::past::Past;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -70,9 +73,15 @@ pub(crate) struct Api {
 }
 
 impl Api {
-    pub(crate) fn new(config: Arc<ServerConfig>, forward: Forward, channels: Channels, tunnels: Tunnels) -> Self {
+    pub(crate) fn new(
+        config: Arc<ServerConfig>,
+        forward: Forward,
+        channels: Channels,
+        tunnels: Tunnels,
+        past: Past,
+    ) -> Self {
         let commit_room = Arc::new(Semaphore::new(COMMIT_BYTES_MAX));
-        let registry = Registry::new(forward.clone(), tunnels.clone(), config.local_images.clone());
+        let registry = Registry::new(forward.clone(), tunnels.clone(), past, config.local_images.clone());
         Self { config, forward, channels, tunnels, registry, digests: Digests::default(), commit_room }
     }
 

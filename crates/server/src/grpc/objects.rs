@@ -1,7 +1,7 @@
 //! Adapts the calls that all kinds have to the registry: decodes their requests, and encodes their replies.
 
 use super::{Api, context};
-use crate::registry::{Change, Found, ListOptions, Outcome, Page, key_of};
+use crate::registry::{Change, Found, ListOptions, Outcome, Page, When, key_of};
 use api::ApiError;
 use api::convert::record_to_wire;
 use api::kinds::ApiResource;
@@ -84,8 +84,8 @@ change_replies! {
 impl Api {
     /// Finds the object that a request names.
     pub(super) async fn find(&self, kind: &ApiResource, request: &Request<GetRequest>) -> Result<Found, ApiError> {
-        let GetRequest { namespace, name, stale } = request.get_ref();
-        self.registry.get(&context(request), kind, &key_of(namespace, name)?, *stale).await
+        let GetRequest { namespace, name, stale, at } = request.get_ref();
+        self.registry.get(&context(request), kind, &key_of(namespace, name)?, When::new(*stale, *at)?).await
     }
 
     pub(super) async fn get<R: ObjectReply>(&self, request: Request<GetRequest>) -> Result<Response<R>, Status> {
@@ -94,8 +94,9 @@ impl Api {
     }
 
     pub(super) async fn list<R: ListReply>(&self, request: Request<ListRequest>) -> Result<Response<R>, Status> {
-        let ListRequest { namespace, label_selector, stale, limit, continue_token } = request.get_ref();
-        let options = ListOptions { namespace, label_selector, stale: *stale, limit: *limit as usize, continue_token };
+        let ListRequest { namespace, label_selector, stale, limit, continue_token, at } = request.get_ref();
+        let when = When::new(*stale, *at)?;
+        let options = ListOptions { namespace, label_selector, when, limit: *limit as usize, continue_token };
         let kind = self.kind_of::<R::Object>();
         let Page { revision, items, continue_token } =
             self.registry.list(&context(&request), kind, &options, record_to_wire, Object::encoded_len).await?;

@@ -2,6 +2,7 @@
 
 use super::objects::{applied, deleted};
 use super::{Api, context, requests};
+use crate::registry::When;
 use api::convert::namespace_of;
 use api::kinds::SERVICE;
 use api::v1;
@@ -18,7 +19,7 @@ impl v1::services_server::Services for Services {
         if let Some(given) = request.get_ref().object.as_ref().filter(|given| has_selector(given))
             && let Some(metadata) = &given.metadata
         {
-            let state = Box::pin(self.0.registry.read(&context(&request), &SERVICE, false)).await?;
+            let state = Box::pin(self.0.registry.read(&context(&request), &SERVICE, When::default())).await?;
             warnings =
                 resources::replaced_by_selector(&state, &Key::new(namespace_of(&metadata.namespace), &metadata.name));
         }

@@ -82,6 +82,9 @@ impl v1::storage_server::Storage for Storage {
     }
 
     async fn get_claim_usage(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::ClaimUsageReply>, Status> {
+        if request.get_ref().at.is_some() {
+            return Err(ApiError::invalid("at", "must be absent, because the usage of the past is not recorded").into());
+        }
         let Found { state, record } = self.0.find(&CLAIM, &request).await?;
         Ok(Response::new(usage(&self.0, &state, &record.key, deadline(&request)).await?))
     }

@@ -5,7 +5,7 @@ use super::Api;
 use crate::agents::containers::Container;
 use crate::agents::tunnels::{FRAMES_MAX, Piece, Tunnel};
 use crate::grpc::library_errors;
-use crate::registry::{Context, key_of};
+use crate::registry::{Context, When, key_of};
 use api::ApiError;
 use api::internal::TunnelFrame;
 use api::internal::tunnel_frame::Frame;
@@ -32,7 +32,7 @@ pub(super) async fn find(
     context: &Context,
 ) -> Result<Container, ApiError> {
     let key = key_of(namespace, name)?;
-    let state = api.registry.get(context, &api::kinds::POD, &key, false).await?.state;
+    let state = api.registry.get(context, &api::kinds::POD, &key, When::default()).await?.state;
     Container::find(&api.tunnels, &state, &key, container)
 }
 

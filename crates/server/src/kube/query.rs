@@ -113,6 +113,7 @@ mod tests {
                 Ok(At::NotOlderThan(revision) | At::Exactly(revision)) => {
                     prop_assert_eq!(query.text("resourceVersion").parse(), Ok(revision.0));
                 }
+                Ok(At::Past(_)) => prop_assert!(false, "only gRPC reads the past"),
                 Err(_) => prop_assert!(text.parse::<u64>().is_err()),
             }
         }

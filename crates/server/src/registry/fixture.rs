@@ -35,7 +35,7 @@ pub(crate) fn start() -> (Api, Guard) {
     let mut state = State::default();
     state.event_level = EventLevel::NEWEST;
     let (core, mut waiting) = Core::new(Latest { state: Arc::new(state), ..Latest::default() }, Vec::new());
-    let (api, guard) = crate::view::detached(&core);
+    let (api, guard) = crate::view::detached(&core, State::clone(&core.state()));
     tokio::spawn(api.registry().clone().run());
     tokio::spawn(async move {
         while let Some(message) = waiting.recv().await {

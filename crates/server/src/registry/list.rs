@@ -1,7 +1,7 @@
 //! Lists: selects objects by namespace and labels, and returns them page by page.
 
 use super::authorize::authorize;
-use super::{Context, Registry, records};
+use super::{Context, Registry, When, records};
 use crate::engine::long_work::make_room;
 use api::kinds::{ApiResource, Scope, Verb};
 use api::selector::Selector;
@@ -31,8 +31,7 @@ pub(crate) struct ListOptions<'a> {
     pub(crate) limit: usize,
     /// The token of the previous page.
     pub(crate) continue_token: &'a str,
-    /// Whether the state of this server is read without asking the leader.
-    pub(crate) stale: bool,
+    pub(crate) when: When,
 }
 
 /// Part of a list.
@@ -57,7 +56,7 @@ impl Registry {
         authorize(&context.caller, Verb::List, kind)?;
         let selector = parse_selector(options.label_selector, SELECTOR_BYTES_MAX)?;
         let after = parse_token(options.continue_token)?;
-        let state = self.forward.read(options.stale, context.deadline).await?;
+        let state = self.state(options.when, context.deadline).await?;
 
         let namespace = if kind.scope == Scope::Namespaced { options.namespace } else { "" };
         let continued = after.map(|after| Key::new(after.namespace, after.name)).unwrap_or_default();

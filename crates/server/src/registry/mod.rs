@@ -19,6 +19,7 @@ mod delete;
 pub(crate) mod fixture;
 mod list;
 mod notices;
+mod past;
 mod patch;
 mod records;
 mod relatives;
@@ -49,6 +50,7 @@ use domain::id::Key;
 use domain::record::Record;
 use resources::Definitions;
 use resources::webhooks::Webhooks;
+use server_store::past::Past;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
@@ -61,6 +63,7 @@ pub(crate) use authorize::check_role;
 pub(crate) use change::{Change, Committed, Outcome, WriteOptions};
 pub(crate) use delete::DeleteOptions;
 pub(crate) use list::{ListOptions, Page, parse_selector};
+pub(crate) use past::{PastReader, When};
 pub use template_warnings::LocalImages;
 pub(crate) use versions::{At, Follower, Snapshot, Update};
 pub(crate) use watch::WatchOptions;
@@ -88,6 +91,7 @@ pub(crate) struct Registry {
     webhooks: Arc<Webhooks>,
     forward: Forward,
     watchers: Watchers,
+    past: PastReader,
     turns: Turns,
     notices: notices::Cache,
     /// The way to the webhooks that are pods.
@@ -108,7 +112,13 @@ pub(crate) struct Found {
 }
 
 impl Registry {
-    pub(crate) fn new(forward: Forward, tunnels: Tunnels, local_images: Option<Arc<dyn LocalImages>>) -> Self {
+    pub(crate) fn new(
+        forward: Forward,
+        tunnels: Tunnels,
+        past: Past,
+        local_images: Option<Arc<dyn LocalImages>>,
+    ) -> Self {
+        let past = PastReader::new(forward.core().clone(), past);
         let watchers = Watchers::new(forward.core().clone());
         Self {
             kinds: Arc::new(Kinds::built_in().clone()),
@@ -116,6 +126,7 @@ impl Registry {
             webhooks: Arc::default(),
             forward,
             watchers,
+            past,
             turns: Turns::default(),
             notices: notices::Cache::default(),
             tunnels,
@@ -169,28 +180,23 @@ impl Registry {
         self.watchers.run().await;
     }
 
-    /// One object. If `stale`, it is read from the state that this server has, without asking the leader.
+    /// One object.
     pub(crate) async fn get(
         &self,
         context: &Context,
         kind: &ApiResource,
         key: &Key,
-        stale: bool,
+        when: When,
     ) -> Result<Found, ApiError> {
-        let state = self.read(context, kind, stale).await?;
+        let state = self.read(context, kind, when).await?;
         let record = find(&state, kind, key)?;
         Ok(Found { state, record })
     }
 
     /// The state, for a caller that may get objects of this kind.
-    pub(crate) async fn read(
-        &self,
-        context: &Context,
-        kind: &ApiResource,
-        stale: bool,
-    ) -> Result<Arc<State>, ApiError> {
+    pub(crate) async fn read(&self, context: &Context, kind: &ApiResource, when: When) -> Result<Arc<State>, ApiError> {
         authorize(&context.caller, Verb::Get, kind)?;
-        self.forward.read(stale, context.deadline).await
+        self.state(when, context.deadline).await
     }
 }
 

@@ -45,7 +45,7 @@ async fn list(registry: &Registry, kind: &ApiResource, options: &ListOptions<'_>
 }
 
 async fn get(registry: &Registry, kind: &ApiResource, key: &Key) -> Result<Object, ApiError> {
-    let Found { state, record } = registry.get(&context(Role::Admin), kind, key, false).await?;
+    let Found { state, record } = registry.get(&context(Role::Admin), kind, key, When::default()).await?;
     Ok(api::convert::record_to_wire(&state, &record))
 }
 
@@ -202,7 +202,7 @@ async fn verbs_are_refused_unless_the_kind_has_them_and_the_role_allows_them() {
     let kind = secret.resource();
     let options = ListOptions::default();
     let mut refusals = vec![
-        registry.get(&viewer, kind, &key(&secret), false).await.unwrap_err(),
+        registry.get(&viewer, kind, &key(&secret), When::default()).await.unwrap_err(),
         registry.list(&viewer, kind, &options, api::convert::record_to_wire, Object::encoded_len).await.unwrap_err(),
         registry.watch(&viewer, watch_of(kind)).await.unwrap_err(),
         registry.execute(&viewer, label(&secret).unwrap()).await.unwrap_err(),

@@ -2,7 +2,7 @@
 //! server.
 
 use super::notices::{self, Notices};
-use super::{Context, Registry, check_not_withdrawn, check_role};
+use super::{Context, Registry, When, check_not_withdrawn, check_role};
 use crate::engine::changes::Subscription;
 use crate::engine::core::Core;
 use crate::engine::long_work::make_room;
@@ -37,6 +37,18 @@ pub(crate) enum At {
     NotOlderThan(Revision),
     /// This very one.
     Exactly(Revision),
+    /// One that is rebuilt from the log, without the values of its Secrets.
+    Past(When),
+}
+
+impl From<When> for At {
+    fn from(when: When) -> Self {
+        match when {
+            When { past: Some(_), .. } => Self::Past(when),
+            When { stale: true, .. } => Self::Any,
+            When { stale: false, .. } => Self::Present,
+        }
+    }
 }
 
 /// The objects of a resource at one revision.
@@ -102,6 +114,7 @@ impl Registry {
         let state = match at {
             At::Present => self.forward.read(false, context.deadline).await?,
             At::Any => core.state(),
+            At::Past(when) => self.state(when, context.deadline).await?,
             At::NotOlderThan(revision) | At::Exactly(revision) => {
                 let reached = tokio::time::timeout(CATCH_UP_MAX, core.state_at(revision)).await;
                 reached.map_err(|_| {
@@ -157,7 +170,9 @@ impl Registry {
         if resource.derived == Some(Store::Log) {
             let state = self.state_for(context, Verb::Get, resource, at).await?;
             let written = resource.row.store.find(&state, key).map(Item::Record);
-            return Ok((state.revision, written.or_else(|| make_room(|| notices::find(self.forward.core(), key)))));
+            let is_there = |item: &Item| !matches!(at, At::Past(_)) || item.version() <= state.revision;
+            let derived = || make_room(|| notices::find(self.forward.core(), key)).filter(is_there);
+            return Ok((state.revision, written.or_else(derived)));
         }
         if resource.derived.is_some() {
             let snapshot = self.snapshot(context, Verb::Get, resource, at).await?;

@@ -109,7 +109,8 @@ async fn check(object: Object) -> Result<(), ApiError> {
     let (registry, kind) = (fixture::registry(), object.resource());
     let key = key_of(object.namespace(), object.name())?;
     write(&registry, object, &[]).await?;
-    let Found { state, record } = registry.get(&context(Role::Admin), kind, &key, false).await.unwrap();
+    let Found { state, record } =
+        registry.get(&context(Role::Admin), kind, &key, super::When::default()).await.unwrap();
     let stored = api::convert::record_to_wire(&state, &record);
     let text = manifest::to_yaml(&stored).unwrap();
     let read = manifest::parse("stored.yaml", &text).unwrap_or_else(|errors| panic!("{errors:?}\n{text}")).remove(0);

@@ -1,5 +1,6 @@
 //! The integration tests of the simulator. They are one program, so that the crate is linked once.
 
+mod changes;
 mod directories;
 mod hunt;
 mod mutants;

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The batches of a run, each with the state after it.
-fn log(seed: u64) -> Vec<(Arc<Batch>, State)> {
+pub(crate) fn log(seed: u64) -> Vec<(Arc<Batch>, State)> {
     let (mut log, mut state) = (Vec::new(), State::default());
     let ended = sim::run(&sim::generate::scenario(seed), &mut |fact: &Fact| {
         if let What::Applied { batch, .. } = &fact.what

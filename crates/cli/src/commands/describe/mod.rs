@@ -12,12 +12,12 @@ use client::{Client, ClusterAddress, Resource, objects, past_events, whole_histo
 use console::duration;
 use console::error::CliError;
 use console::print::{self, NONE, section};
+use resources::secrets::HIDDEN;
 
 use crate::any_object::{self, AnyObject, Pages};
 use crate::kinds::Kind;
 use crate::object_events::ObjectEvents;
 use crate::output::columns;
-use crate::past::secrets::HIDDEN;
 use crate::past::view::{At, View};
 use crate::targets::Targets;
 

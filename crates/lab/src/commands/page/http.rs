@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cli::commands::fault::{Injector, draw_seed};
+use cli::differences::{Difference, Differences};
 use client::Client;
 use console::error::CliError;
 use faults::FaultLine;
@@ -41,6 +42,8 @@ pub(super) struct Site {
     pub(super) host: SocketAddr,
     pub(super) key: String,
     pub(super) film: Film,
+    /// It reads the cluster, or the kept run.
+    pub(super) client: Client,
     /// `None` for the page of a kept run.
     pub(super) subject: Option<Subject>,
 }
@@ -113,6 +116,10 @@ impl Site {
                 let takes_faults = self.subject.as_ref().and_then(Subject::dir).is_some();
                 ("application/json", format!(r#"{{"isLive":{is_live},"takesFaults":{takes_faults},{frame}}}"#))
             }
+            (&Method::GET, "difference") => match self.difference(request.uri().query()).await {
+                Ok(text) => (TEXT, text),
+                Err(error) => return (StatusCode::BAD_REQUEST, TEXT, error.message),
+            },
             (&Method::POST, "fault") => match self.inject(request.into_body()).await {
                 Ok(text) => (TEXT, text),
                 Err(error) => return (StatusCode::BAD_REQUEST, TEXT, error.message),
@@ -124,6 +131,13 @@ impl Site {
             _ => return (StatusCode::NOT_FOUND, TEXT, "not found\n".to_owned()),
         };
         (StatusCode::OK, kind, body)
+    }
+
+    /// The query is the revision of an event.
+    async fn difference(&self, query: Option<&str>) -> Result<String, CliError> {
+        let revision =
+            query.and_then(|query| query.parse().ok()).ok_or_else(|| CliError::usage("expected a revision"))?;
+        Ok(Differences::new(&self.client).of(&[revision]).await?.values().map(Difference::whole).collect())
     }
 
     /// The body is a command line that begins with `fault`.

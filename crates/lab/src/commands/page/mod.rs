@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use cli::past;
+use cli::past::{self, view::View};
 use client::ClusterAddress;
 use console::error::CliError;
 use console::{print, terminal};
@@ -33,21 +33,25 @@ pub struct Page {
 pub(crate) async fn run(address: &ClusterAddress, past: Option<&PathBuf>, args: &Page) -> Result<(), CliError> {
     let film = Film::default();
     let mut subject = None;
-    if let Some(past) = past {
-        frame::of_past(&past::read(past)?).into_iter().for_each(|frame| film.add(frame));
+    let client = if let Some(past) = past {
+        let trace = past::read(past)?;
+        frame::of_past(&trace).into_iter().for_each(|frame| film.add(frame));
+        View::of(&trace, trace.end())?.client
     } else {
-        match subject.insert(Subject::open(address).await?).dir().map(past::read) {
+        let subject = subject.insert(Subject::open(address).await?);
+        match subject.dir().map(past::read) {
             Some(Ok(trace)) => frame::of_past(&trace).into_iter().for_each(|frame| film.add(frame)),
             Some(Err(error)) => {
                 print::note(format!("warning: the page begins now, because the past cannot be read: {error}"))
             }
             None => {}
         }
-    }
+        subject.client.clone()
+    };
     let failed = |error| CliError::refused(format!("listening on port {} of 127.0.0.1: {error}", args.port));
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.map_err(failed)?;
     let host = listener.local_addr().map_err(failed)?;
-    let site = Arc::new(Site { host, key: client::new_request_id()?, film, subject });
+    let site = Arc::new(Site { host, key: client::new_request_id()?, film, client, subject });
     print::line(format!("http://{host}/{}/", site.key));
     print::note("open this address in a browser; Ctrl-C ends the page, and leaves the faults as they are");
     let following = async {

@@ -200,6 +200,22 @@ function faultRow(fault) {
     by && element('span', 'faint', `by ${by}`), button('end', `heal ${id}`));
 }
 
+function eventRow({ revision, type, object, message }) {
+  const made = element('li', '', element('span', 'faint', String(revision)), element('b', '', type), element('span', '', object),
+    element('span', 'message', message));
+  Object.assign(made, { tabIndex: 0, title: 'show what changed' });
+  Object.assign(made.dataset, { revision, heading: `${revision}: ${message}` });
+  return made;
+}
+
+async function showDifference({ revision, heading }) {
+  byId('change').textContent = heading;
+  byId('fields').textContent = 'waiting for the response…';
+  byId('difference').showModal();
+  const text = await fetch(`difference?${revision}`).then((response) => response.text(), (error) => `No response (${error.message})`);
+  if (byId('change').textContent === heading) byId('fields').textContent = text || 'No field of an object has changed.';
+}
+
 function summary(frame) {
   const podsIn = (state) => frame.pods.filter((pod) => trueState(frame, pod).state === state).length;
   return [
@@ -218,9 +234,7 @@ function draw(frame) {
     card(frame, name, name === leader ? `leader, term ${term}` : '', name === leader)));
   fill(byId('nodes'), nodeCards(frame));
   fill(byId('faults'), frame.faults.length > 0 ? frame.faults.map(faultRow) : [element('li', 'faint', 'none')]);
-  fill(byId('events'), frame.events.reverse().map(({ revision, type, object, message }) =>
-    element('li', '', element('span', 'faint', String(revision)), element('b', '', type), element('span', '', object),
-      element('span', 'message', message))));
+  fill(byId('events'), frame.events.reverse().map(eventRow));
   const twice = [...new Set(frame.formerCopies.map(shortName))];
   const notes = frame.absence ? [frame.absence] : [
     frame.problem,
@@ -285,6 +299,16 @@ function choose(number) {
 }
 
 document.addEventListener('click', ({ target }) => target.matches('button') && press(target.dataset));
+byId('events').addEventListener('click', ({ target }) => {
+  const row = target.closest('li');
+  if (row && getSelection().isCollapsed) showDifference(row.dataset);
+});
+byId('events').addEventListener('keydown', (event) => {
+  if (event.key !== 'Enter') return;
+  // The key would also press the button of the dialog.
+  event.preventDefault();
+  showDifference(event.target.dataset);
+});
 byId('answer').addEventListener('click', () => getSelection().isCollapsed && showAnswer('', ''));
 byId('slider').addEventListener('input', ({ target }) => choose(target.valueAsNumber));
 byId('now').addEventListener('click', () => choose(null));

@@ -158,6 +158,7 @@ async fn read_objects(client: &Client, shown: &mut Shown, revision: &mut Option<
             namespace: pod.namespace.clone(),
             name: pod.name.clone(),
             stale: true,
+            at: None,
         };
         match read!(client, HistoryClient.why(request)) {
             Ok(why) => pod.explain(&why),

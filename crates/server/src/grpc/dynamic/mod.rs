@@ -25,7 +25,7 @@ impl v1::objects_server::Objects for Objects {
     type WatchStream = Replies<v1::WatchObjectsReply>;
 
     async fn list_kinds(&self, request: Request<v1::ListKindsRequest>) -> Result<Response<v1::ListKindsReply>, Status> {
-        Ok(Response::new(read::kinds(&self.0.registry, &context(&request)).await?))
+        Ok(Response::new(read::kinds(&self.0.registry, &context(&request), request.get_ref()).await?))
     }
 
     async fn get(&self, request: Request<v1::GetObjectRequest>) -> Result<Response<v1::GetObjectReply>, Status> {
@@ -69,9 +69,11 @@ async fn resource_of(
     let custom = registry.custom(!verb.is_read_only(), context.deadline, |all, state| {
         make_room(|| all.of_kind(state, api_version, kind))
     });
-    custom
-        .await?
-        .ok_or_else(|| ApiError::invalid("kind", &format!("the cluster does not serve {kind:?} of {api_version:?}")))
+    custom.await?.ok_or_else(|| not_served(api_version, kind))
+}
+
+fn not_served(api_version: &str, kind: &str) -> ApiError {
+    ApiError::invalid("kind", &format!("the cluster does not serve {kind:?} of {api_version:?}"))
 }
 
 /// The key that a request names. The namespace of a kind without namespaces is ignored.

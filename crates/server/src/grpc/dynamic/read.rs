@@ -1,9 +1,9 @@
 //! The kinds, gets and lists.
 
 use super::render::Renderer;
-use super::{key_in, resource_of};
+use super::{key_in, not_served, resource_of};
 use crate::engine::long_work::make_room;
-use crate::registry::{At, Context, Registry, parse_selector};
+use crate::registry::{Context, Registry, When, parse_selector};
 use api::ApiError;
 use api::kinds::Verb;
 use api::v1;
@@ -18,10 +18,15 @@ const SELECTOR_BYTES_MAX: usize = 64 << 10;
 /// A page ends before it has more, unless it is one object: most gRPC clients take 4 MiB at once.
 const PAGE_BYTES_MAX: usize = 3 << 20;
 
-pub(super) async fn kinds(registry: &Registry, context: &Context) -> Result<v1::ListKindsReply, ApiError> {
+pub(super) async fn kinds(
+    registry: &Registry,
+    context: &Context,
+    request: &v1::ListKindsRequest,
+) -> Result<v1::ListKindsReply, ApiError> {
     // A cluster whose event level is too low serves no kind.
     let namespaces = Resource::find("v1", "namespaces").expect("invariant: namespaces are built in");
-    let state = registry.state_for(context, Verb::List, namespaces, At::Present).await?;
+    let when = When::new(false, request.at)?;
+    let state = registry.state_for(context, Verb::List, namespaces, when.into()).await?;
     let served = |Resource { row, kind, .. }: &Resource| v1::ServedKind {
         api_version: row.api_version.to_string(),
         kind: row.kind.to_string(),
@@ -30,9 +35,9 @@ pub(super) async fn kinds(registry: &Registry, context: &Context) -> Result<v1::
         namespaced: row.scope == api::kinds::Scope::Namespaced,
         verbs: Verb::ALL.iter().filter(|verb| supports(*kind, **verb)).map(ToString::to_string).collect(),
     };
-    Ok(v1::ListKindsReply {
-        items: make_room(|| registry.resources(&state)).iter().map(|resource| served(resource)).collect(),
-    })
+    let all =
+        || if when.past.is_some() { registry.past().definitions().all(&state) } else { registry.resources(&state) };
+    Ok(v1::ListKindsReply { items: make_room(all).iter().map(|resource| served(resource)).collect() })
 }
 
 /// Only the cluster deletes attachments, and derived objects cannot be changed.
@@ -45,9 +50,10 @@ pub(super) async fn get(
     context: &Context,
     request: &v1::GetObjectRequest,
 ) -> Result<v1::GetObjectReply, ApiError> {
-    let resource = &resource_of(registry, context, Verb::Get, (&request.api_version, &request.kind)).await?;
+    let when = When::new(request.stale, request.at)?;
+    let resource = &resource_at(registry, context, when, (&request.api_version, &request.kind)).await?;
     let key = key_in(resource, &request.namespace, &request.name)?;
-    let (revision, item) = registry.item(context, resource, &key, at(request.stale)).await?;
+    let (revision, item) = registry.item(context, resource, &key, when.into()).await?;
     let item = item.ok_or_else(|| ApiError::not_found(&resource.row.singular(), &request.name))?;
     let renderer = Renderer::new(registry, resource, request.with_table);
     let object = registry.build_response(|| renderer.object(&item, item.version())).await;
@@ -59,10 +65,11 @@ pub(super) async fn list(
     context: &Context,
     request: &v1::ListObjectsRequest,
 ) -> Result<v1::ListObjectsReply, ApiError> {
-    let resource = &resource_of(registry, context, Verb::List, (&request.api_version, &request.kind)).await?;
+    let when = When::new(request.stale, request.at)?;
+    let resource = &resource_at(registry, context, when, (&request.api_version, &request.kind)).await?;
     let filter = filter_of(resource, &request.namespace, &request.label_selector, &request.field_selector)?;
     let first = parse_token(&request.continue_token)?.max(Key::new(filter.namespace().unwrap_or_default(), ""));
-    let snapshot = registry.snapshot(context, Verb::List, resource, at(request.stale)).await?;
+    let snapshot = registry.snapshot(context, Verb::List, resource, when.into()).await?;
     let renderer = Renderer::new(registry, resource, request.with_table);
     let limit = if request.limit == 0 { usize::MAX } else { request.limit as usize };
     let build = || {
@@ -125,6 +132,17 @@ pub(super) fn filter_of(
     Filter::new(resource, namespace, labels, fields).map_err(|why| ApiError::invalid("fieldSelector", &why))
 }
 
-const fn at(stale: bool) -> At {
-    if stale { At::Any } else { At::Present }
+/// The resource that a request names. A custom one has the definition of that moment.
+async fn resource_at(
+    registry: &Registry,
+    context: &Context,
+    when: When,
+    (api_version, kind): (&str, &str),
+) -> Result<Arc<Resource>, ApiError> {
+    if when.past.is_none() || Resource::of_kind(api_version, kind).is_some() {
+        return resource_of(registry, context, Verb::Get, (api_version, kind)).await;
+    }
+    let state = registry.state(when, context.deadline).await?;
+    make_room(|| registry.past().definitions().of_kind(&state, api_version, kind))
+        .ok_or_else(|| not_served(api_version, kind))
 }

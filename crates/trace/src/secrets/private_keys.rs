@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 /// For `--public`, private keys outside of Secrets have this key.
-pub(crate) const PRIVATE_KEY: &str = "private-key";
+pub const PRIVATE_KEY: &str = "private-key";
 const BEGIN: &str = "-----BEGIN ";
 const DASHES: &str = "-----";
 /// The beginning of [`BEGIN`] in base64.
@@ -14,7 +14,7 @@ const LINE_CHARS_MIN: usize = 16;
 const LAST_LINE_CHARS_MIN: usize = 8;
 
 /// The lines of each private key in a text, and the keys that are in base64 as a whole.
-pub(crate) fn private_keys_in(text: &str) -> Vec<&str> {
+pub fn private_keys_in(text: &str) -> Vec<&str> {
     let mut found = Vec::new();
     for block in text.split(BEGIN).skip(1) {
         if let Some((label, rest)) = block.split_once(DASHES)

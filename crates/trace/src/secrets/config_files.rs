@@ -10,7 +10,7 @@ const LOGIN_SETTING: &str = "wsrep_sst_auth";
 
 /// The passwords in a file with such a name, or in the sections such as `[client]` of any other text. In a script, the word after
 /// `password =` could be any word of the scenario.
-pub(super) fn passwords_in_config(name: &str, text: &str) -> Vec<String> {
+pub fn passwords_in_config(name: &str, text: &str) -> Vec<String> {
     let is_config = ENDINGS.iter().any(|ending| name.ends_with(ending));
     let mut is_in_config = is_config;
     let mut found = Vec::new();

@@ -2,23 +2,23 @@
 
 use std::collections::BTreeMap;
 
+use crate::facts::Trace;
+use crate::kept::SecretValue;
 use domain::spec::Template;
 use domain::{Event, State};
 use serde_json::Value;
-use trace::facts::Trace;
-use trace::kept::SecretValue;
 
 use super::passwords::{
     is_literal_word, is_password_name, passwords_in, passwords_in_command, passwords_in_script, passwords_in_setting,
 };
 
 /// For `--public`, the passwords in commands have this key. That of a variable is its name.
-pub(super) const COMMAND_KEY: &str = "command";
+pub const COMMAND_KEY: &str = "command";
 /// This variable has `USER/PASSWORD`.
 const LOGIN_OF_NEO4J: &str = "NEO4J_AUTH";
 
 /// The passwords of all containers, probes and hooks within a document, at any depth, so also in a custom object.
-pub(super) fn passwords_in_document(document: &Value) -> Vec<SecretValue> {
+pub fn passwords_in_document(document: &Value) -> Vec<SecretValue> {
     let fields = match document {
         Value::Object(fields) => fields,
         Value::Array(items) => return items.iter().flat_map(passwords_in_document).collect(),
@@ -64,12 +64,12 @@ fn passwords_in_variable(name: &str, value: &str) -> Vec<String> {
 }
 
 /// The passwords of the pods and workloads of a state, which a chart or an operator may have made.
-pub(super) fn passwords_in_state(state: &State) -> Vec<SecretValue> {
+pub fn passwords_in_state(state: &State) -> Vec<SecretValue> {
     passwords_in_templates(templates_of(state))
 }
 
 /// The passwords of each version of each pod and workload.
-pub(super) fn passwords_in_log(trace: &Trace) -> Vec<SecretValue> {
+pub fn passwords_in_log(trace: &Trace) -> Vec<SecretValue> {
     let later = trace.events().filter_map(|(_, event)| match event {
         Event::SetCreated { spec, .. } | Event::SetUpdated { spec, .. } => Some(&*spec.template),
         Event::WorkloadApplied { spec, .. } => Some(&*spec.template),

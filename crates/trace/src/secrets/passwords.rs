@@ -24,7 +24,7 @@ const QUOTES: [char; 2] = ['"', '\''];
 /// The length of the SHA-256 of a password in a rule of Redis.
 const HASH_CHARS: usize = 64;
 
-pub(crate) fn is_password_name(name: &str) -> bool {
+pub fn is_password_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let joined = name.replace(['_', '-'], "");
     if CREDENTIAL_ENDINGS.iter().any(|ending| joined.ends_with(ending)) {
@@ -35,13 +35,13 @@ pub(crate) fn is_password_name(name: &str) -> bool {
 }
 
 /// Whether a template or a shell puts something else in the place of a text.
-pub(super) fn is_placeholder(text: &str) -> bool {
+pub fn is_placeholder(text: &str) -> bool {
     let is_variable = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'_');
     ["{{", "${", "$("].iter().any(|start| text.starts_with(start)) || text.strip_prefix('$').is_some_and(is_variable)
 }
 
 /// Each string and number of a document, with the names of the fields above it, joined by dots.
-pub(super) fn leaves(path: &str, document: &Value) -> Vec<(String, String)> {
+pub fn leaves(path: &str, document: &Value) -> Vec<(String, String)> {
     let of_field = |(name, field): (&String, &Value)| {
         // A list of variables has their names beside their values.
         let name = if name == "value" { document["name"].as_str().unwrap_or(name) } else { name };
@@ -65,7 +65,7 @@ pub(super) fn leaves(path: &str, document: &Value) -> Vec<(String, String)> {
 }
 
 /// The passwords in a setting whose value is known exactly.
-pub(super) fn passwords_in_setting(name: &str, value: &str) -> Vec<String> {
+pub fn passwords_in_setting(name: &str, value: &str) -> Vec<String> {
     // A setting such as `pgpass` names a file.
     let is_path =
         value.starts_with('/') && !["password", "key"].iter().any(|end| name.to_ascii_lowercase().ends_with(end));
@@ -86,7 +86,7 @@ pub(super) fn passwords_in_setting(name: &str, value: &str) -> Vec<String> {
 }
 
 /// The passwords in a text: those of URLs, of rules of Redis, and of settings such as `requirepass`.
-pub(super) fn passwords_in(text: &str) -> Vec<String> {
+pub fn passwords_in(text: &str) -> Vec<String> {
     if let Ok(document @ Value::Object(_)) = serde_json::from_str(text) {
         return leaves("", &document).iter().flat_map(|(name, value)| passwords_in_setting(name, value)).collect();
     }
@@ -113,12 +113,12 @@ fn in_mysql_address(word: &str) -> Option<&str> {
     (!login.contains(char::is_whitespace)).then_some(login.split_once(':')?.1)
 }
 
-pub(super) fn passwords_in_urls(text: &str) -> Vec<String> {
+pub fn passwords_in_urls(text: &str) -> Vec<String> {
     in_urls(text).filter(|word| is_searchable(word) && !is_placeholder(word)).map(str::to_owned).collect()
 }
 
 /// The passwords in a text such as `host=db password=sesame`, or in the query of a URL.
-pub(super) fn passwords_in_connection_string(text: &str) -> Vec<String> {
+pub fn passwords_in_connection_string(text: &str) -> Vec<String> {
     let settings = text.split([' ', '?', '&', ';']).filter_map(|setting| setting.split_once('='));
     let values = settings.filter(|(name, _)| is_password_name(name)).filter_map(|(_, value)| {
         if value.starts_with(QUOTES) {
@@ -131,7 +131,7 @@ pub(super) fn passwords_in_connection_string(text: &str) -> Vec<String> {
 }
 
 /// The passwords in the words of a command, including its script after `-c`.
-pub(super) fn passwords_in_command(words: &[String]) -> Vec<String> {
+pub fn passwords_in_command(words: &[String]) -> Vec<String> {
     let takes_script = |flag: &str| {
         flag.strip_prefix('-').is_some_and(|rest| rest.contains('c') && rest.chars().all(char::is_alphabetic))
     };
@@ -145,7 +145,7 @@ pub(super) fn passwords_in_command(words: &[String]) -> Vec<String> {
 }
 
 /// The passwords in lines for a shell.
-pub(super) fn passwords_in_script(script: &str) -> Vec<String> {
+pub fn passwords_in_script(script: &str) -> Vec<String> {
     let mut found = passwords_in_sql(script);
     for line in script.replace("\\\n", " ").lines() {
         // A quoted text may go on in the next line.
@@ -216,12 +216,12 @@ fn passwords_of_arguments(words: &[String]) -> Vec<String> {
 }
 
 /// Whether a word of a command can be a password, and is no path, variable or template.
-pub(super) fn is_literal_word(word: &str) -> bool {
+pub fn is_literal_word(word: &str) -> bool {
     is_searchable(word) && !word.starts_with(['/', '`', '$', '{'])
 }
 
 /// Hides the passwords of a file. Those of Redis are hidden even if they are short, or in a comment.
-pub(crate) fn hide_passwords(text: &str) -> String {
+pub fn hide_passwords(text: &str) -> String {
     let mut hidden = String::new();
     let mut end = 0;
     for password in text.lines().flat_map(|line| redis_passwords(line.trim_start_matches(['#', ' ']))) {
@@ -232,7 +232,7 @@ pub(crate) fn hide_passwords(text: &str) -> String {
     Secrets::of(passwords_in(text).iter().map(String::as_bytes)).hide(&(hidden + &text[end..]))
 }
 
-pub(super) fn is_searchable(text: &str) -> bool {
+pub fn is_searchable(text: &str) -> bool {
     text.len() >= VALUE_BYTES_MIN && !KEYWORDS.contains(&text)
 }
 
@@ -278,7 +278,7 @@ fn after_names(line: &str) -> Vec<&str> {
 }
 
 /// The first word of a text, without the quotes around it, and the rest.
-pub(super) fn first_word(text: &str) -> (&str, &str) {
+pub fn first_word(text: &str) -> (&str, &str) {
     let bytes = text.as_bytes();
     let mut at = 1;
     while text.starts_with(QUOTES) && at < bytes.len() {
@@ -302,7 +302,7 @@ fn words(mut text: &str) -> Vec<&str> {
 }
 
 /// The passwords in a line that configures Redis, in their order. Their syntax leaves no doubt.
-pub(super) fn redis_passwords(line: &str) -> Vec<&str> {
+pub fn redis_passwords(line: &str) -> Vec<&str> {
     let all = words(line);
     let mut found = match all[..] {
         [name, password] | ["sentinel", name, password] if REDIS_SETTINGS.contains(&name) => vec![password],
