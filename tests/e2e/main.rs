@@ -52,6 +52,7 @@ mod other_kinds;
 mod output;
 mod overlays;
 mod own_sets;
+mod past;
 mod placement;
 mod pod_networks;
 mod port_forward;

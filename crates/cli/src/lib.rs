@@ -16,6 +16,7 @@ pub mod daemon;
 mod deletion;
 pub mod deployments;
 pub mod differences;
+mod exports;
 mod fault_objects;
 pub mod globals;
 pub mod helmignore;

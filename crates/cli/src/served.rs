@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use crate::any_object::AnyObject;
 use crate::commands::apply::send;
+use crate::exports;
 use crate::kinds::Kind;
 use crate::manifests::{Body, Manifest, nothing_changed};
 
@@ -107,6 +108,20 @@ impl<'a> Served<'a> {
         }
         served.entries.sort_by_key(|entry| !entry.kind.is_namespace());
         if mistakes.is_empty() { Ok(served) } else { Err(nothing_changed(mistakes)) }
+    }
+
+    /// The same for manifests that are to be written. Exported objects are [adapted](exports::adapt) to the cluster.
+    pub(crate) async fn for_writing(client: &Client, given: &'a [Manifest]) -> Result<Self, CliError> {
+        let (served, warnings) = Self::find(client, given).await?.adapt(client).await?;
+        print::warnings(&warnings);
+        Ok(served)
+    }
+
+    /// Adapts the exported objects, and returns the warnings about that.
+    pub(crate) async fn adapt(mut self, client: &Client) -> Result<(Self, Vec<String>), CliError> {
+        let mut warnings = Vec::new();
+        self.entries = Box::pin(exports::adapt(client, self.entries, &mut warnings)).await?;
+        Ok((self, warnings))
     }
 
     /// Endpoints have a message, but only the service `Objects` writes them.

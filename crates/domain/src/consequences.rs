@@ -38,7 +38,7 @@ impl Consequences {
     /// Whether a batch is that of the request.
     #[must_use]
     pub fn begin_with(&self, batch: &Batch) -> bool {
-        batch.request.as_ref().is_some_and(|id| id.as_str() == self.request)
+        batch.request.as_ref().is_some_and(|id| id.name() == self.request)
     }
 
     /// Moves on to the next batch. `states` are those before and after it.

@@ -7,7 +7,7 @@ use crate::quantity::format_bytes;
 use crate::v1;
 use codec::Variants as _;
 use domain::event::{Batch, Event, RemovalCause, USER, Witness};
-use domain::id::{Name, Revision, Uid};
+use domain::id::{Name, RequestId, Revision, Uid};
 use domain::job::{Step, Verdict};
 use domain::object::PodStatus;
 use domain::{revisions_of, uid_text};
@@ -30,7 +30,7 @@ pub fn events_to_wire(
             at_ms: batch.at_ms,
             actor: actor.to_owned(),
             caller: batch.called_by(index).to_owned(),
-            request_id: batch.request.as_ref().map(ToString::to_string).unwrap_or_default(),
+            request_id: batch.request.as_ref().map_or("", RequestId::name).to_owned(),
             uid: subjects.get(index).copied().flatten().map(|uid| uid_text(cluster, uid)).unwrap_or_default(),
             ..event_to_wire(revision, event)
         };

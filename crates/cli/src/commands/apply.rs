@@ -76,7 +76,7 @@ pub(crate) async fn run(
         local_images::warn(address, &manifests.objects).await;
         return Box::pin(kubernetes_apply::run(address, manifests.objects, args.timeout)).await;
     }
-    let served = Served::find(client, &manifests.objects).await?;
+    let served = Served::for_writing(client, &manifests.objects).await?;
     let given = &served.entries;
     if request_id.is_some() && given.len() != 1 {
         return Err(CliError::usage(format!(
@@ -233,7 +233,7 @@ pub fn apply_all<'a>(
     report: Report,
 ) -> BoxFuture<'a, Result<Vec<(String, String)>, CliError>> {
     Box::pin(async move {
-        let served = Served::find(client, given).await?;
+        let served = Served::for_writing(client, given).await?;
         served.print_skipped();
         apply_entries(client, &served.entries, options, report).await?;
         Ok(sets_among(&served.entries))

@@ -206,7 +206,7 @@ async fn create_all(
 ) -> Result<(), CliError> {
     let client = Client::new(address);
     manifests.print_warnings();
-    let served = Served::find(&client, &manifests.objects).await?;
+    let served = Served::for_writing(&client, &manifests.objects).await?;
     let given = &served.entries;
     if id.is_some() && given.len() != 1 {
         return Err(CliError::usage(format!(

@@ -35,7 +35,7 @@ pub struct Diff {
 pub(crate) async fn run(client: &Client, args: &Diff, namespace: Option<&str>) -> Result<(), CliError> {
     let mut is_same = true;
     let manifests = args.sources.read_allowing_none(namespace)?;
-    let served = Served::find(client, &manifests.objects).await?;
+    let served = Served::for_writing(client, &manifests.objects).await?;
     served.print_skipped();
     for given in &served.entries {
         let object = &given.object;

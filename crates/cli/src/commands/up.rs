@@ -437,7 +437,8 @@ async fn apply_manifests(
             print::note(format!("statefulset/{name} is ready"));
         }
         crate::commands::apply::wait_for_rollouts(client, given, SETS_READY_MS_MAX).await?;
-        let served = Served::find(client, given).await?;
+        // The warnings were printed when the objects were applied.
+        let (served, _) = Served::find(client, given).await?.adapt(client).await?;
         completion::wait(client, &served.entries, SETS_READY_MS_MAX, LongJob::Warning).await
     };
     missing_images.guard(ready).await?;

@@ -33,6 +33,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ("wait", "wait --for=condition=Ready pod/web-0", "Wait until a pod is ready"),
     ("wait", "wait --for=condition=Held pod/web-0 --timeout 30s", "Wait until it is held, for at most 30 s"),
     ("events", "events --for pod/web-0", "Show the events of one pod"),
+    ("events", "events --for sts/web --diff", "Show every field that each event has changed"),
     ("events", "events --run last --between +5s..+10s", "Show five seconds of the latest experiment"),
     ("patch", r#"patch sts/web -p '{"spec": {"minReadySeconds": 5}}'"#, "Change one field"),
     ("edit", "edit deploy/web", "Open a Deployment in your editor"),

@@ -1,11 +1,12 @@
 //! In the logs of simulated clusters under faults, the fold of the public changes equals the objects of each state.
 
 use api::v1::StateChange;
-use domain::State;
 use domain::id::Key;
 use domain::record::StoreExt as _;
+use domain::{Batch, Event, State};
 use resources::changes::Transition;
 use resources::{Definitions, Form, Item, View, changes, secrets, to_text};
+use sim::{focus, generate};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The JSON of each object, by its kind, namespace and name.
@@ -24,7 +25,8 @@ fn shown(state: &State) -> Objects {
             stores.into_iter().flatten().flat_map(|store| store.by_key(&state, &Key::default())).map(|one| one.key)
         {
             let Some(item) = resource.find_record(&state, &key).map(Item::Record) else { continue };
-            let place = [resource.kind.unwrap().to_string(), key.namespace.to_string(), key.name.to_string()];
+            let place =
+                [resource.kind.expect("each has one").to_string(), key.namespace.to_string(), key.name.to_string()];
             objects.entry(place).or_insert_with(|| to_text(&view.single(&item, item.version(), 0)));
         }
     }
@@ -41,13 +43,28 @@ fn fold(objects: &mut Objects, transitions: &[Transition]) {
     }
 }
 
+/// The clients of the simulator store bare numbers, which the API would refuse.
+fn with_json_bodies(batch: &Batch) -> Batch {
+    let mut batch = batch.clone();
+    for event in &mut batch.events {
+        if let Event::StoredApplied { body, .. } = event
+            && !body.0.starts_with(b"{")
+        {
+            *body = "{}".to_owned().into();
+        }
+    }
+    batch
+}
+
 #[test]
 fn the_fold_of_the_changes_is_the_state_at_each_revision() {
     let mut kinds = BTreeSet::new();
-    let seeds = std::env::var("SEEDS").map_or(8, |n| n.parse().unwrap());
-    for seed in 1..=seeds {
+    let scenarios = [generate::scenario, focus::objects, focus::jobs, focus::csi, focus::namesakes, focus::copies];
+    for (seed, scenario) in (1..).zip(scenarios) {
         let (definitions, mut before, mut folded) = (Definitions::default(), State::default(), Objects::new());
-        for (batch, after) in crate::watched::log(seed) {
+        for batch in crate::watched::log(&scenario(seed)).iter().map(|(batch, _)| with_json_bodies(batch)) {
+            let mut after = before.clone();
+            assert!(after.apply_batch(&batch));
             fold(&mut folded, &changes::of_batch(&definitions, &batch, [&before, &after]));
             let expected = shown(&after);
             for place in folded.keys().chain(expected.keys()) {

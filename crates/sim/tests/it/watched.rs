@@ -8,13 +8,14 @@ use domain::config::ConfigKind;
 use domain::id::Key;
 use domain::{Batch, Maps, ObjectKind, State};
 use sim::history::{Fact, What};
+use sim::scenario::Scenario;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The batches of a run, each with the state after it.
-pub(crate) fn log(seed: u64) -> Vec<(Arc<Batch>, State)> {
+pub(crate) fn log(scenario: &Scenario) -> Vec<(Arc<Batch>, State)> {
     let (mut log, mut state) = (Vec::new(), State::default());
-    let ended = sim::run(&sim::generate::scenario(seed), &mut |fact: &Fact| {
+    let ended = sim::run(scenario, &mut |fact: &Fact| {
         if let What::Applied { batch, .. } = &fact.what
             && state.apply_batch(batch)
         {
@@ -22,7 +23,7 @@ pub(crate) fn log(seed: u64) -> Vec<(Arc<Batch>, State)> {
         }
         Ok(())
     });
-    assert!(ended.violation.is_none(), "{seed}: {:?}", ended.violation);
+    assert!(ended.violation.is_none(), "{:?}", ended.violation);
     log
 }
 
@@ -60,7 +61,7 @@ fn objects(state: &State) -> BTreeMap<(ObjectKind, Key), Object> {
 fn no_changed_object_is_missed() {
     let mut indirect_count = 0;
     for seed in 1..=8 {
-        let log = log(seed);
+        let log = log(&sim::generate::scenario(seed));
         let shown: Vec<_> = log.iter().map(|(_, state)| objects(state)).collect();
         for (to, from) in (1..log.len()).flat_map(|to| [(to, to - 1), (to, to.saturating_sub(2 + to % 9))]) {
             let (before, state) = (&log[from].1, &log[to].1);

@@ -13,7 +13,7 @@ use crate::output::Output;
 use crate::output::columns::events_table;
 
 /// The types of the events that write an object end so. The sentence of any other event says all.
-const WRITES: [&str; 7] = ["Annotated", "Applied", "Changed", "Marked", "Scaled", "Tainted", "Updated"];
+const WRITES: [&str; 6] = ["Annotated", "Applied", "Changed", "Marked", "Tainted", "Updated"];
 
 pub(super) struct Printer<'a> {
     differences: Differences<'a>,

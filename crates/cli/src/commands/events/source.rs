@@ -42,7 +42,16 @@ impl Source {
     pub(super) async fn next(&mut self) -> Result<Option<(u64, Vec<v1::Event>)>, CliError> {
         Ok(match self {
             Self::Latest(watch) => watch.next().await?.map(|reply| (reply.revision, reply.events)),
-            Self::History(changes) => changes.next().await?.map(|batch| (batch.revision, batch.events)),
+            Self::History(changes) => {
+                changes.next().await.map_err(with_hint)?.map(|batch| (batch.revision, batch.events))
+            }
         })
+    }
+}
+
+fn with_hint(error: client::Error) -> CliError {
+    match error.is_not_found() {
+        true => CliError::refused(error.to_string()).inspect_with("holdfast events -o wide"),
+        false => error.into(),
     }
 }
