@@ -20,4 +20,5 @@ class Method(Generic[Request, Reply]):
 
 # The calls whose replies are a stream that can go on at another server. The module rpc has those without streams.
 HISTORY_WATCH = Method("/holdfast.v1.History/Watch", v1.WatchRequest, v1.WatchReply)
+CHANGES_WATCH = Method("/holdfast.v1.History/WatchChanges", v1.WatchChangesRequest, v1.WatchChangesReply)
 OBJECTS_WATCH = Method("/holdfast.v1.Objects/Watch", v1.WatchObjectsRequest, v1.WatchObjectsReply)

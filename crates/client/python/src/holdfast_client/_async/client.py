@@ -1,18 +1,23 @@
-"""The client: objects, the changes of sets, and events."""
+"""The client: objects, the changes of sets, events, and the past."""
 
 import builtins
 import copy
 import os
 import time
-from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from contextlib import aclosing
+from datetime import datetime
 from typing import Any, TypeVar, cast
+
+import grpc
 
 from .. import rpc, v1
 from .._kinds import CONFLICTS_MAX, PAGE, Object, calls_for
 from .._location import find_cluster, find_token
-from .._method import HISTORY_WATCH, Method, Reply, Request
-from ..errors import Conflict, RolloutStuck
+from .._method import CHANGES_WATCH, HISTORY_WATCH, Method, Reply, Request
+from .._past import batch_of, difference_of, moment_to_wire, time_of
+from ..errors import Conflict, HoldfastError, RolloutStuck
+from ..history import Batch, Difference, Moment
 from .cache import Cache
 from .dynamic import Dynamic
 from .runtime import sleep
@@ -22,6 +27,8 @@ from .servers import LOG, Servers, Stop
 KEPT_IF_ABSENT = ("finalizers", "owner_references", "generate_name")
 # The longest time between two looks at a rollout, in seconds.
 LOOK_MAX = 0.5
+# How many differences are asked for at once.
+DIFF_PAGE = 10_000
 
 Self = TypeVar("Self", bound="Client")
 
@@ -51,6 +58,7 @@ class Client:
     ) -> None:
         self._servers = Servers(find_cluster(cluster), find_token(token), certificate)
         self.namespace, self.timeout = namespace, timeout
+        self._moment: Moment | None = None
 
     async def __aenter__(self: Self) -> Self:
         return self
@@ -63,10 +71,33 @@ class Client:
         await self._servers.close()
 
     def in_namespace(self: Self, namespace: str) -> Self:
-        """A client with the same connections for another namespace. For lists, caches and events, "" means all."""
+        """A client with the same connections for another namespace. For lists, caches and watches, "" means all."""
         other = copy.copy(self)
         other.namespace = namespace
         return other
+
+    async def at(self: Self, moment: int | datetime) -> Self:
+        """A client with the same connections that reads the objects of a revision, or of a time with a time zone.
+
+        Secrets have no values there. It raises an error with the reason "Compacted" if no server keeps the moment, and
+        "RevisionAhead" if it is in the future. The new client raises TypeError for changes, caches and watches.
+        """
+        request = v1.FindMomentRequest(at=moment_to_wire(moment))
+        found = await self._servers.call(rpc.History.FindMoment, request, self.timeout)
+        other = copy.copy(self)
+        other._moment = Moment(found.revision, time_of(found.at_ms))
+        return other
+
+    @property
+    def moment(self) -> Moment | None:
+        """The revision and the time of the last batch that a client of the past sees; None for the present."""
+        return self._moment
+
+    def _require_present(self, action: str) -> None:
+        if self._moment:
+            raise TypeError(
+                f"this client only reads the objects of revision {self._moment.revision}: it cannot {action}"
+            )
 
     @property
     def dynamic(self) -> Dynamic:
@@ -75,7 +106,19 @@ class Client:
 
     async def call(self, method: Method[Request, Reply], request: Request, *, timeout: float | None = None) -> Reply:
         """Any call without streams: `call(rpc.Nodes.Cordon, v1.NodeRequest(name="n1"))`. A change is carried out once."""
-        return await self._servers.call(method, request, self.timeout if timeout is None else timeout)
+        timeout = self.timeout if timeout is None else timeout
+        if not self._moment or isinstance(request, v1.DiffRequest | v1.FindMomentRequest):
+            return await self._servers.call(method, request, timeout)
+        if not hasattr(request, "at"):
+            self._require_present(f"call {method.path}")
+        pinned: Any = copy.deepcopy(request)
+        pinned.at.revision = self._moment.revision
+        reply = await self._servers.call(method, pinned, timeout)
+        # A server of version 0.6.0 ignores `at`, and responds with the present.
+        if getattr(reply, "revision", self._moment.revision) != self._moment.revision:
+            message = "a server is too old to read the past: finish the upgrade"
+            raise HoldfastError(message, grpc.StatusCode.UNIMPLEMENTED)
+        return reply
 
     async def get(self, kind: type[Object], name: str) -> Object:
         """One object: `get(v1.Pod, "web-0")`."""
@@ -193,6 +236,7 @@ class Client:
 
         Raises RolloutStuck if it is stuck for `stuck_for` seconds, and TimeoutError after `timeout`.
         """
+        self._require_present("wait for a rollout")
         began_at = moving_at = time.monotonic()
         pause = 0.02
         while not (status := await self.rollout_status(name)).done:
@@ -209,6 +253,7 @@ class Client:
 
     def cache(self, kind: type[Object]) -> Cache[Object]:
         """The objects of a kind, kept up to date: `with client.cache(v1.Pod) as pods:`."""
+        self._require_present("keep a cache")
         return Cache(self, self._servers, kind, self.namespace)
 
     async def events(
@@ -218,6 +263,7 @@ class Client:
 
         Without `follow`, it ends at the present. If the events are gone, it raises an error with the reason "Compacted".
         """
+        self._require_present("watch")
         if since is None:
             since = (await self.call(rpc.Cluster.Status, v1.StatusRequest(without_digest=True))).revision
         names = [kind.__name__ for kind in kinds]
@@ -231,3 +277,53 @@ class Client:
                 for event in reply.events:
                     if not self.namespace or event.namespace in ("", self.namespace):
                         yield event
+
+    async def changes(
+        self,
+        *kinds: type[Any] | str,
+        since: int | None = None,
+        from_oldest: bool = False,
+        until: int | None = None,
+        name: str = "",
+        request_id: str = "",
+        events_only: bool = False,
+        follow: bool = True,
+    ) -> AsyncGenerator[Batch, None]:
+        """The batches after the revision `since`, or from the first step of the loop on: whole, in order, and each once.
+
+        A kind is a class such as v1.Pod, or a name such as "Deployment" or "Widget.example.com". A batch without events
+        and changes only says how far the watch is. With `from_oldest`, the first batch has the objects of the oldest
+        revision that the server keeps. With `request_id`, it has only the batch of that request and its consequences.
+
+        It ends with the batch that has the revision `until`, and without `follow` at the present. If no server keeps the
+        next batch, it raises an error with the reason "Compacted".
+        """
+        self._require_present("watch")
+        if since is None and not from_oldest and not request_id:
+            since = (await self.call(rpc.Cluster.Status, v1.StatusRequest(without_digest=True))).revision
+        # The server's filter leaves out objects without a namespace, and a name may be that of such a kind.
+        is_namespaced = kinds and all(not isinstance(kind, str) and calls_for(kind).has_namespace for kind in kinds)
+        request = v1.WatchChangesRequest(
+            since_revision=since,
+            from_oldest=from_oldest,
+            until_now=not follow,
+            until_revision=until,
+            kinds=[kind if isinstance(kind, str) else kind.__name__ for kind in kinds],
+            namespace=self.namespace if is_namespaced else "",
+            name=name,
+            request_id=request_id,
+            events_only=events_only,
+        )
+        async with aclosing(self._servers.watch(CHANGES_WATCH, request, self.timeout, Stop())) as replies:
+            async for reply in replies:
+                yield batch_of(reply, self.namespace)
+
+    async def diff(self, revisions: Iterable[int]) -> builtins.list[Difference]:
+        """The objects of the events with these revisions, before and after their batches: one item for each revision."""
+        wanted = builtins.list(revisions)
+        rising = sorted(set(wanted))
+        found: dict[int, Difference] = {}
+        while page := rising[len(found) : len(found) + DIFF_PAGE]:
+            reply = await self.call(rpc.History.Diff, v1.DiffRequest(revisions=page))
+            found.update((item.revision, difference_of(item)) for item in reply.items)
+        return [found[revision] for revision in wanted]

@@ -76,6 +76,7 @@ class Dynamic:
 
         It goes on from server to server. If the changes are gone, it raises an error with the reason "Compacted".
         """
+        self._client._require_present("watch")
         place = await self._place(kind)
         if since is None:
             since, objects = await self._list(place, selector, fields)

@@ -14,6 +14,7 @@ import grpc
 from .. import rpc, v1
 from .._location import Location, is_signer, locate
 from .._method import Method, Reply, Request
+from .._past import Gap
 from .._retries import Retries
 from .._status import CLUSTER_ID, is_worth_another_try
 from ..errors import HoldfastError, NoCluster, OutcomeUnknown, Unavailable
@@ -34,6 +35,8 @@ REVISION_AGE = 1.0
 
 LOG = logging.getLogger("holdfast_client")
 
+WatchRequest = v1.WatchRequest | v1.WatchChangesRequest | v1.WatchObjectsRequest
+
 
 class Stop:
     """Ends a watch from another thread."""
@@ -47,6 +50,26 @@ class Stop:
         self.is_set = True
         if self.stream:
             self.stream.cancel()
+
+
+def has_end(request: WatchRequest) -> bool:
+    """Whether a watch is complete when its server ends it."""
+    if isinstance(request, v1.WatchChangesRequest):
+        return request.until_now or request.HasField("until_revision") or bool(request.request_id)
+    return isinstance(request, v1.WatchRequest) and request.until_now
+
+
+async def read_whole(stream: Stream) -> Any:
+    """The next reply; None at the end. The parts of a batch of changes are joined, and lost if the stream breaks."""
+    whole = await stream.read(SILENCE)
+    while isinstance(whole, v1.WatchChangesReply) and whole.has_more:
+        part = await stream.read(SILENCE)
+        if part is None:
+            raise HoldfastError("the server ended the watch within a batch", grpc.StatusCode.UNAVAILABLE)
+        # This appends the events and the changes, and replaces the revision and the time.
+        whole.MergeFrom(part)
+        whole.has_more = part.has_more
+    return whole
 
 
 class Servers:
@@ -80,6 +103,7 @@ class Servers:
         if has_id and not sent.request_id:
             sent.request_id = uuid.uuid4().hex
         retries = Retries(has_id or method.path == rpc.Cluster.TransferLeader.path, sent.request_id if has_id else "")
+        gap = Gap() if hasattr(sent, "at") and sent.HasField("at") else None
         deadline = time.monotonic() + timeout
         last = HoldfastError("there was no time for a call", grpc.StatusCode.DEADLINE_EXCEEDED)
         for number in itertools.count():
@@ -101,7 +125,8 @@ class Servers:
                     metadata = (*self._metadata(), *retries.metadata())
                     reply, cluster_id = await channel.call(method, sent, patience, metadata)
                 except HoldfastError as error:
-                    retries.note_failure(error, was_sent)
+                    if not (gap and gap.note_failure(error, address, self._location.addresses)):
+                        retries.note_failure(error, was_sent)
                     self._failed_at[address] = time.monotonic()
                     reasons.add(error.reason)
                     # The reason that a server gave says more than silence.
@@ -123,10 +148,11 @@ class Servers:
         )
 
     async def watch(
-        self, method: Method[Any, Reply], request: v1.WatchRequest | v1.WatchObjectsRequest, timeout: float, stop: Stop
+        self, method: Method[Any, Reply], request: WatchRequest, timeout: float, stop: Stop
     ) -> AsyncGenerator[Reply, None]:
         """The replies of a watch that goes on from server to server. It fails after `timeout` without any reply."""
         heard_at, has_warned = time.monotonic(), False
+        gap = Gap() if isinstance(request, v1.WatchChangesRequest) else None
         while not stop.is_set:
             reasons, last = set(), HoldfastError("the server ended the watch", grpc.StatusCode.UNAVAILABLE)
             for address in self._in_turn():
@@ -135,18 +161,22 @@ class Servers:
                         method, request, self._metadata()
                     )
                     try:
-                        while not stop.is_set and (reply := await stream.read(SILENCE)) is not None:
+                        while not stop.is_set and (reply := await read_whole(stream)) is not None:
+                            # A server that lacks the next batch may still send a bookmark first.
+                            if gap and reply.revision != request.since_revision:
+                                gap = Gap()
                             request.since_revision = reply.revision
-                            if isinstance(request, v1.WatchRequest):
+                            if not isinstance(request, v1.WatchObjectsRequest):
                                 request.from_oldest = False
                             yield reply
                             heard_at, has_warned = time.monotonic(), False
                     finally:
                         stream.cancel()
-                    if isinstance(request, v1.WatchRequest) and request.until_now:
+                    if has_end(request):
                         return
                 except HoldfastError as error:
-                    if not is_worth_another_try(error):
+                    is_gap = gap and gap.note_failure(error, address, self._location.addresses)
+                    if not is_gap and not is_worth_another_try(error):
                         raise
                     last = error
                 if stop.is_set:
