@@ -3,9 +3,11 @@
 use crate::harness::{Cluster, LONG_LEASE, SMALL_WITHOUT_HOLDS, without_cluster};
 use client::{Changes, Client, ClusterAddress, reason, v1};
 use serde_json::Value;
+use std::process::Command;
+use time_limit::CommandInTime as _;
 
 const WEB: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../cluster-config/examples/web.yaml");
-const OFTEN: [&str; 2] = ["--server-argument=--snapshot-entries=10", "--server-argument=--segment-bytes-max=65536"];
+const OFTEN: [&str; 2] = ["--server-argument=--snapshot-entries=10", "--server-argument=--segment-bytes-max=4096"];
 const OTHERS: &str = r#"
 {apiVersion: v1, kind: ConfigMap, metadata: {name: conf}, data: {mode: slow}}
 ---
@@ -49,6 +51,8 @@ fn every_server_shows_the_past_after_snapshots_and_a_restart() {
         ok(&cluster, &format!("create configmap later-{number}"));
     }
     ok(&cluster, "down");
+    // It opens the data of every server.
+    assert!(cluster.refused(&["recover"]).contains("needs no recovery"));
     cluster.up_again();
     for (server, moment) in [("s1", at.to_string()), ("s2", time), ("s3", at.to_string())] {
         let past = |line: &str| ask(&cluster, server, &format!("{line} --at {moment}")).unwrap();
@@ -57,11 +61,63 @@ fn every_server_shows_the_past_after_snapshots_and_a_restart() {
         let secret = past("get secret db -o yaml");
         assert!(secret.contains("word:") && !secret.contains("UVpY"), "{secret}");
     }
-    for (moment, refusal) in [("99999", "revision"), ("2999-01-01T00:00:00Z", "future"), ("-1h", "known from revision")]
+    assert!(ask(&cluster, "s1", "events --between -1h..").unwrap().contains("ClusterFormed"));
+    for (moment, refusal) in
+        [("99999", "revision"), ("2999-01-01T00:00:00Z", "future"), ("-1h", "the cluster began at")]
     {
         let said = ask(&cluster, "s1", &format!("get pods --at {moment}")).unwrap_err();
         assert!(said.contains(refusal), "{moment}: {said}");
     }
+}
+
+#[test]
+fn the_gap_of_a_server_that_was_away_is_filled_by_the_others() {
+    let cluster =
+        Cluster::up_with(&["--nodes=1", LONG_LEASE, OFTEN[0], OFTEN[1], "--server-argument=--keep-entries=1"]);
+    ok(&cluster, "create configmap conf --from-literal=mode=slow");
+    ok(&cluster, "fault kill s1");
+    ok(&cluster, r#"--request-id away patch configmap conf -p {"data":{"mode":"fast"}}"#);
+    let at = cluster.revision();
+    for number in 0..30 {
+        ok(&cluster, &format!("create configmap later-{number}"));
+    }
+    ok(&cluster, "fault restart s1");
+    cluster.wait_same_digest();
+    let get = format!("get configmap conf -o jsonpath={{.data.mode}} --at {at}");
+    assert!(ask(&cluster, "s1", &get).unwrap_err().contains("the past is known from revision"));
+    let all = ["s1", "s2", "s3"].map(|server| cluster.address(server)).join(",");
+    for (line, expected) in [(get.as_str(), "fast"), ("events --request away", "data.mode: slow → fast")] {
+        let said = without_cluster(&["--cluster", &all].into_iter().chain(line.split(' ')).collect::<Vec<_>>());
+        assert!(said.stdout.contains(expected), "{line}: {said:#?}");
+    }
+    assert_eq!(ask(&cluster, "s2", "get deployments -o name --at 1"), Ok(String::new()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revision_that_the_cluster_has_lost_is_refused() {
+    let cluster = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
+    let (data, copy) = (cluster.path("s1"), cluster.working_dir().join("copy"));
+    ok(&cluster, "down");
+    assert!(Command::new("cp").arg("-a").arg(&data).arg(&copy).status_in_time().unwrap().success());
+    cluster.up_again();
+    cluster.ok(&["apply", "--wait", "-f", WEB]);
+    let lost = cluster.revision();
+    ok(&cluster, "down");
+    std::fs::remove_dir_all(&data).unwrap();
+    std::fs::rename(&copy, &data).unwrap();
+    cluster.up_again();
+    cluster.wait("a roll call", || ok(&cluster, "events").contains("RollCallBegan"));
+
+    let client = Client::new(&ClusterAddress::parse(Some(&cluster.data_dir())));
+    assert_eq!(client.at(lost).await.unwrap_err().reason(), reason::COMPACTED);
+    let read_after = async |since| {
+        let request = v1::WatchChangesRequest { since_revision: Some(since), until_now: true, ..Default::default() };
+        let mut watch = Changes::start(&client, request).await?;
+        while watch.next().await?.is_some() {}
+        Ok::<_, client::Error>(())
+    };
+    assert_eq!(read_after(lost).await.unwrap_err().reason(), reason::COMPACTED);
+    read_after(0).await.expect("a new client has seen nothing that is lost");
 }
 
 #[test]
@@ -160,7 +216,8 @@ fn a_past_state_is_applied_to_a_new_cluster_with_empty_volumes() {
     ok(&former, "exec web-0 -- touch /usr/share/nginx/html/former");
     let at = former.revision();
     ok(&former, "delete sts/web cm/conf");
-    let [state, secret] = ["all,pvc,cm", "secrets"].map(|kinds| ok(&former, &format!("get {kinds} --at {at} -o yaml")));
+    let [state, with_volumes, secret] =
+        ["all,pvc,cm", "all,pvc,pv,cm", "secrets"].map(|kinds| ok(&former, &format!("get {kinds} --at {at} -o yaml")));
     let refusal = former.refused(&["apply", "-f", &former.file("secret.yaml", &secret).display().to_string()]);
     assert!(refusal.contains("is hidden"), "{refusal}");
     drop(former);
@@ -174,4 +231,9 @@ fn a_past_state_is_applied_to_a_new_cluster_with_empty_volumes() {
     assert!(!ok(&new, "exec web-0 -- ls /usr/share/nginx/html").contains("former"));
     let again = ok(&new, &apply);
     assert!(again.lines().all(|line| !line.ends_with("created") && !line.ends_with("configured")), "{again}");
+    drop(new);
+
+    let new = Cluster::up_with(&SMALL_WITHOUT_HOLDS);
+    ok(&new, &format!("apply --wait -f {}", new.file("state.yaml", &with_volumes).display()));
+    assert_eq!(new.list("pv").len(), 3);
 }

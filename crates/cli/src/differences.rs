@@ -13,6 +13,7 @@ use trace::secrets::passwords::{hide_passwords, is_password_name, passwords_in_s
 use trace::secrets::{HIDDEN, KEYWORDS, Secrets, VALUE_BYTES_MAX, config_files, containers, private_keys};
 
 use crate::commands::diff::hunks;
+use crate::past::view::View;
 
 /// A summary names so many fields, and has the length of a longer value in its place.
 const SUMMARY_FIELDS_MAX: usize = 3;
@@ -42,27 +43,37 @@ pub(crate) struct Field {
 /// Asks a cluster for differences.
 #[derive(Debug)]
 pub struct Differences<'a> {
-    client: &'a Client,
+    view: &'a View,
+    /// Whether long values are wanted, too.
+    is_whole: bool,
     /// The values of the cluster's Secrets, once they are needed.
     secrets: Option<Secrets>,
 }
 
 impl<'a> Differences<'a> {
-    pub const fn new(client: &'a Client) -> Self {
-        Self { client, secrets: None }
+    pub const fn new(view: &'a View, is_whole: bool) -> Self {
+        Self { view, is_whole, secrets: None }
     }
 
     /// Those of the events with these revisions, which must rise.
     pub async fn of(&mut self, revisions: &[u64]) -> Result<BTreeMap<u64, Difference>, CliError> {
         let mut differences = BTreeMap::new();
         while differences.len() < revisions.len() {
-            let page = self.client.diff_page(&revisions[differences.len()..]).await?;
+            let page = self.view.client.diff_page(&revisions[differences.len()..]).await?;
             let secrets = match self.secrets.take() {
                 Some(secrets) => secrets,
-                None => values_of_secrets(self.client).await?,
+                None => {
+                    let present = if self.view.secret_values.is_none() {
+                        values_of_secrets(&self.view.client).await?
+                    } else {
+                        Vec::new()
+                    };
+                    let values = self.view.secret_values.as_ref().unwrap_or(&present).iter();
+                    Secrets::of(values.map(Vec::as_slice).filter(|value| value.len() <= VALUE_BYTES_MAX))
+                }
             };
             for difference in page {
-                differences.insert(difference.revision, Difference::new(difference, &secrets)?);
+                differences.insert(difference.revision, Difference::new(difference, &secrets, self.is_whole)?);
             }
             self.secrets = Some(secrets);
         }
@@ -71,24 +82,23 @@ impl<'a> Differences<'a> {
 }
 
 /// They may have been copied into other objects. A caller who may not read them must not learn where they stand.
-async fn values_of_secrets(client: &Client) -> Result<Secrets, CliError> {
+async fn values_of_secrets(client: &Client) -> Result<Vec<Vec<u8>>, CliError> {
     let (mut pages, mut values) = (objects::Pages::new(client, Resource::Secret, "", ""), Vec::new());
     loop {
         let page = match pages.next().await {
             Ok(Some((_, page))) => page,
             Err(error) if error.reason() != reason::ROLE => return Err(error.into()),
-            Ok(None) | Err(_) => return Ok(Secrets::of(values.iter().map(Vec::as_slice))),
+            Ok(None) | Err(_) => return Ok(values),
         };
         for object in page {
             let Object::Secret(secret) = object else { continue };
-            let decoded = secret.data.values().filter_map(|text| BASE64_STANDARD.decode(text).ok());
-            values.extend(decoded.filter(|value| value.len() <= VALUE_BYTES_MAX));
+            values.extend(secret.data.values().filter_map(|text| BASE64_STANDARD.decode(text).ok()));
         }
     }
 }
 
 impl Difference {
-    fn new(sent: v1::Difference, secrets: &Secrets) -> Result<Self, CliError> {
+    fn new(sent: v1::Difference, secrets: &Secrets, is_whole: bool) -> Result<Self, CliError> {
         let parse = |json: &str| if json.is_empty() { Ok(Value::Null) } else { serde_json::from_str(json) };
         let (mut before, mut after) = (parse(&sent.before)?, parse(&sent.after)?);
         let is_secret =
@@ -110,6 +120,10 @@ impl Difference {
         let field = |change: trace::objects::FieldChange| {
             let hide = |text: &str| match is_secret && change.path.starts_with("data.") {
                 true => HIDDEN.to_owned(),
+                false if change.path.starts_with("binaryData.") => format!("({} bytes in base64)", text.len()),
+                false if !is_whole && (SUMMARY_VALUE_BYTES_MAX < text.len() || text.contains('\n')) => {
+                    format!("({} bytes)", text.len())
+                }
                 false => secrets.hide_outside_of_names(&of_containers.hide(&without_passwords(&change.path, text))),
             };
             let hidden = change.map_values(hide);
@@ -138,17 +152,12 @@ impl Difference {
                 ["spec.template.spec.", "spec.", "metadata."].into_iter().chain(self.only_container.as_deref());
             let name = prefixes.fold(field.path.as_str(), |rest, prefix| rest.strip_prefix(prefix).unwrap_or(rest));
             let name = name.strip_suffix("].value").map_or_else(|| name.to_owned(), |list| format!("{list}]"));
-            let [before, mut after] = [&field.before, &field.after].map(|value| match value {
-                Some(text) if SUMMARY_VALUE_BYTES_MAX < text.len() || text.contains('\n') => {
-                    format!("({} bytes)", text.len())
-                }
-                value => quoted(value.as_deref()).to_owned(),
-            });
+            let [before, mut after] = [&field.before, &field.after].map(|value| quoted(value.as_deref()));
             if let Some(((old, _), (new, tag))) = before.rsplit_once(':').zip(after.rsplit_once(':'))
                 && name.ends_with("image")
                 && old == new
             {
-                after = tag.to_owned();
+                after = tag;
             }
             format!("{name}: {before} → {after}")
         };
@@ -208,7 +217,7 @@ mod tests {
         let [before, after] = [before, after].map(|yaml| api::manifest::parse_value("", yaml).unwrap().to_string());
         let secret_keys = secret_keys.iter().map(ToString::to_string).collect();
         let sent = v1::Difference { before, after, secret_keys, ..v1::Difference::default() };
-        Difference::new(sent, &Secrets::of([b"of-a-secret-7".as_slice()])).unwrap()
+        Difference::new(sent, &Secrets::of([b"of-a-secret-7".as_slice()]), true).unwrap()
     }
 
     fn set(container: &str) -> String {
@@ -234,6 +243,17 @@ mod tests {
                 "{spec: {replicas: 1}, status: {a: 1}}".into(),
                 "{spec: {replicas: 2}, status: {a: 2}}".into(),
                 "replicas: 1 → 2",
+            ),
+            ("spec: {}".into(), "spec: {ingress: [{}]}".into(), "ingress[0]: none → {}"),
+            (
+                "spec: {a: {}}".into(),
+                "spec: {a: {b: 1}, c: [{name: e, emptyDir: {}}]}".into(),
+                "a.b: none → 1, c[e].emptyDir: none → {}",
+            ),
+            (
+                "spec: {c: [{name: a}, {name: b}]}".into(),
+                "spec: {c: [{name: b}, {name: a}]}".into(),
+                "c: [a, b] → [b, a]",
             ),
             ("status: {a: 1}".into(), "status: {a: 2}".into(), "status.a: 1 → 2"),
             (

@@ -55,8 +55,8 @@ pub(crate) async fn adapt<'a>(
                 ));
             }
             entry.object = like(&entry.object, json)?;
-            // A set would make its claims first, with the size of its template.
-            if lost_volume.is_some() { &mut claims } else { &mut others }.push(entry);
+            // Otherwise a set would make other claims of these names first.
+            if is_claim(&entry) { &mut claims } else { &mut others }.push(entry);
         }
     }
     if 0 < dependents {

@@ -2,8 +2,8 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use messages::v1;
 use messages::v1::history_client::HistoryClient;
+use messages::{reason, v1};
 use tonic::Status;
 
 use crate::connection::{Client, REPLY_BYTES_MAX};
@@ -102,6 +102,22 @@ impl Client {
     /// # Errors
     /// As [`Client::read`].
     pub async fn diff_page(&self, revisions: &[u64]) -> Result<Vec<v1::Difference>, Error> {
+        let is_lost = |item: &v1::Difference| item.unavailable == reason::COMPACTED;
+        let mut page = self.diff_once(revisions).await?;
+        // A server that has been away lacks a part of the past. So a page has only lost items, or none.
+        for _ in 1..self.addresses().count() {
+            if !is_lost(&page[0]) {
+                break;
+            }
+            self.prefer_next();
+            let lost = page.iter().take_while(|item| is_lost(item)).count();
+            page = self.diff_once(&revisions[..lost]).await?;
+        }
+        page.truncate(page.iter().take_while(|item| is_lost(item) == is_lost(&page[0])).count());
+        Ok(page)
+    }
+
+    async fn diff_once(&self, revisions: &[u64]) -> Result<Vec<v1::Difference>, Error> {
         let call = |channel| {
             let request = v1::DiffRequest { revisions: revisions.iter().copied().take(DIFF_PAGE).collect() };
             async move { HistoryClient::new(channel).max_decoding_message_size(REPLY_BYTES_MAX).diff(request).await }

@@ -113,6 +113,15 @@ impl DataDir<'_> {
         ServerStore::open(&directory, owner.clone(), options).map_err(|error| self.refusal(owner, error))
     }
 
+    /// The same for a tool, which does not know how much the server keeps. The kept files stay as they are.
+    pub(crate) fn open_for_tool(
+        self,
+        owner: &Owner,
+        options: Options,
+    ) -> Result<(ServerStore<DirDisk>, Recovered), DataDirError> {
+        ServerStore::open(&self, owner.clone(), options).map_err(|error| self.refusal(owner, error))
+    }
+
     /// The [founders](crate::founders) according to this directory.
     ///
     /// # Errors

@@ -113,5 +113,5 @@ pub fn create_server_in_term(
 
 fn open_store(data_dir: &Path, id: u64, cluster_id: &str) -> Result<(ServerStore<DirDisk>, Recovered), DataDirError> {
     let owner = Owner { server: id, cluster: cluster_id.to_owned() };
-    DataDir(data_dir).open_store(&owner, Options { segment_bytes_max: SEGMENT_BYTES_DEFAULT }, 0)
+    DataDir(data_dir).open_for_tool(&owner, Options { segment_bytes_max: SEGMENT_BYTES_DEFAULT })
 }

@@ -106,15 +106,35 @@ impl fmt::Display for FieldChange {
 pub fn changed_fields(before: &Value, after: &Value) -> Vec<FieldChange> {
     let shorten =
         |text: &str| if text.len() > VALUE_BYTES_MAX { format!("({} bytes)", text.len()) } else { text.to_owned() };
-    whole_changed_fields(before, after).iter().map(|change| change.map_values(shorten)).collect()
+    let [before, after] = [before, after].map(|object| texts(fields_of(object)));
+    differing(&before, &after).iter().map(|change| change.map_values(shorten)).collect()
 }
 
-/// The same with whole values.
+/// The same with whole values. It also has the empty maps that came or went, and the lists whose order has changed.
 pub fn whole_changed_fields(before: &Value, after: &Value) -> Vec<FieldChange> {
-    let [before, after] = [before, after].map(fields_of);
-    let text = |value: &&Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let [old, new] = [before, after].map(Fields::of);
+    let [before, after] = [(&old, &new), (&new, &old)].map(|(own, other)| {
+        let mut fields = texts(own.values.clone());
+        let empty = own.maps.iter().filter(|(path, is_empty)| **is_empty && !other.maps.contains_key(*path));
+        fields.extend(empty.map(|(path, _)| (path.clone(), "{}".to_owned())));
+        for (path, names) in &own.orders {
+            let others = other.orders.get(path).map(Vec::as_slice).unwrap_or_default();
+            let common: Vec<_> = names.iter().copied().filter(|name| others.contains(name)).collect();
+            fields.extend((!common.is_empty()).then(|| (path.clone(), format!("[{}]", common.join(", ")))));
+        }
+        fields
+    });
+    differing(&before, &after)
+}
+
+fn texts(fields: BTreeMap<String, &Value>) -> BTreeMap<String, String> {
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    fields.into_iter().map(|(path, value)| (path, text(value))).collect()
+}
+
+fn differing(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Vec<FieldChange> {
     let change = |path: &String| {
-        let [before, after] = [&before, &after].map(|fields| fields.get(path).map(text));
+        let [before, after] = [before, after].map(|fields| fields.get(path).cloned());
         let is_long = after.as_ref().is_some_and(|text| text.len() > VALUE_BYTES_MAX);
         FieldChange { path: path.clone(), before, after, is_long }
     };
@@ -124,12 +144,28 @@ pub fn whole_changed_fields(before: &Value, after: &Value) -> Vec<FieldChange> {
 
 /// The values of an object by their paths, without its bookkeeping. A list of plain values is one value.
 pub fn fields_of(object: &Value) -> BTreeMap<String, &Value> {
-    let mut fields = BTreeMap::new();
-    flatten(String::new(), object, &mut fields);
-    fields
+    Fields::of(object).values
 }
 
-fn flatten<'a>(path: String, value: &'a Value, fields: &mut BTreeMap<String, &'a Value>) {
+/// The parts of an object, by their paths.
+#[derive(Default)]
+struct Fields<'a> {
+    values: BTreeMap<String, &'a Value>,
+    /// Whether each map is empty.
+    maps: BTreeMap<String, bool>,
+    /// The names in each list whose elements have one.
+    orders: BTreeMap<String, Vec<&'a str>>,
+}
+
+impl<'a> Fields<'a> {
+    fn of(object: &'a Value) -> Self {
+        let mut fields = Self::default();
+        flatten(String::new(), object, &mut fields);
+        fields
+    }
+}
+
+fn flatten<'a>(path: String, value: &'a Value, fields: &mut Fields<'a>) {
     match value {
         Value::Null => {}
         _ if BOOKKEEPING.contains(&path.as_str()) => {}
@@ -138,6 +174,7 @@ fn flatten<'a>(path: String, value: &'a Value, fields: &mut BTreeMap<String, &'a
             for (name, field) in map {
                 flatten(format!("{path}{dot}{name}"), field, fields);
             }
+            fields.maps.insert(path, map.is_empty());
         }
         Value::Array(items) if items.iter().all(Value::is_object) => {
             // Elements with names keep their paths when others are added.
@@ -149,9 +186,10 @@ fn flatten<'a>(path: String, value: &'a Value, fields: &mut BTreeMap<String, &'a
                 match naming.and_then(|field| Some((field, item[field].as_str()?))) {
                     Some((field, name)) => {
                         flatten(format!("{path}[{name}]"), item, fields);
+                        fields.orders.entry(path.clone()).or_default().push(name);
                         // The path has the name already.
                         if item.as_object().is_some_and(|item| item.len() > 1) {
-                            fields.remove(&format!("{path}[{name}].{field}"));
+                            fields.values.remove(&format!("{path}[{name}].{field}"));
                         }
                     }
                     None => flatten(format!("{path}[{index}]"), item, fields),
@@ -159,7 +197,7 @@ fn flatten<'a>(path: String, value: &'a Value, fields: &mut BTreeMap<String, &'a
             }
         }
         _ => {
-            fields.insert(path, value);
+            fields.values.insert(path, value);
         }
     }
 }

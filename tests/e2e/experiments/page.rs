@@ -150,13 +150,17 @@ fn the_page_shows_that_its_cluster_is_gone_and_spares_the_next_one() {
 fn the_page_shows_what_an_event_has_changed_and_hides_passwords() {
     let cluster = Cluster::up_with(&crate::harness::SMALL);
     ok(&cluster, "create configmap db --from-literal=mode=slow");
-    ok(&cluster, r#"patch configmap db -p {"data":{"mode":"fast","password":"sesame"}}"#);
+    ok(&cluster, "create secret generic db --from-literal=word=QZXQZX");
+    ok(&cluster, r#"patch configmap db -p {"data":{"mode":"fast","password":"sesame","x":"QZXQZX"}}"#);
     let events = cluster.events();
     let patched = events.iter().rfind(|event| event.what().0 == "ConfigApplied").expect("it was patched").revision;
     for source in ["--cluster", "--run"] {
         let page = Page::start(&cluster, &["experiment", "page", source, &cluster.data_dir()]);
         let (_, text) = page.ask("GET", &page.socket, &format!("{}difference?{patched}", page.key), "");
-        assert_eq!(text, "data.mode: slow → fast\ndata.password: none → ‹hidden›\n", "{source}");
+        assert_eq!(
+            text, "data.mode: slow → fast\ndata.password: none → ‹hidden›\ndata.x: none → ‹hidden›\n",
+            "{source}"
+        );
     }
 }
 

@@ -10,13 +10,14 @@ const REASONS: [&str; 5] =
     ["needs other machines", "needs the internet", "needs Docker", "needs grpcurl", "needs the reader's own code"];
 
 /// The sections whose commands other tests run: the guide, the start of their headings, and the file of those tests.
-const RUN_ELSEWHERE: [(&str, &str, &str); 9] = [
+const RUN_ELSEWHERE: [(&str, &str, &str); 10] = [
     ("ceph", "Fail over without a person", "tests/e2e/long/ceph/mod.rs"),
     ("locked-out", "", "tests/e2e/long/machines.rs"),
     ("machines", "", "tests/e2e/long/machines.rs"),
     ("own-program", "Does your program lose writes?", "tests/e2e/experiments/long/programs.rs"),
     ("own-program", "2. Say how to write and read", "tests/e2e/experiments/long/programs.rs"),
     ("own-program", "5. Send it to the authors", "tests/e2e/experiments/long/programs.rs"),
+    ("projection", "", "tests/clients/test_documents.py"),
     ("rust", "A client in Rust", "tests/clients/test_documents.py"),
     ("upgrading", "Upgrading the ", "tests/e2e/long/machines.rs"),
     ("upgrading", "The end of an upgrade", "tests/e2e/long/machines.rs"),

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use api::v1;
 use clap::Args;
-use client::{ClusterAddress, whole_history};
+use client::{Client, ClusterAddress, reason, whole_history};
 use console::error::CliError;
 use console::print;
 use regex_lite::Regex;
@@ -85,12 +85,16 @@ impl Events {
             return Ok((View::open(address, past, At { at: None }).await?, self.since, u64::MAX));
         };
         if let (ClusterAddress::Servers(_), None) = (address, past) {
-            let view = View::present(address);
+            let view = View::present(Client::new(address));
             let mut revisions = [None; 2];
             for (moment, found) in [range.from, range.to].into_iter().zip(&mut revisions) {
                 *found = match moment.map(for_servers).transpose()? {
                     Some(client::Moment::Revision(revision)) => Some(revision),
-                    Some(time) => view.client.at(time).await?.moment().map(|last| last.revision),
+                    Some(time) => match view.client.at(time).await {
+                        // If all is kept, the time is before the cluster.
+                        Err(error) if error.reason() == reason::COMPACTED && view.client.at(0).await.is_ok() => Some(0),
+                        found => found?.moment().map(|last| last.revision),
+                    },
                     None => None,
                 };
             }
@@ -149,7 +153,7 @@ pub(crate) async fn run(
         request.caller.clone_from(by);
     }
     let mut source = Source::open(client, request, args.request.as_deref(), upto).await?;
-    let mut printer = Printer::new(client, args.output, args.diff);
+    let mut printer = Printer::new(&view, args.output, args.diff);
     let mut pending = Vec::new();
     let mut is_beginning = since.is_none() && !view.is_past && args.request.is_none();
     while let Some((revision, events)) = source.next().await? {

@@ -82,7 +82,14 @@ fn cells(object: &AnyObject, now_ms: u64) -> Vec<String> {
     match object {
         AnyObject::Typed(object) => table::cells(object, now_ms),
         AnyObject::Dynamic(object) if object.cells().next().is_none() => vec![object.name().to_owned()],
-        AnyObject::Dynamic(object) => object.cells().map(|(_, cell)| cell.to_owned()).collect(),
+        AnyObject::Dynamic(object) => {
+            let cell = |(column, cell): (&v1::TableColumn, &str)| match column.name.as_str() {
+                // A server knows only the last batch before the moment.
+                "Age" if duration::shows_past() => duration::age(&object.metadata().creation_timestamp),
+                _ => cell.to_owned(),
+            };
+            object.cells().map(cell).collect()
+        }
     }
 }
 

@@ -9,6 +9,7 @@ use clap::Args;
 use client::{Client, ClusterAddress};
 use console::duration;
 use console::error::CliError;
+use domain::config::ConfigKind;
 use domain::{AppliedBatch, State};
 use hyper_util::rt::TokioIo;
 use tonic::codegen::http::Uri;
@@ -34,11 +35,14 @@ pub(crate) struct At {
 pub struct View {
     pub client: Client,
     pub(crate) is_past: bool,
+    /// If the view is of files: the values of all Secrets there, which its client cannot read.
+    pub(crate) secret_values: Option<Vec<Vec<u8>>>,
 }
 
 impl View {
-    pub(crate) fn present(address: &ClusterAddress) -> Self {
-        Self { client: Client::new(address), is_past: false }
+    /// The present of a cluster.
+    pub const fn present(client: Client) -> Self {
+        Self { client, is_past: false, secret_values: None }
     }
 
     /// The view that `--run` and `--at` ask for.
@@ -48,14 +52,14 @@ impl View {
         At { at }: At,
     ) -> Result<Self, CliError> {
         if past.is_none() && at.is_none() {
-            return Ok(Self::present(address));
+            return Ok(Self::present(Client::new(address)));
         }
         if let (ClusterAddress::Servers(_), None, Some(moment)) = (address, past, at) {
             let client = Client::new(address).at(for_servers(moment)?).await?;
             duration::show_past(
                 moment.time(duration::wall_ms()).or(client.moment().map(|last| last.at_ms)).unwrap_or_default(),
             );
-            return Ok(Self { client, is_past: true });
+            return Ok(Self { client, is_past: true, secret_values: None });
         }
         let trace = super::read(&super::directory(past, address)?)?;
         Self::of(&trace, at.map_or(Ok(trace.end()), |moment| trace.find(moment))?)
@@ -76,7 +80,9 @@ impl View {
         // If it fails, so do the calls.
         tokio::spawn(server::view::show(State::clone(&trace.log.start), Arc::new(state), batches, far));
         let channel = Endpoint::from_static("http://past").connect_with_connector_lazy(Once(Some(near)));
-        Ok(Self { client: Client::through(channel, NAME)?, is_past: true })
+        let values = trace.config_versions(ConfigKind::Secret).flat_map(|(_, spec)| spec.data.values());
+        let secret_values = Some(values.map(|value| value.0.to_vec()).collect());
+        Ok(Self { client: Client::through(channel, NAME)?, is_past: true, secret_values })
     }
 
     /// The client, for a command that may follow changes.

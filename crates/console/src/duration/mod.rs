@@ -35,6 +35,11 @@ pub fn show_past(at_ms: u64) {
     SHOWN_MS.get_or_init(|| at_ms);
 }
 
+/// Whether ages count up to a moment of the past.
+pub fn shows_past() -> bool {
+    SHOWN_MS.get().is_some()
+}
+
 /// A time in milliseconds since 1970.
 pub fn unix_ms(time: SystemTime) -> u64 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();

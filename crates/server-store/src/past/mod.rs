@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use control_core::watch::{Poll, Ring};
 use domain::id::Revision;
-use domain::{Batch, EventLevel, State};
+use domain::{Batch, EventLevel, State, revisions_of};
 use journal::FileError;
 
 use self::files::{Files, last_where, lock};
@@ -80,6 +80,12 @@ pub enum PastError {
     Compacted {
         /// From here on, the server has all.
         oldest: Position,
+    },
+    /// The cluster has lost changes, and a roll call has skipped their revisions.
+    #[error("the cluster has lost changes before revision {next}")]
+    Lost {
+        /// The end of the batch with the roll call.
+        next: Revision,
     },
     /// A file cannot be read.
     #[error(transparent)]
@@ -176,7 +182,13 @@ impl Past {
         while !target.is_reached(&replay.state)
             && self.peek(&mut replay, recent)?.is_some_and(|batch| target.includes(batch))
         {
-            self.step(&mut replay, recent)?;
+            let batch = self.step(&mut replay, recent)?;
+            if let (Some(batch), Target::Containing(revision)) = (batch, target)
+                && revision < replay.state.revision
+                && revisions_of(&batch).all(|(own, _)| own != revision)
+            {
+                return Err(PastError::Lost { next: replay.state.revision });
+            }
             if cached_at.0 + CHECKPOINT_DISTANCE <= replay.state.revision.0 {
                 cached_at = replay.state.revision;
                 self.remember(&replay);

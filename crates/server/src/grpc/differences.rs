@@ -81,10 +81,11 @@ impl Search {
         while let Some(&revision) = self.revisions.get(self.items.len()).filter(|one| **one <= after.revision.0)
             && bytes < room
         {
-            // A roll call skips revisions.
             let event = events[events.partition_point(|(own, _)| own.0 < revision)];
             let transition = changes::of_event(self.reader.definitions(), event, [&before, after]);
             let item = match transition.resource().map(|one| check_role(&self.caller, Verb::Get, &one.row)) {
+                // A roll call has skipped it.
+                _ if event.0.0 != revision => unavailable(revision, reason::COMPACTED),
                 Some(Err(refusal)) => unavailable(revision, refusal.reason()),
                 _ => v1::Difference { revision, batch_revision: after.revision.0, ..transition.difference() },
             };

@@ -158,14 +158,15 @@ impl Registry {
         let read = move |past: &Past, recent: &Recent| {
             let mut state = past.seek(target, recent)?.state().clone();
             if matches!(target, Target::Time(_)) && state.revision == Revision(0) {
-                // There was no cluster yet.
-                let first = past.seek(Target::Containing(Revision(1)), recent)?;
-                return Err(PastError::Compacted { oldest: Position::of(first.state()) });
+                let began_at = past.seek(Target::Containing(Revision(1)), recent)?.state().at_ms;
+                let text = format!("that time is too early: the cluster began at {}", api::time::format_ms(began_at));
+                let error = ApiError::new(reason::COMPACTED, text);
+                return Ok(Err(error.with_detail("floor", 0).with_detail("floor-time-ms", began_at)));
             }
             secrets::hide_in_state(&mut state);
-            Ok(Arc::new(state))
+            Ok(Ok(Arc::new(state)))
         };
-        self.past.read(read).await
+        self.past.read(read).await?
     }
 
     /// Waits until this server has all batches up to a moment. It needs a leader only if it has no later one.
@@ -193,12 +194,21 @@ impl Registry {
 }
 
 fn refusal(error: PastError) -> ApiError {
-    let PastError::Compacted { oldest: Position { revision, at_ms } } = error else {
-        return ApiError::internal(format!("reading the past: {error}"));
-    };
-    let time = api::time::format_ms(at_ms);
-    let text = format!(
-        "compacted: the past is known from revision {revision} ({time}) on; with a larger --history, a server keeps more"
-    );
-    ApiError::new(reason::COMPACTED, text).with_detail("floor", revision).with_detail("floor-time-ms", at_ms)
+    match error {
+        PastError::Compacted { oldest: Position { revision, at_ms } } => {
+            let time = api::time::format_ms(at_ms);
+            let text = format!(
+                "compacted: the past is known from revision {revision} ({time}) on; with a larger --history, a server keeps more"
+            );
+            ApiError::new(reason::COMPACTED, text).with_detail("floor", revision).with_detail("floor-time-ms", at_ms)
+        }
+        PastError::Lost { next } => {
+            let text =
+                format!("{error}, and an earlier revision may be one of these: continue with the objects of that one");
+            ApiError::new(reason::COMPACTED, text).with_detail("floor", next)
+        }
+        PastError::File(_) | PastError::Record(_) | PastError::Codec(_) => {
+            ApiError::internal(format!("reading the past: {error}"))
+        }
+    }
 }

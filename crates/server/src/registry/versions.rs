@@ -13,7 +13,7 @@ use control_core::watch::Poll;
 use domain::change::{Change, Seen};
 use domain::config::ConfigKind;
 use domain::id::{Key, Name, Revision};
-use domain::record::{Store, StoreExt as _};
+use domain::record::{Store, StoreExt as _, store_of};
 use domain::status::NOTED_SINCE;
 use domain::{State, StoredKind};
 use futures_util::FutureExt as _;
@@ -124,7 +124,12 @@ impl Registry {
                 })??
             }
         };
-        state.check_level(NOTED_SINCE)?;
+        // The first batches of every cluster have a lower level, and no objects.
+        let is_empty =
+            || state.kinds().filter_map(store_of).all(|store| store.by_key(&state, &Key::default()).next().is_none());
+        state
+            .check_level(NOTED_SINCE)
+            .or_else(|low| if matches!(at, At::Past(_)) && is_empty() { Ok(()) } else { Err(low) })?;
         Ok(state)
     }
 

@@ -13,10 +13,14 @@ use std::ops::Range;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use consistency::CUT;
+use domain::Event;
+use domain::config::{ConfigKind, ConfigSpec};
+use domain::id::Key;
 pub use resources::secrets::HIDDEN;
 
 use self::patterns::Patterns;
 use self::spelling::Plain;
+use crate::facts::Trace;
 
 /// A shorter value is hidden only where it is assigned, because such letters are part of any text.
 pub const VALUE_BYTES_MIN: usize = 4;
@@ -115,6 +119,18 @@ impl Secrets {
         let mut places = self.find(text);
         places.retain(|(place, _)| !is_within_name(text, place));
         replace_places(text, places, |_, _| HIDDEN.to_owned())
+    }
+}
+
+impl Trace {
+    /// Each version of each Secret or ConfigMap.
+    pub fn config_versions(&self, wanted: ConfigKind) -> impl Iterator<Item = (&Key, &ConfigSpec)> {
+        let applied = self.events().filter_map(|(_, event)| match event {
+            Event::ConfigApplied { kind, config, spec, .. } => Some((*kind, config, &**spec)),
+            _ => None,
+        });
+        let present = self.log.start.configs.iter().map(|((kind, key), config)| (*kind, key, &*config.spec));
+        present.chain(applied).filter(move |(kind, ..)| *kind == wanted).map(|(_, key, spec)| (key, spec))
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::{manifest, v1};
-use client::{Client, reason};
+use client::reason;
 use console::error::CliError;
 use console::print;
 use serde::Serialize;
@@ -11,6 +11,7 @@ use serde::Serialize;
 use crate::differences::{Difference, Differences, Field};
 use crate::output::Output;
 use crate::output::columns::events_table;
+use crate::past::view::View;
 
 /// The types of the events that write an object end so. The sentence of any other event says all.
 const WRITES: [&str; 6] = ["Annotated", "Applied", "Changed", "Marked", "Tainted", "Updated"];
@@ -34,8 +35,8 @@ struct Document<'a> {
 }
 
 impl<'a> Printer<'a> {
-    pub(super) const fn new(client: &'a Client, output: Option<Output>, is_whole: bool) -> Self {
-        Self { differences: Differences::new(client), output, is_whole, widths: Vec::new(), is_first: true }
+    pub(super) const fn new(view: &'a View, output: Option<Output>, is_whole: bool) -> Self {
+        Self { differences: Differences::new(view, is_whole), output, is_whole, widths: Vec::new(), is_first: true }
     }
 
     pub(super) async fn print(&mut self, mut events: Vec<v1::Event>) -> Result<(), CliError> {

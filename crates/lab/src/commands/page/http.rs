@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cli::commands::fault::{Injector, draw_seed};
 use cli::differences::{Difference, Differences};
+use cli::past::view::View;
 use client::Client;
 use console::error::CliError;
 use faults::FaultLine;
@@ -43,7 +44,7 @@ pub(super) struct Site {
     pub(super) key: String,
     pub(super) film: Film,
     /// It reads the cluster, or the kept run.
-    pub(super) client: Client,
+    pub(super) view: View,
     /// `None` for the page of a kept run.
     pub(super) subject: Option<Subject>,
 }
@@ -137,7 +138,7 @@ impl Site {
     async fn difference(&self, query: Option<&str>) -> Result<String, CliError> {
         let revision =
             query.and_then(|query| query.parse().ok()).ok_or_else(|| CliError::usage("expected a revision"))?;
-        Ok(Differences::new(&self.client).of(&[revision]).await?.values().map(Difference::whole).collect())
+        Ok(Differences::new(&self.view, true).of(&[revision]).await?.values().map(Difference::whole).collect())
     }
 
     /// The body is a command line that begins with `fault`.

@@ -33,10 +33,10 @@ pub struct Page {
 pub(crate) async fn run(address: &ClusterAddress, past: Option<&PathBuf>, args: &Page) -> Result<(), CliError> {
     let film = Film::default();
     let mut subject = None;
-    let client = if let Some(past) = past {
+    let view = if let Some(past) = past {
         let trace = past::read(past)?;
         frame::of_past(&trace).into_iter().for_each(|frame| film.add(frame));
-        View::of(&trace, trace.end())?.client
+        View::of(&trace, trace.end())?
     } else {
         let subject = subject.insert(Subject::open(address).await?);
         match subject.dir().map(past::read) {
@@ -46,12 +46,12 @@ pub(crate) async fn run(address: &ClusterAddress, past: Option<&PathBuf>, args: 
             }
             None => {}
         }
-        subject.client.clone()
+        View::present(subject.client.clone())
     };
     let failed = |error| CliError::refused(format!("listening on port {} of 127.0.0.1: {error}", args.port));
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.map_err(failed)?;
     let host = listener.local_addr().map_err(failed)?;
-    let site = Arc::new(Site { host, key: client::new_request_id()?, film, client, subject });
+    let site = Arc::new(Site { host, key: client::new_request_id()?, film, view, subject });
     print::line(format!("http://{host}/{}/", site.key));
     print::note("open this address in a browser; Ctrl-C ends the page, and leaves the faults as they are");
     let following = async {

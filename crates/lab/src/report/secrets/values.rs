@@ -8,9 +8,9 @@ use base64::engine::general_purpose::STANDARD;
 use cli::targets::Targets;
 use cli::verb::Verb;
 use client::Resource;
+use domain::State;
 use domain::config::{ConfigKind, ConfigSpec};
 use domain::id::Key;
-use domain::{Event, State};
 use serde_json::{Value, json};
 use trace::facts::Trace;
 use trace::kept::{NamedFiles, Run, SecretValue};
@@ -144,7 +144,7 @@ fn secrets_in_files(run: &Run, trace: &Trace, documents: &[&Value], open: &OpenT
     for (path, text) in documents.iter().filter(|one| one["kind"] != "Secret").flat_map(|one| leaves("", one)) {
         search(&path, &text);
     }
-    for (key, blob) in versions(trace, ConfigKind::ConfigMap).flat_map(|(_, spec)| &spec.data) {
+    for (key, blob) in trace.config_versions(ConfigKind::ConfigMap).flat_map(|(_, spec)| &spec.data) {
         search(key.as_str(), &String::from_utf8_lossy(&blob.0));
     }
     values
@@ -195,18 +195,8 @@ pub(super) fn value_of_step(step: &Step, key: &str, text: &str) -> SecretValue {
     SecretValue { secret: format!("of line {}", step.place.line), key: key.to_owned(), bytes: text.into() }
 }
 
-/// Each version of each Secret or ConfigMap.
-fn versions(trace: &Trace, wanted: ConfigKind) -> impl Iterator<Item = (&Key, &ConfigSpec)> {
-    let applied = trace.events().filter_map(|(_, event)| match event {
-        Event::ConfigApplied { kind, config, spec, .. } => Some((*kind, config, &**spec)),
-        _ => None,
-    });
-    let present = trace.log.start.configs.iter().map(|((kind, key), config)| (*kind, key, &*config.spec));
-    present.chain(applied).filter(move |(kind, ..)| *kind == wanted).map(|(_, key, spec)| (key, spec))
-}
-
 pub(crate) fn values_in_log(trace: &Trace) -> BTreeSet<SecretValue> {
-    values_in_specs(versions(trace, ConfigKind::Secret))
+    values_in_specs(trace.config_versions(ConfigKind::Secret))
 }
 
 /// The values of the Secrets, and the passwords of containers. Only the end of a run shows whether a plain word is also a name.
@@ -401,7 +391,7 @@ fn passwords_in_config_maps(trace: &Trace, manifests: &[&Value]) -> Vec<SecretVa
             });
         }
     };
-    for (map, spec) in versions(trace, ConfigKind::ConfigMap) {
+    for (map, spec) in trace.config_versions(ConfigKind::ConfigMap) {
         for (key, blob) in &spec.data {
             add(map.name.as_str(), key.as_str(), &String::from_utf8_lossy(&blob.0));
         }
@@ -422,7 +412,7 @@ pub(crate) fn config_values(trace: &Trace, scenario: &Scenario) -> Vec<Vec<u8>> 
             && !scenario.loads.is_empty()
             && spec.data.keys().all(|key| ["count", "at"].contains(&key.as_str()))
     };
-    let maps = versions(trace, ConfigKind::ConfigMap).filter(|(key, spec)| !is_of_load(key, spec));
+    let maps = trace.config_versions(ConfigKind::ConfigMap).filter(|(key, spec)| !is_of_load(key, spec));
     let in_log =
         maps.flat_map(|(_, spec)| spec.data.values().chain(spec.binary_data.values())).map(|blob| blob.0.to_vec());
     let steps = all_steps(scenario);

@@ -55,6 +55,10 @@ pub(super) struct Feed {
     /// The client has everything up to this revision.
     sent: Revision,
     end: Option<Revision>,
+    /// Whether the client began with a revision that it had from before. If the cluster has lost changes, it may have seen these.
+    is_resumed: bool,
+    /// The end of the batch that has shown such a loss.
+    lost_before: Option<Revision>,
     /// The rest of the last batch.
     events: VecDeque<v1::Event>,
     transitions: VecDeque<Transition>,
@@ -73,8 +77,19 @@ impl Feed {
         let state = replay.state();
         let first = || if with_objects { changes::of_state(reader.definitions(), state) } else { Vec::new() };
         let transitions = selection.choose([state; 2], first);
+        let is_resumed = !with_objects && sent != Revision(0) && selection.consequences.is_none();
         let sent = if transitions.is_empty() { sent } else { Revision(0) };
-        Self { reader, replay, selection, sent, end, events: VecDeque::new(), transitions }
+        Self {
+            reader,
+            replay,
+            selection,
+            sent,
+            end,
+            is_resumed,
+            lost_before: None,
+            events: VecDeque::new(),
+            transitions,
+        }
     }
 
     /// The revision up to which the log is read.
@@ -82,12 +97,19 @@ impl Feed {
         self.replay.state().revision
     }
 
-    pub(super) fn is_between_batches(&self) -> bool {
+    /// Whether the next portion needs a new batch.
+    pub(super) fn needs_batch(&self) -> bool {
+        self.is_between_batches() && self.lost_before.is_none()
+    }
+
+    fn is_between_batches(&self) -> bool {
         self.events.is_empty() && self.transitions.is_empty()
     }
 
     pub(super) fn is_over(&self) -> bool {
-        let has_end = self.end.is_some_and(|end| end <= self.revision());
+        // A watch of a request has to come to its batch again, also if the client has it.
+        let reached = if self.lacks_request() { self.revision() } else { self.revision().max(self.sent) };
+        let has_end = self.lost_before.is_none() && self.end.is_some_and(|end| end <= reached);
         self.is_between_batches()
             && (has_end || self.selection.consequences.as_ref().is_some_and(Consequences::is_over))
     }
@@ -107,6 +129,9 @@ impl Feed {
     pub(super) fn next(&mut self, past: &Past, recent: &Recent) -> Result<Vec<WatchChangesReply>, PastError> {
         let (mut replies, mut bytes) = (Vec::new(), 0);
         for _ in 0..PORTION_BATCHES_MAX {
+            if let Some(next) = self.lost_before {
+                return if replies.is_empty() { Err(PastError::Lost { next }) } else { Ok(replies) };
+            }
             if PORTION_BYTES <= bytes || self.is_over() {
                 break;
             }
@@ -142,6 +167,10 @@ impl Feed {
         if after.revision <= self.sent || self.lacks_request() {
             return;
         }
+        if self.is_resumed && batch.events.iter().any(|event| matches!(event, Event::RollCallBegan { .. })) {
+            self.lost_before = Some(after.revision);
+            return;
+        }
         let is_wanted = |revision: Revision, event: &Event, _: &str| {
             let (kind, key) = event.object();
             self.sent < revision && self.selection.has(kind, &key, states)
@@ -164,7 +193,8 @@ impl Feed {
                 break;
             }
         }
-        if self.is_between_batches() {
+        // The batch of a request may be an earlier one, which only another server has.
+        if self.needs_batch() && !self.lacks_request() {
             self.sent = self.sent.max(self.revision());
         }
         WatchChangesReply { events, changes, ..self.bookmark() }

@@ -66,7 +66,8 @@ pub(super) async fn start(
         };
         let start = start.map_or_else(|| past.oldest(recent).map(|oldest| oldest.revision), Ok)?;
         let replay = past.seek(Target::NotBeyond(start), recent)?;
-        Ok(Feed::new(own_reader, replay, selection, since.unwrap_or(start), end, from_oldest))
+        let sent = since.unwrap_or(if selection.consequences.is_some() { Revision(0) } else { start });
+        Ok(Feed::new(own_reader, replay, selection, sent, end, from_oldest))
     };
     let feed = reader.read(open).await?;
     let (replies, stream) = mpsc::channel(REPLIES_MAX);
@@ -101,6 +102,16 @@ fn check(context: &Context, request: &v1::WatchChangesRequest) -> Result<(), Api
     Ok(())
 }
 
+/// The error for a request that no batch after `oldest` has. Another server may keep earlier batches.
+fn unknown_request(id: &str, oldest: Revision, last: Revision) -> ApiError {
+    let text = format!("no kept event has the request id {id:?} up to revision {last}");
+    if oldest == Revision(0) {
+        return ApiError::new(reason::NOT_FOUND, format!("{text}: a request that changes nothing has no events"));
+    }
+    ApiError::new(reason::COMPACTED, format!("{text}: the past is known from revision {oldest} on"))
+        .with_detail("floor", oldest)
+}
+
 enum Stop {
     ClientGone,
     Failed(ApiError),
@@ -123,9 +134,10 @@ struct Watch {
 
 impl Watch {
     async fn run(&mut self, mut feed: Feed, request_id: &str) -> Result<(), Stop> {
+        let began_at = feed.revision();
         self.send_bookmark().await?;
         while !feed.is_over() {
-            if feed.is_between_batches() {
+            if feed.needs_batch() {
                 self.wait_beyond(feed.revision()).await?;
             }
             let reader = self.reader.clone();
@@ -141,10 +153,7 @@ impl Watch {
             }
         }
         if feed.lacks_request() {
-            let text = format!(
-                "no kept event has the request id {request_id:?}: a request that changes nothing has no events"
-            );
-            return Err(ApiError::new(reason::NOT_FOUND, text).into());
+            return Err(unknown_request(request_id, began_at, feed.revision()).into());
         }
         self.send_bookmark().await
     }

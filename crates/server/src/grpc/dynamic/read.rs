@@ -55,7 +55,7 @@ pub(super) async fn get(
     let key = key_in(resource, &request.namespace, &request.name)?;
     let (revision, item) = registry.item(context, resource, &key, when.into()).await?;
     let item = item.ok_or_else(|| ApiError::not_found(&resource.row.singular(), &request.name))?;
-    let renderer = Renderer::new(registry, resource, request.with_table);
+    let renderer = Renderer::new(registry, resource, request.with_table).at(registry, context, when).await?;
     let object = registry.build_response(|| renderer.object(&item, item.version())).await;
     Ok(v1::GetObjectReply { revision: revision.0, object: Some(object), columns: renderer.columns() })
 }
@@ -70,7 +70,7 @@ pub(super) async fn list(
     let filter = filter_of(resource, &request.namespace, &request.label_selector, &request.field_selector)?;
     let first = parse_token(&request.continue_token)?.max(Key::new(filter.namespace().unwrap_or_default(), ""));
     let snapshot = registry.snapshot(context, Verb::List, resource, when.into()).await?;
-    let renderer = Renderer::new(registry, resource, request.with_table);
+    let renderer = Renderer::new(registry, resource, request.with_table).at(registry, context, when).await?;
     let limit = if request.limit == 0 { usize::MAX } else { request.limit as usize };
     let build = || {
         let is_within = |item: &Item| filter.namespace().is_none_or(|own| item.key().namespace.as_str() == own);

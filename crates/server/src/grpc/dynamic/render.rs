@@ -1,7 +1,7 @@
 //! Turns objects into the messages of replies.
 
-use crate::registry::Registry;
-use api::v1;
+use crate::registry::{Context, Registry, When};
+use api::{ApiError, v1};
 use domain::id::Revision;
 use monitoring::clock::wall_ms;
 use resources::{Form, Item, Resource, RowObject, View};
@@ -13,12 +13,22 @@ use std::sync::Arc;
 pub(super) struct Renderer {
     view: View,
     with_table: bool,
+    /// Ages count up to this time; `None` for the present.
+    past_ms: Option<u64>,
 }
 
 impl Renderer {
     pub(super) fn new(registry: &Registry, resource: &Arc<Resource>, with_table: bool) -> Self {
         let form = if with_table { Form::Table(RowObject::Whole) } else { Form::Object };
-        Self { view: View::new(resource, form, &registry.cluster()), with_table }
+        Self { view: View::new(resource, form, &registry.cluster()), with_table, past_ms: None }
+    }
+
+    /// The same for the objects of a moment.
+    pub(super) async fn at(mut self, registry: &Registry, context: &Context, when: When) -> Result<Self, ApiError> {
+        if self.with_table && when.past.is_some() {
+            self.past_ms = Some(registry.state(when, context.deadline).await?.at_ms);
+        }
+        Ok(self)
     }
 
     /// Empty without a table.
@@ -29,7 +39,7 @@ impl Renderer {
 
     /// `version` replaces that of the object.
     pub(super) fn object(&self, item: &Item, version: Revision) -> v1::JsonObject {
-        let shown = self.view.single(item, version, wall_ms());
+        let shown = self.view.single(item, version, self.past_ms.unwrap_or_else(wall_ms));
         if !self.with_table {
             return v1::JsonObject { json: shown.to_string(), cells: Vec::new() };
         }

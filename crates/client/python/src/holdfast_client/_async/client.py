@@ -321,9 +321,14 @@ class Client:
     async def diff(self, revisions: Iterable[int]) -> builtins.list[Difference]:
         """The objects of the events with these revisions, before and after their batches: one item for each revision."""
         wanted = builtins.list(revisions)
-        rising = sorted(set(wanted))
+        rest = sorted(set(wanted))
         found: dict[int, Difference] = {}
-        while page := rising[len(found) : len(found) + DIFF_PAGE]:
-            reply = await self.call(rpc.History.Diff, v1.DiffRequest(revisions=page))
-            found.update((item.revision, difference_of(item)) for item in reply.items)
+        # A server that has been away lacks a part of the past, and the servers are called in turn.
+        for _ in range(self._servers.count):
+            done = 0
+            while page := rest[done : done + DIFF_PAGE]:
+                reply = await self.call(rpc.History.Diff, v1.DiffRequest(revisions=page))
+                found.update((item.revision, difference_of(item)) for item in reply.items)
+                done += len(reply.items)
+            rest = [revision for revision in rest if found[revision].unavailable == "Compacted"]
         return [found[revision] for revision in wanted]

@@ -87,6 +87,11 @@ class Servers:
         self._revision = 0
         self._revision_at = -math.inf
 
+    @property
+    def count(self) -> int:
+        """The number of servers."""
+        return len(self._location.addresses)
+
     async def close(self) -> None:
         """Closes all connections. A later call opens them again."""
         channels, self._channels = self._channels, {}
