@@ -228,12 +228,14 @@ async fn read(verb: &Verb, address: &ClusterAddress, globals: &Globals) -> Resul
     let past = if names_moment { globals.run_or_last(address)? } else { globals.past.clone() };
     let past = past.as_ref();
     let view = |at| View::open(address, past, at);
+    let objects = |at| View::of_objects(address, past, at);
     let given_namespace = globals.namespace.as_deref();
     let namespace = globals.namespace();
     match verb {
-        Verb::Get(args) => commands::get::run(&view(args.at).await?, args, namespace).await,
+        Verb::Get(args) if args.has_events() => commands::get::run(&view(args.at).await?, args, namespace).await,
+        Verb::Get(args) => commands::get::run(&objects(args.at).await?, args, namespace).await,
         Verb::Describe(args) => commands::describe::run(&view(args.at).await?, address, args, namespace).await,
-        Verb::Why(args) => commands::why::run(&view(args.at).await?, args, given_namespace).await,
+        Verb::Why(args) => commands::why::run(&objects(args.at).await?, args, given_namespace).await,
         Verb::Events(args) => commands::events::run(address, past, args, given_namespace).await,
         other => unreachable!("invariant: {other:?} cannot read the past"),
     }

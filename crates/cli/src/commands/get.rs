@@ -9,7 +9,7 @@ use std::str::FromStr;
 
 use api::manifest::{self, ListWriter};
 use clap::{Args, ValueEnum as _};
-use client::Client;
+use client::{Client, Resource};
 use console::error::CliError;
 use console::print::{self, NONE, Table};
 
@@ -64,6 +64,12 @@ pub struct Get {
 }
 
 impl Get {
+    /// Whether it lists events.
+    pub(crate) fn has_events(&self) -> bool {
+        let kinds = self.targets.iter().flat_map(|target| target.split([',', '/', '.']));
+        kinds.filter_map(Resource::of_word).any(|resource| resource == Resource::Event)
+    }
+
     /// Whether nothing can be printed before the last object is known.
     fn needs_whole_list(&self) -> bool {
         self.sort_by.is_some() || (matches!(self.output, Some(Form::Template(_))) && !self.watch && !self.watch_only)

@@ -12,6 +12,7 @@ use console::error::CliError;
 use domain::config::ConfigKind;
 use domain::{AppliedBatch, State};
 use hyper_util::rt::TokioIo;
+use local_cluster::Control;
 use tonic::codegen::http::Uri;
 use tonic::codegen::{Context, Poll, Service};
 use tonic::transport::Endpoint;
@@ -20,6 +21,8 @@ use trace::moment::{Moment, Position};
 
 /// The name of that server.
 const NAME: &str = "past";
+/// After this time, the files of a local cluster are read instead: faults may have stopped all its servers.
+const SERVERS_WITHIN: Duration = Duration::from_secs(3);
 const BUFFER_BYTES: usize = 64 << 10;
 
 #[derive(Clone, Copy, Debug, Args)]
@@ -63,6 +66,21 @@ impl View {
         }
         let trace = super::read(&super::directory(past, address)?)?;
         Self::of(&trace, at.map_or(Ok(trace.end()), |moment| trace.find(moment))?)
+    }
+
+    /// The same for a verb that reads no events. A revision of a local cluster that runs is read from its servers, which begin at a
+    /// snapshot. Reading the files gives the same state, and takes the whole history.
+    pub(crate) async fn of_objects(address: &ClusterAddress, past: Option<&PathBuf>, at: At) -> Result<Self, CliError> {
+        if let (ClusterAddress::Directory(dir), None, Some(Moment::Revision(revision))) = (address, past, at.at)
+            && Control::connect(dir).await.is_ok()
+            && let Ok(client) =
+                Client::of_owner(dir, address.servers()?)?.with_timeout(SERVERS_WITHIN).at(revision).await
+        {
+            client.moment().inspect(|last| duration::show_past(last.at_ms));
+            let client = client.with_timeout(Duration::from_millis(client::ANSWER_MS_MAX));
+            return Ok(Self { client, is_past: true, secret_values: None });
+        }
+        Self::open(address, past, at).await
     }
 
     /// The view of a place in a trace.
