@@ -227,9 +227,10 @@ async fn each_call_is_served_to_those_with_the_right_to_it_alone() {
     for (path, has_streams) in &described {
         assert!(rights::is_stream(path) == *has_streams || needed_for(path) == Some(Right::Anybody), "{path}");
         let method = path.rsplit('/').next().expect("a method");
-        let is_look = ["Get", "List", "Status", "Watch", "Why", "RolloutStatus", "RolloutHistory", "Logs"]
-            .iter()
-            .any(|start| method.starts_with(start));
+        let is_look =
+            ["Diff", "Find", "Get", "List", "Status", "Watch", "Why", "RolloutStatus", "RolloutHistory", "Logs"]
+                .iter()
+                .any(|start| method.starts_with(start));
         let is_public = path.starts_with("/holdfast.v1.") && !path.contains("Tokens/");
         let may_look = is_public && is_look && !method.contains("Secret");
         assert_eq!(needed_for(path) == Some(Right::View), may_look, "{path}");

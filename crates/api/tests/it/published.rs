@@ -29,7 +29,7 @@ fn every_service_is_published() {
             "holdfast.v1.Configs: ApplyConfigMap GetConfigMap ListConfigMaps DeleteConfigMap ApplySecret GetSecret \
              ListSecrets DeleteSecret",
             "holdfast.v1.Disruptions: Apply Get List Delete",
-            "holdfast.v1.History: Watch Why ListProblems",
+            "holdfast.v1.History: Watch WatchChanges Diff FindMoment Why ListProblems",
             "holdfast.v1.Nodes: Get List Cordon Uncordon Mark Remove ConfirmRestart",
             "holdfast.v1.Objects: ListKinds Get List Watch Apply Patch Delete",
             "holdfast.v1.Pods: Get List Delete Evict Apply Mark Logs Exec Attach Copy PortForward",

@@ -2,7 +2,7 @@
 
 use crate::registry::{Context, PastReader, Registry, check_role};
 use access::Caller;
-use api::kinds::Verb;
+use api::kinds::{EVENT, Verb};
 use api::{ApiError, reason, v1};
 use domain::id::Revision;
 use domain::revisions_of;
@@ -21,6 +21,7 @@ pub(super) async fn find(
     context: Context,
     v1::DiffRequest { revisions }: v1::DiffRequest,
 ) -> Result<v1::DiffReply, ApiError> {
+    check_role(&context.caller, Verb::Get, &EVENT)?;
     if REVISIONS_MAX < revisions.len() {
         let rule = format!("may have {REVISIONS_MAX} entries, and has {}", revisions.len());
         return Err(ApiError::invalid("revisions", &rule));

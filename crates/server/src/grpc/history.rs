@@ -3,10 +3,10 @@
 use super::stream::Replies;
 use super::{Api, changes, context, differences};
 use crate::engine::forward::deadline;
-use crate::registry::{WatchFilter, WatchOptions, When, key_of, parse_selector};
+use crate::registry::{WatchFilter, WatchOptions, When, check_role, key_of, parse_selector};
 use api::ApiError;
 use api::convert::{problem_to_wire, why_to_wire};
-use api::kinds::Kinds;
+use api::kinds::{EVENT, Kinds, Verb};
 use api::v1::{
     self, ListProblemsReply, ListProblemsRequest, WatchReply, WatchRequest, WhyReply, WhyRequest, history_server,
 };
@@ -75,6 +75,7 @@ impl history_server::History for History {
         &self,
         request: Request<v1::FindMomentRequest>,
     ) -> Result<Response<v1::FindMomentReply>, Status> {
+        check_role(&context(&request).caller, Verb::Get, &EVENT)?;
         let (registry, when) = (&self.0.registry, When::new(false, request.get_ref().at)?);
         let Position { revision, at_ms } = match when.past {
             Some(_) => Position::of(&*registry.state(when, deadline(&request)).await?),

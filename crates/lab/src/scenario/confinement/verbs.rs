@@ -36,7 +36,7 @@ const ALLOWED: &[(&str, &str)] = &[
         no-headers, at",
     ),
     ("describe, why", "at"),
-    ("events", "watch, since, for, by, between, type, not, all-namespaces, output"),
+    ("events", "watch, since, for, by, request, diff, between, type, not, all-namespaces, output"),
     (
         "apply, diff",
         "filename, recursive, kustomize, server-side, force-conflicts, field-manager, kubernetes-api, dry-run, wait, timeout",

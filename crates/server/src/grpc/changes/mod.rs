@@ -8,7 +8,7 @@ use super::history::kind_of;
 use super::stream::Replies;
 use crate::engine::core::Core;
 use crate::registry::{Context, PastReader, Registry, check_role};
-use api::kinds::Verb;
+use api::kinds::{EVENT, Verb};
 use api::{ApiError, reason, v1};
 use domain::ObjectKind;
 use domain::consequences::Consequences;
@@ -83,6 +83,7 @@ pub(super) async fn start(
 }
 
 fn check(context: &Context, request: &v1::WatchChangesRequest) -> Result<(), ApiError> {
+    check_role(&context.caller, Verb::Watch, &EVENT)?;
     if KINDS_MAX < request.kinds.len() {
         return Err(ApiError::invalid(
             "kinds",
