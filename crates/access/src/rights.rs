@@ -216,6 +216,7 @@ const STREAMS: &[&str] = &[
     "Snapshot",
     "Tunnel",
     "Watch",
+    "WatchChanges",
 ];
 
 /// The full names of all services.
