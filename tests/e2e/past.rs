@@ -203,7 +203,13 @@ async fn a_batch_that_needs_several_replies_arrives_whole() {
         v1::WatchChangesRequest { since_revision: Some(before), kinds: vec!["Pod".to_owned()], ..Default::default() };
     let mut watch = Changes::start(&client, request).await.unwrap();
     assert_eq!(watch.next().await.unwrap().unwrap().revision, before);
-    let batch = watch.next().await.unwrap().unwrap();
+    // A busy server sends further bookmarks.
+    let batch = loop {
+        let batch = watch.next().await.unwrap().unwrap();
+        if !batch.changes.is_empty() {
+            break batch;
+        }
+    };
     let listed = client.at(batch.revision).await.unwrap().list::<v1::Pod>("default", "").await.unwrap();
     assert_eq!((batch.changes.len(), listed.len()), (50, 50));
 }
