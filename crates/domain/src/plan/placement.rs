@@ -432,7 +432,6 @@ impl<'a> Search<'a> {
 
     /// The score of a node; higher is better.
     fn score(&self, name: &NodeName, node: &Node, avoidance: Avoidance, verdict: Verdict) -> Score {
-        debug_assert!(self.state.nodes.contains_key(name), "candidates come from the state");
         let siblings = self.siblings.and_then(|counts| counts.get(name)).copied().unwrap_or(0);
         let soft = node
             .all_taints()
