@@ -204,11 +204,11 @@ impl Earlier {
         }
         let mut notes = Vec::new();
         // Each installation runs without a fault, and has such a row only if that fails.
-        let is_calm = rows.iter().all(|row| row.event != Event::NoFault) && rows.iter().any(|row| row.tried.is_some());
-        if let Some(before) = self.row(Event::NoFault).filter(|before| is_calm && before.has_failed()) {
+        let is_calm = rows.iter().all(|row| row.event != Event::NO_FAULT) && rows.iter().any(|row| row.tried.is_some());
+        if let Some(before) = self.row(Event::NO_FAULT).filter(|before| is_calm && before.has_failed()) {
             let row = ComparedRow {
-                event: Event::NoFault,
-                title: Event::NoFault.title(target),
+                event: Event::NO_FAULT,
+                title: Event::NO_FAULT.title(target),
                 before: before.words(None),
                 after: "passed".to_owned(),
                 change: Change::Mended,
@@ -222,7 +222,7 @@ impl Earlier {
         let left_out: Vec<&str> = self.rows.iter().filter(is_left_out).map(|one| one.event.as_str()).collect();
         notes.extend((!left_out.is_empty()).then(|| format!("not tried again: {}", some_names(left_out))));
         let mut failed = rows.iter().filter(|row| row.status() == Status::WRONG).map(|row| row.event);
-        if target.adopts_fix && failed.next() == Some(Event::Upgrade) && failed.next().is_none() {
+        if target.adopts_fix && failed.next() == Some(Event::UPGRADE) && failed.next().is_none() {
             notes.push(
                 "only the upgrade from the earlier values fails, so the fix is one for new installations".to_owned(),
             );

@@ -94,6 +94,13 @@ pub(super) struct Target {
 }
 
 impl Target {
+    /// What stands before a pod's name in the names of its claims, if that is the same for all these pods.
+    pub(super) fn claim_prefixes<'a>(&self, pods: impl IntoIterator<Item = &'a String>) -> Option<&[String]> {
+        let all: BTreeSet<Option<&[String]>> =
+            pods.into_iter().map(|pod| self.pods.claim_prefixes.get(pod).map(Vec::as_slice)).collect();
+        all.first().copied().flatten().filter(|prefixes| all.len() == 1 && !prefixes.is_empty())
+    }
+
     pub(super) fn has_replica(&self) -> bool {
         self.replicas().next().is_some()
     }

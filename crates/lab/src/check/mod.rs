@@ -1,8 +1,8 @@
 //! `check` tries a fixed list of events on a chart, and sums them up in a table. docs/reference/check.md has the rules.
 //!
 //! It has no runner and no verdict of its own. Each of the `stages.rs` is a `release.rs`. `discovery.rs` then finds the `pods.rs` with
-//! data, their `operator.rs`, their `protocols.rs`, the `handshake.rs` among their `logins.rs` and `transports.rs`, and the `entrance.rs` among their `services.rs`. `schedule.rs` hands the `events.rs` to
-//! several clusters, in which `runner.rs` plays the `script/` of each as an episode of a stage, and `scenario_builder.rs` writes its
+//! data, their `operator.rs`, their `protocols.rs`, the `handshake.rs` among their `logins.rs` and `transports.rs`, and the `entrance.rs` among their `services.rs`. `schedule.rs` hands the `events/` to
+//! several clusters, in which `runner.rs` plays each as an episode of a stage, and `scenario_builder.rs` writes its
 //! scenario. Each gives a `row.rs` with its `measures.rs`, and `table/` prints them. `comparison.rs` sets them and the
 //! `values.rs` beside those of an earlier check, and `adoption.rs` keeps that release for an upgrade. `peer.rs` takes the application
 //! through network policies, and `untried.rs` lists the parts of a release that the table does not cover.
@@ -27,7 +27,6 @@ mod row;
 mod runner;
 mod scenario_builder;
 mod schedule;
-mod script;
 mod services;
 mod stages;
 mod table;
@@ -118,19 +117,19 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
         let search_of = |saved: &PathBuf, for_ms| {
             Search::of_file(saved.clone(), for_ms, Out { out: Some(job.dir.clone()) }, args.privileged)
         };
-        let wants_states = job.runs().contains(&Event::CrashStates) && Event::CrashStates.obstacle(&target).is_none();
+        let wants_states = job.runs().contains(&Event::CRASH_STATES) && Event::CRASH_STATES.obstacle(&target).is_none();
         if let (Ok(saved), true) = (&saved, wants_states && table.can_be_searched()) {
-            job.write_unfinished(table.clone(), Event::CrashStates, &target)?;
-            print::note(format!("trying the {}", Event::CrashStates.title(&target)));
+            job.write_unfinished(table.clone(), Event::CRASH_STATES, &target)?;
+            print::note(format!("trying the {}", Event::CRASH_STATES.title(&target)));
             let began = Instant::now();
             let case = Box::pin(search::try_crash_states(search_of(saved, CRASH_STATES_MS), &job.accepted)).await;
-            table.rows.push(Row::new(Event::CrashStates, &target, |_| case.lasting(began.elapsed())));
+            table.rows.push(Row::new(Event::CRASH_STATES, &target, |_| case.lasting(began.elapsed())));
         }
         if let (Ok(saved), Some(for_ms)) = (&saved, args.search_ms.filter(|_| table.can_be_searched())) {
-            job.write_unfinished(table.clone(), Event::Search, &target)?;
+            job.write_unfinished(table.clone(), Event::SEARCH, &target)?;
             let began = Instant::now();
             let cases = Box::pin(search::find(&search_of(saved, for_ms), "default", false)).await;
-            table.rows.push(Row::new(Event::Search, &target, |name| cases.to_case(name).lasting(began.elapsed())));
+            table.rows.push(Row::new(Event::SEARCH, &target, |name| cases.to_case(name).lasting(began.elapsed())));
         }
         table.must_try_all = args.only_failed;
         table.finish(&job.accepted);
@@ -154,7 +153,7 @@ impl<'a> Job<'a> {
         if let Some(labels) = &args.database.selector {
             api::selector::Selector::parse(labels).map_err(|error| CliError::usage(format!("--selector: {error}")))?;
         }
-        if args.events.contains(&Event::Upgrade) && former.is_none() {
+        if args.events.contains(&Event::UPGRADE) && former.is_none() {
             return Err(CliError::usage("--events upgrade needs --upgrade-from"));
         }
         let earlier = args.compare.as_deref().map(Earlier::read).transpose()?;
@@ -164,7 +163,7 @@ impl<'a> Job<'a> {
                     "--only-failed: no event of the earlier check has failed or was undecided",
                 ));
             }
-            if earlier.runs_to_prove(Event::Upgrade) > 0 && former.is_none() {
+            if earlier.runs_to_prove(Event::UPGRADE) > 0 && former.is_none() {
                 return Err(CliError::usage("--only-failed: the upgrade has failed, and needs --upgrade-from"));
             }
         }
@@ -197,12 +196,12 @@ impl<'a> Job<'a> {
     /// The event of each run. All first runs come before the second ones.
     fn runs(&self) -> Vec<Event> {
         let is_wanted = |event: &Event| match self.args.events.as_slice() {
-            _ if *event == Event::Upgrade && self.former.is_none() => false,
+            _ if *event == Event::UPGRADE && self.former.is_none() => false,
             [] => self.args.thorough || !event.is_thorough(),
             named => named.contains(event),
         };
         let times = |event: &Event| match self.earlier.as_ref().filter(|_| self.args.only_failed) {
-            _ if *event == Event::Upgrade && self.adopts_fix => 1,
+            _ if *event == Event::UPGRADE && self.adopts_fix => 1,
             Some(_) if !self.args.events.is_empty() && !is_wanted(event) => 0,
             Some(earlier) if earlier.runs_to_prove(*event) > 0 => {
                 self.args.times.unwrap_or_else(|| earlier.runs_to_prove(*event))
@@ -284,7 +283,7 @@ impl<'a> Job<'a> {
             writing::save_privately(&Source { text: source.text + &repeat, ..source })?;
         }
         let path = self.args.save.clone().unwrap_or_else(|| self.dir.join(SCENARIO_FILE));
-        let tried = table.rows.iter().filter(|row| row.event != Event::Upgrade).filter_map(|row| row.tried.clone());
+        let tried = table.rows.iter().filter(|row| row.event != Event::UPGRADE).filter_map(|row| row.tried.clone());
         let builder = ScenarioBuilder { job: self, release: &self.release, target, next: None };
         let source = builder.of_all(&path, &tried.collect::<Vec<_>>())?;
         writing::save_privately(&source)?;

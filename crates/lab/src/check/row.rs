@@ -135,7 +135,7 @@ impl Row {
         let (application_lost_writes, whose) = application::losses(judgement, &trace).unzip();
         let outage = application::outage(&trace);
         let (hold, course) =
-            (event == Event::LoseNode).then(|| application::hold(&trace, &target.pods)).flatten().unzip();
+            (event == Event::LOSE_NODE).then(|| application::hold(&trace, &target.pods)).flatten().unzip();
         details.extend(whose.flatten());
         details.extend(outage.filter(|outage| !outage.has_ended).and_then(|_| application::last_error(&trace)));
         details.extend(course.into_iter().flatten());
@@ -147,8 +147,9 @@ impl Row {
             reasons.retain(|reason| !details.iter().any(|known| known.contains(reason)));
             details.extend(reasons);
         }
-        let gaps =
-            judgement.not_covered().filter(|part| !matches!(event, Event::NoFault | Event::Scale) || part != NO_FAULT);
+        let gaps = judgement
+            .not_covered()
+            .filter(|part| ![Event::NO_FAULT, Event::SCALE].contains(&event) || part != NO_FAULT);
         details.extend(gaps.map(|part| format!("not covered: {part}")));
         details.extend(outcome.notes_of_run().iter().cloned());
         let writes = judgement.findings().find_map(|one| one.history.as_ref()?.verdict.writes);

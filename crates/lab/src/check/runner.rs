@@ -19,13 +19,13 @@ use trace::logs::newest_state;
 use trace::objects::Renderer;
 
 use super::discovery::{Discovery, Target};
-use super::events::{Event, TriedEvent};
+use super::events::{self, Event, TriedEvent};
 use super::pods::failed_hooks;
 use super::row::Row;
 use super::scenario_builder::{self, REST_MS, SEED, ScenarioBuilder, WRITING_MS};
 use super::schedule::{self, Installation, Schedule};
 use super::table::Table;
-use super::{Job, operator, progress, script};
+use super::{Job, operator, progress};
 use crate::report::{self, Outcome, PAGE_FILE};
 use crate::run::container_logs;
 use crate::run::installed::Installed;
@@ -210,7 +210,7 @@ impl Common<'_> {
             }
             match installation {
                 Installation::Former if is_ready.get() => {}
-                Installation::Former => schedule.add_undecided(Event::Upgrade, &error.message),
+                Installation::Former => schedule.add_undecided(Event::UPGRADE, &error.message),
                 // Another one would fail, too.
                 Installation::New => return schedule.error = Some(error),
             }
@@ -270,7 +270,7 @@ impl Installing<'_> {
             if first.is_none() {
                 let jobs = common.allowed_jobs(&target).await;
                 if job.adopts_fix && !job.earlier.as_ref().is_some_and(|earlier| earlier.has_other_values(&target)) {
-                    common.schedule().remove(Event::Upgrade);
+                    common.schedule().remove(Event::UPGRADE);
                 }
                 common.schedule().open(Arc::new(target.clone()), jobs);
             }
@@ -320,14 +320,14 @@ impl Installing<'_> {
 
     async fn try_events(&mut self, stage: &mut Stage<'_>, builder: &ScenarioBuilder<'_>) -> Result<(), CliError> {
         let (common, target) = (self.common, builder.target);
-        let (quiet, run) = common.episode(stage, builder, Event::NoFault, None).await?;
+        let (quiet, run) = common.episode(stage, builder, Event::NO_FAULT, None).await?;
         if self.installation == Installation::Former {
             if quiet.status() == Status::PASSED {
-                self.try_event(stage, builder, Event::Upgrade).await?;
+                self.try_event(stage, builder, Event::UPGRADE).await?;
             } else {
                 let reason = format!("the previous release does not pass without a fault: {}", quiet.case.message);
                 let case = if common.job.adopts_fix { Case::not_tried } else { Case::undecided };
-                common.schedule().add(Row::new(Event::Upgrade, target, |name| case(name, &reason)));
+                common.schedule().add(Row::new(Event::UPGRADE, target, |name| case(name, &reason)));
             }
             self.is_ready.set(true);
             return Ok(());
@@ -351,8 +351,8 @@ impl Installing<'_> {
                 duration::format_ms(wait_ms.next_multiple_of(1_000))
             ))
             .await;
-            self.present = Some(Event::NoFault);
-            let (quiet, run) = common.episode(stage, builder, Event::NoFault, Some(now_ms() + wait_ms)).await?;
+            self.present = Some(Event::NO_FAULT);
+            let (quiet, run) = common.episode(stage, builder, Event::NO_FAULT, Some(now_ms() + wait_ms)).await?;
             self.present = None;
             if quiet.status() != Status::PASSED {
                 self.note_failure_without_fault(quiet, run, target).await;
@@ -415,10 +415,10 @@ impl Installing<'_> {
         let line = format!("  {}: {}", row.title, row.summary());
         {
             let mut schedule = self.common.schedule();
-            if schedule.rows.iter().any(|known| known.event == Event::NoFault) {
+            if schedule.rows.iter().any(|known| known.event == Event::NO_FAULT) {
                 return;
             }
-            self.runs.insert(Event::NoFault, (schedule.add(row), run));
+            self.runs.insert(Event::NO_FAULT, (schedule.add(row), run));
         }
         progress(line).await;
     }
@@ -468,12 +468,12 @@ async fn episode(
 ) -> Result<(Row, Run), CliError> {
     stage.begin(&[]).await?;
     tokio::time::sleep(Duration::from_millis(WRITING_MS)).await;
-    let (tried, notes) = Box::pin(script::play(stage, builder, event, quiet_until_ms)).await?;
-    let rest_ms = if event == Event::NoFault { 0 } else { REST_MS };
+    let (tried, notes) = Box::pin(events::play(stage, builder, event, quiet_until_ms)).await?;
+    let rest_ms = if event == Event::NO_FAULT { 0 } else { REST_MS };
     let mut run = stage.finish(builder.of_event(&tried)?, rest_ms).await?;
     run.picked.retain(|name, _| tried.picks.contains(name.as_str()));
     run.note = (!notes.is_empty()).then(|| notes.join("; "));
-    let target = builder.next.filter(|_| event == Event::Upgrade).unwrap_or(builder.target);
+    let target = builder.next.filter(|_| event == Event::UPGRADE).unwrap_or(builder.target);
     let row = block_in_place(|| Row::from_run(tried, target, &run))?;
     Ok((row, run))
 }

@@ -63,7 +63,7 @@ pub(super) fn next_password_step(next: &Target) -> Option<PlannedStep> {
 
 pub(super) fn upgrade_step(job: &Job<'_>) -> PlannedStep {
     let mut step = optional(job.release.upgrade(&job.dir, job.args.timeout_ms));
-    step.name = Some(Event::Upgrade.to_string().into());
+    step.name = Some(Event::UPGRADE.to_string().into());
     step
 }
 
@@ -170,14 +170,14 @@ impl ScenarioBuilder<'_> {
     fn expectations(&self, event: Event) -> Vec<Value> {
         let has_load = self.target.pods.protocol.is_some();
         let mut all = Vec::new();
-        if matches!(event, Event::NoFault | Event::Upgrade) {
+        if [Event::NO_FAULT, Event::UPGRADE].contains(&event) {
             all.push(json!({"always": NO_JOB_FAILS}));
         }
-        if event == Event::NoFault {
+        if event == Event::NO_FAULT {
             all.push(json!({"always": STAYS_UP}));
             all.extend(has_load.then(|| json!({"always": LOAD, "is": ANSWERED})));
         }
-        if let Some(next) = self.next.filter(|_| event == Event::Upgrade) {
+        if let Some(next) = self.next.filter(|_| event == Event::UPGRADE) {
             let updated = format!("{UPDATED} {}", next.pods.as_words());
             all.extend([json!({"succeeds": event}), json!({"always": KUBERNETES_ACCEPTS}), json!({"end": updated})]);
             all.extend((has_load && next.login.password.is_some()).then(|| json!({"always": LOAD, "is": LOGIN_KEPT})));
@@ -190,7 +190,7 @@ impl ScenarioBuilder<'_> {
         let Some(next) = self.next.map(|next| load(next, NEXT_SECRET, dir)).transpose()?.flatten() else {
             return Ok(None);
         };
-        let mut then = json!({"after": Event::Upgrade});
+        let mut then = json!({"after": Event::UPGRADE});
         for field in
             ["in", "client", "port", "user", "password", "entrance"].into_iter().filter(|field| !next[field].is_null())
         {

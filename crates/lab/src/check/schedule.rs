@@ -92,12 +92,12 @@ impl Schedule {
         for event in std::mem::take(&mut self.pending) {
             match event.obstacle(&target) {
                 Some(reason) => drop(self.add(Row::new(event, &target, |name| Case::not_tried(name, reason)))),
-                None if event == Event::CrashStates => {}
+                None if event == Event::CRASH_STATES => {}
                 None => self.pending.push_back(event),
             }
         }
         // A drain leaves two pods on one node, which would change the next event. A slow event should not run alone in the end.
-        self.pending.make_contiguous().sort_by_key(|event| (*event == Event::Drain, jobs > 1 && !event.is_slow()));
+        self.pending.make_contiguous().sort_by_key(|event| (*event == Event::DRAIN, jobs > 1 && !event.is_slow()));
         (self.target, self.jobs) = (Some(target), jobs);
     }
 
@@ -108,12 +108,12 @@ impl Schedule {
 
     /// The number of events that wait for an installation of the release.
     pub(super) fn waiting(&self) -> usize {
-        self.pending.iter().filter(|event| **event != Event::Upgrade).count()
+        self.pending.iter().filter(|event| **event != Event::UPGRADE).count()
     }
 
     /// `None` if the job with this number, which counts from 0, is not needed any more.
     pub(super) fn next_installation(&mut self, job: usize) -> Option<Installation> {
-        let upgrade = self.pending.iter().position(|event| *event == Event::Upgrade);
+        let upgrade = self.pending.iter().position(|event| *event == Event::UPGRADE);
         let is_needed = self.waiting() > self.installing;
         match upgrade {
             _ if job >= self.jobs => None,
@@ -133,7 +133,7 @@ impl Schedule {
 
     /// The next event for an installation of the release.
     pub(super) fn next_event(&mut self) -> Option<Event> {
-        self.pending.remove(self.pending.iter().position(|event| *event != Event::Upgrade)?)
+        self.pending.remove(self.pending.iter().position(|event| *event != Event::UPGRADE)?)
     }
 
     /// Whether no installation has asked this for the event before.
@@ -217,17 +217,17 @@ mod tests {
 
     #[test]
     fn a_cluster_is_started_only_for_an_event_that_no_other_will_take() {
-        let events = [Event::CrashPrimary, Event::PausePrimary, Event::Upgrade];
+        let events = [Event::CRASH_PRIMARY, Event::PAUSE_PRIMARY, Event::UPGRADE];
         let mut schedule = opened(&events, 4);
         assert_eq!([1, 2, 3].map(|job| schedule.next_installation(job)), [Some(Former), Some(New), None]);
         assert_eq!(
             [(); 3].map(|()| schedule.next_event()),
-            [Some(Event::PausePrimary), Some(Event::CrashPrimary), None]
+            [Some(Event::PAUSE_PRIMARY), Some(Event::CRASH_PRIMARY), None]
         );
 
         let mut schedule = opened(&events, 1);
         schedule.end_installing();
-        assert_eq!((schedule.next_installation(1), schedule.next_event()), (None, Some(Event::CrashPrimary)));
+        assert_eq!((schedule.next_installation(1), schedule.next_event()), (None, Some(Event::CRASH_PRIMARY)));
         assert_eq!(schedule.next_installation(0), Some(New));
         schedule.end_installing();
         schedule.give_up("no");
@@ -238,8 +238,8 @@ mod tests {
     #[test]
     fn no_event_meets_the_pods_that_a_drain_has_moved() {
         for jobs in [1, 4] {
-            let mut schedule = opened(&[Event::Drain, Event::PausePrimary, Event::PartitionPrimary], jobs);
-            assert_eq!(std::iter::from_fn(|| schedule.next_event()).last(), Some(Event::Drain));
+            let mut schedule = opened(&[Event::DRAIN, Event::PAUSE_PRIMARY, Event::PARTITION_PRIMARY], jobs);
+            assert_eq!(std::iter::from_fn(|| schedule.next_event()).last(), Some(Event::DRAIN));
         }
     }
 
@@ -261,10 +261,10 @@ mod tests {
             schedule.cases = Cases::new(is_accepted.then(|| "drain:unexpected".to_owned()).into_iter().collect());
             for expectation in runs {
                 let judgement = judged("do: get pods", &[expectation], |_| {});
-                let case = |name: &str| Case::from_run(name, &judgement, &Event::Drain.scopes());
-                schedule.add(Row::new(Event::Drain, &Target::default(), case));
+                let case = |name: &str| Case::from_run(name, &judgement, &Event::DRAIN.scopes());
+                schedule.add(Row::new(Event::DRAIN, &Target::default(), case));
             }
-            assert!(schedule.shows(Event::Drain, shown), "{runs:?}");
+            assert!(schedule.shows(Event::DRAIN, shown), "{runs:?}");
             assert_eq!(schedule.rows.iter().map(Row::result).collect::<Vec<_>>(), [result]);
         }
     }

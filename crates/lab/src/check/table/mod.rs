@@ -136,7 +136,7 @@ impl Table {
         };
         self.notes
             .extend(accepted.iter().filter(has_passed).map(|name| format!("{name} is accepted, but did not occur")));
-        let is_sample = |row: &Row| row.runs > 0 && row.event < Event::CrashStates && !row.shows_runs;
+        let is_sample = |row: &Row| row.runs > 0 && row.event < Event::CRASH_STATES && !row.shows_runs;
         self.notes.extend(self.rows.iter().any(is_sample).then(|| SAMPLE.to_owned()));
         self.took_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.cases = cases;
@@ -153,7 +153,7 @@ impl Table {
     /// Why the rows prove too little, whatever their conclusions are.
     fn undecided_reason(&self, cases: &Cases) -> Option<String> {
         let undecided = cases.count(Status::UNDECIDED);
-        let is_asked = |row: &&Row| !(self.adopts_fix && row.event == Event::Upgrade);
+        let is_asked = |row: &&Row| !(self.adopts_fix && row.event == Event::UPGRADE);
         if self.is_interrupted {
             Some("it was interrupted".to_owned())
         } else if undecided > 0 {
@@ -162,7 +162,7 @@ impl Table {
             self.rows.iter().filter(is_asked).find(|row| self.must_try_all && row.status() == Status::NotTried)
         {
             Some(format!("the {} could not be tried again", row.title))
-        } else if !self.rows.iter().any(|row| row.event != Event::Search && row.status().is_good()) {
+        } else if !self.rows.iter().any(|row| row.event != Event::SEARCH && row.status().is_good()) {
             Some("no event could be tried".to_owned())
         } else if let Some(part) = self.not_tried.iter().find(|part| part.can_stop) {
             Some(format!("Kubernetes may stop a pod or its traffic for a part that was not tried: {}", part.sentence))
@@ -177,7 +177,7 @@ impl Table {
         let passed = format!("{name} passed {} of {tried}", cases.count(Status::PASSED));
         match cases.conclusion() {
             Conclusion::Wrong
-                if self.rows.iter().any(|row| row.event == Event::NoFault && row.status() == Status::WRONG) =>
+                if self.rows.iter().any(|row| row.event == Event::NO_FAULT && row.status() == Status::WRONG) =>
             {
                 format!("{name} failed without any fault")
             }
@@ -197,7 +197,7 @@ impl Table {
 
     /// Whether a search of the same scenario can show more.
     pub(super) fn can_be_searched(&self) -> bool {
-        self.has_load && !self.is_interrupted && self.rows.iter().all(|row| row.event != Event::NoFault)
+        self.has_load && !self.is_interrupted && self.rows.iter().all(|row| row.event != Event::NO_FAULT)
     }
 
     /// The command that repeats a row.
@@ -227,7 +227,7 @@ impl Table {
             table.print();
         }
         print::line("");
-        if self.rows.iter().any(|row| row.event != Event::Search && row.status() == Status::WRONG) {
+        if self.rows.iter().any(|row| row.event != Event::SEARCH && row.status() == Status::WRONG) {
             // The next fix is an upgrade from the same values.
             let first = self.comparison.as_ref().filter(|_| self.adopts_fix).map_or(&self.dir, |one| &one.directory);
             print::line(format!("to prove a fix, add: --compare {} --only-failed", shell_word(first)));
@@ -316,19 +316,19 @@ mod tests {
 
     #[test]
     fn all_outputs_pass_only_if_the_check_has_proved_something() {
-        let passed = (Event::CrashAll, &[MET][..]);
-        let not_tried = (Event::PowerLoss, &[][..]);
-        let undecided = (Event::DeletePod, &[WITHOUT_PERIOD][..]);
+        let passed = (Event::CRASH_ALL, &[MET][..]);
+        let not_tried = (Event::POWER_LOSS, &[][..]);
+        let undecided = (Event::DELETE_POD, &[WITHOUT_PERIOD][..]);
         for (rows, has_load, code) in [
             (&[passed, not_tried][..], true, 0),
-            (&[(Event::Drain, &[REFUTED])], true, 0),
-            (&[(Event::Drain, &[REFUTED, WITHOUT_PERIOD])], true, 3),
-            (&[(Event::NoFault, &[REFUTED])], true, 1),
-            (&[passed, (Event::Search, &[REFUTED])], true, 1),
-            (&[(Event::Upgrade, &[REFUTED]), undecided], false, 1),
+            (&[(Event::DRAIN, &[REFUTED])], true, 0),
+            (&[(Event::DRAIN, &[REFUTED, WITHOUT_PERIOD])], true, 3),
+            (&[(Event::NO_FAULT, &[REFUTED])], true, 1),
+            (&[passed, (Event::SEARCH, &[REFUTED])], true, 1),
+            (&[(Event::UPGRADE, &[REFUTED]), undecided], false, 1),
             (&[passed, undecided], true, 3),
             (&[not_tried], true, 3),
-            (&[not_tried, (Event::Search, &[MET])], true, 3),
+            (&[not_tried, (Event::SEARCH, &[MET])], true, 3),
             (&[passed], false, 3),
         ] {
             let table = table(rows, has_load, "db");
@@ -344,7 +344,7 @@ mod tests {
 
     #[test]
     fn the_text_of_a_user_stays_text() {
-        let table = table(&[(Event::Drain, &[]), (Event::Upgrade, &[WITHOUT_PERIOD])], true, "<i>|`x`\n@y");
+        let table = table(&[(Event::DRAIN, &[]), (Event::UPGRADE, &[WITHOUT_PERIOD])], true, "<i>|`x`\n@y");
         assert!(!html::page(&table).contains("<i>"));
         assert_eq!(markdown::of(&table).matches("\\<i\\>\\|\\`x\\` \\@y").count(), 3);
     }

@@ -11,7 +11,7 @@ use console::error::CliError;
 use console::print::some_names;
 use serde_json::Value;
 
-use super::{LOOK_EVERY, Script, for_replay, picked_pod};
+use super::script::{LOOK_EVERY, Script, for_replay, picked_pod};
 use crate::check::operator::{Operator, Workload};
 use crate::check::pods::selects;
 use crate::check::scenario_builder::{command_in, main_pick};
@@ -80,7 +80,8 @@ impl Script<'_, '_> {
     }
 
     /// The primary crashes while the operator has no pod.
-    pub(super) async fn crash_without(&mut self, operator: &Operator) -> Result<(), CliError> {
+    pub(super) async fn crash_without_operator(&mut self) -> Result<(), CliError> {
+        let operator = self.target.operator.as_ref().expect("invariant: the event requires an operator");
         let Workload { namespace, name, labels, replicas } = &operator.workload;
         let scaling = |replicas: u64| command_in(namespace, &format!("scale {name} --replicas={replicas}"));
         self.require(scaling(0)).await?;
@@ -129,7 +130,8 @@ impl Script<'_, '_> {
     }
 
     /// The primary goes, and the operator is killed at its first write about that.
-    pub(super) async fn crash_in_failover(&mut self, operator: &Operator) -> Result<(), CliError> {
+    pub(super) async fn crash_operator_in_failover(&mut self) -> Result<(), CliError> {
+        let operator = self.target.operator.as_ref().expect("invariant: the event requires an operator");
         let cordon = self.picking(self.for_all_nodes("cordon"), &[main_pick(self.target)]);
         self.require(cordon).await?;
         let words = ["fault", "crash", &format!("account/{}", operator.account), "--after", &operator.failover_write];

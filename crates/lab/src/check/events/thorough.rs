@@ -7,8 +7,7 @@ use console::error::CliError;
 use faults::arguments::{Links, Timing};
 use faults::{Injection, Targets};
 
-use super::{Script, for_replay, picked_pod};
-use crate::check::events::Event;
+use super::script::{Script, for_replay, picked_pod};
 use crate::check::operator::CustomObject;
 use crate::check::scenario_builder::{NODE, REPLICA, command_in, main_pick};
 use crate::run::objects::{Objects, POD, is_ready, text};
@@ -34,35 +33,27 @@ const PLACEMENT_MS: u64 = 5_000;
 const OPERATOR_BEGINS_MS: u64 = 30_000;
 
 impl Script<'_, '_> {
-    pub(super) async fn play_thorough(&mut self) -> Result<(), CliError> {
-        let main = main_pick(self.target);
-        match self.tried.event {
-            Event::LosePrimaryVolume => self.lose_volume(&[main]).await,
-            Event::LoseReplicaVolume => self.lose_volume(&[main, REPLICA]).await,
-            Event::LoseNode => self.lose_node().await,
-            Event::StartCutOff => self.start_cut_off().await,
-            Event::Scale => self.scale().await,
-            Event::PowerLossAll => {
-                let nodes = self.job.nodes().into_iter().map(|node| Targets(vec![faults::Target::from(&*node)]));
-                self.execute(self.hitting(self.power_loss(nodes.collect(), None))).await.map(drop)
-            }
-            Event::LaggingFailover => self.lagging_failover().await,
-            other => unreachable!("invariant: {other} has a script of its own"),
-        }
+    pub(super) async fn lose_all_power(&mut self) -> Result<(), CliError> {
+        let nodes = self.job.nodes().into_iter().map(|node| Targets(vec![faults::Target::from(&*node)]));
+        self.hit(Vec::new(), vec![self.power_loss(nodes.collect(), None)]).await
     }
 
-    /// The last of the picks loses its claims, and comes back with new ones.
-    async fn lose_volume(&mut self, picks: &[&'static str]) -> Result<(), CliError> {
+    /// The last of the picks loses the claims whose names have these prefixes, and comes back with new ones.
+    pub(super) async fn lose_volume(
+        &mut self,
+        picks: Vec<&'static str>,
+        prefixes: Option<&[String]>,
+    ) -> Result<(), CliError> {
         let pod = format!("{{{}}}", picks[picks.len() - 1]);
-        let prefixes = self.tried.event.claim_prefixes(self.target).unwrap_or_default();
+        let prefixes = prefixes.expect("invariant: the event requires such claims");
         let claims: Vec<String> = prefixes.iter().map(|prefix| format!("{prefix}{pod}")).collect();
-        let deletion = self.picking(self.command(&format!("delete pvc {}", claims.join(" "))), picks);
+        let deletion = self.picking(self.command(&format!("delete pvc {}", claims.join(" "))), &picks);
         self.require(deletion).await?;
         self.require(self.hitting(self.command(&format!("delete pod {pod}")))).await
     }
 
     /// The pods of the node are held until a person deletes it. Then a new machine takes its name.
-    async fn lose_node(&mut self) -> Result<(), CliError> {
+    pub(super) async fn lose_node(&mut self) -> Result<(), CliError> {
         let node = Targets(vec![faults::Target::from(&*format!("{{{NODE}}}"))]);
         let cut = self.hitting(self.power_loss(vec![node], Some(FOR_GOOD_MS)));
         let cut = self.picking(cut, &[main_pick(self.target), NODE]);
@@ -93,7 +84,7 @@ impl Script<'_, '_> {
     }
 
     /// The old pod stops in peace, so a write that is lost was taken by the new one.
-    async fn start_cut_off(&mut self) -> Result<(), CliError> {
+    pub(super) async fn start_cut_off(&mut self) -> Result<(), CliError> {
         let main = main_pick(self.target);
         let cordon = self.picking(self.for_all_nodes("cordon"), &[main]);
         self.require(cordon).await?;
@@ -116,7 +107,7 @@ impl Script<'_, '_> {
     }
 
     /// Adds a pod to the custom object or to the set of the replicas, and removes it when all have settled.
-    async fn scale(&mut self) -> Result<(), CliError> {
+    pub(super) async fn scale(&mut self) -> Result<(), CliError> {
         let pods = &self.target.pods;
         let (namespace, object, replicas) = match self.target.operator.as_ref().and_then(|one| one.object.as_ref()) {
             Some(CustomObject { namespace, name, replicas: Some(replicas) }) => (namespace, name, *replicas),
@@ -164,7 +155,7 @@ impl Script<'_, '_> {
     }
 
     /// A failover must not choose the replica that has fallen behind.
-    async fn lagging_failover(&mut self) -> Result<(), CliError> {
+    pub(super) async fn lagging_failover(&mut self) -> Result<(), CliError> {
         let main = main_pick(self.target);
         let cordon = self.picking(self.for_all_nodes("cordon"), &[main]);
         self.require(cordon).await?;

@@ -12,8 +12,8 @@ use console::error::CliError;
 use console::print::some_names;
 use serde_json::Value;
 
-use super::Script;
 use super::operator::selected;
+use super::script::Script;
 use crate::check::discovery::Target;
 use crate::check::operator::Operator;
 use crate::check::pods;
