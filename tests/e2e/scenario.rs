@@ -69,7 +69,7 @@ fn a_scenario_that_cannot_go_on_says_why() {
 - {{at: 0s, do: fault kill s1}}"
     );
     let said = run(&steps);
-    assert_eq!(said.code, Some(1), "{said:#?}");
+    assert_eq!(said.code, Some(3), "{said:#?}");
     assert!(said.stdout.contains("ways to end it:"), "the state is explained before it is mended: {said:#?}");
     let reason = format!("pod web-0 is held: node {node} is unreachable");
     assert!(said.stderr.lines().last().is_some_and(|line| line.contains(&reason)), "{said:#?}");

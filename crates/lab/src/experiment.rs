@@ -59,7 +59,8 @@ pub enum Experiment {
     ///
     /// Each step of the file is a command line: `- {at: 5s, do: fault partition n1 --for 10s}`. After the last step,
     /// the run waits for faults with --for to expire, and ends its other faults. It then checks Holdfast's own
-    /// invariants against the event log. The exit code is 1 if anything was not as expected.
+    /// invariants against the event log. The exit code is 1 if the run has failed or not started, and 3 if it is
+    /// undecided.
     Run(run::Run),
     /// Look for faults under which a scenario fails, and shrink them.
     ///

@@ -241,7 +241,7 @@ rest: 0s
 ";
     place.file("mine.yaml", scenario);
     let said = alone(&place, "experiment run mine.yaml");
-    assert!(said.code == Some(1) && said.stdout.contains("a Fault object has hit no request"), "{said:#?}");
+    assert!(said.code == Some(3) && said.stdout.contains("a Fault object has hit no request"), "{said:#?}");
 }
 
 #[test]

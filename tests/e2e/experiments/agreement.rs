@@ -56,7 +56,7 @@ fn assert_run_agrees(place: &Cluster, dir: &Path) {
     assert!(text(&dir.join("report.html")).contains(&format!("class='verdict {class}'")), "{dir:?} is {conclusion}");
     let judged = command_alone(place, "experiment judge --run").arg(dir).output_in_time().expect("the binary starts");
     let judged = Said::from(judged);
-    assert_eq!(judged.code, Some(i32::from(conclusion != "passed")), "{dir:?} is {conclusion}: {judged:#?}");
+    assert_eq!(judged.code, Some(exit_code_of_run(&result)), "{dir:?} is {conclusion}: {judged:#?}");
     if conclusion != "notStarted" {
         assert_eq!(judged.stdout.contains('✗'), conclusion == "wrong", "{dir:?} is {conclusion}: {judged:#?}");
     }

@@ -125,7 +125,7 @@ rest: 0s"
     let mut command = command_alone(&place, &format!("experiment run sent.tar.gz --allow-registry {with_password}"));
     command.env("DOCKER_CONFIG", place.working_dir()).env("SSL_CERT_FILE", registries.authority());
     let said = Said::from(command.env("HOLDFAST_ALLOW_PRIVILEGED", "true").output_in_time().unwrap());
-    assert!(said.code == Some(1) && said.stdout.contains("all steps are done"), "{said:#?}");
+    assert!(said.code == Some(3) && said.stdout.contains("all steps are done"), "{said:#?}");
     for subject in ["hostNetwork", "shareProcessNamespace", "the image holdfast/", "the image localhost", "a webhook"] {
         assert!(said.stderr.contains(&format!("a confined run does not allow {subject}")), "{subject}: {said:#?}");
     }

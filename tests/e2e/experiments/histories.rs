@@ -252,7 +252,7 @@ expect: [{{never: two-at-once}}]
 "
     ));
     for said in [said, alone(&place, "experiment judge --run mine")] {
-        assert!(said.code == Some(1) && said.stderr.contains("n1 is not paused"), "{said:#?}");
+        assert!(said.code == Some(3) && said.stderr.contains("n1 is not paused"), "{said:#?}");
         assert!(
             said.stdout.contains("? writes: undecided") && said.stdout.contains("the run was aborted"),
             "{said:#?}"

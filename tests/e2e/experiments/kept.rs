@@ -118,19 +118,22 @@ fn a_run_that_is_interrupted_while_its_cluster_starts_is_kept() {
 
 #[test]
 fn a_signal_ends_the_program_of_a_load_with_its_children() {
-    for (signal, code) in [(Signal::TERM, Some(1)), (Signal::KILL, None)] {
+    for signal in [Signal::TERM, Signal::KILL] {
         let place = Cluster::prepared(&[]);
         let load = "{name: slow, run: \"sh -c 'sleep 1000 & echo $! > new; mv new child; wait'\", timeout: 1h}";
         let scenario =
             format!("{{cluster: {{servers: 1, nodes: 1}}, load: [{load}], steps: [{{at: 1h, do: get pods}}]}}");
         let mut run = start_until(&place, &scenario, || place.working_dir().join("child").exists());
         kill_process(Pid::from_child(&run), signal).unwrap();
-        assert_eq!(run.wait_in_time().unwrap().code(), code);
+        let code = run.wait_in_time().unwrap().code();
         let line = format!("/proc/{}/cmdline", read(&place, "child").trim());
         assert!(eventually(PATIENCE, || std::fs::read(&line).unwrap_or_default().is_empty()));
         assert!(eventually(PATIENCE, || !has_cluster(&place)));
-        if code.is_some() {
-            assert!(result(&place, "long-1")["failure"].as_str().unwrap().contains("interrupted"));
+        if signal == Signal::TERM {
+            // The load begins a moment before the steps.
+            let result = result(&place, "long-1");
+            assert_eq!(code, Some(exit_code_of_run(&result)));
+            assert!(result["failure"].as_str().unwrap().contains("interrupted"));
         }
     }
 }

@@ -75,6 +75,15 @@ fn result(place: &Cluster, run: &str) -> Value {
     serde_json::from_str(&read(place, &format!("holdfast-runs/{run}/result.json"))).expect("it is JSON")
 }
 
+/// The exit code that belongs to the `result.json` of a run.
+fn exit_code_of_run(result: &Value) -> i32 {
+    match result["conclusion"].as_str().expect("a result has a conclusion") {
+        "passed" => 0,
+        "undecided" => 3,
+        _ => 1,
+    }
+}
+
 /// Applies the example `ledger`.
 fn apply_ledger(cluster: &Cluster) {
     cluster.apply(&cluster.file("ledger.yaml", &ok(cluster, "example ledger")));

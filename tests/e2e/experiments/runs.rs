@@ -94,7 +94,7 @@ fn an_interrupted_run_is_kept_and_removes_its_cluster() {
     let mut run = command.stdout(std::process::Stdio::piped()).stderr(std::process::Stdio::null()).spawn().unwrap();
     std::io::Read::read_exact(run.stdout.as_mut().unwrap(), &mut [0; 17]).unwrap();
     rustix::process::kill_process(rustix::process::Pid::from_child(&run), rustix::process::Signal::INT).unwrap();
-    assert_eq!(run.wait_in_time().unwrap().code(), Some(1));
+    assert_eq!(run.wait_in_time().unwrap().code(), Some(3));
     assert_eq!(names_in(&place), ["holdfast-runs", "long.yaml"]);
     assert_eq!(result(&place, "long-1")["conclusion"], "undecided");
 }
@@ -230,6 +230,19 @@ fn fits(seen: &str, columns: usize) -> bool {
 }
 
 #[test]
+fn a_run_whose_step_fails_exits_with_3_in_each_command() {
+    let place = Cluster::prepared(&[]);
+    let steps = "[{do: wait --for=condition=Ready=False node/n1 --timeout=200ms}]";
+    place.file("late.yaml", &format!("{{cluster: {{servers: 1, nodes: 1}}, steps: {steps}, rest: 0s}}"));
+    for line in
+        ["run late.yaml --times 2", "judge --run late", "simulate late.yaml --seed 1", "simulate late.yaml --seeds 2"]
+    {
+        let said = alone(&place, &format!("experiment {line}"));
+        assert_eq!(said.code, Some(3), "{line}: {said:#?}");
+    }
+}
+
+#[test]
 fn no_hint_leads_to_the_cluster_that_a_run_has_removed() {
     let place = Cluster::prepared(&[]);
     place.file("typo.yaml", "{cluster: {servers: 1, nodes: 1}, steps: [{do: fault kill n7}]}");
@@ -244,7 +257,7 @@ fn a_fault_that_the_launcher_refuses_leaves_no_hint_and_no_verdict_on_the_end() 
     place.file("early.yaml", scenario);
     let said = alone(&place, "experiment run early.yaml");
     assert!(said.stderr.contains("n1 is not paused") && !said.stderr.contains("hint:"), "{said:#?}");
-    assert!(said.code == Some(1) && said.stdout.contains("? undecided: the run was aborted"), "{said:#?}");
+    assert!(said.code == Some(3) && said.stdout.contains("? undecided: the run was aborted"), "{said:#?}");
 }
 
 /// A shell passes `<(command)` as such a file.

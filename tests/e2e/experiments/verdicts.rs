@@ -66,7 +66,7 @@ steps:
     for words in
         ["? stuck: undecided: no write was acknowledged from the first fault on", "✓ w: ", "has touched no pod"]
     {
-        assert!(said.code == Some(1) && said.stdout.contains(words), "{words}: {said:#?}");
+        assert!(said.code == Some(3) && said.stdout.contains(words), "{words}: {said:#?}");
     }
     let result = result(&place, "mine-1");
     let writes = |load: &str, when: &str| result["faults"][0]["acknowledged"][load][when]["writes"].as_u64().unwrap();

@@ -45,6 +45,7 @@ use crate::scenario::expectation::{Expectation, Mode};
 use crate::scenario::manifests::Applied;
 use crate::scenario::own_options::OwnOptions;
 use crate::scenario::{Scenario, Step, WARM_UP_MS};
+use crate::verdict::Conclusion;
 use crate::verdict::checks::Checks;
 
 /// A run is undecided after a larger jump of the machine's clock.
@@ -73,6 +74,7 @@ pub(super) struct Experiment<'a> {
 pub(super) struct Ended {
     /// Why it has not passed.
     pub(super) error: Option<CliError>,
+    pub(super) conclusion: Conclusion,
     /// Whether it could not be carried out, so that further runs are pointless.
     pub(super) is_aborted: bool,
     pub(super) suite: Suite,
@@ -502,6 +504,8 @@ impl Experiment<'_> {
         let kept = report::keep(&run, &outcome, self.results.out.out.as_deref(), logs.as_deref());
         let is_aborted = course.abort.is_some();
         let error = course.abort.or_else(|| Some(self.in_file(course.failure.or_else(|| outcome.judgement.error())?)));
+        let conclusion = outcome.judgement.conclusion();
+        let error = error.map(|error| conclusion.with_exit_code(error));
         let keeps_volumes = match self.results.keep_volumes.unwrap_or(KeepVolumes::Failed) {
             KeepVolumes::Failed => error.is_some(),
             KeepVolumes::Always => true,
@@ -513,7 +517,7 @@ impl Experiment<'_> {
             print::note(format!("warning: the volumes could not be kept: {error:#}"));
         }
         outcome.print_checkers(&checked);
-        Ok(Ended { error, is_aborted, suite: Suite::from_run(&outcome, kept.as_deref()) })
+        Ok(Ended { error, conclusion, is_aborted, suite: Suite::from_run(&outcome, kept.as_deref()) })
     }
 }
 

@@ -25,6 +25,7 @@ use crate::scenario::Scenario;
 use crate::scenario::archive::Archive;
 use crate::scenario::confinement::announce_rights;
 use crate::scenario::own_options::OwnOptions;
+use crate::verdict::Conclusion;
 
 /// What is kept of a run on a real cluster.
 #[derive(Debug, Default, Args)]
@@ -134,7 +135,7 @@ async fn run_rounds(
     let first_seed = options.seed.or(scenario.seed).map_or_else(draw_seed, Ok)?;
     // From here on a signal does not end this process by itself: the faults must be ended first.
     let mut interrupt: Interrupt<'_> = std::pin::pin!(terminal::wait_for_signal());
-    let mut failed = Vec::new();
+    let (mut failed, mut has_wrong_run, mut are_all_undecided) = (Vec::new(), false, true);
     // With --times, the user measures the rate.
     let stops_at_failure = scenario.rate.is_some() && options.times.is_none();
     for round in 0..times {
@@ -170,11 +171,14 @@ async fn run_rounds(
         let ended = ended.map_err(for_user)?;
         suites.push(ended.suite);
         write_unfinished(options.results, source, suites)?;
+        has_wrong_run |= ended.conclusion == Conclusion::Wrong;
+        are_all_undecided &= matches!(ended.conclusion, Conclusion::Passed | Conclusion::Undecided);
         match ended.error.map(for_user) {
             Some(error) if times > 1 && !ended.is_aborted && !stops_at_failure => {
                 print::error(&error);
                 failed.push((round + 1).to_string());
             }
+            Some(error) if has_wrong_run => return Err(Conclusion::Wrong.with_exit_code(error)),
             Some(error) => return Err(error),
             None => {}
         }
@@ -186,11 +190,10 @@ async fn run_rounds(
             "passed {runs}; a program that failed {rate} runs does so by luck {luck}, and --times lowers that"
         ));
     }
-    match failed.len() {
-        0 => Ok(()),
-        count => Err(CliError::in_file(
-            &source.path,
-            format!("{count} of {times} runs failed: {}", print::some_names(failed)),
-        )),
+    if failed.is_empty() {
+        return Ok(());
     }
+    let message = format!("{} of {times} runs failed: {}", failed.len(), print::some_names(failed));
+    let error = CliError::in_file(&source.path, message);
+    Err(if are_all_undecided { Conclusion::Undecided.with_exit_code(error) } else { error })
 }

@@ -28,6 +28,7 @@ use trace::source;
 use crate::report::Out;
 use crate::save;
 use crate::scenario::{self, Parameters, writing};
+use crate::verdict::Conclusion;
 use crate::verdict::checks::Checks;
 use played::{NOT_AS_EXPECTED, Played, STEP_FAILED};
 use script::Script;
@@ -178,10 +179,13 @@ fn run_seeds(args: &Runs, script: Option<&Script>, out: Option<&Path>) -> Result
     let limit = hunt::Limit { seeds, time };
     let hunt = hunt::hunt(&source, first, limit, args.jobs(), args.keep_going);
     report::print(&source, &hunt);
-    match hunt.failures.len() {
-        0 => Ok(()),
-        count => Err(CliError::refused(format!("{count} of {} runs failed", hunt.run_count))),
+    if hunt.failures.is_empty() {
+        return Ok(());
     }
+    let error = CliError::refused(format!("{} of {} runs failed", hunt.failures.len(), hunt.run_count));
+    let is_undecided =
+        script.is_some_and(|script| hunt.failures.iter().all(|one| script.play(one.seed).is_undecided()));
+    Err(if is_undecided { Conclusion::Undecided.with_exit_code(error) } else { error })
 }
 
 fn parse_minutes(text: &str) -> Result<f64, String> {
@@ -221,6 +225,7 @@ fn one(args: &Runs, source: &Source<'_>, seed: u64, out: Option<&Path>) -> Resul
             print::line(line);
         }
     });
+    let mut conclusion = Conclusion::Wrong;
     if let (Some(mut run), Some((plan, _))) = (run, &played.file) {
         let broken =
             judged.ended.violation.clone().filter(|found| ![STEP_FAILED, NOT_AS_EXPECTED].contains(&found.checker));
@@ -228,6 +233,7 @@ fn one(args: &Runs, source: &Source<'_>, seed: u64, out: Option<&Path>) -> Resul
         let checked = broken.map_or_else(|| Ok(Checks::of_simulation(&judged.counts)), Err);
         let outcome = crate::report::Outcome::of(&run, &plan.scenario, &checked, "");
         outcome.print_findings();
+        conclusion = outcome.judgement.conclusion();
         crate::report::keep(&run, &outcome, out, None);
     }
     if let (Source::Random, Some(path)) = (source, &args.save) {
@@ -240,7 +246,9 @@ fn one(args: &Runs, source: &Source<'_>, seed: u64, out: Option<&Path>) -> Resul
     ));
     match judged.ended.violation {
         None => Ok(()),
-        Some(violation) => Err(CliError::refused(violation.to_string()).hint(source.replay(seed))),
+        Some(violation) => {
+            Err(conclusion.with_exit_code(CliError::refused(violation.to_string()).hint(source.replay(seed))))
+        }
     }
 }
 

@@ -17,7 +17,7 @@ use super::script::Plan;
 use crate::scenario::Place;
 use crate::scenario::expectation::Expectation;
 use crate::verdict::checks::Checks;
-use crate::verdict::judge;
+use crate::verdict::{Conclusion, judge};
 
 /// All command lines come from one client. Those of the load follow it.
 pub(super) const CLIENT: u64 = 1;
@@ -85,6 +85,15 @@ impl Played {
         let (mut judged, run, failure) = self.run(also);
         judged.ended.violation = failure.map(|failure| failure.violation);
         (judged, run)
+    }
+
+    /// Runs the scenario, and returns whether it fails without refuting anything.
+    pub(super) fn is_undecided(&self) -> bool {
+        let (_, run, failure) = self.run(|_| {});
+        failure.is_some_and(|failure| !matches!(failure.key, FailureKey::Checker(_)))
+            && run.zip(self.file.as_ref()).is_some_and(|(run, (plan, _))| {
+                judge(&plan.scenario, &run, &Ok(Checks::default())).conclusion() == Conclusion::Undecided
+            })
     }
 
     /// Runs the scenario, and returns the way in which it fails.

@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use clap::ValueEnum;
-use console::error::CliError;
+use console::error::{CliError, Failure};
 use console::print::some_names;
 use serde::{Serialize, Serializer};
 use trace::kept::Run;
@@ -36,6 +36,15 @@ impl Conclusion {
             Self::Wrong => "wrong",
             Self::Undecided => "undecided",
             Self::NotStarted => "notStarted",
+        }
+    }
+
+    /// Gives the error of a run the exit code of this conclusion: 1 if it is wrong, and 3 if it is undecided.
+    pub(crate) fn with_exit_code(self, error: CliError) -> CliError {
+        match self {
+            Self::Wrong => CliError { failure: Failure::Refused, ..error },
+            Self::Undecided => CliError { failure: Failure::Unreachable, ..error },
+            Self::Passed | Self::NotStarted => error,
         }
     }
 
@@ -250,7 +259,7 @@ impl Judgement {
     pub(crate) fn error(&self) -> Option<CliError> {
         let missed = self.expectations.iter().filter(|one| !one.is_met);
         let missed: Vec<String> = missed.map(|one| format!("{} ({})", one.text, one.place)).collect();
-        Some(CliError::refused(match (self.conclusion, &self.failure) {
+        let error = CliError::refused(match (self.conclusion, &self.failure) {
             (Conclusion::Passed, _) => return None,
             _ if !self.checkers.is_met => self.checkers.seen.clone(),
             (_, Some(failure)) => failure.clone(),
@@ -261,7 +270,8 @@ impl Judgement {
                 let count = self.expectations.len();
                 format!("{} of {count} expectations are not met: {}", missed.len(), some_names(missed))
             }
-        }))
+        });
+        Some(self.conclusion.with_exit_code(error))
     }
 
     fn with_headline(self) -> Self {
@@ -348,7 +358,12 @@ pub(crate) mod tests {
             let judgement = judged("do: get pods", expectations, change);
             assert_eq!(judgement.conclusion(), conclusion, "{expectations:?}");
             assert!(judgement.headline.starts_with(headline), "{}", judgement.headline);
-            assert_eq!(judgement.error().is_none(), conclusion == Conclusion::Passed);
+            let code = match conclusion {
+                Conclusion::Passed => 0,
+                Conclusion::Wrong | Conclusion::NotStarted => 1,
+                Conclusion::Undecided => 3,
+            };
+            assert_eq!(judgement.error().map_or(0, |error| error.failure as u8), code);
             assert_eq!(judgement.failures().is_empty(), conclusion != Conclusion::Wrong);
         }
     }

@@ -157,5 +157,5 @@ fn one_client_of_an_ordinary_user_proves_no_isolation() {
     let text = alone(&place, "experiment scenarios postgresql-isolation").stdout;
     place.file("mine.yaml", &text.replace("clients: 8", "clients: 1"));
     let said = alone(&place, "experiment run mine.yaml --with isolation=read-committed --keep-volumes=never");
-    assert!(said.code == Some(1) && said.stdout.contains("? lists: undecided: no two transactions"), "{said:#?}");
+    assert!(said.code == Some(3) && said.stdout.contains("? lists: undecided: no two transactions"), "{said:#?}");
 }
