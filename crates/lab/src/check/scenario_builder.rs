@@ -26,7 +26,9 @@ use crate::scenario::yaml::{Fields, Yaml};
 use crate::scenario::{recipe, writing};
 
 pub(super) const LOAD: &str = "writes";
+/// The pick of a replica other than the main pick, so a step must resolve that one first.
 pub(super) const REPLICA: &str = "replica";
+/// The pick of the main pick's node.
 pub(super) const NODE: &str = "node";
 pub(super) const SEED: u64 = 1;
 /// How long the load writes before an event.

@@ -65,7 +65,7 @@ impl Event {
     const CRASH_REPLICA: Self = Self(&Definition {
         name: "crash-replica",
         title: "crash of a replica",
-        requirements: &[needs::SEVERAL_PODS, needs::ROLES, needs::REPLICA],
+        requirements: &[needs::SEVERAL_PODS, needs::ROLES, needs::SOME_REPLICA],
         script: |script| {
             Box::pin(script.hit(vec![main_pick(script.target), REPLICA], vec![script.crash(picked_pod("", REPLICA))]))
         },
@@ -184,7 +184,7 @@ impl Event {
         requirements: &[
             needs::SEVERAL_PODS,
             needs::ROLES,
-            needs::REPLICA,
+            needs::SOME_REPLICA,
             needs::SET_OR_OPERATOR,
             needs::CLAIMS_OF_REPLICAS,
         ],
@@ -242,7 +242,7 @@ impl Event {
         requirements: &[
             needs::SEVERAL_PODS,
             needs::ROLES,
-            needs::REPLICA,
+            needs::SOME_REPLICA,
             needs::NO_SHARDS,
             needs::CONTROLLER,
             needs::POD_NETWORKS,
@@ -266,7 +266,7 @@ impl Event {
         name: "operator-crash",
         title: "operator's crash in a failover",
         is_thorough: true,
-        requirements: &[needs::OPERATOR, needs::SEVERAL_PODS, needs::ROLES, needs::REPLICA],
+        requirements: &[needs::OPERATOR, needs::SEVERAL_PODS, needs::ROLES, needs::SOME_REPLICA],
         length: Length::Long,
         hits_operator: true,
         reason_for_miss: Some("the operator took no part in the failover"),

@@ -12,7 +12,7 @@ pub(super) struct Requirement {
 
 const ONE_POD: &str = "there is only one pod";
 const NO_SET: &str = "the pods have no StatefulSet";
-const NO_CLAIMS: &str = "the pods have no claims that are named after them";
+pub(super) const NO_CLAIMS: &str = "the pods have no claims that are named after them";
 const NO_POWER_LOSS: &str = "it needs volumes, all of the class fuse or loop";
 
 fn has_one_pod(target: &Target) -> bool {
@@ -35,7 +35,9 @@ pub(super) const SEVERAL_PODS_OF_ANY_KIND: Requirement =
 pub(super) const ROLES: Requirement =
     Requirement { is_met: |target| target.primaries.is_some(), otherwise: "the roles of the pods are unknown" };
 
-pub(super) const REPLICA: Requirement = Requirement { is_met: Target::has_replica, otherwise: "each pod is a primary" };
+/// It follows [`SEVERAL_PODS`] and [`ROLES`], which give better reasons.
+pub(super) const SOME_REPLICA: Requirement =
+    Requirement { is_met: Target::has_replica, otherwise: "each pod is a primary" };
 
 pub(super) const COPY_OF_DATA: Requirement = Requirement {
     is_met: |target| !has_one_pod(target) && (!target.is_sharded || target.has_replica()),

@@ -7,6 +7,7 @@ use console::error::CliError;
 use faults::arguments::{Links, Timing};
 use faults::{Injection, Targets};
 
+use super::requirements::NO_CLAIMS;
 use super::script::{Script, for_replay, picked_pod};
 use crate::check::operator::CustomObject;
 use crate::check::scenario_builder::{NODE, REPLICA, command_in, main_pick};
@@ -45,7 +46,7 @@ impl Script<'_, '_> {
         prefixes: Option<&[String]>,
     ) -> Result<(), CliError> {
         let pod = format!("{{{}}}", picks[picks.len() - 1]);
-        let prefixes = prefixes.expect("invariant: the event requires such claims");
+        let prefixes = prefixes.ok_or_else(|| CliError::refused(NO_CLAIMS))?;
         let claims: Vec<String> = prefixes.iter().map(|prefix| format!("{prefix}{pod}")).collect();
         let deletion = self.picking(self.command(&format!("delete pvc {}", claims.join(" "))), &picks);
         self.require(deletion).await?;
