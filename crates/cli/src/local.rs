@@ -24,7 +24,7 @@ pub fn cluster_flag(data_dir: &Path, flag: &str) -> String {
 
 /// Adds the command that brings the cluster back, if no server runs or the launcher with its links has ended.
 pub fn hint_if_unreachable(error: CliError, address: &ClusterAddress) -> CliError {
-    if error.failure != Failure::Unreachable {
+    if error.failure != Failure::Unreachable || error.cause == Cause::Undecided {
         return error;
     }
     let is_launcher_gone = is_launcher_gone(address);

@@ -62,6 +62,8 @@ pub enum Cause {
     NotRunning,
     /// The change may have been executed, but no answer arrived.
     OutcomeUnknown,
+    /// A run, a search or a check proves too little.
+    Undecided,
     /// A built-in rule of admission refuses a new pod or claim. The denial of a webhook has no such cause.
     NotAdmitted,
 }
@@ -127,6 +129,13 @@ impl CliError {
     /// Whether the request may succeed later.
     pub fn is_exhausted(&self) -> bool {
         self.cause == Cause::Exhausted
+    }
+
+    /// The same error with the exit code of an undecided result, which is that of an unknown outcome.
+    #[must_use]
+    pub fn undecided(self) -> Self {
+        let cause = if self.failure == Failure::Unreachable { self.cause } else { Cause::Undecided };
+        Self { failure: Failure::Unreachable, cause, ..self }
     }
 
     /// Adds the next command to try, unless there is one already.

@@ -324,8 +324,8 @@ fn a_fault_of_a_port_that_no_packet_has_leaves_a_history_undecided() {
     let inbound = "- {do: fault partition pod/store-0 --port 7000 --one-way in}";
     for (port, second_fault, code, words) in [
         ("7000 --every 1s --times 2", "", 0, "writes are kept"),
-        ("7001", "", 1, "port 7001 has hit no packet"),
-        ("7000", inbound, 1, "port 7000 has hit no packet"),
+        ("7001", "", 3, "port 7001 has hit no packet"),
+        ("7000", inbound, 3, "port 7000 has hit no packet"),
     ] {
         let steps = format!(
             "steps:

@@ -74,7 +74,7 @@ impl Run {
     #[track_caller]
     fn concludes(&self, conclusion: &str) {
         assert_eq!(self.result["conclusion"], conclusion, "{:#?}", self.said);
-        assert_eq!(self.said.code, Some(i32::from(conclusion != "passed")), "{:#?}", self.said);
+        assert_eq!(self.said.code, Some(exit_code_of_run(&self.result)), "{:#?}", self.said);
     }
 
     /// One line of the output has all of these parts.

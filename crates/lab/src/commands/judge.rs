@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use api::manifest::settings;
 use clap::Args;
 use consistency::{Conclusion, History, Level, Model};
-use console::error::{CliError, Failure};
+use console::error::CliError;
 use console::print;
 use domain::id::Revision;
 use serde_json::Value;
@@ -74,7 +74,7 @@ pub(crate) fn run_history(args: &Judge, path: &Path, model: Model) -> Result<(),
     let (mark, outcome) = match verdict.conclusion {
         Conclusion::Right => ('✓', Ok(())),
         Conclusion::Wrong => ('✗', Err(CliError::quiet())),
-        Conclusion::Undecided => ('?', Err(CliError { failure: Failure::Unreachable, ..CliError::quiet() })),
+        Conclusion::Undecided => ('?', Err(CliError::quiet().undecided())),
     };
     print::sentence(&format!("{mark} {}", verdict.sentence));
     verdict.evidence.iter().chain(&verdict.clients).for_each(|line| print::sentence(&format!("    {line}")));

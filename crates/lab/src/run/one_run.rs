@@ -504,8 +504,6 @@ impl Experiment<'_> {
         let kept = report::keep(&run, &outcome, self.results.out.out.as_deref(), logs.as_deref());
         let is_aborted = course.abort.is_some();
         let error = course.abort.or_else(|| Some(self.in_file(course.failure.or_else(|| outcome.judgement.error())?)));
-        let conclusion = outcome.judgement.conclusion();
-        let error = error.map(|error| conclusion.with_exit_code(error));
         let keeps_volumes = match self.results.keep_volumes.unwrap_or(KeepVolumes::Failed) {
             KeepVolumes::Failed => error.is_some(),
             KeepVolumes::Always => true,
@@ -517,6 +515,7 @@ impl Experiment<'_> {
             print::note(format!("warning: the volumes could not be kept: {error:#}"));
         }
         outcome.print_checkers(&checked);
+        let conclusion = outcome.judgement.conclusion();
         Ok(Ended { error, conclusion, is_aborted, suite: Suite::from_run(&outcome, kept.as_deref()) })
     }
 }

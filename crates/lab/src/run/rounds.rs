@@ -62,7 +62,13 @@ pub(crate) async fn run_source(
 ) -> Result<(), CliError> {
     let mut suites = Vec::new();
     write_unfinished(options.results, source, &suites)?;
-    let outcome = run_rounds(address, source, &options, &mut suites).await;
+    let mut conclusions = Vec::new();
+    let mut outcome = run_rounds(address, source, &options, &mut suites, &mut conclusions).await;
+    conclusions.retain(|one| *one != Conclusion::Passed);
+    // Any other failure outweighs the undecided runs.
+    if let Some(worst) = conclusions.into_iter().min_by_key(|one| *one == Conclusion::Undecided) {
+        outcome = outcome.map_err(|error| worst.with_exit_code(error));
+    }
     if let Err(error) = &outcome
         && suites.iter().all(Suite::has_passed)
     {
@@ -92,12 +98,13 @@ pub(super) fn check_privileged(source: &Source, scenario: &Scenario, is_allowed:
     Ok(())
 }
 
-/// Adds the results of each run to `suites`.
+/// Adds the results of each run to `suites` and `conclusions`.
 async fn run_rounds(
     address: &ClusterAddress,
     source: &Source,
     options: &Options<'_>,
     suites: &mut Vec<Suite>,
+    conclusions: &mut Vec<Conclusion>,
 ) -> Result<(), CliError> {
     let mut note_unreadable = |_: &CliError| suites.push(Suite::unreadable(&source.name()));
     let scenario = Scenario::parse(source, "", &BTreeMap::new());
@@ -135,7 +142,7 @@ async fn run_rounds(
     let first_seed = options.seed.or(scenario.seed).map_or_else(draw_seed, Ok)?;
     // From here on a signal does not end this process by itself: the faults must be ended first.
     let mut interrupt: Interrupt<'_> = std::pin::pin!(terminal::wait_for_signal());
-    let (mut failed, mut has_wrong_run, mut are_all_undecided) = (Vec::new(), false, true);
+    let mut failed = Vec::new();
     // With --times, the user measures the rate.
     let stops_at_failure = scenario.rate.is_some() && options.times.is_none();
     for round in 0..times {
@@ -170,15 +177,13 @@ async fn run_rounds(
         let for_user = |error: CliError| if is_own { error.without_cluster() } else { error };
         let ended = ended.map_err(for_user)?;
         suites.push(ended.suite);
+        conclusions.push(ended.conclusion);
         write_unfinished(options.results, source, suites)?;
-        has_wrong_run |= ended.conclusion == Conclusion::Wrong;
-        are_all_undecided &= matches!(ended.conclusion, Conclusion::Passed | Conclusion::Undecided);
         match ended.error.map(for_user) {
             Some(error) if times > 1 && !ended.is_aborted && !stops_at_failure => {
                 print::error(&error);
                 failed.push((round + 1).to_string());
             }
-            Some(error) if has_wrong_run => return Err(Conclusion::Wrong.with_exit_code(error)),
             Some(error) => return Err(error),
             None => {}
         }
@@ -190,10 +195,11 @@ async fn run_rounds(
             "passed {runs}; a program that failed {rate} runs does so by luck {luck}, and --times lowers that"
         ));
     }
-    if failed.is_empty() {
-        return Ok(());
+    match failed.len() {
+        0 => Ok(()),
+        count => Err(CliError::in_file(
+            &source.path,
+            format!("{count} of {times} runs failed: {}", print::some_names(failed)),
+        )),
     }
-    let message = format!("{} of {times} runs failed: {}", failed.len(), print::some_names(failed));
-    let error = CliError::in_file(&source.path, message);
-    Err(if are_all_undecided { Conclusion::Undecided.with_exit_code(error) } else { error })
 }

@@ -185,7 +185,7 @@ fn run_seeds(args: &Runs, script: Option<&Script>, out: Option<&Path>) -> Result
     let error = CliError::refused(format!("{} of {} runs failed", hunt.failures.len(), hunt.run_count));
     let is_undecided =
         script.is_some_and(|script| hunt.failures.iter().all(|one| script.play(one.seed).is_undecided()));
-    Err(if is_undecided { Conclusion::Undecided.with_exit_code(error) } else { error })
+    Err(if is_undecided { error.undecided() } else { error })
 }
 
 fn parse_minutes(text: &str) -> Result<f64, String> {

@@ -290,7 +290,7 @@ impl Cases {
             Conclusion::Wrong => {
                 Err(CliError { failure: Failure::Refused, hint: self.acceptance_hint().or(error.hint), ..error })
             }
-            _ if error.failure == Failure::Refused => Err(CliError { failure: Failure::Unreachable, ..error }),
+            _ if error.failure == Failure::Refused => Err(error.undecided()),
             _ => Err(error),
         }
     }

@@ -39,13 +39,9 @@ impl Conclusion {
         }
     }
 
-    /// Gives the error of a run the exit code of this conclusion: 1 if it is wrong, and 3 if it is undecided.
+    /// Gives the error of a run the exit code of this conclusion: 3 if it is undecided, and 1 otherwise.
     pub(crate) fn with_exit_code(self, error: CliError) -> CliError {
-        match self {
-            Self::Wrong => CliError { failure: Failure::Refused, ..error },
-            Self::Undecided => CliError { failure: Failure::Unreachable, ..error },
-            Self::Passed | Self::NotStarted => error,
-        }
+        if self == Self::Undecided { error.undecided() } else { CliError { failure: Failure::Refused, ..error } }
     }
 
     /// The field `verdict` of `result.json`, which does not tell a failure from an undecided run.
