@@ -17,11 +17,11 @@ const CAP_KIB: u64 = 1 << 20;
 const GROWTH_KIB_MAX: u64 = 100 << 10;
 /// The promised two seconds, in the unit of `/proc`. Without optimisation, the libraries for YAML and for patterns need up to eight
 /// on a busy machine.
-const TICKS_MAX: u64 = if cfg!(unoptimized) { 2_000 } else { 200 };
+const TICKS_MAX: u64 = if cfg!(debug_assertions) { 2_000 } else { 200 };
 /// The size of a gRPC message is checked on a thread that also serves the other servers. Without optimisation, and on a busy machine,
 /// that can outlast the usual election timeout.
 const RAFT_TICK: &str =
-    if cfg!(unoptimized) { "--server-argument=--tick=800ms" } else { "--server-argument=--tick=200ms" };
+    if cfg!(debug_assertions) { "--server-argument=--tick=800ms" } else { "--server-argument=--tick=200ms" };
 /// How long that much processor time may take, for a server that shares the processors with the other tests.
 const PATIENCE: Duration = Duration::from_secs(300);
 
