@@ -134,6 +134,8 @@ fn a_signal_ends_the_program_of_a_load_with_its_children() {
             let result = result(&place, "long-1");
             assert_eq!(code, Some(exit_code_of_run(&result)));
             assert!(result["failure"].as_str().unwrap().contains("interrupted"));
+        } else {
+            assert_eq!(code, None);
         }
     }
 }
