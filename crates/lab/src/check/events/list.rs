@@ -1,5 +1,6 @@
 //! Each event of a check, with its name, its requirements and its script. To add one, define it here, and put it into [`ALL`].
 
+use console::error::CliError;
 use faults::Injection;
 use faults::arguments::{Links, ProcessOrPod};
 
@@ -44,12 +45,13 @@ const USUAL: Definition = Definition {
     quick_runs: 1,
     hits_operator: false,
     reason_for_miss: None,
-    script: |script| Box::pin(script.wait()),
+    script: |_| Box::pin(async { Err(CliError::refused("the event has no script")) }),
 };
 
 impl Event {
     /// Each installation begins with it. It has a row only if it does not pass.
-    pub(in crate::check) const NO_FAULT: Self = Self(&Definition { name: "no-fault", title: "no fault", ..USUAL });
+    pub(in crate::check) const NO_FAULT: Self =
+        Self(&Definition { name: "no-fault", title: "no fault", script: |script| Box::pin(script.wait()), ..USUAL });
 
     pub(in crate::check) const CRASH_PRIMARY: Self = Self(&Definition {
         name: "crash-primary",
