@@ -23,3 +23,6 @@ pub use error::ApiError;
 #[cfg(feature = "grpc")]
 pub use messages::cluster;
 pub use messages::{FILE_DESCRIPTOR_SET, cluster_file, internal, kinds, limits, mask, reason, time, v1};
+
+/// The text in place of a secret.
+pub const HIDDEN: &str = "‹hidden›";

@@ -48,6 +48,12 @@ impl Selector {
         self.terms.is_empty()
     }
 
+    /// [`Self::selects`] for the labels of a message or of JSON.
+    #[must_use]
+    pub fn selects_pairs<K: AsRef<str>>(&self, labels: impl IntoIterator<Item = (K, K)>) -> bool {
+        self.selects(&labels.into_iter().map(|(key, value)| (key.as_ref().into(), value.as_ref().into())).collect())
+    }
+
     /// Whether an object with these labels is meant.
     #[must_use]
     pub fn selects(&self, labels: &Labels) -> bool {

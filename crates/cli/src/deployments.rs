@@ -125,8 +125,8 @@ impl Deployment<'_> {
 }
 
 /// Whether the rollout of a Deployment or a DaemonSet is complete. `why` is the reason in its explanation.
-pub fn is_rolled_out(workload: &Value, why: Reason) -> bool {
-    progress(workload) == Progress::Done && !UNCOUNTED.contains(&why)
+pub fn is_rolled_out(workload: &Value, why: &str) -> bool {
+    progress(workload) == Progress::Done && UNCOUNTED.iter().all(|reason| reason.word() != why)
 }
 
 fn progress(deployment: &Value) -> Progress {

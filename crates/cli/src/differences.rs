@@ -8,9 +8,9 @@ use client::{Client, Object, Resource, objects, reason};
 use console::error::CliError;
 use serde::Serialize;
 use serde_json::Value;
-use trace::objects::whole_changed_fields;
-use trace::secrets::passwords::{hide_passwords, is_password_name, passwords_in_setting};
-use trace::secrets::{HIDDEN, KEYWORDS, Secrets, VALUE_BYTES_MAX, config_files, containers, private_keys};
+use timeline::fields::whole_changed_fields;
+use timeline::secrets::passwords::{hide_passwords, is_password_name, passwords_in_setting};
+use timeline::secrets::{HIDDEN, KEYWORDS, Secrets, VALUE_BYTES_MAX, config_files, containers, private_keys};
 
 use crate::commands::diff::hunks;
 use crate::past::view::View;
@@ -117,7 +117,7 @@ impl Difference {
         }
         let in_containers: Vec<_> = [&before, &after].into_iter().flat_map(containers::passwords_in_document).collect();
         let of_containers = Secrets::of(in_containers.iter().map(|value| value.bytes.as_slice()));
-        let field = |change: trace::objects::FieldChange| {
+        let field = |change: timeline::fields::FieldChange| {
             let hide = |text: &str| match is_secret && change.path.starts_with("data.") {
                 true => HIDDEN.to_owned(),
                 false if change.path.starts_with("binaryData.") => format!("({} bytes in base64)", text.len()),

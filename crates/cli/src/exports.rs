@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
+use api::HIDDEN;
 use api::convert::LAST_APPLIED;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use client::{Client, Object, Resource, objects};
 use console::error::CliError;
-use resources::secrets::HIDDEN;
 use serde_json::Value;
 
 use crate::any_object;

@@ -29,6 +29,12 @@ pub fn true_ms() -> u64 {
     u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// The same time as [`true_ms`] at an instant, unless the machine has been suspended.
+pub fn true_ms_at(instant: Instant) -> u64 {
+    let now = SETTING.since_1970 + instant.saturating_duration_since(SETTING.instant);
+    u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
+}
+
 /// How far the clock of the machine has jumped since this process has set its own, by a step or a suspend.
 pub fn clock_jump() -> Duration {
     (SETTING.since_1970 + SETTING.instant.elapsed()).abs_diff(since_1970())

@@ -16,7 +16,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use serde::{Deserialize, Serialize};
 
 pub use account_faults::{AccountFault, AccountRule, AccountRules, COMMAND_CALLER, FailedResponse, RequestPattern};
-pub use clock::{clock_jump, true_ms};
+pub use clock::{clock_jump, true_ms, true_ms_at};
 pub use injected_faults::{DiskFault, InjectedFaults};
 pub use record::{Record, lengths, read_all};
 pub use requests::ApiRequest;

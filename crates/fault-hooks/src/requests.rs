@@ -44,6 +44,19 @@ pub struct ApiRequest {
 }
 
 impl ApiRequest {
+    /// What a fault has done to it, or else what is special about it.
+    pub fn remark(&self) -> &'static str {
+        match self.fault {
+            Some(_) if self.is_change => "fault: committed, no response",
+            Some(_) if self.code == Some(410) => "fault: changes skipped",
+            Some(_) if self.code != Some(200) => "fault: failed without effect",
+            Some(_) => "fault: stale view",
+            None if self.is_change => "changed",
+            None if self.accepts_stale => "resourceVersion=0",
+            None => "",
+        }
+    }
+
     /// `RESOURCE/NAME/SUBRESOURCE`, as far as it has these parts.
     pub fn object(&self) -> String {
         let parts = [&self.resource, &self.name, &self.subresource];

@@ -5,6 +5,7 @@
 
 mod accounts;
 pub mod arguments;
+mod disk_events;
 mod effects;
 mod error;
 pub mod injection;
@@ -17,6 +18,7 @@ mod shapes;
 mod targets;
 
 pub use self::accounts::parse_account;
+pub use self::disk_events::{DiskEffect, DiskEvent};
 pub use self::effects::{Effect, Resolve};
 pub use self::error::Error;
 pub use self::injection::Injection;

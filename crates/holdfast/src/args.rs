@@ -81,7 +81,7 @@ pub(crate) enum Verb {
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory as _;
-    use lab::scenario::command::StepCommand;
+    use scenario::action::Action;
 
     use super::*;
 
@@ -107,7 +107,7 @@ mod tests {
         let verbs = |command: clap::Command| -> Vec<String> {
             command.get_subcommands().map(|verb| verb.get_name().to_owned()).collect()
         };
-        let mut of_steps = verbs(StepCommand::command());
+        let mut of_steps = verbs(Action::command());
         of_steps.retain(|verb| !["kubectl", "helm"].contains(&verb.as_str()));
         assert_eq!(of_steps, verbs(Cli::command()));
     }

@@ -6,8 +6,7 @@ use std::path::Path;
 use api::manifest::settings;
 use clap::ValueEnum;
 use console::error::CliError;
-
-use crate::verdict::FailureKind;
+use verdict::FailureKind;
 
 const FILE_MIB_MAX: u64 = 1;
 

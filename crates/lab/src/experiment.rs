@@ -3,22 +3,22 @@
 use clap::Subcommand;
 use cli::commands::changes::{self, Changes};
 use cli::commands::fault::{self, Fault};
+use cli::commands::requests::{self, Requests};
 use cli::globals::Globals;
 use cli::local::hint_if_unreachable;
 use cli::past;
 use console::error::CliError;
 use futures_util::future::LocalBoxFuture;
+use report::{output, secrets};
+use scenario::built_in;
 use trace::runs;
 
 use crate::check::{self, Check};
 use crate::commands::compare::{self, Compare};
 use crate::commands::judge::{self, Judge};
 use crate::commands::page::{self, Page};
-use crate::commands::requests::{self, Requests};
 use crate::commands::share::{self, Share};
 use crate::commands::{list, random, run};
-use crate::report::{output, secrets};
-use crate::scenario::built_in;
 use crate::search::{self, Search};
 use crate::sim::{self, Simulate};
 

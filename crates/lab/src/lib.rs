@@ -1,15 +1,11 @@
-//! The laboratory: experiments with faults, on local clusters and in the simulator.
-//!
-//! Each of these folders imports only later ones. The one exception is `scenario/command.rs`.
+//! The commands for experiments with faults, on local clusters and in the simulator.
 //!
 //! * `check/` writes the scenarios for a chart, and sums them up in a table.
 //! * `search/` draws the steps of scenarios, and shrinks those that fail.
-//! * `run/` runs a scenario on a local cluster. Its steps are mostly verbs of the crate `cli`.
-//! * `report/` writes the report of a run.
-//! * `verdict/` judges the trace of a run.
-//! * `scenario/` reads and writes scenarios.
+//! * `local/` is the back end of the runner for a local cluster.
+//! * `sim/` runs a scenario in the simulator.
 //!
-//! Above them, `experiment.rs` lists the verbs, `commands/` has their flags, and `sim/` runs scenarios in the simulator.
+//! `experiment.rs` lists the commands, and `commands/` has the smaller ones.
 
 mod accepted;
 mod check;
@@ -17,16 +13,10 @@ mod commands;
 pub mod experiment;
 #[cfg(test)]
 mod golden;
-#[cfg(test)]
-mod layers;
-mod rate;
-mod report;
-pub mod run;
+pub mod local;
 mod save;
-pub mod scenario;
 mod search;
 pub mod sim;
-mod verdict;
 
 // Reports hide the parts of secrets beside this mark, whichever crate has shortened the text.
 const _: () = assert!(console::print::CUT == consistency::CUT);

@@ -7,7 +7,7 @@ use std::path::Path;
 use api::manifest::settings;
 use console::error::CliError;
 use rustix::fs::Access;
-use trace::source::dir_of;
+use timeline::source::dir_of;
 
 /// Marks a saved scenario that is derived from one of the user. It is the last line, so that the others keep their numbers.
 const MARK: &str = "# Saved by holdfast, which may overwrite this file while it has this line.";
@@ -62,8 +62,9 @@ fn is_replaceable(path: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use scenario::writing::new_scenario;
+
     use super::*;
-    use crate::scenario::writing::new_scenario;
 
     #[test]
     fn only_a_saved_scenario_or_an_empty_file_may_be_overwritten() {

@@ -3,13 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use api::HIDDEN;
 use domain::State;
 use domain::config::{Config, ConfigKind};
 use domain::id::Key;
 use domain::record::{Record, Store, StoreExt as _, Value};
-
-/// The text in place of each value.
-pub const HIDDEN: &str = "‹hidden›";
 
 /// Hides the values of all Secrets of a state.
 pub fn hide_in_state(state: &mut State) {

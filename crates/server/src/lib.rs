@@ -22,7 +22,6 @@ pub mod view;
 pub use cluster::bootstrap::member_id::has_number;
 pub use config::{AccessConfig, ServerConfig};
 pub use error::{EXIT_DISK, ServerError};
-pub use grpc::rollout_of;
 pub use registry::LocalImages;
 pub use serve::serve;
 pub use storage::backup;

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use console::duration;
 
 use crate::Error;
-use crate::facts::Trace;
+use crate::Trace;
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -94,8 +94,10 @@ impl Trace {
     /// The events of a batch take effect together, so a revision within one stands for its end.
     pub fn find(&self, moment: Moment) -> Result<Position, Error> {
         let (first, last, end) = (self.log.start.revision.0, self.log.end.revision.0, self.end());
-        let outside =
-            || Error::Outside { first: (first, self.time(self.beginning().at_ms)), last: (last, self.time(end.at_ms)) };
+        let outside = || Error::Outside {
+            first: (first, self.facts.time(self.beginning().at_ms)),
+            last: (last, self.facts.time(end.at_ms)),
+        };
         let at_ms = match moment {
             Moment::Revision(revision) if revision < first || last < revision => return Err(outside()),
             Moment::Revision(revision) => {
@@ -131,7 +133,7 @@ mod tests {
     use sim::recording::Recording;
 
     use super::*;
-    use crate::facts::Facts;
+    use timeline::facts::Facts;
 
     #[test]
     fn a_moment_is_found_or_refused_with_the_known_range() {

@@ -1,24 +1,21 @@
-//! The objects of a state as JSON, of any kind, and the fields in which two versions of an object differ.
+//! The objects of a state, as the Kubernetes API shows them.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::Arc;
 
+use api::convert::{record_to_wire, rollout_of};
+use api::manifest::Object;
+use api::selector::Selector;
 use domain::id::Key;
-use domain::record::{Record, StoreExt as _};
-use domain::{ObjectKind, State};
+use domain::notice::PodNotice;
+use domain::record::{self, Record, StoreExt as _};
+use domain::{ObjectKind, State, StoredKind};
 use resources::{Definitions, Form, Item, Resource, View};
 use serde_json::Value;
+use timeline::{Explanation, ObjectStore, Snapshot};
 
-/// A longer value is replaced by its length. It is never cut off, because a part of a secret could not be recognised.
-const VALUE_BYTES_MAX: usize = 200;
-/// The fields of `metadata` that change with every write, or repeat the object.
-const BOOKKEEPING: [&str; 4] = [
-    "metadata.generation",
-    "metadata.managedFields",
-    "metadata.resourceVersion",
-    "metadata.annotations.kubectl.kubernetes.io/last-applied-configuration",
-];
+use crate::causes;
 
 /// Renders objects as the Kubernetes API does. It caches the definitions of one cluster.
 #[derive(Debug, Default)]
@@ -37,6 +34,11 @@ impl Renderer {
             row.names().iter().any(is_meant)
         };
         self.0.all(state).into_iter().find(is_named)
+    }
+
+    /// The objects of a state. Each is rendered only when it is read.
+    pub fn snapshot(self: &Arc<Self>, state: impl Into<Arc<State>>) -> Snapshot {
+        Arc::new(StateObjects { state: state.into(), renderer: Arc::clone(self) })
     }
 
     /// An object of a resource.
@@ -67,169 +69,99 @@ impl Renderer {
     }
 }
 
-/// A field that differs between two versions of an object.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FieldChange {
-    /// Such as `status.conditions[Ready].status`.
-    pub path: String,
-    /// `None` if the field was not there.
-    pub before: Option<String>,
-    pub after: Option<String>,
-    is_long: bool,
+/// The state behind a snapshot, for questions that only Holdfast can answer. `None` for any other cluster.
+pub fn state_of(snapshot: &Snapshot) -> Option<Arc<State>> {
+    Some(Arc::clone(&(&**snapshot as &dyn std::any::Any).downcast_ref::<StateObjects>()?.state))
 }
 
-impl FieldChange {
-    /// Whether the new value is too long to be shown.
-    pub const fn is_long(&self) -> bool {
-        self.is_long
-    }
+#[derive(Debug)]
+struct StateObjects {
+    state: Arc<State>,
+    renderer: Arc<Renderer>,
+}
 
-    /// A copy of the change with other texts for its values.
-    #[must_use]
-    pub fn map_values(&self, text: impl Fn(&str) -> String) -> Self {
-        Self { before: self.before.as_deref().map(&text), after: self.after.as_deref().map(&text), ..self.clone() }
+impl StateObjects {
+    /// A written object hides a derived one of its name.
+    fn record(&self, kind: ObjectKind, key: &Key) -> Option<Record> {
+        let resource = self.renderer.resource_of(&self.state, kind)?;
+        resource.row.store.find(&self.state, key).or_else(|| resource.derived?.find(&self.state, key))
     }
 }
 
-impl fmt::Display for FieldChange {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [before, after] = [&self.before, &self.after].map(|value| match value.as_deref() {
-            None => "none",
-            Some("") => "\"\"",
-            Some(text) => text,
-        });
-        write!(f, "{} {before} → {after}", self.path)
+impl ObjectStore for StateObjects {
+    fn kinds(&self) -> Vec<ObjectKind> {
+        self.state.kinds().collect()
     }
-}
 
-/// The fields that differ, in the order of their paths. Long values are replaced.
-pub fn changed_fields(before: &Value, after: &Value) -> Vec<FieldChange> {
-    let shorten =
-        |text: &str| if text.len() > VALUE_BYTES_MAX { format!("({} bytes)", text.len()) } else { text.to_owned() };
-    let [before, after] = [before, after].map(|object| texts(fields_of(object)));
-    differing(&before, &after).iter().map(|change| change.map_values(shorten)).collect()
-}
+    fn kind_named(&self, word: &str) -> Option<ObjectKind> {
+        self.renderer.kind_named(&self.state, word)?.kind
+    }
 
-/// The same with whole values. It also has the empty maps that came or went, and the lists whose order has changed.
-pub fn whole_changed_fields(before: &Value, after: &Value) -> Vec<FieldChange> {
-    let [old, new] = [before, after].map(Fields::of);
-    let [before, after] = [(&old, &new), (&new, &old)].map(|(own, other)| {
-        let mut fields = texts(own.values.clone());
-        let empty = own.maps.iter().filter(|(path, is_empty)| **is_empty && !other.maps.contains_key(*path));
-        fields.extend(empty.map(|(path, _)| (path.clone(), "{}".to_owned())));
-        for (path, names) in &own.orders {
-            let others = other.orders.get(path).map(Vec::as_slice).unwrap_or_default();
-            let common: Vec<_> = names.iter().copied().filter(|name| others.contains(name)).collect();
-            fields.extend((!common.is_empty()).then(|| (path.clone(), format!("[{}]", common.join(", ")))));
+    fn select(&self, kind: ObjectKind, namespace: Option<&str>, selector: &Selector) -> Vec<Key> {
+        let Some(resource) = self.renderer.resource_of(&self.state, kind) else { return Vec::new() };
+        let first = Key::new(namespace.unwrap_or_default(), "");
+        let mut keys = BTreeSet::new();
+        for store in resource.derived.into_iter().chain([resource.row.store]) {
+            let all = store.by_key(&self.state, &first);
+            let all = all.take_while(|record| namespace.is_none() || record.key.namespace == first.namespace);
+            keys.extend(all.filter(|record| selector.selects(record.labels())).map(|record| record.key));
         }
-        fields
-    });
-    differing(&before, &after)
-}
-
-fn texts(fields: BTreeMap<String, &Value>) -> BTreeMap<String, String> {
-    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    fields.into_iter().map(|(path, value)| (path, text(value))).collect()
-}
-
-fn differing(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Vec<FieldChange> {
-    let change = |path: &String| {
-        let [before, after] = [before, after].map(|fields| fields.get(path).cloned());
-        let is_long = after.as_ref().is_some_and(|text| text.len() > VALUE_BYTES_MAX);
-        FieldChange { path: path.clone(), before, after, is_long }
-    };
-    let paths: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
-    paths.into_iter().filter(|path| before.get(*path) != after.get(*path)).map(change).collect()
-}
-
-/// The values of an object by their paths, without its bookkeeping. A list of plain values is one value.
-pub fn fields_of(object: &Value) -> BTreeMap<String, &Value> {
-    Fields::of(object).values
-}
-
-/// The parts of an object, by their paths.
-#[derive(Default)]
-struct Fields<'a> {
-    values: BTreeMap<String, &'a Value>,
-    /// Whether each map is empty.
-    maps: BTreeMap<String, bool>,
-    /// The names in each list whose elements have one.
-    orders: BTreeMap<String, Vec<&'a str>>,
-}
-
-impl<'a> Fields<'a> {
-    fn of(object: &'a Value) -> Self {
-        let mut fields = Self::default();
-        flatten(String::new(), object, &mut fields);
-        fields
+        keys.into_iter().collect()
     }
-}
 
-fn flatten<'a>(path: String, value: &'a Value, fields: &mut Fields<'a>) {
-    match value {
-        Value::Null => {}
-        _ if BOOKKEEPING.contains(&path.as_str()) => {}
-        Value::Object(map) => {
-            let dot = if path.is_empty() { "" } else { "." };
-            for (name, field) in map {
-                flatten(format!("{path}{dot}{name}"), field, fields);
+    fn uid(&self, kind: ObjectKind, key: &Key) -> Option<u64> {
+        Some(self.record(kind, key)?.meta().uid.0)
+    }
+
+    fn json(&self, kind: ObjectKind, key: &Key) -> Option<Value> {
+        let resource = self.renderer.resource_of(&self.state, kind)?;
+        Some(Renderer::render(&self.state, &resource, resource.find_record(&self.state, key)?))
+    }
+
+    fn typed(&self, kind: ObjectKind, key: &Key) -> Option<Object> {
+        let record = self.record(kind, key)?;
+        let has_message = match &record.value {
+            record::Value::Stored(kind, _) => *kind == StoredKind::Endpoints,
+            other => !matches!(other, record::Value::Namespace(_) | record::Value::Workload(..)),
+        };
+        has_message.then(|| record_to_wire(&self.state, &record))
+    }
+
+    fn is_set_rolled_out(&self, key: &Key) -> bool {
+        self.state.sets.get(key).is_some_and(|set| rollout_of(&self.state, key, set).done)
+    }
+
+    fn why(&self, kind: ObjectKind, key: &Key) -> Option<Explanation> {
+        // Such objects wait for nothing, until they are deleted.
+        let is_passive =
+            matches!(kind, ObjectKind::Stored(_) | ObjectKind::ConfigMap | ObjectKind::Secret | ObjectKind::Service);
+        if is_passive && !self.state.is_deleting(kind, key) {
+            return None;
+        }
+        let why = domain::explain(&self.state, kind, key)?;
+        Some(Explanation { sentence: why.sentence, reason: why.reason.word() })
+    }
+
+    fn refused_pods(&self) -> Vec<String> {
+        causes::refused_pods(&self.state).collect()
+    }
+
+    fn why_waiting(&self) -> Vec<String> {
+        causes::why_waiting(&self.state).collect()
+    }
+
+    fn rules_against_pods(&self) -> Vec<String> {
+        causes::of_absent_pods(&self.state)
+    }
+
+    fn covered_mounts(&self, pod: &Key, container: &str) -> Vec<PathBuf> {
+        let notices = self.state.pods.get(pod).into_iter().flat_map(|pod| pod.notices.iter());
+        let covered = notices.filter_map(|notice| match notice {
+            PodNotice::VolumeCovered { container: own, path } if own.as_str() == container => {
+                Some(path.as_str().into())
             }
-            fields.maps.insert(path, map.is_empty());
-        }
-        Value::Array(items) if items.iter().all(Value::is_object) => {
-            // Elements with names keep their paths when others are added.
-            let are_names = |field: &&str| {
-                items.iter().filter_map(|item| item[*field].as_str()).collect::<BTreeSet<_>>().len() == items.len()
-            };
-            let naming = ["name", "type"].into_iter().find(are_names);
-            for (index, item) in items.iter().enumerate() {
-                match naming.and_then(|field| Some((field, item[field].as_str()?))) {
-                    Some((field, name)) => {
-                        flatten(format!("{path}[{name}]"), item, fields);
-                        fields.orders.entry(path.clone()).or_default().push(name);
-                        // The path has the name already.
-                        if item.as_object().is_some_and(|item| item.len() > 1) {
-                            fields.values.remove(&format!("{path}[{name}].{field}"));
-                        }
-                    }
-                    None => flatten(format!("{path}[{index}]"), item, fields),
-                }
-            }
-        }
-        _ => {
-            fields.values.insert(path, value);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn a_change_names_its_field_and_both_values() {
-        let ready = |status| json!({"type": "Ready", "status": status});
-        let before = json!({
-            "metadata": {"resourceVersion": "1"},
-            "spec": {"size": 3, "zones": ["a"], "gone": true},
-            "status": {"conditions": [ready("True")]},
+            _ => None,
         });
-        let after = json!({
-            "metadata": {"resourceVersion": "2"},
-            "spec": {"size": 5, "zones": ["a", "b"], "note": "x".repeat(300)},
-            "status": {"conditions": [{"type": "Late", "status": "True"}, ready("False")]},
-        });
-        let changes: Vec<String> = changed_fields(&before, &after).iter().map(ToString::to_string).collect();
-        let expected = [
-            "spec.gone true → none",
-            "spec.note none → (300 bytes)",
-            "spec.size 3 → 5",
-            r#"spec.zones ["a"] → ["a","b"]"#,
-            "status.conditions[Late].status none → True",
-            "status.conditions[Ready].status True → False",
-        ];
-        assert_eq!(changes, expected);
+        covered.collect()
     }
 }

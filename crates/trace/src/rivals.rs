@@ -3,14 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use domain::event::RemovalCause;
-use domain::id::{Key, Name, Uid, VolumeName};
+use domain::id::{Key, Name, Uid};
 use domain::object::{Pod, WrittenVolume};
 use domain::{Event, State};
+use timeline::spans::Rivals;
 
-use crate::facts::Trace;
-
-/// The volume of each pair of rivals. The uid of the pod that had its node first stands first.
-pub(crate) type Rivals = BTreeMap<(u64, u64), VolumeName>;
+use crate::Trace;
 
 impl Trace {
     /// The rivals in the log, whether or not they have run at the same time.
@@ -23,7 +21,7 @@ impl Trace {
         for (key, pod) in state.pods.iter().filter(|(_, pod)| pod.binding.is_some()) {
             for (_, uid, left) in state.former_copies(key) {
                 let common = state.written_volumes(pod).find(|(_, volume)| left.may_write_to(&volume.handle));
-                search.rivals.extend(common.map(|(_, volume)| ((uid.0, pod.meta.uid.0), volume.name)));
+                search.rivals.extend(common.map(|(_, volume)| ((uid.0, pod.meta.uid.0), volume.name.to_string())));
             }
             search.add_users(&state, key, pod, |other_key, other| {
                 other.meta.uid < pod.meta.uid && is_surge(&state, (key, pod), (other_key, other))
@@ -89,7 +87,7 @@ impl Search {
     /// Adds the writers that an exit has removed from a volume that a pod has just got.
     fn add_given_up(&mut self, pod: &Pod, volume: &WrittenVolume) {
         for former in self.given_up.get(&volume.handle).into_iter().flatten() {
-            self.rivals.insert((former.0, pod.meta.uid.0), volume.name.clone());
+            self.rivals.insert((former.0, pod.meta.uid.0), volume.name.to_string());
         }
     }
 
@@ -102,7 +100,7 @@ impl Search {
             }
             for (other_key, other) in state.writers(claim).filter(|(other, _)| *other != key) {
                 if access.read_write_once_pod || is_rival(other_key, other) {
-                    self.rivals.insert((other.meta.uid.0, pod.meta.uid.0), volume.name.clone());
+                    self.rivals.insert((other.meta.uid.0, pod.meta.uid.0), volume.name.to_string());
                 }
             }
         }

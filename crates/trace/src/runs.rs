@@ -6,9 +6,9 @@ use std::{fs, io};
 
 use anyhow::Context as _;
 use local_cluster::shell_word;
+use timeline::kept::{self, RUNS_DIR};
 
 use crate::Error;
-use crate::kept::{self, RUNS_DIR};
 
 /// The name for the newest run.
 const LAST: &str = "last";

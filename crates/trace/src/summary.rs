@@ -9,10 +9,10 @@ use domain::config::ConfigKind;
 use domain::id::Key;
 use domain::workload::{Workload, WorkloadKind};
 use domain::{DEFAULT_ACCOUNT, Maps, ObjectKind, State, StoredKind};
-use serde::Serialize;
+use timeline::fields::{Compared, changed_fields};
+use timeline::spans::{object_name, short};
 
-use crate::objects::{Renderer, changed_fields};
-use crate::spans::{object_name, short};
+use crate::objects::Renderer;
 
 /// The fields of an object, each with its value.
 type Fields = Vec<(&'static str, String)>;
@@ -24,24 +24,6 @@ struct Summary {
     fields: Fields,
     /// The kind and key of an object that is stored as JSON. All of its fields are compared.
     stored: Option<(ObjectKind, Key)>,
-}
-
-/// An object at two moments.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Compared {
-    /// `KIND/NAME`.
-    pub object: String,
-    /// `None`: it did not exist.
-    pub before: Option<String>,
-    pub after: Option<String>,
-    /// The fields that differ.
-    pub changes: Vec<String>,
-}
-
-impl Compared {
-    pub fn is_same(&self) -> bool {
-        self.before == self.after && self.changes.is_empty()
-    }
 }
 
 /// Every object that one of the states has.

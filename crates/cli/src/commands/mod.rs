@@ -35,6 +35,7 @@ pub(crate) mod port_forward;
 pub mod pulls;
 pub mod readiness;
 pub(crate) mod recover;
+pub mod requests;
 pub mod rollout;
 pub(crate) mod run;
 pub mod scale;

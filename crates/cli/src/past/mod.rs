@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 
 use client::ClusterAddress;
 use console::error::CliError;
-use trace::facts::Trace;
-use trace::runs;
+use trace::{Trace, runs};
 
 /// The directory whose past a command reads: that of `--run`, or else that of the cluster.
 pub fn directory(past: Option<&PathBuf>, address: &ClusterAddress) -> Result<PathBuf, CliError> {

@@ -9,14 +9,14 @@ use clap::Args;
 use client::{Client, ClusterAddress};
 use console::duration;
 use console::error::CliError;
-use domain::config::ConfigKind;
+use domain::ObjectKind;
 use domain::{AppliedBatch, State};
 use hyper_util::rt::TokioIo;
 use local_cluster::Control;
 use tonic::codegen::http::Uri;
 use tonic::codegen::{Context, Poll, Service};
 use tonic::transport::Endpoint;
-use trace::facts::Trace;
+use trace::Trace;
 use trace::moment::{Moment, Position};
 
 /// The name of that server.
@@ -98,8 +98,9 @@ impl View {
         // If it fails, so do the calls.
         tokio::spawn(server::view::show(State::clone(&trace.log.start), Arc::new(state), batches, far));
         let channel = Endpoint::from_static("http://past").connect_with_connector_lazy(Once(Some(near)));
-        let values = trace.config_versions(ConfigKind::Secret).flat_map(|(_, spec)| spec.data.values());
-        let secret_values = Some(values.map(|value| value.0.to_vec()).collect());
+        let values =
+            trace.config_versions(ObjectKind::Secret).into_iter().flat_map(|version| version.data.into_values());
+        let secret_values = Some(values.map(|value| value.to_vec()).collect());
         Ok(Self { client: Client::through(channel, NAME)?, is_past: true, secret_values })
     }
 

@@ -4,10 +4,9 @@ use std::path::{Path, PathBuf};
 
 use cli::manifests::Manifest;
 use console::error::CliError;
+use scenario::writing;
 use serde_json::Value;
-use trace::source::Source;
-
-use crate::scenario::writing;
+use timeline::source::Source;
 
 /// In the directory of a check: the values that were given to its chart, or its manifests.
 const CHART_VALUES_FILE: &str = "given-values.json";

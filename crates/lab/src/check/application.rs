@@ -8,12 +8,13 @@ use std::collections::BTreeSet;
 use consistency::{Entry, Function, Kind};
 use console::print::some_names;
 use serde::Serialize;
-use trace::facts::{APPLICATION, LoadHistory, Trace, seconds};
-use trace::spans::short;
+use timeline::Timeline;
+use timeline::facts::{APPLICATION, LoadHistory, seconds};
+use timeline::spans::short;
+use verdict::Judgement;
 
 use super::measures::{Measure, event_ms, longest_gap, until_ready};
 use super::pods::DataPods;
-use crate::verdict::Judgement;
 
 /// Writes that are acknowledged so soon after a power loss may have been on their way.
 const IN_FLIGHT_MS: u64 = 1_000;
@@ -40,22 +41,22 @@ fn acknowledged_ms(history: &LoadHistory) -> Vec<u64> {
 }
 
 /// `None` without an entrance.
-pub(super) fn outage(trace: &Trace) -> Option<Measure> {
-    let facts = &trace.facts;
+pub(super) fn outage(timeline: &Timeline) -> Option<Measure> {
+    let facts = &timeline.facts;
     let history = facts.histories.first().filter(|history| history.entries.iter().any(is_own))?;
     Some(longest_gap(&acknowledged_ms(history), event_ms(facts), facts.loads_ended_ms.unwrap_or(facts.ended_ms)))
 }
 
 /// A sentence with the error of the application's last write, if that has failed.
-pub(super) fn last_error(trace: &Trace) -> Option<String> {
-    let mut entries = trace.facts.histories.first()?.entries.iter();
+pub(super) fn last_error(timeline: &Timeline) -> Option<String> {
+    let mut entries = timeline.facts.histories.first()?.entries.iter();
     let last = entries.rfind(|entry| is_own(entry) && entry.function == Function::Add && entry.kind != Kind::Invoke)?;
     Some(format!("the last error of the application was: {}", last.error.as_str()?))
 }
 
 /// How many of the lost writes were the application's, and a sentence about whose they were.
-pub(super) fn losses(judgement: &Judgement, trace: &Trace) -> Option<(usize, Option<String>)> {
-    let history = trace.facts.histories.first().filter(|history| history.entries.iter().any(is_own))?;
+pub(super) fn losses(judgement: &Judgement, timeline: &Timeline) -> Option<(usize, Option<String>)> {
+    let history = timeline.facts.histories.first().filter(|history| history.entries.iter().any(is_own))?;
     let verdict = &judgement.findings().find_map(|one| one.history.as_ref())?.verdict;
     if verdict.writes?.lost == 0 {
         return Some((0, None));
@@ -77,18 +78,14 @@ pub(super) fn losses(judgement: &Judgement, trace: &Trace) -> Option<(usize, Opt
 }
 
 /// The hold of a lost node, and two sentences about it. The second step has deleted the node.
-pub(super) fn hold(trace: &Trace, pods: &DataPods) -> Option<(Hold, [String; 2])> {
-    let facts = &trace.facts;
+pub(super) fn hold(timeline: &Timeline, pods: &DataPods) -> Option<(Hold, [String; 2])> {
+    let facts = &timeline.facts;
     let lost_ms = facts.faults.first()?.since_ms;
     let deleted_ms = facts.steps.get(1).map(|step| step.at_ms + step.took_ms)?;
     let node = facts.faults.first()?.kind.targets().first()?.to_string();
-    let state = trace.state_at(lost_ms.saturating_sub(1));
-    let held = state.pods.iter().filter(|(key, pod)| {
-        let has_data = key.namespace.as_str() == pods.namespace
-            && api::selector::Selector::parse(&pods.labels).is_ok_and(|labels| labels.selects(&pod.meta.labels));
-        has_data && pod.binding.as_ref().is_some_and(|binding| binding.node.as_str() == node)
-    });
-    let held = some_names(held.map(|(key, _)| key.name.as_str()));
+    let selector = api::selector::Selector::parse(&pods.labels).ok()?;
+    let own = timeline.objects_at(lost_ms.saturating_sub(1)).select_pods(&pods.namespace, &selector);
+    let held = some_names(own.iter().filter(|pod| pod.spec.node_name == node).map(|pod| pod.key.name.as_str()));
     let times = facts.histories.first().map(acknowledged_ms);
     let first_after = |since_ms: u64| times.as_ref()?.iter().copied().find(|at_ms| *at_ms > since_ms);
     let went_on = first_after(lost_ms + IN_FLIGHT_MS).is_some_and(|at_ms| at_ms < facts.steps[1].at_ms);
@@ -104,7 +101,7 @@ pub(super) fn hold(trace: &Trace, pods: &DataPods) -> Option<(Hold, [String; 2])
             )
         }
     };
-    let ready = until_ready(trace, pods, deleted_ms);
+    let ready = until_ready(timeline, pods, deleted_ms);
     let back = match ready {
         Some(Measure { ms, has_ended: true }) => format!("all pods were ready within {}", seconds(ms)),
         _ => "the pods did not all become ready".to_owned(),

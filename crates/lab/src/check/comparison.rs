@@ -6,16 +6,16 @@ use anyhow::Context as _;
 use clap::ValueEnum as _;
 use console::error::CliError;
 use console::print::some_names;
+use report::RESULT_FILE;
+use scenario::rate::Rate;
 use serde::{Deserialize, Serialize};
+use verdict::Status;
 
 use super::discovery::Target;
 use super::events::Event;
 use super::measures::Measure;
 use super::row::Row;
 use super::values::Values;
-use crate::rate::Rate;
-use crate::report::RESULT_FILE;
-use crate::verdict::Status;
 
 pub(super) const COLUMNS: [&str; 4] = ["Event", "Before", "After", "Change"];
 /// An outage is slower if it is half as long again, and so much longer besides. Less is the noise of probes and of the machine.

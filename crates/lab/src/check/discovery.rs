@@ -14,8 +14,17 @@ use console::error::CliError;
 use console::print::{self, some_names};
 use domain::State;
 use futures_util::future::join_all;
+use report::output;
+use report::secrets::{credentials_among, values_in_objects};
+use runner::installed::{Installed, Probe};
+use runner::objects::{Objects, POD, name, namespace, workload_name};
+use scenario::entrance::ApplicationPod;
+use scenario::planned::PlannedStep;
+use scenario::words::Words;
+use scenario::writing;
 use serde::Serialize;
 use serde_json::Value;
+use timeline::Snapshot;
 use tokio::time::Instant;
 
 use super::entrance::{self, Entrance};
@@ -27,15 +36,7 @@ use super::stages::{READY_MS_DEFAULT, Stages, once_settled};
 use super::untried::{self, Untried};
 use super::values::Values;
 use super::{Job, handshake, liveness, progress};
-use crate::report::output;
-use crate::report::secrets::{credentials_among, values_in_state};
-use crate::run::disks::DiskFaults;
-use crate::run::installed::{Installed, Probe};
-use crate::run::objects::{Objects, POD, name, namespace, workload_name};
-use crate::scenario::entrance::ApplicationPod;
-use crate::scenario::planned::PlannedStep;
-use crate::scenario::words::Words;
-use crate::scenario::writing;
+use crate::local::disks::DiskFaults;
 
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// How long a ready pod may take to accept a login, and to know its role.
@@ -187,16 +188,17 @@ impl Discovery<'_> {
     pub(super) async fn run(&self) -> Result<Target, CliError> {
         let Job { args, protocols, namespace, .. } = self.job;
         print::recording(self.installed.wait_until_settled(self.ready_ms()), 0, self.first.is_none()).await.0?;
-        let trace = self.installed.trace()?;
-        if let Some(failure) = crate::verdict::notes::failed_job(&trace).or_else(|| pods::evicted_pod(&trace)) {
+        let trace = self.installed.timeline()?;
+        if let Some(failure) = verdict::notes::failed_job(&trace).or_else(|| pods::evicted_pod(&trace)) {
             return Err(CliError::refused(format!("the installation fails: {failure}")));
         }
-        let state = self.state()?;
-        let objects = self.installed.objects_of(&state);
+        let snapshot = self.snapshot()?;
+        let state = state_behind(&snapshot)?;
+        let objects = Objects::new(&snapshot);
         let mut target = Target {
             adopts_fix: self.job.adopts_fix,
             has_volumes: !state.volumes.is_empty(),
-            has_networks: self.installed.has_networks(),
+            has_networks: self.installed.cluster().has_pod_networks(),
             disk_faults: DiskFaults::from_state(&state),
             ..Target::default()
         };
@@ -241,8 +243,8 @@ impl Discovery<'_> {
             None => pods::companions(&objects, &target.pods, &target.proxies),
         };
         if self.first.is_none() {
-            target.lasting_pods = untried::lasting_pods(&state);
-            target.untried.extend(untried::of_installation(&state));
+            target.lasting_pods = untried::lasting_pods(&snapshot);
+            target.untried.extend(untried::of_installation(&state, &snapshot));
             target.untried.extend(self.release.objections().map(Untried::doubt));
             let is_sql =
                 target.pods.protocol.as_ref().is_some_and(|(one, _)| ["mysql", "postgresql"].contains(&&*one.name));
@@ -268,11 +270,11 @@ impl Discovery<'_> {
         !std::ptr::eq(self.release, &raw const self.job.release)
     }
 
-    /// The present state of the cluster. Its Secrets are hidden from now on, also if the check is interrupted.
-    pub(super) fn state(&self) -> Result<Arc<State>, CliError> {
-        let state = self.installed.state()?;
-        output::learn(credentials_among(values_in_state(&state)));
-        Ok(state)
+    /// The present objects of the cluster. Its Secrets are hidden from now on, also if the check is interrupted.
+    pub(super) fn snapshot(&self) -> Result<Snapshot, CliError> {
+        let snapshot = self.installed.cluster().objects()?;
+        output::learn(credentials_among(values_in_objects(&snapshot)));
+        Ok(snapshot)
     }
 
     async fn show(&self, found: &[Found]) {
@@ -345,4 +347,9 @@ impl Discovery<'_> {
             tokio::time::sleep(LOOK_EVERY).await;
         }
     }
+}
+
+/// The state of Holdfast behind a snapshot. The discovery reads network policies, probes and the features of nodes from it.
+pub(super) fn state_behind(snapshot: &Snapshot) -> Result<Arc<State>, CliError> {
+    trace::objects::state_of(snapshot).ok_or_else(|| CliError::refused("the discovery needs a cluster of Holdfast"))
 }

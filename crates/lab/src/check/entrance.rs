@@ -16,6 +16,10 @@ use domain::State;
 use domain::id::{Key, Name};
 use domain::spec::{TargetPort, Template};
 use domain::workload::WorkloadKind;
+use runner::installed::{Application, Probe, Refusal, TRIAL_VALUES};
+use runner::objects::Objects;
+use scenario::Load;
+use scenario::entrance::Address;
 use tokio::time::Instant;
 
 use super::discovery::{Discovery, Found, LOOK_EVERY, Target};
@@ -23,10 +27,6 @@ use super::flags::NamedEntrance;
 use super::peer::{Closed, Policies};
 use super::services::{Candidate, Kind, candidates};
 use super::untried::Untried;
-use crate::run::installed::{Application, Probe, Refusal, TRIAL_VALUES};
-use crate::run::objects::Objects;
-use crate::scenario::Load;
-use crate::scenario::entrance::Address;
 
 const SUBJECT: &str = "entrance";
 /// Further ones are not tried.
@@ -90,7 +90,7 @@ pub(super) async fn find(
     let mut candidates = ranked.clone();
     let recipe = target.pods.protocol.as_ref().and_then(|(protocol, _)| protocol.recipe.as_ref());
     let ignores_address = recipe.is_some_and(|recipe| !recipe.takes_address());
-    let (state, data) = (discovery.installed.state()?, target.pods.clone());
+    let (state, data) = (super::discovery::state_behind(&discovery.snapshot()?)?, target.pods.clone());
     let policies = Policies::of(&state, &data, target.has_networks);
     let trial = Trial { discovery, load, probe, policies: &policies, next_value: TRIAL_VALUES.start };
     let chosen = match &discovery.job.args.database.entrance {

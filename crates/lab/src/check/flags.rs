@@ -7,11 +7,11 @@ use cli::privileged::PrivilegedFlag;
 use cli::profile::ProfileName;
 use cli::registry_flags::RegistryFlags;
 use console::duration;
+use report::Out;
+use report::config_maps::ShowConfig;
+use scenario::database::SecretKey;
 
 use super::events::Event;
-use crate::report::Out;
-use crate::report::config_maps::ShowConfig;
-use crate::scenario::database::SecretKey;
 
 const HELM: &str = "Helm options";
 const DATABASE: &str = "Options that override detected settings";

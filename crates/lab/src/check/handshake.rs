@@ -3,9 +3,13 @@
 use std::collections::BTreeMap;
 
 use console::error::CliError;
+use report::output;
+use runner::installed::{Probe, Refusal};
+use runner::objects::{Objects, POD};
+use scenario::{Load, Scenario};
 use serde_json::Value;
+use timeline::SecretValue;
 use tokio::time::Instant;
-use trace::kept::SecretValue;
 
 use super::discovery::{Discovery, Found, HANDSHAKE_WITHIN, LOOK_EVERY, Target};
 use super::logins::{self, Login};
@@ -14,11 +18,6 @@ use super::protocols::Protocol;
 use super::scenario_builder::ScenarioBuilder;
 use super::transports::{self, Transport};
 use super::untried::Untried;
-use crate::report::output;
-use crate::run::installed::{Probe, Refusal};
-use crate::run::objects::{Objects, POD};
-use crate::scenario::{Load, Scenario};
-use crate::verdict::notes::why_waiting;
 
 /// A login with a transport, for the pod whose settings have that login.
 struct Attempt<'a> {
@@ -121,7 +120,7 @@ fn is_rejected(attempts: &[Vec<Attempt<'_>>]) -> bool {
 /// The load of the scenario itself, and its client.
 fn client(discovery: &Discovery<'_>, target: &Target) -> Result<(Load, Probe), CliError> {
     let source = ScenarioBuilder { job: discovery.job, release: discovery.release, target, next: None }.of_stage()?;
-    let load = Scenario::parse(&source, "", &BTreeMap::new()).map_err(CliError::usage)?.loads.remove(0);
+    let load = Scenario::parse(&source, &BTreeMap::new()).map_err(CliError::usage)?.loads.remove(0);
     let probe = Probe::new(&load, target.login.password.as_ref().map(|password| password.value.clone()))?;
     Ok((load, probe.with_certificate(target.certificate.clone().map(|(_, certificate)| certificate))))
 }
@@ -151,7 +150,7 @@ fn failure(
             "name one with --user, --password-secret SECRET/KEY or --password, and --database; a certificate must be in a Secret, as tls.crt and tls.key",
         )
     } else if discovery.installed.started_ms(&format!("{}/{pod}", pods.namespace), &pods.containers[0]).is_err() {
-        details = why_waiting(&*discovery.state()?).collect();
+        details = discovery.snapshot()?.why_waiting();
         CliError::refused(format!("the installation fails: {pod} keeps exiting"))
     } else {
         CliError::usage(format!("{pod} does not respond to the protocol {}", protocol.name))

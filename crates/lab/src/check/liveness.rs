@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use domain::State;
 use domain::spec::{Container, Probe, ProbeAction};
+use runner::installed::Installed;
+use scenario::words::Words;
 
 use super::discovery::Target;
-use crate::run::installed::Installed;
-use crate::scenario::words::Words;
 
 /// A check waits at most so long for the probes.
 pub(super) const WAIT_MS_MAX: u64 = 300_000;

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use console::error::CliError;
+use runner::objects::{CONFIG_MAP, Objects, SECRET, items, name, namespace, pairs, text};
+use scenario::database::SecretKey;
+use scenario::recipe::LoginRule;
+use scenario::words::Words;
 use serde_json::Value;
 
 use super::flags::DatabaseFlags;
-use crate::run::objects::{CONFIG_MAP, Objects, SECRET, items, name, namespace, pairs, text};
-use crate::scenario::database::SecretKey;
-use crate::scenario::recipe::LoginRule;
-use crate::scenario::words::Words;
 
 /// Further logins are not tried, because a server may block a host that keeps failing.
 const LOGINS_MAX: usize = 12;
@@ -337,9 +337,10 @@ fn without_line_end(setting: Setting) -> Setting {
 
 #[cfg(test)]
 mod tests {
+    use runner::objects::POD;
+
     use super::*;
     use crate::check::protocols;
-    use crate::run::objects::POD;
 
     /// The Secret `s` has `one` under `password`, `two` under `PGPASSWORD`, and `three` with a newline under `line`.
     fn logins(container: &str, flags: &DatabaseFlags) -> Result<Vec<String>, CliError> {

@@ -2,17 +2,14 @@
 
 use api::selector::Selector;
 use consistency::{Function, Kind};
-use domain::id::Key;
-use domain::object::Pod;
-use domain::{ObjectKind, State};
 use faults::FaultKind;
 use serde::{Deserialize, Serialize};
-use trace::facts::{Facts, Trace};
-use trace::objects::Renderer;
+use timeline::facts::Facts;
+use timeline::{Key, ObjectKind, Snapshot, Timeline};
+use verdict::evidence::faults::touched_pods;
 
 use super::application;
 use super::pods::DataPods;
-use crate::verdict::evidence::faults::touched_pods;
 
 /// The clients are stopped right after a write has succeeded. If the last one is so much older, writes have not resumed.
 const STALLED_MS_MIN: u64 = 3_000;
@@ -27,7 +24,7 @@ pub(super) struct Measure {
 
 impl std::fmt::Display for Measure {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}{}", if self.has_ended { "" } else { "over " }, trace::facts::seconds(self.ms))
+        write!(f, "{}{}", if self.has_ended { "" } else { "over " }, timeline::facts::seconds(self.ms))
     }
 }
 
@@ -36,14 +33,14 @@ pub(super) fn event_ms(facts: &Facts) -> u64 {
     facts.steps.first().map_or(facts.began_ms, |step| step.at_ms)
 }
 
-pub(super) fn length_of_fault(trace: &Trace) -> u64 {
-    let lengths = trace.facts.faults.iter().filter_map(|fault| fault.until_ms?.checked_sub(fault.since_ms));
+pub(super) fn length_of_fault(timeline: &Timeline) -> u64 {
+    let lengths = timeline.facts.faults.iter().filter_map(|fault| fault.until_ms?.checked_sub(fault.since_ms));
     lengths.max().unwrap_or(0)
 }
 
 /// Of the clients inside the pods. Those in a partitioned pod do not count, because no other client could reach it.
-pub(super) fn longest_without_write(trace: &Trace) -> Option<Measure> {
-    let facts = &trace.facts;
+pub(super) fn longest_without_write(timeline: &Timeline) -> Option<Measure> {
+    let facts = &timeline.facts;
     let history = facts.histories.first()?;
     let partitions =
         facts.faults.iter().filter(|fault| matches!(&fault.kind, FaultKind::Partition { from, .. } if from.is_empty()));
@@ -71,32 +68,26 @@ pub(super) fn longest_gap(times: &[u64], event_ms: u64, end_ms: u64) -> Measure 
 }
 
 /// The time from `since_ms` until all pods with data were ready for good. It is 0 if none stopped being ready.
-pub(super) fn until_ready(trace: &Trace, pods: &DataPods, since_ms: u64) -> Option<Measure> {
+pub(super) fn until_ready(timeline: &Timeline, pods: &DataPods, since_ms: u64) -> Option<Measure> {
     let selector = Selector::parse(&pods.labels).ok()?;
-    let renderer = Renderer::default();
-    let is_own = |key: &Key, pod: &Pod| {
-        key.namespace.as_str() == pods.namespace && selector.selects(&pod.meta.labels) && !pod.has_finished()
-    };
-    let is_ready = |state: &State| {
-        let own: Vec<_> = state.pods.iter().filter(|(key, pod)| is_own(key, pod)).collect();
+    let is_ready = |objects: &Snapshot| {
+        let own = objects.select_pods(&pods.namespace, &selector);
         // An upgrade may leave fewer pods, but a missing one has a workload that waits for it.
-        let is_complete =
-            pods.workloads.keys().all(|workload| has_all_pods(state, &renderer, &pods.namespace, workload));
+        let is_complete = pods.workloads.keys().all(|workload| has_all_pods(objects, &pods.namespace, workload));
         let least = if pods.workloads.is_empty() { pods.names.len() } else { 1 };
-        is_complete && own.len() >= least && own.iter().all(|(_, pod)| pod.is_ready() && pod.deletion.is_none())
+        is_complete && own.len() >= least && own.iter().all(|pod| pod.is_ready() && !pod.is_terminating())
     };
-    let states = trace.states();
-    let ready_from = states.iter().rposition(|(_, state)| !is_ready(state)).map_or(0, |index| index + 1);
-    let ready_ms = states.get(ready_from).and_then(|(at_ms, _)| {
+    let snapshots = timeline.snapshots();
+    let ready_from = snapshots.iter().rposition(|(_, objects)| !is_ready(objects)).map_or(0, |index| index + 1);
+    let ready_ms = snapshots.get(ready_from).zip(snapshots.last()).and_then(|((at_ms, _), (_, last))| {
         // A node may never report that a container was dead for a while.
-        let last = states.last().into_iter().flat_map(|(_, state)| state.pods.iter());
-        let mut containers = last
-            .filter(|(key, pod)| is_own(key, pod))
-            .flat_map(|(_, pod)| pod.template.containers.iter().map(|one| (pod.meta.uid.0, one.name.as_str())));
-        containers.try_fold(*at_ms, |at_ms, container| Some(at_ms.max(running_since_ms(&trace.facts, container)?)))
+        let own = last.select_pods(&pods.namespace, &selector);
+        let mut containers =
+            own.iter().flat_map(|pod| pod.spec.containers.iter().map(|one| (pod.uid, one.name.as_str())));
+        containers.try_fold(*at_ms, |at_ms, container| Some(at_ms.max(running_since_ms(&timeline.facts, container)?)))
     });
     Some(Measure {
-        ms: ready_ms.unwrap_or(trace.facts.ended_ms).saturating_sub(since_ms),
+        ms: ready_ms.unwrap_or(timeline.facts.ended_ms).saturating_sub(since_ms),
         has_ended: ready_ms.is_some(),
     })
 }
@@ -109,21 +100,28 @@ fn running_since_ms(facts: &Facts, (uid, name): (u64, &str)) -> Option<u64> {
 }
 
 /// `workload` is `sts/NAME` or `deployment/NAME`. One that is gone lacks no pods.
-fn has_all_pods(state: &State, renderer: &Renderer, namespace: &str, workload: &str) -> bool {
+fn has_all_pods(objects: &Snapshot, namespace: &str, workload: &str) -> bool {
     let (kind, name) = workload.split_once('/').unwrap_or_default();
     let key = Key::new(namespace, name);
     if kind == "sts" {
-        let set = state.sets.get(&key);
-        return set.is_none_or(|set| set.spec.kept().all(|ordinal| state.pods.contains_key(&key.pod(ordinal))));
+        let Some(spec) = objects.stateful_set(&key).and_then(|set| set.spec) else { return true };
+        let first = spec.ordinals.map_or(0, |ordinals| ordinals.start);
+        let exists =
+            |ordinal| objects.uid(ObjectKind::Pod, &Key::new(namespace, &format!("{name}-{ordinal}"))).is_some();
+        return (first..first.saturating_add(spec.replicas.unwrap_or(1))).all(exists);
     }
-    renderer.object(state, ObjectKind::Deployment, &key).is_none_or(|deployment| {
+    objects.json(ObjectKind::Deployment, &key).is_none_or(|deployment| {
         deployment["status"]["replicas"].as_u64().unwrap_or(0) >= deployment["spec"]["replicas"].as_u64().unwrap_or(1)
     })
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use domain::State;
     use domain::workload::{Workload, WorkloadKind, WorkloadSpec};
+    use trace::objects::Renderer;
 
     use super::*;
 
@@ -134,7 +132,7 @@ mod tests {
             let deployment =
                 Workload { spec: WorkloadSpec { replicas, ..WorkloadSpec::default() }, ..Workload::default() };
             state.workloads[WorkloadKind::Deployment].insert(Key::new(namespace, "db"), deployment.into());
-            assert_eq!(has_all_pods(&state, &Renderer::default(), "shop", "deployment/db"), is_complete);
+            assert_eq!(has_all_pods(&Arc::<Renderer>::default().snapshot(state), "shop", "deployment/db"), is_complete);
         }
     }
 
@@ -143,7 +141,7 @@ mod tests {
         for (periods, since_ms) in
             [(&[(5, None)][..], Some(5)), (&[(5, Some(20)), (30, None)], Some(30)), (&[(5, Some(20))], None)]
         {
-            let process = |&(since_ms, until_ms)| trace::facts::Process {
+            let process = |&(since_ms, until_ms)| timeline::facts::Process {
                 pod: "default/db-0".into(),
                 uid: 1,
                 node: "n1".into(),

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 
 use console::error::CliError;
 use fault_hooks::ApiRequest;
+use runner::installed::Installed;
+use runner::objects::{JOB, Objects, POD, condition, items, name, namespace, pairs, text, workload_name};
 use serde_json::Value;
-use trace::facts::{ContainerLog, Trace};
+use timeline::Timeline;
+use timeline::facts::ContainerLog;
 
 use super::discovery::Found;
 use super::pods::DataPods;
-use crate::run::installed::Installed;
-use crate::run::objects::{JOB, Objects, POD, condition, items, name, namespace, pairs, text, workload_name};
 
 /// An error has the status of so many custom objects.
 const STATUSES_MAX: usize = 5;
@@ -53,9 +54,9 @@ impl Operator {
         objects: &Objects,
         pods: &DataPods,
     ) -> Result<Option<Self>, CliError> {
-        let Some(mut operator) = Self::among(objects, pods, &installed.requests()?) else { return Ok(None) };
+        let Some(mut operator) = Self::among(objects, pods, &installed.cluster().requests()?) else { return Ok(None) };
         if let Some(owner) = objects.find(POD, &pods.namespace, &pods.names[0]).and_then(|pod| objects.top_owner(pod)) {
-            let (kind, replicas_pointer) = Box::pin(installed.custom_kind(owner)).await?;
+            let (kind, replicas_pointer) = Box::pin(installed.cluster().custom_kind(owner)).await?;
             let replicas = replicas_pointer.and_then(|pointer| owner.pointer(&pointer)?.as_u64());
             let namespace = Some(namespace(owner)).filter(|own| !own.is_empty()).unwrap_or("default").to_owned();
             operator.object = Some(CustomObject { namespace, name: format!("{kind}/{}", name(owner)), replicas });
@@ -140,7 +141,7 @@ pub(super) fn statuses(objects: &Objects) -> Vec<String> {
 }
 
 /// The logs of the Jobs that have failed, or else those of the operators.
-pub(super) fn telling_logs(objects: &Objects, trace: &Trace) -> Vec<ContainerLog> {
+pub(super) fn telling_logs(objects: &Objects, timeline: &Timeline) -> Vec<ContainerLog> {
     let has_failed =
         |job: &&Value| condition(job, "Failed") == Some(true) || job["status"]["failed"].as_u64() > Some(0);
     let jobs: Vec<String> =
@@ -149,7 +150,7 @@ pub(super) fn telling_logs(objects: &Objects, trace: &Trace) -> Vec<ContainerLog
         objects.custom().filter_map(|one| text(&one["apiVersion"]).split('/').next()).collect();
     let is_custom = |one: &&ApiRequest| one.resource.split_once('.').is_some_and(|(_, group)| groups.contains(group));
     let callers: BTreeSet<&String> =
-        trace.facts.requests.iter().filter(is_custom).filter_map(|one| one.pod.as_ref()).collect();
+        timeline.facts.requests.iter().filter(is_custom).filter_map(|one| one.pod.as_ref()).collect();
     // The pods of a database may watch their own object.
     let unowned = objects.lasting_pods().filter(|pod| objects.top_owner(pod).is_none());
     let operators: Vec<String> =
@@ -158,13 +159,14 @@ pub(super) fn telling_logs(objects: &Objects, trace: &Trace) -> Vec<ContainerLog
         [] => operators.contains(&log.pod),
         jobs => jobs.iter().any(|prefix| log.pod.starts_with(prefix)),
     };
-    trace.facts.container_logs.iter().filter(is_telling).cloned().collect()
+    timeline.facts.container_logs.iter().filter(is_telling).cloned().collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use runner::operator::example_requests as requests;
+
     use super::*;
-    use crate::run::operator::tests::requests;
 
     const OBJECTS: &str = "
 - {kind: Deployment, metadata: {namespace: default, name: manager}, spec: {selector: {matchLabels: {app: manager}}}}

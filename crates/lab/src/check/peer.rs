@@ -8,10 +8,10 @@ use domain::network_policy::{Identity, NAMESPACE_LABEL, Peer, Policy, Rule};
 use domain::object::Pod;
 use domain::spec::Labels;
 use domain::{Names, ObjectKind, State, StoredKind};
+use scenario::entrance::ApplicationPod;
 
 use super::pods::DataPods;
 use super::services::Candidate;
-use crate::scenario::entrance::ApplicationPod;
 
 /// The namespace of an application that must not be in that of the database, unless a policy names one.
 const OTHER_NAMESPACE: &str = "application";

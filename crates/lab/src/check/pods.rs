@@ -5,18 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::selector::Selector;
 use console::error::CliError;
 use console::print::some_names;
-use domain::object::Phase;
-use domain::spec::RestartPolicy;
-use domain::{Event, ObjectKind};
+use runner::objects::{Objects, POD, SERVICE, SET, items, name, namespace, pairs, text, workload_name};
 use serde_json::Value;
-use trace::facts::Trace;
-use trace::spans::short;
+use timeline::pod::{GRACE_S_DEFAULT, SET_POD_LABEL};
+use timeline::{ObjectKind, Timeline};
 
 use super::discovery::Found;
 use super::flags::DatabaseFlags;
 use super::protocols::{self, Protocol};
-use crate::run::objects::{Objects, POD, SERVICE, SET, items, name, namespace, pairs, text, workload_name};
-use crate::scenario::pods::{GRACE_S_DEFAULT, OF_SETS};
 
 /// A Job that fails makes one pod after another.
 const HOOKS_NAMED_MAX: usize = 3;
@@ -282,7 +278,8 @@ impl<'a> Finder<'a> {
             labels.join(",")
         };
         let by_labels = [selector(of_owner.collect()), selector(Vec::from_iter(common))];
-        let by_names = format!("{OF_SETS} in ({})", pods.iter().map(|pod| name(pod)).collect::<Vec<_>>().join(","));
+        let by_names =
+            format!("{SET_POD_LABEL} in ({})", pods.iter().map(|pod| name(pod)).collect::<Vec<_>>().join(","));
         let are_of_sets = pods.iter().all(|pod| self.objects.workload_of(pod).is_some_and(|one| one["kind"] == SET));
         let is_exact = |labels: &String| {
             let Ok(selector) = Selector::parse(labels) else { return false };
@@ -353,39 +350,32 @@ pub(super) fn check_is_one_database(objects: &Objects, pods: &DataPods, primarie
 
 /// A sentence for each pod of a hook or a Job that has not succeeded. Helm may have deleted the pod, so its last state before that
 /// counts.
-pub(super) fn failed_hooks(trace: &Trace) -> Vec<String> {
-    let states = trace.states();
+pub(super) fn failed_hooks(timeline: &Timeline) -> Vec<String> {
+    let snapshots = timeline.snapshots();
     let mut seen = BTreeSet::new();
     let mut sentences = Vec::new();
-    for (_, state) in states.iter().rev() {
-        for (key, pod) in state.pods.iter() {
-            let runs_once = pod.template.restart != RestartPolicy::Always;
-            if !runs_once || pod.deletion.is_some() || pod.end.is_some() {
+    for (_, objects) in snapshots.iter().rev() {
+        for pod in objects.pods().into_iter().filter(|pod| !pod.is_long_running() && !pod.is_terminating()) {
+            if !seen.insert(pod.key.clone()) || pod.status.phase == "Succeeded" {
                 continue;
             }
-            if !seen.insert(key) || pod.status.phase == Phase::Succeeded {
-                continue;
-            }
-            let reason = match domain::explain(state, ObjectKind::Pod, key) {
+            let reason = match objects.why(ObjectKind::Pod, &pod.key) {
                 Some(explanation) if !pod.is_ready() => explanation.sentence,
-                _ => format!("pod {} still runs; --timeout gives it more time", short(&key.to_string())),
+                _ => format!("pod {} still runs; --timeout gives it more time", pod.short_name()),
             };
             sentences.push(format!("a hook or a Job has not succeeded: {reason}"));
         }
     }
-    sentences.extend(states.last().into_iter().flat_map(|(_, state)| crate::verdict::notes::refused_pods(state)));
+    sentences.extend(snapshots.last().into_iter().flat_map(|(_, objects)| objects.refused_pods()));
     sentences.truncate(HOOKS_NAMED_MAX);
     sentences
 }
 
 /// A sentence about the first pod that its node has evicted, because it has used too much storage.
-pub(super) fn evicted_pod(trace: &Trace) -> Option<String> {
-    trace.batches().flat_map(|(_, batch)| &batch.events).find_map(|event| match event {
-        Event::PodReported { pod, status, .. } if status.reason.as_str() == agent::REASON_EVICTED => {
-            Some(format!("{} was evicted: {}", pod.name, status.message))
-        }
-        _ => None,
-    })
+pub(super) fn evicted_pod(timeline: &Timeline) -> Option<String> {
+    let (_, pod) =
+        timeline.pod_versions().find(|(at_ms, pod)| *at_ms > 0 && pod.status.reason == agent::REASON_EVICTED)?;
+    Some(format!("{} was evicted: {}", pod.key.name, pod.status.message))
 }
 
 /// Those of the claims that its set or its operator would make again.
@@ -411,7 +401,7 @@ pub(super) fn is_behind(service: &Value, pod: &Value) -> bool {
 }
 
 fn is_stateful(pod: &Value) -> bool {
-    pod["metadata"]["labels"][OF_SETS].is_string()
+    pod["metadata"]["labels"][SET_POD_LABEL].is_string()
         || items(&pod["spec"]["volumes"]).iter().any(|volume| volume["persistentVolumeClaim"].is_object())
 }
 
@@ -475,9 +465,7 @@ fn narrow<'a>(pods: &mut Vec<&'a Value>, fits: impl Fn(&'a Value) -> bool) -> bo
 }
 
 pub(super) fn selects(selector: &Selector, pod: &Value) -> bool {
-    selector.selects(
-        &pairs(&pod["metadata"]["labels"]).into_iter().map(|(key, value)| (key.into(), value.into())).collect(),
-    )
+    selector.selects_pairs(pairs(&pod["metadata"]["labels"]))
 }
 
 #[cfg(test)]
@@ -490,7 +478,7 @@ mod tests {
         format!(
             "- {{kind: StatefulSet, metadata: {{namespace: a, name: {name}}}, spec: {{selector: {{matchLabels: {{{labels}}}}}}}}}
 - kind: Pod
-  metadata: {{namespace: a, name: {name}-0, labels: {{{labels}, {OF_SETS}: {name}-0}}, ownerReferences: [{{kind: StatefulSet, name: {name}}}]}}
+  metadata: {{namespace: a, name: {name}-0, labels: {{{labels}, {SET_POD_LABEL}: {name}-0}}, ownerReferences: [{{kind: StatefulSet, name: {name}}}]}}
   spec: {{containers: [{{name: sidecar}}, {{name: main, ports: [{ports}]}}]}}\n"
         )
     }

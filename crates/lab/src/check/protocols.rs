@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use console::error::CliError;
+use scenario::recipe::{self, LoginRule, Recipe};
 use serde::Deserialize;
 
 use super::flags::DatabaseFlags;
-use crate::scenario::recipe::{self, LoginRule, Recipe};
 
 /// The value of `--protocol` for a check without a load.
 pub(super) const NONE: &str = "none";

@@ -5,12 +5,12 @@ use std::path::{Component, Path, PathBuf};
 use cli::commands::up::helm::advice_to_ignore;
 use cli::manifests::{Manifest, Manifests, Sources};
 use console::error::CliError;
+use scenario::planned::{PlannedAction, PlannedStep};
+use scenario::{without_dots, writing};
 
 use super::flags::HelmFlags;
 use super::stages::READY_MS_DEFAULT;
-use crate::run::needs::is_installed;
-use crate::scenario::planned::{Action, PlannedStep};
-use crate::scenario::{without_dots, writing};
+use crate::local::needs::is_installed;
 
 const RELEASE_DEFAULT: &str = "db";
 const CHART_FILE: &str = "Chart.yaml";
@@ -273,7 +273,7 @@ impl Release {
                 self.uses_kubernetes_api.then_some(["--kubernetes-api", "--timeout", &timeout]).into_iter().flatten();
             ["apply", flag, &self.reference].into_iter().chain(namespace).chain(way).map(str::to_owned).collect()
         };
-        PlannedStep::new(Action::Other(match self.form {
+        PlannedStep::new(PlannedAction::Other(match self.form {
             Form::LocalChart | Form::PublishedChart => self.helm_words(verb, dir, timeout_ms),
             Form::Manifests => apply("-f"),
             Form::Kustomization => apply("-k"),

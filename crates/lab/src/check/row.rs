@@ -4,10 +4,15 @@ use std::collections::BTreeSet;
 
 use console::error::CliError;
 use console::print::some_names;
+use report::{Outcome, PAGE_FILE};
+use scenario::expectation::RECOVERS;
+use scenario::rate::Rate;
 use serde::ser::SerializeStruct as _;
 use serde::{Serialize, Serializer};
-use trace::kept::Run;
-use trace::source::Source;
+use timeline::Timeline;
+use timeline::source::Source;
+use verdict::evidence::NO_FAULT;
+use verdict::{Case, Cases, Conclusion, FailureKind, Judgement, Status};
 
 use super::application::{self, Hold};
 use super::discovery::Target;
@@ -15,11 +20,6 @@ use super::events::{Event, TriedEvent};
 use super::measures::{self, Measure};
 use super::pods::failed_hooks;
 use super::untried::{self, Untried};
-use crate::rate::Rate;
-use crate::report::{Outcome, PAGE_FILE};
-use crate::scenario::expectation::RECOVERS;
-use crate::verdict::evidence::NO_FAULT;
-use crate::verdict::{Case, Cases, Conclusion, FailureKind, Judgement, Status};
 
 /// The text of a cell without a value.
 const EMPTY: &str = "-";
@@ -111,11 +111,10 @@ impl Row {
         }
     }
 
-    pub(super) fn from_run(tried: TriedEvent, target: &Target, run: &Run) -> Result<Self, CliError> {
+    pub(super) fn from_run(tried: TriedEvent, target: &Target, run: &Timeline) -> Result<Self, CliError> {
         let event = tried.event;
         let outcome = Outcome::from_kept(run)?;
         let judgement = &outcome.judgement;
-        let trace = run.trace();
         let step_errors: Vec<String> = outcome.step_errors().map(str::to_owned).collect();
         let mut row = Self::new(event, target, |name| {
             let reason = event.reason_for_miss(!step_errors.is_empty());
@@ -128,22 +127,22 @@ impl Row {
             row.case.details = step_errors;
             return Ok(row);
         }
-        row.title.extend(event.lasts().then(|| format!(", {}s", (measures::length_of_fault(&trace) + 500) / 1_000)));
+        row.title.extend(event.lasts().then(|| format!(", {}s", (measures::length_of_fault(run) + 500) / 1_000)));
         let mut details: Vec<String> = judgement.refuted().iter().map(|one| one.sentence.clone()).collect();
         let recovery = || judgement.findings().filter(|one| !one.is_met && one.text.ends_with(RECOVERS));
         details.extend(recovery().flat_map(|one| &one.details).map(|line| consistency::shorten(line, LINE_CHARS_MAX)));
-        let (application_lost_writes, whose) = application::losses(judgement, &trace).unzip();
-        let outage = application::outage(&trace);
+        let (application_lost_writes, whose) = application::losses(judgement, run).unzip();
+        let outage = application::outage(run);
         let (hold, course) =
-            (event == Event::LOSE_NODE).then(|| application::hold(&trace, &target.pods)).flatten().unzip();
+            (event == Event::LOSE_NODE).then(|| application::hold(run, &target.pods)).flatten().unzip();
         details.extend(whose.flatten());
-        details.extend(outage.filter(|outage| !outage.has_ended).and_then(|_| application::last_error(&trace)));
+        details.extend(outage.filter(|outage| !outage.has_ended).and_then(|_| application::last_error(run)));
         details.extend(course.into_iter().flatten());
-        details.extend(crate::verdict::notes::probe_kills(&trace));
+        details.extend(verdict::notes::probe_kills(run));
         details.extend(step_errors.iter().map(|error| format!("a step has failed: {error}")));
         details.extend(outcome.last_lines_of_failed_steps().map(|line| consistency::shorten(line, LINE_CHARS_MAX)));
         if !step_errors.is_empty() || recovery().next().is_some() {
-            let mut reasons = failed_hooks(&trace);
+            let mut reasons = failed_hooks(run);
             reasons.retain(|reason| !details.iter().any(|known| known.contains(reason)));
             details.extend(reasons);
         }
@@ -153,10 +152,10 @@ impl Row {
         details.extend(gaps.map(|part| format!("not covered: {part}")));
         details.extend(outcome.notes_of_run().iter().cloned());
         let writes = judgement.findings().find_map(|one| one.history.as_ref()?.verdict.writes);
-        let first_ms = trace.facts.steps.get(tried.first_step).map_or(trace.facts.began_ms, |step| step.at_ms);
+        let first_ms = run.facts.steps.get(tried.first_step).map_or(run.facts.began_ms, |step| step.at_ms);
         let mut sentence = sentence(&outcome.title, judgement);
         sentence.extend(outage.map(|outage| format!("; the application's outage was {outage}")));
-        let hit_pods = untried::hit_pods(&trace);
+        let hit_pods = untried::hit_pods(run);
         Ok(Self {
             case: row.case.described(sentence, details),
             application_outage: outage,
@@ -164,10 +163,10 @@ impl Row {
             hold,
             lost_writes: writes.map(|counts| counts.lost),
             acknowledged_writes: writes.map(|counts| counts.acknowledged),
-            longest_without_write: measures::longest_without_write(&trace),
-            until_ready: measures::until_ready(&trace, &target.pods, first_ms),
+            longest_without_write: measures::longest_without_write(run),
+            until_ready: measures::until_ready(run, &target.pods, first_ms),
             causes: judgement.causes.clone(),
-            doubt: untried::of_run(&trace, &hit_pods),
+            doubt: untried::of_run(run, &hit_pods),
             hit_pods,
             tried: Some(tried),
             source: Some(run.source.clone()),

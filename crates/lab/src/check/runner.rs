@@ -9,14 +9,18 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use console::duration::{self, now_ms};
 use console::error::CliError;
-use console::print;
+use console::{duration, print};
+use report;
+use report::{Outcome, PAGE_FILE};
+use runner::installed::Installed;
+use runner::objects::Objects;
+use runner::{Stage, container_logs, now_ms};
+use scenario::writing;
+use timeline::Timeline;
 use tokio::runtime::Handle;
 use tokio::task::block_in_place;
-use trace::kept::Run;
-use trace::logs::newest_state;
-use trace::objects::Renderer;
+use verdict::{Case, Cases, FailureKind, Status};
 
 use super::discovery::{Discovery, Target};
 use super::events::{self, Event, TriedEvent};
@@ -26,14 +30,7 @@ use super::scenario_builder::{self, REST_MS, SEED, ScenarioBuilder, WRITING_MS};
 use super::schedule::{self, Installation, Schedule};
 use super::table::Table;
 use super::{Job, operator, progress};
-use crate::report::{self, Outcome, PAGE_FILE};
-use crate::run::container_logs;
-use crate::run::installed::Installed;
-use crate::run::objects::Objects;
-use crate::run::stage::{self, Stage};
-use crate::scenario::writing;
-use crate::verdict::notes::why_waiting;
-use crate::verdict::{Case, Cases, FailureKind, Status};
+use crate::local::stage;
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// The time between two lines about an episode that has not ended.
@@ -72,7 +69,7 @@ struct Installing<'a> {
     /// The event that is being run.
     present: Option<Event>,
     /// With their numbers. They are kept when the logs are complete.
-    runs: BTreeMap<Event, (usize, Run)>,
+    runs: BTreeMap<Event, (usize, Timeline)>,
     /// The events that it has passed, each once.
     passed: Vec<TriedEvent>,
 }
@@ -142,8 +139,8 @@ impl Common<'_> {
         builder: &ScenarioBuilder<'_>,
         event: Event,
         quiet_until_ms: Option<u64>,
-    ) -> Result<(Row, Run), CliError> {
-        let (dir, began) = (stage.dir().to_owned(), Instant::now());
+    ) -> Result<(Row, Timeline), CliError> {
+        let (cluster, began) = (Arc::clone(stage.cluster()), Instant::now());
         let mut playing = Box::pin(episode(stage, builder, event, quiet_until_ms));
         let mut was_overloaded = false;
         let (mut row, run) = loop {
@@ -152,8 +149,7 @@ impl Common<'_> {
             if let Ok(played) = played {
                 break played?;
             }
-            let state = block_in_place(|| newest_state(&dir))?;
-            let reason = why_waiting(&state).next().unwrap_or_else(|| {
+            let reason = cluster.objects()?.why_waiting().into_iter().next().unwrap_or_else(|| {
                 "all pods are ready, so it waits for the clients or the end of the fault".to_owned()
             });
             progress(format!("  {}, after {}s: {reason}", event.title(builder.target), began.elapsed().as_secs()))
@@ -217,7 +213,7 @@ impl Common<'_> {
         }
     }
 
-    fn keep_if_shown(&self, event: Event, number: usize, run: &Run) -> Result<(), CliError> {
+    fn keep_if_shown(&self, event: Event, number: usize, run: &Timeline) -> Result<(), CliError> {
         let _keeping = self.keeping.lock().unwrap_or_else(PoisonError::into_inner);
         if !self.schedule().shows(event, number) {
             return Ok(());
@@ -401,7 +397,7 @@ impl Installing<'_> {
     }
 
     /// Only the first installation that fails so gets a row.
-    async fn note_failure_without_fault(&mut self, mut row: Row, run: Run, target: &Target) {
+    async fn note_failure_without_fault(&mut self, mut row: Row, run: Timeline, target: &Target) {
         if row.status() == Status::UNDECIDED {
             row.case.details.push("--selector can leave out pods that are no part of the database".to_owned());
         }
@@ -465,7 +461,7 @@ async fn episode(
     builder: &ScenarioBuilder<'_>,
     event: Event,
     quiet_until_ms: Option<u64>,
-) -> Result<(Row, Run), CliError> {
+) -> Result<(Row, Timeline), CliError> {
     stage.begin(&[]).await?;
     tokio::time::sleep(Duration::from_millis(WRITING_MS)).await;
     let (tried, notes) = Box::pin(events::play(stage, builder, event, quiet_until_ms)).await?;
@@ -479,7 +475,7 @@ async fn episode(
 }
 
 /// Writes the scenario of a run, and keeps the run with its report in the directory `name`.
-fn keep(job: &Job<'_>, name: &str, run: &Run) -> Result<Outcome, CliError> {
+fn keep(job: &Job<'_>, name: &str, run: &Timeline) -> Result<Outcome, CliError> {
     let outcome = Outcome::from_kept(run)?.with_config(run, job.args.config);
     let dir = job.dir.join(name);
     report::write(&outcome, &dir)?;
@@ -489,26 +485,25 @@ fn keep(job: &Job<'_>, name: &str, run: &Run) -> Result<Outcome, CliError> {
 }
 
 /// Keeps an installation that has failed. The error gets the output of Helm, and loses the name of the scenario.
-fn explain(job: &Job<'_>, run: &Run, mut error: CliError) -> Result<CliError, CliError> {
+fn explain(job: &Job<'_>, run: &Timeline, mut error: CliError) -> Result<CliError, CliError> {
     static FAILED: AtomicUsize = AtomicUsize::new(0);
     let name = format!("installation-{}", FAILED.fetch_add(1, Ordering::Relaxed) + 1);
     let outcome = block_in_place(|| keep(job, &name, run))?;
     let lines: Vec<&str> = outcome.output_of_failed_step().lines().collect();
-    let trace = run.trace();
-    let objects = Objects::of_state(&trace.state_at(trace.facts.ended_ms), &Renderer::default());
+    let objects = Objects::new(&run.last_objects());
     // Helm prints its error, and the verbs of Holdfast return theirs.
     let is_of_helm = !lines.is_empty() && outcome.step_errors().any(|error| error.contains("ended with exit code"));
     if is_of_helm {
         error.message = "the installation has failed".to_owned();
         error.details = lines[lines.len().saturating_sub(OUTPUT_LINES_MAX)..].iter().map(ToString::to_string).collect();
-        error.details.extend(failed_hooks(&trace));
+        error.details.extend(failed_hooks(run));
     }
     // The scenario of the installation is not saved, so the place of a step says nothing.
     if let Some((_, reason)) = error.message.split_once(", failed at +").and_then(|(_, rest)| rest.split_once(": ")) {
         error.message = reason.to_owned();
     }
     error.details.extend(operator::statuses(&objects));
-    match operator::telling_logs(&objects, &trace).as_slice() {
+    match operator::telling_logs(&objects, run).as_slice() {
         [] if is_of_helm || !error.is_refusal() => {}
         [] => container_logs::print_ends(&run.facts.container_logs),
         logs => container_logs::print_ends(logs),

@@ -6,8 +6,15 @@ use std::path::Path;
 use console::error::CliError;
 use faults::ProcessName;
 use local_cluster::{HOST_PROGRAMS_VARIABLE, boolean_variable, shell_word};
+use scenario::database::SecretKey;
+use scenario::expectation::{
+    ANSWERED, KUBERNETES_ACCEPTS, LOGIN_KEPT, NO_JOB_FAILS, RECOVERS, SETTLED, STAYS_UP, UPDATED,
+};
+use scenario::planned::{PlannedStep, Time, optional};
+use scenario::yaml::{Fields, Yaml};
+use scenario::{recipe, writing};
 use serde_json::{Value, json};
-use trace::source::{Source, dir_of};
+use timeline::source::{Source, dir_of};
 
 use super::Job;
 use super::discovery::Target;
@@ -15,15 +22,8 @@ use super::events::{Event, TriedEvent};
 use super::flags::NamedEntrance;
 use super::release::seen_from;
 use super::stages::Stages;
-use crate::run::disks::CLASS_FIELD;
+use crate::local::disks::CLASS_FIELD;
 use crate::save::ABOUT_CHECK;
-use crate::scenario::database::SecretKey;
-use crate::scenario::expectation::{
-    ANSWERED, KUBERNETES_ACCEPTS, LOGIN_KEPT, NO_JOB_FAILS, RECOVERS, SETTLED, STAYS_UP, UPDATED,
-};
-use crate::scenario::planned::{PlannedStep, Time, optional};
-use crate::scenario::yaml::{Fields, Yaml};
-use crate::scenario::{recipe, writing};
 
 pub(super) const LOAD: &str = "writes";
 /// The pick of a replica other than the main pick, so a step must resolve that one first.

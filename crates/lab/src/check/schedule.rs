@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use console::error::CliError;
+use verdict::{Case, Cases, Status};
 
 use super::discovery::Target;
 use super::events::Event;
 use super::row::Row;
-use crate::verdict::{Case, Cases, Status};
 
 const JOBS_MAX_DEFAULT: usize = 4;
 /// A cluster mostly waits.
@@ -205,9 +205,10 @@ impl Schedule {
 
 #[cfg(test)]
 mod tests {
+    use verdict::testing::{MET, REFUTED, WITHOUT_PERIOD, judged};
+
     use super::Installation::{Former, New};
     use super::*;
-    use crate::verdict::tests::{MET, REFUTED, WITHOUT_PERIOD, judged};
 
     fn opened(events: &[Event], jobs: usize) -> Schedule {
         let mut schedule = Schedule::new(events.to_vec());

@@ -2,13 +2,13 @@
 
 use std::cmp::Reverse;
 
+use runner::objects::{Objects, SERVICE, items, name, namespace, pairs, text};
 use serde_json::Value;
+use timeline::pod::SET_POD_LABEL;
 
 use super::discovery::Target;
 use super::pods::is_behind;
 use super::protocols::Protocol;
-use crate::run::objects::{Objects, SERVICE, items, name, namespace, pairs, text};
-use crate::scenario::pods::OF_SETS;
 
 const SENTINEL_PORT: u16 = 26_379;
 /// Those of ProxySQL, PgBouncer, MySQL Router and Pgpool. They may run beside the database.
@@ -212,8 +212,11 @@ impl Ranking<'_> {
     /// The kind of a Service with an address, which leads to the port of the database in `pods`.
     fn kind_of_direct(&self, service: &Value, pods: &[&Value]) -> Kind {
         let Target { primaries, is_sharded, pods: data, .. } = self.target;
-        let has_own = |pod: &String| self.services().any(|other| other["spec"]["selector"][OF_SETS] == **pod);
-        if service["spec"]["selector"][OF_SETS].is_string() && data.names.len() > 1 && data.names.iter().all(has_own) {
+        let has_own = |pod: &String| self.services().any(|other| other["spec"]["selector"][SET_POD_LABEL] == **pod);
+        if service["spec"]["selector"][SET_POD_LABEL].is_string()
+            && data.names.len() > 1
+            && data.names.iter().all(has_own)
+        {
             return Kind::OfOnePod;
         }
         let Some(primaries) = primaries.as_ref().filter(|_| !is_sharded) else { return Kind::Members };
@@ -238,7 +241,7 @@ mod tests {
     fn ranked(protocol: &str, services: &[&str]) -> String {
         let pod = |name: &str, labels: &str| {
             format!(
-                "- {{kind: Pod, metadata: {{namespace: a, name: {name}, labels: {{{labels}, {OF_SETS}: {name}}}}},
+                "- {{kind: Pod, metadata: {{namespace: a, name: {name}, labels: {{{labels}, {SET_POD_LABEL}: {name}}}}},
                      spec: {{subdomain: all, containers: [{{ports: [{{name: data, containerPort: 6379}}]}}]}}}}\n"
             )
         };
@@ -248,7 +251,7 @@ mod tests {
         for (name, spec) in services.iter().map(|service| service.split_once(' ').unwrap()) {
             text += &format!(
                 "- {{kind: Service, metadata: {{namespace: a, name: {name}}}, spec: {{{}}}}}\n",
-                spec.replace("POD", OF_SETS)
+                spec.replace("POD", SET_POD_LABEL)
             );
         }
         let protocol = protocols::built_in().into_iter().find(|one| one.name == protocol).unwrap();

@@ -5,12 +5,12 @@ use std::path::Path;
 use clap::Parser as _;
 use cli::manifests::Manifest;
 use console::error::CliError;
+use scenario::action::reason;
+use scenario::planned::{PlannedStep, Time};
+use scenario::when::SETTLES;
 
 use super::flags::{Check, StageLine};
 use super::release::Release;
-use crate::scenario::command::reason;
-use crate::scenario::planned::{PlannedStep, Time};
-use crate::scenario::when::SETTLES;
 
 /// How long a stage may take to settle, unless `--timeout` is given.
 pub(super) const READY_MS_DEFAULT: u64 = 300_000;
@@ -125,8 +125,9 @@ fn parse_line(text: &str) -> Result<StageLine, String> {
 
 #[cfg(test)]
 mod tests {
+    use scenario::planned::PlannedAction;
+
     use super::*;
-    use crate::scenario::planned::Action;
 
     #[derive(clap::Parser)]
     struct Line {
@@ -146,7 +147,7 @@ mod tests {
         let mut steps = former.as_ref().unwrap_or(&new).installation(dir.path(), None);
         steps.extend(former.map(|_| new.upgrade(dir.path(), None)));
         let text = |step: PlannedStep| {
-            let Action::Other(words) = step.action else { panic!("{step:?}") };
+            let PlannedAction::Other(words) = step.action else { panic!("{step:?}") };
             let text = words.join(" ").replace(&prefix, "").replace(" --kubernetes-api --timeout 300s", "+");
             step.when.map(|_| "then ").unwrap_or_default().to_owned() + &text
         };

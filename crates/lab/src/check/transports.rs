@@ -1,10 +1,10 @@
 //! The ways in which a ready-made client may have to connect: with TLS, and with a certificate of the release.
 
 use db_clients::Certificate;
+use runner::objects::{Objects, SECRET, name, namespace};
+use scenario::database::CERTIFICATE_KEYS;
 
 use super::protocols::Protocol;
-use crate::run::objects::{Objects, SECRET, name, namespace};
-use crate::scenario::database::CERTIFICATE_KEYS;
 
 /// Further Secrets with a certificate are not tried.
 const CERTIFICATES_MAX: usize = 4;

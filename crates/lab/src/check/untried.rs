@@ -10,14 +10,13 @@ use domain::images::BUILT_IN_PREFIX;
 use domain::object::Pod;
 use domain::security::CONTAINER_CAPABILITIES;
 use domain::spec::{Container, RestartPolicy};
-use domain::{Event, ObjectKind, State, StoredKind};
+use domain::{ObjectKind, State, StoredKind};
+use scenario::model_load::CLIENTS_LABEL;
 use serde::Serialize;
-use trace::facts::Trace;
+use timeline::spans::is_of_user;
+use timeline::{Snapshot, Timeline};
 use trace::objects::Renderer;
-use trace::spans::{is_of_user, short};
-
-use crate::scenario::model_load::CLIENTS_LABEL;
-use crate::verdict::evidence::faults::touched_pods;
+use verdict::evidence::faults::touched_pods;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -38,7 +37,7 @@ impl Untried {
 }
 
 /// Those of an installation, apart from the pods that no event will hit.
-pub(super) fn of_installation(state: &State) -> Vec<Untried> {
+pub(super) fn of_installation(state: &State, objects: &Snapshot) -> Vec<Untried> {
     let mut all = of_objects(state);
     let mut images = BTreeMap::<_, BTreeSet<_>>::new();
     for (container, status) in own_pods(state).flat_map(|(_, pod)| pod.started_containers()) {
@@ -62,7 +61,7 @@ pub(super) fn of_installation(state: &State) -> Vec<Untried> {
     let lacks = |feature: &str| !state.nodes.values().all(|node| node.has_feature(feature));
     let mut note = |is_used: &dyn Fn(&Container) -> bool, field: &str, why: &str, can_stop| {
         let users = own_pods(state).filter(|(_, pod)| pod.template.every_container().any(is_used));
-        let names: BTreeSet<String> = users.map(|(key, pod)| lasting_name(key, pod)).collect();
+        let names: BTreeSet<String> = users.filter_map(|(key, _)| Some(lasting_name(&objects.pod(key)?))).collect();
         all.extend(
             (!names.is_empty())
                 .then(|| Untried { sentence: format!("{field} of {}: {why}", some_names(names)), can_stop }),
@@ -117,54 +116,57 @@ fn own_pods(state: &State) -> impl Iterator<Item = (&Key, &Pod)> {
 }
 
 /// A name that is the same in each installation: that of the pod, or of the workload that draws the names of its pods.
-fn lasting_name(key: &Key, pod: &Pod) -> String {
-    match pod.meta.controller().map(|owner| (owner.kind.as_str(), owner.name.as_str())) {
+fn lasting_name(pod: &timeline::Pod) -> String {
+    match pod.controller().map(|owner| (owner.kind.as_str(), owner.name.as_str())) {
         Some(("ReplicaSet", name)) => format!("deployment/{}", name.rsplit_once('-').map_or(name, |(stem, _)| stem)),
         Some((kind @ ("DaemonSet" | "Job"), name)) => format!("{}/{name}", kind.to_lowercase()),
-        _ => short(&key.to_string()).to_owned(),
+        _ => pod.short_name(),
     }
 }
 
+/// The lasting names of the pods of the release that `is_wanted` accepts.
+fn lasting_names(objects: &Snapshot, is_wanted: impl Fn(&timeline::Pod) -> bool) -> BTreeSet<String> {
+    let pods = objects.pods();
+    pods.iter()
+        .filter(|pod| !pod.metadata.labels.contains_key(CLIENTS_LABEL) && is_wanted(pod))
+        .map(lasting_name)
+        .collect()
+}
+
 /// The pods that are meant to run for good.
-pub(super) fn lasting_pods(state: &State) -> BTreeSet<String> {
-    let lasting = own_pods(state).filter(|(_, pod)| pod.template.restart == RestartPolicy::Always);
-    lasting.map(|(key, pod)| lasting_name(key, pod)).collect()
+pub(super) fn lasting_pods(objects: &Snapshot) -> BTreeSet<String> {
+    lasting_names(objects, timeline::Pod::is_long_running)
 }
 
 /// The pods that a run has deleted, ended, or met with a fault, by the same names.
-pub(super) fn hit_pods(trace: &Trace) -> BTreeSet<String> {
-    let facts = &trace.facts;
+pub(super) fn hit_pods(timeline: &Timeline) -> BTreeSet<String> {
+    let facts = &timeline.facts;
     let mut hit: BTreeSet<String> =
         facts.faults.iter().flat_map(|fault| touched_pods(fault, facts)).map(str::to_owned).collect();
     let ended = facts
         .processes
         .iter()
         .filter(|one| is_of_user(&one.container) && one.until_ms.is_some_and(|at_ms| at_ms >= facts.began_ms));
-    let is_killed = |process: &&trace::facts::Process| {
-        process.until_ms.is_some_and(|at_ms| {
-            facts.faults.iter().any(|fault| crate::verdict::kills::has_killed(fault, process, at_ms))
-        })
+    let is_killed = |process: &&timeline::facts::Process| {
+        process
+            .until_ms
+            .is_some_and(|at_ms| facts.faults.iter().any(|fault| verdict::kills::has_killed(fault, process, at_ms)))
     };
     hit.extend(ended.filter(is_killed).map(|process| process.pod.clone()));
-    for event in trace.batches().filter(|(at_ms, _)| *at_ms >= facts.began_ms).flat_map(|(_, batch)| &batch.events) {
-        if let Event::PodDeletionRequested { pod, .. } = event {
-            hit.insert(pod.to_string());
-        }
-    }
-    let state = trace.state_at(facts.began_ms);
-    own_pods(&state)
-        .filter(|(key, _)| hit.contains(&key.to_string()))
-        .map(|(key, pod)| lasting_name(key, pod))
-        .collect()
+    let deletions = timeline.log().deletions().values().filter(|deletion| deletion.at_ms >= facts.began_ms);
+    hit.extend(deletions.map(|deletion| deletion.pod.to_string()));
+    lasting_names(&timeline.first_objects(), |pod| hit.contains(&pod.key.to_string()))
 }
 
 /// The doubt that a run raises, if a pod was evicted, or if one without an owner has failed by itself. `hit` are its [`hit_pods`].
-pub(super) fn of_run(trace: &Trace, hit: &BTreeSet<String>) -> Option<Untried> {
-    if let Some(why) = super::pods::evicted_pod(trace) {
+pub(super) fn of_run(timeline: &Timeline, hit: &BTreeSet<String>) -> Option<Untried> {
+    if let Some(why) = super::pods::evicted_pod(timeline) {
         return Some(Untried::doubt(format!("pods within their limits of storage: {why}")));
     }
-    let is_new = |key: &Key| trace.log.start.pods.get(key).is_some_and(|pod| !pod.has_finished());
-    let is_spared = |key: &Key| is_new(key) && !hit.contains(short(&key.to_string()));
-    let why = crate::verdict::notes::failed_bare_pod(&trace.state_at(trace.facts.ended_ms), is_spared)?;
+    let first = timeline.objects_at(0);
+    let is_spared = |pod: &&timeline::Pod| {
+        first.pod(&pod.key).is_some_and(|pod| !pod.has_finished()) && !hit.contains(&pod.short_name())
+    };
+    let why = timeline.last_objects().pods().iter().filter(is_spared).find_map(verdict::notes::failure_of_bare_pod)?;
     Some(Untried::doubt(format!("a release whose pods all succeed: {why}")))
 }

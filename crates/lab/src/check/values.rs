@@ -10,12 +10,11 @@ use base64::prelude::BASE64_STANDARD;
 use cli::manifests::Manifest;
 use console::error::CliError;
 use flate2::read::GzDecoder;
+use runner::objects::{Objects, SECRET, name, namespace, text};
+use scenario::writing;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use trace::source::Source;
-
-use crate::run::objects::{Objects, SECRET, name, namespace, text};
-use crate::scenario::writing;
+use timeline::source::Source;
 
 /// In the directory of a check. It has the passwords among the values.
 const FILE: &str = "values.json";

@@ -9,8 +9,7 @@ use cli::past;
 use console::duration;
 use console::error::CliError;
 use console::print::{self, Table};
-
-use crate::report::others::{self, Rule};
+use report::others::{self, Rule};
 
 /// The lengths of silence that `--silence` shows between its two ends, in seconds.
 const LENGTHS: [u64; 7] = [10, 30, 60, 300, 600, 3_600, 86_400];
@@ -43,7 +42,7 @@ pub(crate) fn run(dir: &Path, args: &Compare) -> Result<(), CliError> {
     if let Some((from_ms, to_ms)) = args.silence {
         print_lengths(&rules, from_ms, to_ms);
     } else {
-        let comparisons = others::compare(&past::read(dir)?, &rules);
+        let comparisons = others::compare(&past::read(dir)?.into_timeline(), &rules);
         match args.output {
             Some(Output::Json) => print::lines(&serde_json::to_string_pretty(&comparisons)?),
             Some(Output::Yaml) => print::lines(&api::manifest::to_yaml(&comparisons)?),

@@ -11,12 +11,10 @@ use consistency::{Conclusion, History, Level, Model};
 use console::error::CliError;
 use console::print;
 use domain::id::Revision;
+use report::Outcome;
 use serde_json::Value;
-use trace::kept;
 use trace::logs::{Logs, read_logs};
-
-use crate::report::Outcome;
-use crate::verdict::checks::{Checks, check_run};
+use verdict::check_run;
 
 /// The largest history in UTF-16, which is converted in memory.
 const UTF16_MIB_MAX: u64 = 1_024;
@@ -95,7 +93,7 @@ fn open_history(path: &Path) -> io::Result<Box<dyn BufRead>> {
 }
 
 pub(crate) fn run(dir: &Path) -> Result<(), CliError> {
-    let Some(run) = kept::read(dir)? else {
+    let Some(run) = trace::read_run(dir)? else {
         let Logs { servers: logs, warnings } = read_logs(dir, None)?;
         print::warnings(&warnings);
         if logs.is_empty() {
@@ -104,8 +102,8 @@ pub(crate) fn run(dir: &Path) -> Result<(), CliError> {
                 dir.display()
             )));
         }
-        let checks =
-            Checks::of_logs(&logs, &[], Revision(0)).map_err(|violation| CliError::refused(violation.to_string()))?;
+        let checks = trace::checks::check_logs(&logs, &[], Revision(0))
+            .map_err(|violation| CliError::refused(violation.to_string()))?;
         print::sentence(&checks.sentence);
         return Ok(());
     };

@@ -6,10 +6,9 @@ use std::path::Path;
 
 use console::error::CliError;
 use console::print::{self, Table};
+use report::{PAGE_FILE, RESULT_FILE};
 use serde::Deserialize;
 use trace::runs;
-
-use crate::report::{PAGE_FILE, RESULT_FILE};
 
 /// The fields of a result that the list shows.
 #[derive(Deserialize)]

@@ -5,6 +5,5 @@ pub(crate) mod judge;
 pub(crate) mod list;
 pub(crate) mod page;
 pub(crate) mod random;
-pub(crate) mod requests;
 pub(crate) mod run;
 pub(crate) mod share;

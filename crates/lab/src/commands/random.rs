@@ -13,14 +13,14 @@ use console::{duration, print};
 use faults::arguments::{DiskState, Links, OneWay, Process, ProcessOrPod, ShortTime, Timing};
 use faults::{Injection, ProcessName, Sort, Target, Targets};
 use local_cluster::Control;
+use scenario::planned::{PlannedStep, Time};
+use scenario::writing;
 use serde_json::json;
 use sim::chance::{Chance, Stream};
-use trace::source::Source;
+use timeline::source::Source;
 
-use crate::run::rounds::{Options, Results, run_source};
+use crate::local::rounds::{Options, Results, run_source};
 use crate::save::{self, ABOUT_RANDOM};
-use crate::scenario::planned::{PlannedStep, Time};
-use crate::scenario::writing;
 
 /// How long a fault lasts, and the pause after a round, in tenths of a second.
 const LASTS: std::ops::RangeInclusive<u64> = 5..=60;
@@ -273,7 +273,7 @@ pub(crate) mod tests {
         let mut most = (0, 0);
         for seed in 0..20 {
             let text = example(seed, at_most, beyond_quorum);
-            let steps = crate::scenario::parse(&text, "data").unwrap().steps;
+            let steps = Scenario::from_text(&text).unwrap().steps;
             for round in steps.chunk_by(|_, next| next.after_ms == 0) {
                 let servers = round.iter().filter(|step| step.words[2].starts_with('s')).count();
                 most = (most.0.max(round.len()), most.1.max(servers));

@@ -7,12 +7,12 @@ use clap::Args;
 use cli::privileged::PrivilegedFlag;
 use client::ClusterAddress;
 use console::error::CliError;
-use trace::source::Source;
+use report::junit::Suite;
+use scenario::archive::{Archive, is_archive};
+use scenario::{Parameters, open_source};
+use timeline::source::Source;
 
-use crate::report::junit::Suite;
-use crate::run::rounds::{Options, Results, run_source, write_junit};
-use crate::scenario::archive::{Archive, is_archive};
-use crate::scenario::{Parameters, open_source};
+use crate::local::rounds::{Options, Results, run_source, write_junit};
 use crate::search::{self, Shrinking};
 
 /// The flags of `experiment run`.

@@ -5,9 +5,14 @@ use std::time::Duration;
 
 use console::duration::now_ms;
 use console::error::CliError;
+use report::secrets::Secrets;
+use runner::Stage;
+use runner::observations::Observation;
+use scenario::planned::PlannedStep;
+use timeline::Timeline;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
-use trace::kept;
+use verdict::Conclusion;
 
 use super::candidates::Event;
 use super::draft::Draft;
@@ -18,11 +23,8 @@ use super::roles::{Holders, PodRoles};
 use super::runner::Plan;
 use super::targets::Targets;
 use super::trial::Trial;
-use crate::report::secrets::Secrets;
-use crate::run::disks::OperationCounts;
-use crate::run::stage::{self, Observation, Stage};
-use crate::scenario::planned::PlannedStep;
-use crate::verdict::Conclusion;
+use crate::local::disks::OperationCounts;
+use crate::local::stage;
 
 /// How long the load runs without faults in a new cluster.
 const QUIET_MS: u64 = 3_000;
@@ -118,8 +120,8 @@ impl Cluster {
         Plan::new(steps, self.seed)
     }
 
-    fn judge(&self, plan: Plan, run: kept::Run) -> Result<Trial, CliError> {
-        Trial::of(plan, kept::Run { is_generated: true, ..run }, &self.draft.original)
+    fn judge(&self, plan: Plan, run: Timeline) -> Result<Trial, CliError> {
+        Trial::of(plan, Timeline { is_generated: true, ..run }, &self.draft.original)
     }
 
     async fn send(&self, message: Message) {
@@ -143,10 +145,15 @@ impl Cluster {
         stage.begin(&[]).await?;
         let began_ms = now_ms();
         // The operations of the installation will not come again.
-        let has_volumes = self.learns_operations && !stage.take_operation_counts()?.is_empty();
+        let has_volumes =
+            self.learns_operations && !crate::local::disks::take_operation_counts(&**stage.cluster())?.is_empty();
         let quiet_ms = if has_volumes { LEARNING_MS } else { QUIET_MS };
         tokio::time::sleep(Duration::from_millis(quiet_ms)).await;
-        let operations = if has_volumes { stage.take_operation_counts()? } else { OperationCounts::new() };
+        let operations = if has_volumes {
+            crate::local::disks::take_operation_counts(&**stage.cluster())?
+        } else {
+            OperationCounts::new()
+        };
         stage.execute(&PlannedStep::idle()).await?;
         let trial = self.finish(stage, vec![PlannedStep::idle().at_ms(quiet_ms)], 0).await?;
         if !trial.has_judged_loads || trial.conclusion() == Conclusion::Wrong || trial.silence().is_some() {

@@ -5,18 +5,18 @@ use std::path::{Path, PathBuf};
 
 use console::error::CliError;
 use console::print;
-use trace::source::Source;
+use scenario::document::Document;
+use scenario::expectation::RECOVERS;
+use scenario::planned::PlannedStep;
+use scenario::rate::Rate;
+use scenario::yaml::Yaml;
+use scenario::{Scenario, manifests, writing};
+use timeline::source::Source;
 
 use super::runner::Plan;
-use crate::rate::Rate;
-use crate::run::disks::CLASS_FIELD;
-use crate::run::{inputs, needs};
+use crate::local::disks::CLASS_FIELD;
+use crate::local::{inputs, needs};
 use crate::save;
-use crate::scenario::document::Document;
-use crate::scenario::expectation::RECOVERS;
-use crate::scenario::planned::PlannedStep;
-use crate::scenario::yaml::Yaml;
-use crate::scenario::{Scenario, manifests, writing};
 
 #[derive(Clone, Debug)]
 pub(super) struct Draft {
@@ -35,7 +35,7 @@ impl Draft {
     /// Refuses a scenario that could not run, or could not be saved there. `is_named`: whether the user has named a cluster.
     pub(super) fn new(given: &Source, save: Option<&Path>, is_named: bool) -> Result<Self, CliError> {
         let refusal = |error: String| CliError::in_file(&given.path, error);
-        let scenario = Scenario::parse_draft(given, "", &BTreeMap::new()).map_err(refusal)?;
+        let scenario = Scenario::parse_draft(given, &BTreeMap::new()).map_err(refusal)?;
         if scenario.own_cluster.is_none() || is_named {
             return Err(CliError::in_file(
                 &given.path,
@@ -46,7 +46,7 @@ impl Draft {
         let beside = given.path.with_file_name(format!("{}-found.yaml", given.name()));
         let path = save.map_or_else(|| unused_path(&beside), Path::to_owned);
         check_place(given, &Source { path: path.clone(), ..given.clone() }, &scenario)?;
-        crate::scenario::confinement::announce_rights(given, &scenario);
+        scenario::confinement::announce_rights(given, &scenario);
         Ok(Self {
             document: Document::of(given, &scenario).map_err(refusal)?,
             path,
@@ -115,7 +115,7 @@ impl Draft {
 
     pub(super) fn parse(&self, plan: &Plan) -> Result<Scenario, CliError> {
         let source = Source { path: self.original.clone(), ..self.source_for(plan) };
-        let scenario = Scenario::parse(&source, "", &BTreeMap::new());
+        let scenario = Scenario::parse(&source, &BTreeMap::new());
         scenario
             .and_then(|scenario| needs::check(&scenario).map(|()| scenario))
             .map_err(|error| CliError::in_file(&source.path, error))

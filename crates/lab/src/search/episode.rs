@@ -5,6 +5,8 @@ use std::time::Duration;
 use console::duration::now_ms;
 use console::error::CliError;
 use regex_lite::Regex;
+use runner::Stage;
+use runner::observations::Seen;
 use sim::chance::{Chance, Stream};
 
 use super::candidates::{Anchor, Candidate, Event, Move, Role};
@@ -13,7 +15,6 @@ use super::kinds::Kind;
 use super::reaction::{Reaction, reaction};
 use super::roles::PodRoles;
 use super::targets::Targets;
-use crate::run::stage::{Seen, Stage};
 
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// Writes are looked at less often than events.

@@ -3,12 +3,12 @@
 use faults::arguments::{DamageKind, Group, Links, OneWay, PowerCut, ProcessOrPod, ShortTime, Timing, VolumeState};
 use faults::{FaultLine, Injection, Selector, Share, SomePods, Target};
 use local_cluster::shell_word;
+use scenario::planned::{PlannedStep, Time, optional};
+use scenario::writing;
 
 use super::candidates::Event;
 use super::kinds::Kind;
 use super::targets::Targets;
-use crate::scenario::planned::{PlannedStep, Time, optional};
-use crate::scenario::writing;
 
 /// How long a power loss waits for its file operation.
 const OPERATION_WAIT_MS: u64 = 30_000;

@@ -7,16 +7,16 @@ use anyhow::Context as _;
 use console::duration::now_ms;
 use console::error::CliError;
 use console::print;
-use trace::kept;
+use report::Outcome;
+use scenario::rate::Rate;
+use scenario::writing;
+use timeline::kept;
+use verdict::Conclusion;
 
 use super::Shrinking;
 use super::runner::{Plan, Runner};
 use super::shrinker::{Cut, Origin, Shrinker};
 use super::trial::{FailureKey, Trial};
-use crate::rate::Rate;
-use crate::report::{self, Outcome};
-use crate::scenario::writing;
-use crate::verdict::Conclusion;
 
 const SHRINK_MS_DEFAULT: u64 = 600_000;
 const SHRINKING: &str = "shrinking";
@@ -253,7 +253,7 @@ impl Finding<'_> {
 pub(super) fn publish(runner: &Runner, trial: &Trial, note: &str) -> Result<PathBuf, CliError> {
     let dir = runner.keep(trial)?;
     kept::write_note(&dir, note).context("writing the report")?;
-    let run = kept::read(&dir)?.context("the kept run is gone")?;
+    let run = trace::read_run(&dir)?.context("the kept run is gone")?;
     let outcome = Outcome::from_kept(&run)?;
     report::write(&outcome, &dir).context("writing the report")?;
     outcome.print_findings();

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use report::secrets::Secrets;
+use runner::observations::{Observation, Seen};
+
 use super::candidates::Event;
-use crate::report::secrets::Secrets;
-use crate::run::stage::{Observation, Seen};
 
 /// A shorter piece between two numbers is a month, a unit or the name of a pod.
 const LETTERS_MIN: usize = 4;

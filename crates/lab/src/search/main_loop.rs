@@ -5,13 +5,18 @@ use std::sync::Arc;
 use console::error::CliError;
 use console::print;
 use local_cluster::shell_word;
+use report::PAGE_FILE;
+use scenario::rate::Rate;
+use scenario::writing;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
+use verdict::evidence::FaultEvidence;
+use verdict::{Case, Cases, Status, notes};
 
 use super::candidates::{Generator, Table};
 use super::cluster::{Cluster, Ending, EpisodeResult, Message};
 use super::episode::Episode;
-use super::finding::Sighting;
+use super::finding::{self, Sighting};
 use super::kinds::Kind;
 use super::pace::Pace;
 use super::results::Results;
@@ -20,12 +25,7 @@ use super::shrinker::Origin;
 use super::tally::{self, Tally};
 use super::targets::Targets;
 use super::trial::Trial;
-use super::{Search, Shrinking, UNDECIDED_KEPT, finding, replay};
-use crate::rate::Rate;
-use crate::report::PAGE_FILE;
-use crate::scenario::writing;
-use crate::verdict::evidence::FaultEvidence;
-use crate::verdict::{Case, Cases, Status, notes};
+use super::{Search, Shrinking, UNDECIDED_KEPT, replay};
 
 /// The search ends when so many clusters in a row have not passed without faults.
 const UNFIT_MAX: usize = 3;
@@ -133,7 +133,7 @@ impl MainLoop<'_> {
                     if self.progress.is_none() {
                         self.print(&mut trial, "no fault");
                         let targets = Arc::make_mut(&mut self.targets);
-                        targets.learn(&trial.run.trace(), self.args.selector.is_some())?;
+                        targets.learn(&trial.run, self.args.selector.is_some())?;
                         targets.learn_roles(holders, observations, began_ms);
                         targets.learn_operations(operations);
                         self.progress = Some(self.new_progress()?);
@@ -229,7 +229,7 @@ impl MainLoop<'_> {
             events.retain(|(_, at_ms)| *at_ms >= episode.healed_ms);
         }
         if !tally.has_unsynced_rename
-            && let Some(note) = notes::unsynced_rename(&trial.run.trace())
+            && let Some(note) = notes::unsynced_rename(&trial.run)
         {
             tally.has_unsynced_rename = true;
             print::note(format!("note: {note}"));

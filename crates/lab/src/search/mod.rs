@@ -38,7 +38,11 @@ use cli::commands::fault::draw_seed;
 use cli::privileged::PrivilegedFlag;
 use console::error::{CliError, Failure};
 use console::{duration, print};
-use trace::source::Source;
+use report::Out;
+use scenario::rate::Rate;
+use scenario::{Parameters, Scenario, open_source};
+use timeline::source::Source;
+use verdict::{Case, Cases, Conclusion, Status};
 
 use self::draft::Draft;
 use self::finding::Sighting;
@@ -47,12 +51,8 @@ use self::results::{ResultFlags, Results};
 use self::runner::{Plan, Runner};
 use self::shrinker::{Origin, TRIES};
 use self::targets::Targets;
-use crate::rate::Rate;
-use crate::report::Out;
-use crate::run::disks::{FUSE_CLASS, probe_fuse};
-use crate::run::inputs;
-use crate::scenario::{Parameters, Scenario, open_source};
-use crate::verdict::{Case, Cases, Conclusion, Status};
+use crate::local::disks::{FUSE_CLASS, probe_fuse};
+use crate::local::inputs;
 
 /// So many undecided runs are kept.
 const UNDECIDED_KEPT: usize = 3;
@@ -158,7 +158,7 @@ pub(crate) fn with_code(failure: Failure) -> impl Fn(CliError) -> CliError {
 
 /// The errors and the notes about a draft may quote its secrets.
 fn open_draft(source: &Source, save: Option<&Path>, is_named: bool) -> Result<Draft, CliError> {
-    let scenario = Scenario::parse_draft(source, "", &BTreeMap::new());
+    let scenario = Scenario::parse_draft(source, &BTreeMap::new());
     inputs::learn_secrets(source, &scenario.map_err(|error| CliError::in_file(&source.path, error))?, None)?;
     Draft::new(source, save, is_named)
 }

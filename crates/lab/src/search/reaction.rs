@@ -1,6 +1,6 @@
 //! Decides when a program has reacted to a lasting fault, so that the fault can end.
 
-use crate::run::stage::{Write, WriteOutcome};
+use runner::model_load::writes::{Write, WriteOutcome};
 
 /// The other pods must have taken writes for so long.
 const WORKING_MS: u64 = 2_000;

@@ -2,6 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use scenario::document::Document;
+use scenario::expectation::RECOVERS;
+use scenario::planned::Time;
+use scenario::when::EVENT_POD;
+use scenario::yaml::{Fields, Yaml};
 use serde_json::json;
 
 use super::episode::Episode;
@@ -10,11 +15,6 @@ use super::kinds::Kind;
 use super::roles::PodRoles;
 use super::runner::Plan;
 use super::targets::Targets;
-use crate::scenario::document::Document;
-use crate::scenario::expectation::RECOVERS;
-use crate::scenario::planned::Time;
-use crate::scenario::when::EVENT_POD;
-use crate::scenario::yaml::{Fields, Yaml};
 
 /// How long the load writes before the first fault of an episode.
 const WRITING_MS: u64 = 2_000;
@@ -150,11 +150,15 @@ impl Namer<'_> {
 #[cfg(test)]
 mod tests {
     use clap::ValueEnum as _;
-    use trace::source::Source;
+    use scenario::Scenario;
+    use scenario::testing::assert_steps;
+    use timeline::source::Source;
 
     use super::*;
-    use crate::scenario::parse;
-    use crate::scenario::planned::tests::assert_steps;
+    use crate::search::candidates::Event;
+    use crate::search::roles::Roles;
+    use crate::search::roles::tests::{holders, pod_roles};
+    use crate::search::targets::Workload;
 
     #[test]
     fn a_load_with_a_model_gets_a_reader_unless_it_has_some() {
@@ -168,11 +172,6 @@ mod tests {
             assert_eq!(with_reader(&Yaml::parse(load).unwrap()), Yaml::parse(expected).unwrap());
         }
     }
-    use crate::search::candidates::Event;
-    use crate::search::roles::Roles;
-    use crate::search::roles::tests::{holders, pod_roles};
-    use crate::search::targets::Workload;
-
     const SCENARIO: &str = "pick: {leader: {pod: {namespace: default}}}
 load: [{name: w, model: register, in: pods, run: p}]
 actions: [{name: compact, do: 'exec {leader} -- compact'}]
@@ -195,7 +194,7 @@ steps: []";
     /// The role has moved from `a` to `b`.
     fn replay(role: &str, namespace: &str, episodes: Vec<Vec<FaultStep>>) -> Plan {
         let text = SCENARIO.replace("default", namespace);
-        let scenario = parse(&text, "").unwrap();
+        let scenario = Scenario::from_text(&text).unwrap();
         let document = Document::of(&Source { text, ..Source::default() }, &scenario).unwrap();
         let mut targets = Targets::new(&scenario, &document, Some("app=db,tier in (a,b)"), namespace).unwrap();
         targets.have_fixed_names = true;
@@ -210,7 +209,11 @@ steps: []";
         };
         let plan = plan(&episodes.into_iter().map(episode).collect::<Vec<_>>(), &targets, &document, 1);
         let text = document.text_with(&plan.steps, 1, &plan.fields);
-        assert!(parse(&text, "").is_ok() && text.contains("readers: 1"), "{:?} {text}", parse(&text, "").err());
+        assert!(
+            Scenario::from_text(&text).is_ok() && text.contains("readers: 1"),
+            "{:?} {text}",
+            Scenario::from_text(&text).err()
+        );
         plan
     }
 

@@ -5,10 +5,10 @@ use std::time::Instant;
 
 use clap::Args;
 use console::error::CliError;
+use report::junit::{self, Suite};
+use verdict::Cases;
 
 use crate::accepted::{self, Validator};
-use crate::report::junit::{self, Suite};
-use crate::verdict::Cases;
 
 #[derive(Clone, Debug, Default, Args)]
 pub(super) struct ResultFlags {

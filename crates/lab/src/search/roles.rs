@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use runner::observations::Observation;
 use sim::chance::Chance;
 
 use super::candidates::{Event, Role};
 use super::lines::event_of;
-use crate::run::stage::Observation;
 
 /// The role of the pods whose logs differ from those of the others.
 const OF_LOGS: &str = "log group";

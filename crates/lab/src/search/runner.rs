@@ -14,18 +14,19 @@ use cli::privileged::PrivilegedFlag;
 use console::error::CliError;
 use console::{duration, print};
 use futures_util::future::LocalBoxFuture;
+use report;
+use report::{Outcome, PAGE_FILE};
 use rustix::process::{Pid, Signal, kill_process};
+use scenario::planned::PlannedStep;
+use scenario::yaml::Fields;
+use timeline::kept;
 use tokio::process::{Child, Command};
 use tokio::time::Instant;
-use trace::kept;
 
 use super::Shrinking;
 use super::draft::Draft;
 use super::trial::{OUTPUT_FILE, Trial};
-use crate::report::{self, Outcome, PAGE_FILE};
-use crate::run::own_cluster::LeftBehind;
-use crate::scenario::planned::PlannedStep;
-use crate::scenario::yaml::Fields;
+use crate::local::own_cluster::LeftBehind;
 
 const LEFT_BEHIND_FILE: &str = "left-behind.json";
 const STOP_TIMEOUT: Duration = Duration::from_secs(6);

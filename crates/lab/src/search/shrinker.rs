@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use faults::{FaultLine, Injection};
-
-use crate::rate::Rate;
-use crate::scenario::expectation::RECOVERS;
-use crate::scenario::planned::{PlannedStep, Time};
+use scenario::expectation::RECOVERS;
+use scenario::planned::{PlannedStep, Time};
+use scenario::rate::Rate;
 
 /// A failure depends on chance, so a step or a target counts as needed only after so many runs without it.
 pub(super) const TRIES: u32 = 3;
@@ -241,8 +240,9 @@ fn ends(step: &PlannedStep, earlier: &PlannedStep) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use scenario::testing::{assert_steps, steps};
+
     use super::*;
-    use crate::scenario::planned::tests::{assert_steps, steps};
 
     /// Steps fail if they have all of `needed`, but only in every `nth` run of the same steps.
     fn shrunk(text: &str, origin: Origin, needed: &[&str], nth: u32) -> Vec<PlannedStep> {
@@ -250,7 +250,7 @@ mod tests {
         let mut shrinker = Shrinker::new(&steps(text), origin).for_rate(rate);
         let mut runs = BTreeMap::<String, u32>::new();
         while let Some((cut, steps)) = shrinker.propose() {
-            let text = format!("{:?}", crate::scenario::writing::steps(&steps));
+            let text = format!("{:?}", scenario::writing::steps(&steps));
             let count = runs.entry(text.clone()).or_default();
             *count += 1;
             if needed.iter().all(|part| text.contains(part))

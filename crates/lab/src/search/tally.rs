@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use console::error::CliError;
 use console::print::{self, Table};
+use verdict::{Cases, Status};
 
 use super::episode::Episode;
 use super::fault_steps::FaultStep;
 use super::kinds::Kind;
 use super::roles::Roles;
 use super::trial::Trial;
-use crate::verdict::{Cases, Status};
 
 pub(super) struct Tally {
     /// The episodes that have failed by a timeout, but not again in a new cluster.
@@ -211,9 +211,10 @@ pub(super) fn refusal(reason: &str) -> CliError {
 
 #[cfg(test)]
 mod tests {
+    use verdict::Case;
+    use verdict::testing::{MET, WITHOUT_PERIOD, judged};
+
     use super::*;
-    use crate::verdict::Case;
-    use crate::verdict::tests::{MET, WITHOUT_PERIOD, judged};
 
     #[test]
     fn harmless_kinds_do_not_outvote_a_fatal_one() {

@@ -13,19 +13,20 @@ use domain::object::Pod;
 use domain::spec::UpdateStrategy;
 use faults::PodLinks;
 use pod_network::netlink::sockets;
-use trace::facts::Trace;
+use runner::observations::{Observation, Seen};
+use scenario::Scenario;
+use scenario::document::Document;
+use scenario::planned::{PlannedStep, REMOVAL_MS};
+use scenario::yaml::Yaml;
+use timeline::Timeline;
+use timeline::pod::SET_POD_LABEL;
+use trace::Trace;
 
 use super::fault_steps::FaultStep;
 use super::kinds::Kind;
 use super::lines::Usual;
 use super::roles::{Holders, Roles};
-use crate::run::disks::{DiskFaults, OperationCounts};
-use crate::run::stage::{Observation, Seen};
-use crate::scenario::Scenario;
-use crate::scenario::document::Document;
-use crate::scenario::planned::{PlannedStep, REMOVAL_MS};
-use crate::scenario::pods::{OF_SETS, is_stateful};
-use crate::scenario::yaml::Yaml;
+use crate::local::disks::{DiskFaults, OperationCounts};
 
 /// So many kinds of file operations become anchors.
 const OPERATIONS_MAX: usize = 12;
@@ -91,9 +92,9 @@ impl Targets {
         let load =
             load.ok_or_else(|| CliError::usage("a search needs a load with a `model`, whose history it judges"))?;
         let (namespace, labels) =
-            labels.map(|labels| (namespace, labels)).or(load.host_pods()).unwrap_or((namespace, OF_SETS));
+            labels.map(|labels| (namespace, labels)).or(load.host_pods()).unwrap_or((namespace, SET_POD_LABEL));
         Selector::parse(labels).map_err(CliError::usage)?;
-        if let Some(step) = scenario.actions.iter().find(|step| step.command.injection().is_some()) {
+        if let Some(step) = scenario.actions.iter().find(|step| step.action.injection().is_some()) {
             return Err(CliError::usage(format!(
                 "{}: a fault is no action, because the search ends faults by itself",
                 step.place
@@ -117,7 +118,8 @@ impl Targets {
     }
 
     /// Finds the pods in a run without faults. `are_named`: whether the user has given their labels.
-    pub(super) fn learn(&mut self, trace: &Trace, are_named: bool) -> Result<(), CliError> {
+    pub(super) fn learn(&mut self, run: &Timeline, are_named: bool) -> Result<(), CliError> {
+        let trace = Trace::behind(run);
         let Self { namespace, labels, .. } = &*self;
         let state = trace.state_at(trace.facts.began_ms);
         let selector = Selector::parse(labels).map_err(CliError::usage)?;
@@ -130,12 +132,14 @@ impl Targets {
             return Err(CliError::usage(reason).hint(NAMING));
         }
         self.names = keys.iter().map(|key| key.name.to_string()).collect();
-        self.have_fixed_names = pods.iter().all(|pod| pod.meta.labels.get(&OF_SETS.into()).is_some());
+        self.have_fixed_names = pods.iter().all(|pod| pod.meta.labels.get(&SET_POD_LABEL.into()).is_some());
         self.learn_owners(&state, &keys);
         let spared: Vec<_> = running().filter(|(key, _)| !keys.contains(key)).collect();
         let names = print::some_names(spared.iter().map(|(key, _)| key.name.as_str()));
         // The pods of the load may only be those of its clients.
-        if !are_named && !pods.iter().any(|pod| is_stateful(pod)) && spared.iter().any(|(_, pod)| is_stateful(pod)) {
+        let objects = run.first_objects();
+        let is_stateful = |key: &Key| objects.pod(key).is_some_and(|pod| pod.is_stateful());
+        if !are_named && !keys.iter().any(|key| is_stateful(key)) && spared.iter().any(|(key, _)| is_stateful(key)) {
             return Err(CliError::usage(format!("the pods of the load have no state, and no fault would hit {names}"))
                 .hint(NAMING));
         }

@@ -8,14 +8,13 @@ use std::process::ExitStatus;
 use anyhow::Context as _;
 use console::error::CliError;
 use console::print::some_names;
-use trace::kept;
+use report::Outcome;
+use timeline::Timeline;
+use verdict::evaluation::{Cause, Finding};
+use verdict::evidence::{Evidence, FaultEvidence, faults};
+use verdict::{Conclusion, FailureKind, Judgement, check_run, notes};
 
 use super::runner::Plan;
-use crate::report::Outcome;
-use crate::verdict::checks::check_run;
-use crate::verdict::evaluation::{Cause, Finding};
-use crate::verdict::evidence::{Evidence, FaultEvidence, faults};
-use crate::verdict::{Conclusion, FailureKind, Judgement, notes};
 
 /// Has the standard error of the run.
 pub(super) const OUTPUT_FILE: &str = "output";
@@ -25,7 +24,7 @@ const OUTPUT_LINES_MAX: usize = 5;
 pub(super) struct Trial {
     pub(super) number: usize,
     pub(super) plan: Plan,
-    pub(super) run: kept::Run,
+    pub(super) run: Timeline,
     /// `None` for an episode, which has no files.
     pub(super) run_dir: Option<PathBuf>,
     dir: Option<PathBuf>,
@@ -49,7 +48,7 @@ pub(super) struct Trial {
     pub(super) headline: String,
     output_of_failed_step: String,
     pub(super) step_errors: Vec<String>,
-    pub(super) secret_values: BTreeSet<kept::SecretValue>,
+    pub(super) secret_values: BTreeSet<timeline::SecretValue>,
 }
 
 /// Two runs with equal keys have failed in the same way.
@@ -72,7 +71,7 @@ impl Trial {
         let output = String::from_utf8_lossy(&fs::read(dir.join(OUTPUT_FILE)).with_context(failed)?).into_owned();
         let mut entries = fs::read_dir(&dir).with_context(failed)?.flatten().map(|entry| entry.path());
         let run_dir = entries.find(|path| path.is_dir()).unwrap_or_else(|| dir.clone());
-        let Some(run) = kept::read(&run_dir)? else {
+        let Some(run) = trace::read_run(&run_dir)? else {
             let details = output.lines().map(str::to_owned).collect();
             return Err(CliError { details, ..CliError::refused(format!("run {number} has left no result")) });
         };
@@ -88,10 +87,9 @@ impl Trial {
     }
 
     /// Judges a run or an episode. It has no number yet.
-    pub(super) fn of(plan: Plan, mut run: kept::Run, original: &Path) -> Result<Self, CliError> {
+    pub(super) fn of(plan: Plan, mut run: Timeline, original: &Path) -> Result<Self, CliError> {
         name_original_file(&mut run, original);
         let (scenario, checked) = check_run(&run)?;
-        let trace = run.trace();
         let outcome = Outcome::of(&run, &scenario, &checked, "");
         let judgement = &outcome.judgement;
         let wrong = judgement.refuted();
@@ -102,7 +100,7 @@ impl Trial {
             run_dir: None,
             dir: None,
             not_covered: judgement.not_covered().collect(),
-            restarts: notes::restarts(&trace),
+            restarts: notes::restarts(&run),
             silent_pods: judgement.evidence.iter().flat_map(Evidence::silent_pods).map(str::to_owned).collect(),
             has_judged_loads: run.failure.is_none()
                 && judgement.conclusion() != Conclusion::NotStarted
@@ -116,7 +114,7 @@ impl Trial {
             step_errors: outcome.step_errors().map(|error| consistency::shorten(error, HEADLINE_CHARS_MAX)).collect(),
             secret_values: outcome.secret_values.clone(),
             output_of_failed_step: outcome.output_of_failed_step().to_owned(),
-            faults: faults::of(&scenario, &trace),
+            faults: faults::of(&scenario, &run),
             judgement: outcome.judgement,
             run,
         })
@@ -175,7 +173,7 @@ impl Trial {
 
 /// A run has the name of the file that a finding would get, but a mistake in its setup is one of the user's file. A kept run stores
 /// only the sentence of that mistake.
-fn name_original_file(run: &mut kept::Run, original: &Path) {
+fn name_original_file(run: &mut Timeline, original: &Path) {
     if let Some(failure) = run.failure.as_mut().filter(|_| run.never_began) {
         *failure = failure.replacen(&*run.source.path.to_string_lossy(), &original.to_string_lossy(), 1);
     }

@@ -8,10 +8,10 @@ mod played;
 mod player;
 mod proof;
 mod recorder;
-mod report;
 mod saving;
 mod script;
 mod stage;
+mod summary;
 
 use std::cell::Cell;
 use std::num::NonZeroUsize;
@@ -22,16 +22,16 @@ use clap::Args;
 use console::error::CliError;
 use console::{duration, print};
 use local_cluster::shell_word;
-use sim::scenario::Scenario;
-use trace::source;
-
-use crate::report::Out;
-use crate::save;
-use crate::scenario::{self, Parameters, writing};
-use crate::verdict::Conclusion;
-use crate::verdict::checks::Checks;
 use played::{NOT_AS_EXPECTED, Played, STEP_FAILED};
+use report::Out;
+use scenario;
+use scenario::{Parameters, writing};
 use script::Script;
+use sim::scenario::Scenario;
+use timeline::source;
+use verdict::Conclusion;
+
+use crate::save;
 
 /// The default number of seeds.
 const SEEDS_DEFAULT: u64 = 200;
@@ -178,7 +178,7 @@ fn run_seeds(args: &Runs, script: Option<&Script>, out: Option<&Path>) -> Result
     let seeds = seeds.or_else(|| time.is_none().then_some(SEEDS_DEFAULT));
     let limit = hunt::Limit { seeds, time };
     let hunt = hunt::hunt(&source, first, limit, args.jobs(), args.keep_going);
-    report::print(&source, &hunt);
+    summary::print(&source, &hunt);
     if hunt.failures.is_empty() {
         return Ok(());
     }
@@ -230,11 +230,12 @@ fn one(args: &Runs, source: &Source<'_>, seed: u64, out: Option<&Path>) -> Resul
         let broken =
             judged.ended.violation.clone().filter(|found| ![STEP_FAILED, NOT_AS_EXPECTED].contains(&found.checker));
         run.violation = broken.as_ref().map(ToString::to_string);
-        let checked = broken.map_or_else(|| Ok(Checks::of_simulation(&judged.counts)), Err);
-        let outcome = crate::report::Outcome::of(&run, &plan.scenario, &checked, "");
+        let checked =
+            broken.map(trace::checks::violation).map_or_else(|| Ok(trace::checks::simulated(&judged.counts)), Err);
+        let outcome = report::Outcome::of(&run, &plan.scenario, &checked, "");
         outcome.print_findings();
         conclusion = outcome.judgement.conclusion();
-        crate::report::keep(&run, &outcome, out, None);
+        report::keep(&run, &outcome, out, None);
     }
     if let (Source::Random, Some(path)) = (source, &args.save) {
         save_seed(&played.scenario, path, judged.ended.violation.as_ref())?;

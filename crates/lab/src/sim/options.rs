@@ -4,11 +4,11 @@ use std::path::Path;
 
 use clap::Parser;
 use console::duration;
+use scenario::Scenario;
+use scenario::action::reason;
 use sim::scenario::Setup;
 
 use super::script::TIME_MS_MAX;
-use crate::scenario::Scenario;
-use crate::scenario::command::reason;
 
 /// The last two let another program run in place of an image, and in the simulator one always does.
 const APPLIED: [&str; 6] = ["servers", "nodes", "profile", "server-argument", "stand-in", "host-programs"];

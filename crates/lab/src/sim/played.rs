@@ -4,20 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use console::duration;
-use domain::{Command, Reason};
+use domain::Command;
+use scenario::Place;
+use scenario::expectation::Expectation;
 use sim::Judged;
 use sim::checker::{self, Violation};
 use sim::history::{Fact, Question, Response, What};
 use sim::scenario::Scenario;
-use trace::kept::Run;
+use timeline::Timeline;
+use timeline::log::Checks;
+use verdict::{Conclusion, judge};
 
 use super::quietly;
 use super::recorder::Recorder;
 use super::script::Plan;
-use crate::scenario::Place;
-use crate::scenario::expectation::Expectation;
-use crate::verdict::checks::Checks;
-use crate::verdict::{Conclusion, judge};
 
 /// All command lines come from one client. Those of the load follow it.
 pub(super) const CLIENT: u64 = 1;
@@ -34,7 +34,7 @@ pub(super) struct Played {
     /// The step that failed. None is played after it.
     pub(super) failure: Option<Failure>,
     /// For the scenario of a file: its plan, and its run as far as the player knows it.
-    pub(super) file: Option<(Arc<Plan>, Run)>,
+    pub(super) file: Option<(Arc<Plan>, Timeline)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub(super) enum FailureKey {
     /// A step was refused for this reason.
     Refused(String),
     /// The step with these texts has timed out, for the reason that `why` gives.
-    TimedOut(String, Option<Reason>),
+    TimedOut(String, Option<&'static str>),
 }
 
 impl From<Violation> for Failure {
@@ -81,7 +81,7 @@ impl Played {
     }
 
     /// The same, with the run of a file.
-    pub(super) fn recorded(&self, also: impl FnMut(&Fact)) -> (Judged, Option<Run>) {
+    pub(super) fn recorded(&self, also: impl FnMut(&Fact)) -> (Judged, Option<Timeline>) {
         let (mut judged, run, failure) = self.run(also);
         judged.ended.violation = failure.map(|failure| failure.violation);
         (judged, run)
@@ -102,7 +102,7 @@ impl Played {
         failure.map(|failure| failure.key)
     }
 
-    fn run(&self, mut also: impl FnMut(&Fact)) -> (Judged, Option<Run>, Option<Failure>) {
+    fn run(&self, mut also: impl FnMut(&Fact)) -> (Judged, Option<Timeline>, Option<Failure>) {
         let began_ms = self.file.as_ref().map_or(0, |(_, run)| run.facts.began_ms);
         let mut refusals =
             Refusals { changes: &self.changes, began_ms, asked: BTreeMap::new(), is_calm: false, first: None };

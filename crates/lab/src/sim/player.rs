@@ -10,25 +10,26 @@ use std::sync::Arc;
 use cli::commands::fault::cluster_view::sample;
 use cli::commands::wait::WaitFor;
 use cli::targets::Selection;
+use domain::State;
 use domain::id::Key;
 use domain::object::Pod;
-use domain::{Reason, State};
 use faults::{ClusterView, Endpoint, Injection, ProcessName, Selector};
 use local_cluster::Request;
+use scenario::condition::{Awaited, Condition, Objects, TIMEOUT_MS_DEFAULT};
+use scenario::expectation::Mode;
+use scenario::waiting::{NoObject, Waiting};
+use scenario::{Place, Step, WARM_UP_MS};
 use sim::checker::Violation;
 use sim::scenario::{Action as SimAction, Operation, Setup};
-use trace::facts::{Facts, StepDone};
-use trace::kept::Run;
+use timeline::facts::{Facts, StepDone};
+use timeline::{Snapshot, Timeline};
+use trace::objects::Renderer;
 
 use super::lookout::look_out;
 use super::played::{CLIENT, Change, Failure, FailureKey, Played, STEP_FAILED, failed};
 use super::recorder::clients_of;
-use super::script::{Action, NAMESPACE, Plan, Script, TIME_MS_MAX};
+use super::script::{Move, NAMESPACE, Plan, Script, TIME_MS_MAX};
 use super::stage::Stage;
-use crate::scenario::condition::{Awaited, Condition, Objects, TIMEOUT_MS_DEFAULT};
-use crate::scenario::expectation::Mode;
-use crate::scenario::{Place, Step, WARM_UP_MS};
-use crate::verdict::waiting::Waiting;
 
 /// The storage class must exist before the first set, because the volumes need it.
 const CLASS_AT_MS: u64 = 1_500;
@@ -69,7 +70,8 @@ impl Script {
         let Player { stage, plan, began_ms, picked, changes, done, .. } = player;
         let ended_ms = stage.scenario.steps.iter().map(|step| step.at_ms).fold(stage.now_ms, u64::max);
         let facts = Facts { began_ms, ended_ms, faults: stage.record.clone(), steps: done, ..Facts::default() };
-        let run = Run { source: self.source.clone(), picked, is_simulated: true, seed, facts, ..Run::default() };
+        let run =
+            Timeline { source: self.source.clone(), picked, is_simulated: true, seed, facts, ..Timeline::default() };
         Played { scenario: stage.until(ended_ms), changes, failure, file: Some((plan, run)) }
     }
 }
@@ -78,7 +80,7 @@ impl Script {
 enum Failed {
     /// A real cluster would refuse the command.
     Step(String),
-    TimedOut(String, Option<Reason>),
+    TimedOut(String, Option<&'static str>),
     /// The run is over: a step has failed that must not, a core panicked, or the world found something.
     Run(Failure),
 }
@@ -221,7 +223,7 @@ impl Player {
         while let Some(due) = self.repetitions.first_entry().filter(|due| due.key().0 <= to_ms) {
             let ((at_ms, index), round) = due.remove_entry();
             self.stage.advance(at_ms);
-            if let (step, (Action::Fault(injection), _)) = (&plan.scenario.steps[index], &plan.actions[index]) {
+            if let (step, (Move::Fault(injection), _)) = (&plan.scenario.steps[index], &plan.actions[index]) {
                 let outcome = self.inject(injection, step.place, round);
                 self.conclude(step, at_ms, outcome)?;
             }
@@ -231,15 +233,15 @@ impl Player {
     }
 
     /// Returns the resolved selectors.
-    fn execute(&mut self, step: &Step, action: &Action, awaited: Option<&Awaited>) -> Result<Vec<String>, Failed> {
+    fn execute(&mut self, step: &Step, action: &Move, awaited: Option<&Awaited>) -> Result<Vec<String>, Failed> {
         let now_ms = self.stage.now_ms;
-        if matches!(action, Action::Operate(_) | Action::Drain { .. }) {
+        if matches!(action, Move::Operate(_) | Move::Drain { .. }) {
             self.changes.push(Change { at_ms: now_ms, place: step.place, may_fail: step.may_fail });
         }
         match (action, awaited) {
-            (Action::Look, None) => {}
-            (Action::Look, Some(awaited)) => self.wait_as(awaited, None)?,
-            (Action::Fault(injection), _) => {
+            (Move::Look, None) => {}
+            (Move::Look, Some(awaited)) => self.wait_as(awaited, None)?,
+            (Move::Fault(injection), _) => {
                 let timing = injection.repetition();
                 let rounds = 1..timing.times.unwrap_or(1);
                 self.repetitions.extend(
@@ -249,15 +251,15 @@ impl Player {
                 );
                 return self.inject(injection, step.place, 0);
             }
-            (Action::Operate(operations), None) => self.operate_all(operations, step.place),
-            (Action::Operate(operations), Some(awaited)) => {
+            (Move::Operate(operations), None) => self.operate_all(operations, step.place),
+            (Move::Operate(operations), Some(awaited)) => {
                 // The objects are those from before the change: others may get their names.
                 let (state, _) = self.present(false)?;
-                let waiting = Waiting::begin(&awaited.condition, &state).map_err(Failed::Step)?;
+                let waiting = Waiting::begin(&awaited.condition, &snapshot(&state)).map_err(Failed::from)?;
                 self.operate_all(operations, step.place);
                 self.wait_as(awaited, Some(waiting))?;
             }
-            (Action::Drain { node, timeout_ms }, _) => self.drain(*node, *timeout_ms)?,
+            (Move::Drain { node, timeout_ms }, _) => self.drain(*node, *timeout_ms)?,
         }
         Ok(Vec::new())
     }
@@ -338,7 +340,7 @@ impl Player {
         let condition =
             Condition::Gone(Objects::parse(&words, &Selection::default(), NAMESPACE).map_err(Failed::Step)?);
         let awaited = Awaited { condition, timeout_ms };
-        let waiting = Waiting::begin(&awaited.condition, &state).map_err(Failed::Step)?;
+        let waiting = Waiting::begin(&awaited.condition, &snapshot(&state)).map_err(Failed::from)?;
         for pod in pods {
             self.stage.operate(self.stage.now_ms, Operation::EvictNamedPod { pod });
         }
@@ -383,8 +385,8 @@ impl Player {
             let met_ms = look_out(&self.stage.clone().until(to_ms), self.stage.now_ms, |state, _| {
                 newest = Arc::clone(state);
                 waiting.take_if(|waiting| is_patient && waiting.is_err());
-                match waiting.get_or_insert_with(|| Waiting::begin(condition, state)) {
-                    Ok(waiting) => waiting.is_over(state),
+                match waiting.get_or_insert_with(|| Waiting::begin(condition, &snapshot(state))) {
+                    Ok(waiting) => waiting.is_over(&snapshot(state)),
                     Err(_) => !is_patient,
                 }
             });
@@ -396,16 +398,26 @@ impl Player {
             // The next step begins after all events of this time.
             self.advance(met_ms.unwrap_or(until_ms) + 1)?;
             return match (waiting, met_ms) {
-                (Some(Err(reason)), _) => Err(Failed::Step(reason)),
+                (Some(Err(reason)), _) => Err(reason.into()),
                 (_, Some(_)) => Ok(()),
                 (Some(Ok(waiting)), None) => {
-                    let obstacle = waiting.obstacle(&newest);
+                    let obstacle = waiting.obstacle(&snapshot(&newest));
                     Err(Failed::TimedOut(format!("timed out: {}", obstacle.sentence), obstacle.reason))
                 }
                 (None, None) => Err(Failed::TimedOut("timed out: no server answers".to_owned(), None)),
             };
         }
     }
+}
+
+impl From<NoObject> for Failed {
+    fn from(missing: NoObject) -> Self {
+        Self::Step(missing.to_string())
+    }
+}
+
+fn snapshot(state: &Arc<State>) -> Snapshot {
+    Arc::<Renderer>::default().snapshot(Arc::clone(state))
 }
 
 #[cfg(test)]
@@ -561,7 +573,7 @@ expect: [{end: elections = 3}]
 
     #[test]
     fn the_built_in_scenarios_pass_except_for_the_one_with_a_bug() {
-        for (name, text) in crate::scenario::built_in::ALL {
+        for (name, text) in scenario::built_in::ALL {
             let played = play(text);
             let expectations = &played.file.as_ref().unwrap().0.scenario.expectations;
             let missed = (*name == "careless-force")
@@ -614,17 +626,14 @@ expect: [{end: elections = 3}]
 
     #[test]
     fn the_cause_of_a_miss_tells_a_pending_pod_from_a_missing_one() {
-        use crate::verdict::evaluation::Cause;
+        use verdict::evaluation::Cause;
         let cause = |step: &str| {
             let expect = "[{end: wait --for=condition=Ready pod/web-0 --timeout=1s}]";
             let played = play(&format!(
                 "{{servers: 1, nodes: 1, sets: {{web: 1}}, steps: [{step}], rest: 10s, expect: {expect}}}"
             ));
             let run = played.recorded(|_| {}).1.unwrap();
-            crate::verdict::judge(&played.file.unwrap().0.scenario, &run, &Ok(Default::default()))
-                .expectations
-                .remove(0)
-                .cause
+            verdict::judge(&played.file.unwrap().0.scenario, &run, &Ok(Default::default())).expectations.remove(0).cause
         };
         assert_eq!(cause(""), None);
         assert_eq!(cause("{do: scale sts/web --replicas=0}"), Some(Cause::NoObject));

@@ -5,17 +5,18 @@ use std::sync::Arc;
 
 use domain::Batch;
 use domain::id::{NodeName, Revision};
+use scenario::{Load, WARM_UP_MS};
 use sim::history::{Fact, Question, Response, What};
 use sim::recording::Recording;
-use trace::facts::{Change, Lead, Process, Trace};
-use trace::kept::Run;
+use timeline::Timeline;
+use timeline::facts::{Change, Lead, Process};
+use trace::Trace;
 
 use super::played::CLIENT;
-use crate::scenario::{Load, WARM_UP_MS};
 
 #[derive(Debug)]
 pub(super) struct Recorder {
-    run: Run,
+    run: Timeline,
     batches: Vec<Arc<Batch>>,
     revision: Revision,
     /// For each client of the simulator that belongs to a load, the name of that and its number there.
@@ -30,7 +31,7 @@ pub(super) fn clients_of(loads: &[Load]) -> impl Iterator<Item = (u64, (&Load, u
 }
 
 impl Recorder {
-    pub(super) fn new(run: Run, loads: &[Load]) -> Self {
+    pub(super) fn new(run: Timeline, loads: &[Load]) -> Self {
         let clients = clients_of(loads).map(|(client, (load, number))| (client, (load.name.clone(), number))).collect();
         Self { run, batches: Vec::new(), revision: Revision(0), clients, asked: BTreeMap::new() }
     }
@@ -85,11 +86,12 @@ impl Recorder {
         }
     }
 
-    pub(super) fn finish(self) -> Run {
+    pub(super) fn finish(self) -> Timeline {
         let Self { mut run, batches, .. } = self;
         let from_ms = run.facts.began_ms.saturating_sub(WARM_UP_MS);
         let trace = Trace { log: Recording::of(Arc::default(), batches), facts: run.facts }.since(from_ms);
-        (run.facts, run.logs) = (trace.facts, vec![(1, trace.log)]);
+        run.facts = trace.facts;
+        run.log = Some(trace::ServerLogs::new(vec![(1, trace.log)], &run.facts));
         run.facts.changes.sort_by_key(|change| change.at_ms);
         run
     }

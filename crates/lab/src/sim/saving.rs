@@ -8,19 +8,19 @@ use domain::spec::{PodManagement, SetSpec};
 use domain::{Command, Request};
 use faults::arguments::{self, DiskState, Links, OneWay, ProcessOrPod, Repetition, ShortTime, Timing};
 use faults::{Injection, ProcessName, Target, Targets};
+use scenario::document::Document;
+use scenario::manifests::idle_set;
+use scenario::planned::PlannedStep;
+use scenario::writing;
+use scenario::yaml::Fields;
 use serde_json::{Value, json};
 use sim::history::{Question, What};
 use sim::scenario::{Action, Direction, Process, Scenario};
-use trace::source::Source;
+use timeline::source::Source;
 
 use super::played::Played;
 use super::script::Script;
 use crate::save::ABOUT_SEED;
-use crate::scenario::document::Document;
-use crate::scenario::manifests::idle_set;
-use crate::scenario::planned::PlannedStep;
-use crate::scenario::writing;
-use crate::scenario::yaml::Fields;
 
 /// The file without the steps that its failure does not need. Returns the text, and how many steps are left.
 pub(super) fn shrink(script: &Script, seed: u64) -> Result<(String, usize), CliError> {

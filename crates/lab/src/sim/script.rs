@@ -19,14 +19,15 @@ use console::error::CliError;
 use domain::spec::{ClaimTemplate, SetSpec};
 use faults::{FaultKind, Injection, ProcessName, Selector};
 use local_cluster::{AGENTS_MAX, Request, SERVERS_MAX};
+use scenario;
+use scenario::action::Action;
+use scenario::condition::{Awaited, Condition, Objects};
+use scenario::expectation::Claim;
+use scenario::{Inventory, Scenario, Step};
 use sim::scenario::{Operation, Setup};
-use trace::source::Source;
+use timeline::source::Source;
 
 use super::options;
-use crate::scenario::command::StepCommand;
-use crate::scenario::condition::{Awaited, Condition, Objects};
-use crate::scenario::expectation::Claim;
-use crate::scenario::{self, Inventory, Scenario, Step};
 
 /// No time in a scenario may be longer.
 pub(super) const TIME_MS_MAX: u64 = 24 * 3_600_000;
@@ -73,12 +74,12 @@ pub(super) struct Script {
 pub(super) struct Plan {
     pub(super) scenario: Scenario,
     /// For each step its action, and the condition that ends it.
-    pub(super) actions: Vec<(Action, Option<Awaited>)>,
+    pub(super) actions: Vec<(Move, Option<Awaited>)>,
 }
 
 /// The effect of a command line on the simulated cluster.
 #[derive(Debug)]
-pub(super) enum Action {
+pub(super) enum Move {
     /// It only reads, or waits.
     Look,
     /// Requests to the launcher.
@@ -126,7 +127,7 @@ impl Script {
 
 impl Plan {
     pub(super) fn new(source: &Source, picked: &BTreeMap<String, String>) -> Result<Self, String> {
-        let scenario = Scenario::parse(source, "simulated", picked)?;
+        let scenario = Scenario::parse(source, picked)?;
         if let Some(load) = scenario.loads.iter().find(|load| !load.is_built_in()) {
             let field = if load.model.is_some() { "model" } else { "run" };
             return Err(format!("{}: {field}: the simulator has no programs", load.place));
@@ -168,7 +169,7 @@ impl Plan {
             return Err("rest: the simulator runs for 24 hours at most".to_owned());
         }
         let actions = scenario.steps.iter().map(|step| {
-            let action = check_flags(step).and_then(|()| action(&step.command));
+            let action = check_flags(step).and_then(|()| action(&step.action));
             let action = action.map_err(|reason| format!("{}: do: {reason}", step.place))?;
             if TIME_MS_MAX < step.at_ms.unwrap_or(0).max(step.after_ms) {
                 return Err(format!("{}: at: the simulator runs for 24 hours at most", step.place));
@@ -249,25 +250,25 @@ fn check_flags(step: &Step) -> Result<(), String> {
     }
 }
 
-fn action(command: &StepCommand) -> Result<(Action, Option<Awaited>), String> {
+fn action(command: &Action) -> Result<(Move, Option<Awaited>), String> {
     if command.globals.namespace.as_deref().is_some_and(|namespace| namespace != "default") {
         return Err("the simulator has only the namespace \"default\"".to_owned());
     }
     if let Some(awaited) = Awaited::of(command)? {
         awaited.condition.objects().map_or(Ok(()), Objects::check_simulated)?;
-        return Ok((Action::Look, Some(awaited)));
+        return Ok((Move::Look, Some(awaited)));
     }
-    let operate = |operations| Ok((Action::Operate(operations), None));
+    let operate = |operations| Ok((Move::Operate(operations), None));
     let unsupported = || {
         Err("unsupported command: the simulator has no programs, files and manifests. It knows faults, wait, scale, \
              rollout, cordon, uncordon, drain, delete, member add and remove, and commands that only read"
             .to_owned())
     };
     if let Some(fault) = command.injection() {
-        return check_fault(fault).map(|()| (Action::Fault(fault.clone()), None));
+        return check_fault(fault).map(|()| (Move::Fault(fault.clone()), None));
     }
     let Some(verb) = command.cluster_verb() else {
-        return if command.is_listing() { Ok((Action::Look, None)) } else { unsupported() };
+        return if command.is_listing() { Ok((Move::Look, None)) } else { unsupported() };
     };
     match verb {
         Verb::Scale(scale) => {
@@ -285,7 +286,7 @@ fn action(command: &StepCommand) -> Result<(Action, Option<Awaited>), String> {
         Verb::Rollout(verb) => rollout(verb),
         Verb::Cordon(args) => operate(each_node(&args.nodes, |node| Operation::Cordon { node })?),
         Verb::Uncordon(args) => operate(each_node(&args.nodes, |node| Operation::Uncordon { node })?),
-        Verb::Drain(args) => Ok((Action::Drain { node: node(&args.node)?, timeout_ms: args.timeout }, None)),
+        Verb::Drain(args) => Ok((Move::Drain { node: node(&args.node)?, timeout_ms: args.timeout }, None)),
         Verb::Delete(args) => deletions(args),
         Verb::Member(Member::Add { .. }) => operate(vec![Operation::AddServer]),
         Verb::Member(Member::Remove { names }) => {
@@ -301,15 +302,15 @@ fn action(command: &StepCommand) -> Result<(Action, Option<Awaited>), String> {
         | Verb::Events(_)
         | Verb::Status(_)
         | Verb::Clusters(_)
-        | Verb::Member(Member::List { .. }) => Ok((Action::Look, None)),
+        | Verb::Member(Member::List { .. }) => Ok((Move::Look, None)),
         _ => unsupported(),
     }
 }
 
-fn rollout(verb: &Rollout) -> Result<(Action, Option<Awaited>), String> {
+fn rollout(verb: &Rollout) -> Result<(Move, Option<Awaited>), String> {
     let set_of = |words: &[String]| Targets::parse_set(words).map_err(|error| error.to_string());
     let operation = match verb {
-        Rollout::Status { .. } | Rollout::History { .. } => return Ok((Action::Look, None)),
+        Rollout::Status { .. } | Rollout::History { .. } => return Ok((Move::Look, None)),
         Rollout::Undo { target, to_revision: 0 } => Operation::Undo { set: set_of(target)? },
         Rollout::Undo { .. } => return Err("the simulator goes back to the previous revision only".to_owned()),
         Rollout::Pause { target } => Operation::PauseRollout { set: set_of(target)?, is_paused: true },
@@ -317,7 +318,7 @@ fn rollout(verb: &Rollout) -> Result<(Action, Option<Awaited>), String> {
         // The player gives each restart a mark of its own.
         Rollout::Restart { target } => Operation::RestartRollout { set: set_of(target)?, mark: String::new() },
     };
-    Ok((Action::Operate(vec![operation]), None))
+    Ok((Move::Operate(vec![operation]), None))
 }
 
 /// Refuses a fault that the simulator does not have, or whose times are longer than it runs.
@@ -378,7 +379,7 @@ pub(super) fn check_sort(kind: &FaultKind) -> Result<(), String> {
     }
 }
 
-fn deletions(args: &Delete) -> Result<(Action, Option<Awaited>), String> {
+fn deletions(args: &Delete) -> Result<(Move, Option<Awaited>), String> {
     let Targets::Objects(objects) = Targets::parse(&args.targets).map_err(|error| error.to_string())? else {
         return Err("the simulator deletes only objects that are named".to_owned());
     };
@@ -404,7 +405,7 @@ fn deletions(args: &Delete) -> Result<(Action, Option<Awaited>), String> {
     let operations = objects.into_iter().map(operation).collect::<Result<_, _>>()?;
     let objects = Objects::parse(&args.targets, &Selection::default(), NAMESPACE)?;
     let awaited = args.wait.then_some(Awaited { condition: Condition::Gone(objects), timeout_ms: Some(args.timeout) });
-    Ok((Action::Operate(operations), awaited))
+    Ok((Move::Operate(operations), awaited))
 }
 
 fn each_node(names: &[String], operation: impl Fn(u64) -> Operation) -> Result<Vec<Operation>, String> {

@@ -10,7 +10,7 @@ use agent::fake_clock;
 use agent::volume::UsedVolume;
 use anyhow::Context as _;
 use container_runtime::files;
-use faults::{Fault, FaultKind, VolumeFault};
+use faults::{DiskEffect, Fault, FaultKind, VolumeFault};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -18,7 +18,6 @@ use super::pod_faults::SEARCH_PAUSE;
 use super::{Launcher, volume_faults};
 use crate::Notice;
 use crate::layout::Layout;
-use crate::record::DiskEffect;
 
 /// How often the launcher asks whether the operation for which a fault waits has come.
 const LOOK_EVERY: Duration = Duration::from_millis(20);

@@ -5,14 +5,13 @@ use agent::volume::{CsiLink, UsedVolume};
 use anyhow::Context as _;
 use disk_model::Loss;
 use domain::driver::DRIVER_FUSE;
-use faults::{FaultKind, ProcessName};
+use faults::{DiskEffect, FaultKind, ProcessName};
 use rustix::process::Signal;
 
 use super::Launcher;
 use super::volume_faults::USE_FUSE;
 use crate::layout::{ClusterFile, Layout};
 use crate::procfs::PAUSE_MS_MAX;
-use crate::record::DiskEffect;
 use crate::{Refused, process};
 
 /// How long the pause of the processes is waited for if all volumes hang already. Those that wait for one never get there.

@@ -2,13 +2,12 @@
 
 use agent::volume::UsedVolume;
 use anyhow::Context as _;
-use faults::{Fault, FaultKind};
+use faults::{DiskEffect, DiskEvent, Fault, FaultKind};
 
 use super::Launcher;
 use super::pod_changes::FuseChange;
 use super::power_loss::Outage;
-use crate::Notice;
-use crate::record::{self, DiskEffect, DiskEvent};
+use crate::{Notice, record};
 
 impl Launcher {
     pub(super) async fn follow_triggers(&mut self) {

@@ -23,7 +23,6 @@ mod objects;
 mod pods;
 mod port_forward;
 mod requests;
-mod rollout;
 #[allow(clippy::module_inception, reason = "the service is called Services")]
 mod services;
 mod stateful_sets;
@@ -50,8 +49,6 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tonic::service::Routes;
-
-pub use rollout::rollout_of;
 
 /// The version of this program.
 const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -1,16 +1,18 @@
 //! StatefulSets, their rollouts and their revisions.
 
-use super::objects::{applied, changed, deleted};
-use super::{Api, requests, rollout_of};
-use crate::registry::Found;
-use api::convert::set_revisions_to_wire;
+use std::collections::BTreeMap;
+
+use api::convert::{rollout_of, set_revisions_to_wire};
 use api::kinds::STATEFUL_SET;
 use api::v1;
 use domain::object::Set;
 use domain::spec::ClaimTemplate;
 use domain::why::{missing_classes, missing_owners, owners_without_effect};
-use std::collections::BTreeMap;
 use tonic::{Request, Response, Status};
+
+use super::objects::{applied, changed, deleted};
+use super::{Api, requests};
+use crate::registry::Found;
 
 #[derive(Clone, Debug)]
 pub(super) struct StatefulSets(pub(super) Api);

@@ -5,14 +5,13 @@ mod pod;
 
 use api::convert::LAST_APPLIED;
 use api::manifest::Object;
-use api::{status_column, v1};
+use api::{HIDDEN, status_column, v1};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use clap::Args;
 use client::{Client, ClusterAddress, Resource, objects, past_events, whole_history};
 use console::duration;
 use console::error::CliError;
 use console::print::{self, NONE, section};
-use resources::secrets::HIDDEN;
 
 use crate::any_object::{self, AnyObject, Pages};
 use crate::kinds::Kind;

@@ -87,7 +87,8 @@ fn note_bare_pods(data_dir: &Path) {
             let ended = state.pods.iter().filter(|(_, pod)| {
                 pod.is_bare() && pod.meta.controller().is_none() && pod.binding.is_some() && !pod.has_finished()
             });
-            let names: Vec<String> = ended.map(|(key, _)| trace::spans::short(&key.to_string()).to_owned()).collect();
+            let names: Vec<String> =
+                ended.map(|(key, _)| timeline::spans::short(&key.to_string()).to_owned()).collect();
             if !names.is_empty() {
                 print::note(format!("these bare pods will not start again: {}", print::some_names(&names)));
             }

@@ -1,16 +1,16 @@
 //! The steps of the events of a plain check.
 
-use console::duration::now_ms;
 use console::error::CliError;
 use domain::profile::Profile;
 use faults::arguments::{PowerCut, Repetition, Timing};
 use faults::{Injection, Selector, Share, SomePods, Targets};
+use runner::now_ms;
+use scenario::planned::{PlannedStep, REMOVAL_MS, optional};
+use scenario::when::WRITES;
+use scenario::writing;
 
 use super::script::{Script, for_replay, picked_pod};
 use crate::check::scenario_builder::{NODE, main_pick};
-use crate::scenario::planned::{PlannedStep, REMOVAL_MS, optional};
-use crate::scenario::when::WRITES;
-use crate::scenario::writing;
 
 impl Script<'_, '_> {
     pub(super) async fn crash_all(&mut self) -> Result<(), CliError> {

@@ -3,12 +3,11 @@
 use console::error::CliError;
 use faults::Injection;
 use faults::arguments::{Links, ProcessOrPod};
+use scenario::planned::PlannedStep;
 
-use super::requirements as needs;
 use super::script::picked_pod;
-use super::{Definition, Event, Length};
+use super::{Definition, Event, Length, requirements as needs};
 use crate::check::scenario_builder::{NODE, REPLICA, main_pick};
-use crate::scenario::planned::PlannedStep;
 
 /// The events that a user can choose, in the order of the table.
 pub(super) const ALL: &[Event] = &[

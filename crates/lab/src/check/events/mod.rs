@@ -17,13 +17,13 @@ use clap::ValueEnum;
 use clap::builder::PossibleValue;
 use console::error::CliError;
 use futures_util::future::LocalBoxFuture;
+use scenario::planned::PlannedStep;
 use serde::{Serialize, Serializer};
 
 use self::requirements::Requirement;
 use self::script::Script;
 pub(super) use self::script::play;
 use super::discovery::Target;
-use crate::scenario::planned::PlannedStep;
 
 /// Something that happens to a release in production. Events are ordered as the rows of the table.
 #[derive(Clone, Copy)]
@@ -185,7 +185,7 @@ mod tests {
     use super::*;
     use crate::accepted::parse_lines;
     use crate::check::pods::SetMember;
-    use crate::run::disks::DiskFaults;
+    use crate::local::disks::DiskFaults;
 
     #[test]
     fn an_event_that_no_such_release_could_survive_is_not_tried() {

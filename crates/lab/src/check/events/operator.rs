@@ -6,19 +6,20 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use console::duration::{self, now_ms};
+use console::duration;
 use console::error::CliError;
 use console::print::some_names;
+use runner::model_load::writes::WriteOutcome;
+use runner::now_ms;
+use runner::objects::{Objects, name, namespace, text};
+use runner::settling::RESTARTED_AT;
+use scenario::planned::{PlannedStep, REMOVAL_MS};
 use serde_json::Value;
 
 use super::script::{LOOK_EVERY, Script, for_replay, picked_pod};
 use crate::check::operator::{Operator, Workload};
 use crate::check::pods::selects;
 use crate::check::scenario_builder::{command_in, main_pick};
-use crate::run::objects::{Objects, name, namespace, text};
-use crate::run::settling::RESTARTED_AT;
-use crate::run::stage::WriteOutcome;
-use crate::scenario::planned::{PlannedStep, REMOVAL_MS};
 
 /// A look at the objects reads the log of the server.
 const LOOK_AT_OBJECTS_EVERY: Duration = Duration::from_secs(1);
@@ -142,7 +143,7 @@ impl Script<'_, '_> {
         self.wait_for_takeover(limit_ms).await;
         // The database may fail over by itself, before the operator notices.
         while now_ms() < began_ms + limit_ms
-            && !self.stage.requests()?.iter().any(|one| one.at_ms >= armed_ms && one.fault.is_some())
+            && !self.stage.cluster().requests()?.iter().any(|one| one.at_ms >= armed_ms && one.fault.is_some())
         {
             tokio::time::sleep(LOOK_AT_OBJECTS_EVERY).await;
         }

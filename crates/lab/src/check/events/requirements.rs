@@ -1,7 +1,7 @@
 //! What a release needs, so that an event can be tried on it, and it could survive the event.
 
 use crate::check::discovery::Target;
-use crate::run::disks::DiskFaults;
+use crate::local::disks::DiskFaults;
 
 #[derive(Debug)]
 pub(super) struct Requirement {

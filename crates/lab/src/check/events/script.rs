@@ -5,19 +5,19 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use console::duration::{self, now_ms};
+use console::duration;
 use console::error::CliError;
 use faults::arguments::Timing;
 use faults::{FaultLine, Injection, Targets};
+use runner::{Stage, now_ms};
+use scenario::planned::{PlannedStep, Time, optional};
+use scenario::writing;
+use scenario::yaml::Yaml;
 
 use super::{Event, TriedEvent};
 use crate::check::Job;
 use crate::check::discovery::Target;
 use crate::check::scenario_builder::{LOAD, ScenarioBuilder, command_in, main_pick};
-use crate::run::stage::Stage;
-use crate::scenario::planned::{PlannedStep, Time, optional};
-use crate::scenario::writing;
-use crate::scenario::yaml::Yaml;
 use crate::search::reaction::reaction;
 
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(250);

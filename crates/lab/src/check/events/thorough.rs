@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
-use console::duration::now_ms;
 use console::error::CliError;
 use faults::arguments::{Links, Timing};
 use faults::{Injection, Targets};
+use runner::now_ms;
+use runner::objects::{Objects, POD, is_ready, text};
+use scenario::expectation::RECOVERS;
+use scenario::planned::{PlannedStep, REMOVAL_MS, Time};
+use scenario::writing;
 
 use super::requirements::NO_CLAIMS;
 use super::script::{Script, for_replay, picked_pod};
 use crate::check::operator::CustomObject;
 use crate::check::scenario_builder::{NODE, REPLICA, command_in, main_pick};
-use crate::run::objects::{Objects, POD, is_ready, text};
-use crate::scenario::expectation::RECOVERS;
-use crate::scenario::planned::{PlannedStep, REMOVAL_MS, Time};
-use crate::scenario::writing;
 
 /// A look at the objects reads the log of the server.
 const LOOK_EVERY: Duration = Duration::from_secs(1);

@@ -10,6 +10,9 @@ use std::collections::BTreeSet;
 
 use console::error::CliError;
 use console::print::some_names;
+use runner::objects::{CONFIG_MAP, Objects, SECRET, SET, has_old_revision, name, namespace, text, workload_name};
+use scenario::planned::optional;
+use scenario::writing;
 use serde_json::Value;
 
 use super::operator::selected;
@@ -18,9 +21,6 @@ use crate::check::discovery::Target;
 use crate::check::operator::Operator;
 use crate::check::pods;
 use crate::check::scenario_builder::{command_in, upgrade_step};
-use crate::run::objects::{CONFIG_MAP, Objects, SECRET, SET, has_old_revision, name, namespace, text, workload_name};
-use crate::scenario::planned::optional;
-use crate::scenario::writing;
 
 impl Script<'_, '_> {
     pub(super) async fn upgrade(&mut self) -> Result<(), CliError> {

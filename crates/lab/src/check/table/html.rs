@@ -1,11 +1,12 @@
 //! The table as a page, with a link to the report of each row.
 
+use report::html::{code, document, escape, sections, table};
+use verdict::Status;
+
 use super::{COLUMNS, Table};
 use crate::check::comparison::{self, Comparison};
 use crate::check::discovery::Found;
 use crate::check::row::Row;
-use crate::report::html::{code, document, escape, sections, table};
-use crate::verdict::Status;
 
 const LEGEND: &str = "<p class=aside>Clients in each pod added numbers to a set during each event. A write is <b>lost</b> if it was \
     acknowledged, and no pod had it in the end. <b>No write for</b> is the longest time in which no write of these clients was acknowledged. \

@@ -1,10 +1,10 @@
 //! The table as Markdown, for a pull request or the summary of a job.
 
 use console::error::CliError;
+use verdict::Status;
 
 use super::{COLUMNS, Table, cells};
 use crate::check::comparison;
-use crate::verdict::Status;
 
 pub(in crate::check) fn of(table: &Table) -> String {
     let mut text =

@@ -13,15 +13,16 @@ use console::error::CliError;
 use console::print::{self, some_names};
 use domain::profile::Profile;
 use local_cluster::shell_word;
+use report;
+use report::junit;
 use serde::{Serialize, Serializer};
+use verdict::{Cases, Conclusion, Status};
 
 use super::comparison::{self, Comparison};
 use super::discovery::{Found, Target};
 use super::events::Event;
 use super::row::Row;
 use super::untried::Untried;
-use crate::report::{self, junit};
-use crate::verdict::{Cases, Conclusion, Status};
 
 /// A new one comes last, because scripts count them.
 const COLUMNS: [&str; 6] =
@@ -291,10 +292,11 @@ fn serialize_conclusion<S: Serializer>(cases: &Cases, serializer: S) -> Result<S
 
 #[cfg(test)]
 mod tests {
+    use report::output::Document;
+    use verdict::Case;
+    use verdict::testing::{MET, REFUTED, WITHOUT_PERIOD, judged};
+
     use super::*;
-    use crate::report::output::Document;
-    use crate::verdict::Case;
-    use crate::verdict::tests::{MET, REFUTED, WITHOUT_PERIOD, judged};
 
     /// Each row has an event, and the expectations of its run; without any, it is not tried.
     fn table(rows: &[(Event, &[&str])], has_load: bool, text: &str) -> Table {

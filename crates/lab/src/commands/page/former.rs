@@ -11,7 +11,7 @@ use api::v1;
 use fault_hooks::{FACTS, Observation};
 use local_cluster::Layout;
 use serde::Serialize;
-use trace::spans::short;
+use timeline::spans::short;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]

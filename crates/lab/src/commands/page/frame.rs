@@ -9,8 +9,8 @@ use domain::{ObjectKind, State};
 use faults::{Fault, FaultKind, ProcessName};
 use pod_network::faults::Harm;
 use serde::Serialize;
-use trace::facts::{Trace, is_of_config};
-use trace::spans::{Overlap, short};
+use timeline::spans::{Overlap, short};
+use trace::{Trace, is_of_config};
 
 use super::former::{self, FormerCopy, short_name};
 
@@ -297,7 +297,7 @@ pub(super) fn of_past(trace: &Trace) -> Vec<Frame> {
         shown.leader = lead.map(|(name, term)| (name.to_string(), term));
         // Only a run has steps, and only its times are relative.
         Frame {
-            time: if facts.steps.is_empty() { api::time::format_ms(at_ms) } else { trace.offset(at_ms) },
+            time: if facts.steps.is_empty() { api::time::format_ms(at_ms) } else { facts.offset(at_ms) },
             shown: shown.clone(),
         }
     };

@@ -15,7 +15,7 @@ use console::error::CliError;
 use domain::ObjectKind;
 use faults::ProcessName;
 use local_cluster::{ClusterFile, Control, Layout, Status, can_lose_power};
-use trace::spans::Overlap;
+use timeline::spans::Overlap;
 
 use super::film::Film;
 use super::former;

@@ -5,10 +5,9 @@ use std::path::Path;
 
 use console::print;
 use regex_lite::Regex;
-use trace::kept::{NamedFiles, Run};
-
-use crate::report::secrets::{all_steps, config_values, helm_settings, strings_in, values_in_log};
-use crate::scenario::Scenario;
+use report::secrets::{config_values, helm_settings, strings_in, values_in_log};
+use scenario::Scenario;
+use timeline::{NamedFiles, Timeline};
 
 const CHART_FILE: &str = "Chart.yaml";
 /// Helm itself reads these files of a chart, and the directories below.
@@ -38,13 +37,12 @@ impl OtherFiles {
 }
 
 /// Removes the files from the charts of a run that no template reads.
-pub(super) fn remove_unused(run: &mut Run, scenario: &Scenario) -> OtherFiles {
-    let steps: Vec<_> = all_steps(scenario).filter(|step| step.words[0] == "helm").collect();
+pub(super) fn remove_unused(run: &mut Timeline, scenario: &Scenario) -> OtherFiles {
+    let steps: Vec<_> = scenario.all_steps().filter(|step| step.words[0] == "helm").collect();
     let settings: Vec<String> = steps.iter().flat_map(|step| helm_settings(step, run)).map(|(_, text)| text).collect();
-    let trace = run.trace();
-    let of_secrets = values_in_log(&trace).into_iter().chain(run.inputs.earlier_secrets.clone()).map(|one| one.bytes);
+    let of_secrets = values_in_log(run).into_iter().chain(run.inputs.earlier_secrets.clone()).map(|one| one.bytes);
     let installed: BTreeSet<String> = of_secrets
-        .chain(config_values(&trace, scenario))
+        .chain(config_values(run, scenario))
         .map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned())
         .collect();
     let is_chart = |files: &&mut NamedFiles| {

@@ -15,16 +15,18 @@ use anyhow::Context as _;
 use clap::Args;
 use console::error::CliError;
 use console::print;
-use trace::{kept, runs};
+use report;
+use report::config_maps::{self, ShowConfig};
+use report::output::{self, Document};
+use report::{Outcome, PAGE_FILE, RESULT_FILE, secrets};
+use scenario::Scenario;
+use scenario::archive::index::{INDEX_FILE, README_FILE};
+use timeline::Timeline;
+use trace::runs;
+use verdict::check_run;
 
 use self::redaction::Redaction;
 use self::scenario_files::ScenarioFiles;
-use crate::report::config_maps::{self, ShowConfig};
-use crate::report::output::{self, Document};
-use crate::report::{self, Outcome, PAGE_FILE, RESULT_FILE, secrets};
-use crate::scenario::Scenario;
-use crate::scenario::archive::index::{INDEX_FILE, README_FILE};
-use crate::verdict::checks::check_run;
 
 const CONFIG_DIR: &str = "data/configmaps";
 
@@ -47,7 +49,7 @@ pub struct Share {
 pub(crate) fn run(args: &Share, past: Option<&Path>) -> Result<(), CliError> {
     let dir = runs::find(args.run.as_deref().or(past).unwrap_or(Path::new("last")))?;
     let missing = || CliError::refused(format!("{} is not a kept run", dir.display())).hint("holdfast experiment list");
-    let mut run = kept::read(&dir)?.ok_or_else(missing)?;
+    let mut run = trace::read_run(&dir)?.ok_or_else(missing)?;
     let (scenario, checked) = check_run(&run)?;
     let found = secrets::RunSecrets::gather(&run, &scenario, &args.public);
     if let Some(key) = args.public.iter().find(|key| found.readable.iter().all(|value| value.key != **key)) {
@@ -109,7 +111,7 @@ pub(crate) fn run(args: &Share, past: Option<&Path>) -> Result<(), CliError> {
 }
 
 fn readme(
-    run: &kept::Run,
+    run: &Timeline,
     outcome: &Outcome,
     scenario: &Scenario,
     files: &ScenarioFiles,

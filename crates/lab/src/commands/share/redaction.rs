@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use consistency::Entry;
-use trace::kept::SecretValue;
-
-use crate::report::output::Document;
-use crate::report::secrets::{HIDDEN, Secrets, private_keys_in};
+use report::output::Document;
+use report::secrets::{HIDDEN, Secrets, private_keys_in};
+use timeline::SecretValue;
 
 const DIRECTORY: &str = "‹directory›";
 

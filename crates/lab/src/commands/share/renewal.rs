@@ -6,13 +6,12 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use report::secrets::{Found, KEYWORDS, Secrets, VALUE_BYTES_MIN, core, values_in_manifest};
+use scenario::writing;
+use scenario::yaml::Yaml;
 use serde_json::Value;
-use trace::kept::SecretValue;
-use trace::source::Source;
-
-use crate::report::secrets::{Found, KEYWORDS, Secrets, VALUE_BYTES_MIN, core, values_in_manifest};
-use crate::scenario::writing;
-use crate::scenario::yaml::Yaml;
+use timeline::SecretValue;
+use timeline::source::Source;
 
 /// A shorter value is hexadecimal by chance.
 const HEX_CHARS_MIN: usize = 16;

@@ -6,34 +6,33 @@ use std::path::Path;
 use agent::confinement::registry_of;
 use console::print;
 use local_cluster::shell_word;
-use trace::kept::Run;
+use scenario::Parameters;
+use scenario::archive::Archive;
+use scenario::archive::index::Index;
+use timeline::Timeline;
 
 use super::redaction::Redaction;
 use super::scenario_files::ScenarioFiles;
-use crate::scenario::Parameters;
-use crate::scenario::archive::Archive;
-use crate::scenario::archive::index::Index;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// From the workspace's manifest. It may be empty.
 const REPOSITORY: &str = env!("CARGO_PKG_REPOSITORY");
 
-pub(super) fn index(run: &Run, files: &ScenarioFiles, redaction: &Redaction) -> Index {
+pub(super) fn index(run: &Timeline, files: &ScenarioFiles, redaction: &Redaction) -> Index {
     let mut registries = BTreeSet::new();
-    for (_, state) in run.trace().states() {
-        let containers = state.pods.values().flat_map(|pod| pod.template.every_container());
-        registries.extend(containers.filter_map(|container| registry_of(container.image.as_str())));
+    for (_, pod) in run.pod_versions() {
+        registries.extend(pod.containers().filter_map(|container| registry_of(&container.image)));
     }
     registries.retain(|registry| redaction.text(registry) == *registry);
     Index { scenario: files.scenario.clone().into(), with: files.with.clone(), seed: run.seed, registries }
 }
 
-pub(super) fn command(run: &Run, archive: &Path, files: &ScenarioFiles) -> String {
+pub(super) fn command(run: &Timeline, archive: &Path, files: &ScenarioFiles) -> String {
     if run.is_simulated { files.again.clone() } else { format!("holdfast experiment run {}", shell_word(archive)) }
 }
 
 /// The paragraphs of the README about `command`.
-pub(super) fn instructions(run: &Run, command: &str) -> String {
+pub(super) fn instructions(run: &Timeline, command: &str) -> String {
     let (origin, address) = match REPOSITORY {
         "" => ("Ask the sender for the address of its source", "ADDRESS"),
         _ => (concat!("Its source is at ", env!("CARGO_PKG_REPOSITORY")), REPOSITORY),
@@ -58,7 +57,7 @@ with `cargo install --locked --git {address} holdfast`. Without --git, that inst
 }
 
 /// Lets the sender know if a recipient will be refused.
-pub(super) fn note_obstacles(run: &Run, archive: &Path) {
+pub(super) fn note_obstacles(run: &Timeline, archive: &Path) {
     if !run.is_simulated
         && archive.is_file()
         && let Err(error) = Archive::confined(archive, &Parameters::default(), &[])

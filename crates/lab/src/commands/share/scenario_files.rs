@@ -6,12 +6,12 @@ use std::path::{Component, Path, PathBuf};
 use cli::manifests::Manifests;
 use console::error::CliError;
 use local_cluster::shell_word;
-use trace::kept::{NamedFiles, Run, SecretValue};
-use trace::source::Source;
+use report::secrets::{PART_PREFIX, PRIVATE_KEY, Secrets, private_keys_in};
+use scenario::{Scenario, without_dots};
+use timeline::source::Source;
+use timeline::{NamedFiles, SecretValue, Timeline};
 
 use super::renewal::Renewal;
-use crate::report::secrets::{PART_PREFIX, PRIVATE_KEY, Secrets, private_keys_in};
-use crate::scenario::{Scenario, without_dots};
 
 /// The name of a directory that is only there so that `..` does not lead out of the archive.
 const STEP_DOWN: &str = "scenario";
@@ -30,7 +30,7 @@ pub(super) struct ScenarioFiles {
 }
 
 impl ScenarioFiles {
-    pub(super) fn of(run: &Run, values: &BTreeSet<SecretValue>) -> Result<Self, CliError> {
+    pub(super) fn of(run: &Timeline, values: &BTreeSet<SecretValue>) -> Result<Self, CliError> {
         let renewal = Renewal::new(values);
         let mut source =
             Source { path: format!("{}.yaml", renewal.text(&run.source.name())).into(), ..run.source.clone() };
@@ -117,7 +117,7 @@ fn place_of(file: &NamedFiles, index: usize) -> String {
 
 /// Reads the scenario and its manifests as a run would.
 fn check(source: &Source, texts: &BTreeMap<String, String>) -> Result<(), String> {
-    let scenario = Scenario::parse(source, "", &BTreeMap::new())?;
+    let scenario = Scenario::parse(source, &BTreeMap::new())?;
     for entry in &scenario.apply {
         let named =
             entry.as_str().map(|named| without_dots(Path::new(named))).filter(|named| named.file_name().is_some());
@@ -131,7 +131,7 @@ fn check(source: &Source, texts: &BTreeMap<String, String>) -> Result<(), String
 }
 
 /// A sentence for each value whose replacement may change the run.
-fn doubts(run: &Run, values: &BTreeSet<SecretValue>) -> Vec<String> {
+fn doubts(run: &Timeline, values: &BTreeSet<SecretValue>) -> Vec<String> {
     let files = || {
         run.inputs
             .files

@@ -8,15 +8,15 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use proptest::prelude::*;
 use serde_json::{Value, json};
-use trace::kept::{NamedFiles, Run, SecretValue};
+use timeline::{NamedFiles, SecretValue, Timeline};
 
 use super::*;
 
-fn run_of(mut scenario: Value) -> Run {
+fn run_of(mut scenario: Value) -> Timeline {
     if scenario["steps"].is_null() {
         scenario["steps"] = json!([{"do": "get pods"}]);
     }
-    let mut run = Run::default();
+    let mut run = Timeline::default();
     run.source.path = "mine.yaml".into();
     run.source.text = api::manifest::to_yaml(&scenario).unwrap();
     run
@@ -35,12 +35,12 @@ fn file(named: &str, below: &str, text: &str) -> NamedFiles {
 }
 
 /// The whole archive as one text, for a run that has failed with this message.
-fn archive(run: &Run, failure: &str, public: &[&str]) -> String {
+fn archive(run: &Timeline, failure: &str, public: &[&str]) -> String {
     let dir = tempfile::tempdir().unwrap();
     // The archive has the name of the run's directory, and a random one may contain a mark.
     let kept = dir.path().join("kept");
     fs::create_dir(&kept).unwrap();
-    Run { failure: Some(failure.into()), ..run.clone() }.write(&kept, None).unwrap();
+    Timeline { failure: Some(failure.into()), ..run.clone() }.write(&kept, None).unwrap();
     let output = dir.path().join("run.tar.gz");
     let public = public.iter().map(ToString::to_string).collect();
     let args = Share { run: Some(kept), output: Some(output.clone()), public, config: ShowConfig::default() };
@@ -53,7 +53,7 @@ fn archive(run: &Run, failure: &str, public: &[&str]) -> String {
 }
 
 /// A run for each way to pass a password.
-fn runs_with(password: &str) -> Vec<Run> {
+fn runs_with(password: &str) -> Vec<Timeline> {
     let step = |start: &str, last: &str| {
         let words: Vec<&str> = start.split(' ').chain([last]).collect();
         run_of(json!({"steps": [{"do": words}]}))

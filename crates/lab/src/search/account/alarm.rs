@@ -2,22 +2,22 @@
 
 use std::path::PathBuf;
 
+use scenario::expectation::{OPERATOR_RESTS, OPERATOR_STAYS_UP};
+use scenario::object_claim::ObjectClaim;
+use scenario::planned::PlannedStep;
+use scenario::yaml::Yaml;
 use serde_json::json;
-use trace::facts::Trace;
+use timeline::Timeline;
+use trace::{Trace, step_writes};
+use verdict::PROMISES;
+use verdict::account_hits::hit_ms;
 
 use super::baseline::{self, Ending};
 use super::flags::FailureName;
 use super::pace::steps_ended_ms;
 use super::plans::{FaultPlan, name_step};
-use crate::scenario::expectation::{OPERATOR_RESTS, OPERATOR_STAYS_UP};
-use crate::scenario::object_claim::ObjectClaim;
-use crate::scenario::planned::PlannedStep;
-use crate::scenario::yaml::Yaml;
 use crate::search::kinds::Kind;
 use crate::search::trial::Trial;
-use crate::verdict::PROMISES;
-use crate::verdict::account_hits::hit_ms;
-use crate::verdict::step_writes;
 
 /// So many objects of one alarm become expectations.
 const OBJECTS_MAX: usize = 10;
@@ -37,7 +37,7 @@ pub(super) struct Attempt {
 impl Attempt {
     pub(super) fn new(plan: FaultPlan, trial: Trial, account: &str) -> Self {
         let is_whole = trial.run.failure.is_none() && !trial.run.facts.lacks_first_batches;
-        Self { ending: is_whole.then(|| Ending::of(&trial.run.trace(), account)), plan, trial, saved: None }
+        Self { ending: is_whole.then(|| Ending::of(&trial.run, account)), plan, trial, saved: None }
     }
 
     /// Moves its ending back to the time after the last step at which the other run has ended.
@@ -45,7 +45,7 @@ impl Attempt {
         let facts = &other.trial.run.facts;
         let until_ms = steps_ended_ms(&self.trial.run.facts) + facts.ended_ms.saturating_sub(steps_ended_ms(facts));
         if let Some(ending) = &mut self.ending {
-            *ending = Ending::until(&self.trial.run.trace(), account, until_ms);
+            *ending = Ending::until(&self.trial.run, account, until_ms);
         }
     }
 }
@@ -170,18 +170,18 @@ impl Symptoms {
     }
 
     /// If a step has failed: how the objects then differed from those of the plain runs at that step.
-    pub(super) fn at_failed_step(&self, attempt: &Attempt, plain: &[Trace], account: &str) -> Option<String> {
+    pub(super) fn at_failed_step(&self, attempt: &Attempt, plain: &[Timeline], account: &str) -> Option<String> {
         let (index, number) = self.failed_step?;
         // A condition is about the state before the command of its step.
         let not_executed = if attempt.plan.steps[index].when.is_some() { number - 1 } else { number };
         // A failing step gives the operator time, so each plain run counts up to its next change.
-        let at_step = |run: &Trace| {
+        let at_step = |run: &Timeline| {
             let mut later = run.facts.steps.iter().filter(|step| step.index >= not_executed);
-            let change = later.find(|step| !step_writes::of_step(run, step).is_empty());
+            let change = later.find(|step| !step_writes::of_step(&Trace::behind(run), step).is_empty());
             Ending::until(run, account, change.map_or(u64::MAX, |step| step.at_ms - 1))
         };
         let expected: Vec<Ending> = plain.iter().map(at_step).collect();
-        let objects = baseline::differences(&expected, &Ending::of(&attempt.trial.run.trace(), account));
+        let objects = baseline::differences(&expected, &Ending::of(&attempt.trial.run, account));
         let symptoms = Self { objects, ..Self::default() }.list(&attempt.plan);
         let texts: Vec<String> = symptoms.into_iter().take(OBJECTS_MAX).map(|symptom| symptom.text).collect();
         let difference = if texts.is_empty() { "no object differs".to_owned() } else { texts.join("; ") };

@@ -14,13 +14,12 @@ use std::net::Ipv4Addr;
 
 use domain::api_access::VOLUME_PREFIX;
 use domain::{ObjectKind, StoredKind};
+use report::secrets::{Secrets, values_in_log};
+use scenario::object_claim::ObjectClaim;
 use serde_json::Value;
-use trace::facts::Trace;
-
-use crate::report::secrets::{Secrets, values_in_log};
-use crate::scenario::object_claim::ObjectClaim;
-use crate::verdict::end_state::{self, DELETION, EndState, Fields};
-use crate::verdict::step_writes::is_of_load;
+use timeline::Timeline;
+use trace::step_writes::is_of_load;
+use verdict::end_state::{self, DELETION, EndState, Fields};
 
 /// These owners make objects with any names, and as many as it takes.
 const WORKLOADS: [&str; 5] = ["CronJob", "DaemonSet", "Deployment", "Job", "ReplicaSet"];
@@ -61,17 +60,17 @@ struct Object {
 
 impl Ending {
     /// `account` is that of the operator, whose own pods may not be ready yet after a fault.
-    pub(super) fn of(trace: &Trace, account: &str) -> Self {
+    pub(super) fn of(trace: &Timeline, account: &str) -> Self {
         Self::until(trace, account, u64::MAX)
     }
 
     /// The end that a run would have had at this time.
-    pub(super) fn until(trace: &Trace, account: &str, until_ms: u64) -> Self {
+    pub(super) fn until(trace: &Timeline, account: &str, until_ms: u64) -> Self {
         let end = EndState::until(trace, until_ms);
         let (namespace, account) = account.split_once('/').unwrap_or_default();
         let compared = end.objects.iter().filter(|(_, object)| is_compared(object.kind));
         let object = |(name, object): (&String, &end_state::Object)| {
-            let json = end.json(object);
+            let json = object.json();
             let (metadata, spec) = (&json["metadata"], &json["spec"]);
             let owners = metadata["ownerReferences"].as_array().map(Vec::as_slice).unwrap_or_default();
             let is_owned_by = |kind: &str| owners.iter().any(|owner: &Value| owner["kind"] == kind);

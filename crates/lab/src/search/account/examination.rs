@@ -9,17 +9,17 @@ use console::error::CliError;
 use console::print;
 use container_runtime::files;
 use fault_hooks::{ApiRequest, RequestPattern};
-use trace::source::Source;
+use report::{Outcome, PAGE_FILE};
+use scenario::operator::{BACKOFF_MS_DEFAULT, Operator, QUIET_MS_DEFAULT};
+use scenario::writing;
+use timeline::source::Source;
+use verdict::{Case, Conclusion};
 
 use super::alarm::{Attempt, Proof, Symptom};
 use super::{Finding, OperatorSearch, Task, is_only_restless, summary, with_symptoms, without_symptoms};
-use crate::report::{Outcome, PAGE_FILE};
-use crate::scenario::operator::{BACKOFF_MS_DEFAULT, Operator, QUIET_MS_DEFAULT};
-use crate::scenario::writing;
 use crate::search::finding;
 use crate::search::kinds::Kind;
 use crate::search::trial::Trial;
-use crate::verdict::{Case, Conclusion};
 
 impl OperatorSearch<'_, '_> {
     /// Saves a new alarm at once, because the search may be killed before its examination.
@@ -200,7 +200,7 @@ fn remove(attempt: Attempt) -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::operator::tests::requests;
+    use runner::operator::example_requests as requests;
 
     #[test]
     fn only_a_retry_after_a_similar_write_and_a_pause_explains_an_alarm() {

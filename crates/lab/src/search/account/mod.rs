@@ -21,7 +21,15 @@ use cli::commands::fault::accounts::check_exists;
 use console::error::CliError;
 use console::print;
 use faults::parse_account;
-use trace::facts::{Facts, Trace};
+use scenario::expectation::WHOLE_LOG;
+use scenario::operator::{BACKOFF_MS_DEFAULT, Operator};
+use scenario::planned::PlannedStep;
+use scenario::writing::time;
+use scenario::yaml::Yaml;
+use timeline::Timeline;
+use timeline::facts::Facts;
+use trace::Trace;
+use verdict::{Case, Conclusion, Status};
 
 use self::alarm::{Attempt, Symptom, Symptoms};
 use self::baseline::Ending;
@@ -35,12 +43,6 @@ use super::results::Results;
 use super::runner::{Plan, Runner};
 use super::trial::Trial;
 use super::{Search, UNDECIDED_KEPT};
-use crate::scenario::expectation::WHOLE_LOG;
-use crate::scenario::operator::{BACKOFF_MS_DEFAULT, Operator};
-use crate::scenario::planned::PlannedStep;
-use crate::scenario::writing::time;
-use crate::scenario::yaml::Yaml;
-use crate::verdict::{Case, Conclusion, Status};
 
 const PLAIN_RUNS: usize = 2;
 /// The least `rest` of the first plain runs. It shows the writes that go on at rest.
@@ -68,7 +70,7 @@ impl Order {
         if scenario.steps.is_empty() {
             return refusal("expected `steps` that create and change the operator's objects".to_owned());
         }
-        if let Some(step) = scenario.steps.iter().find(|step| step.command.injection().is_some()) {
+        if let Some(step) = scenario.steps.iter().find(|step| step.action.injection().is_some()) {
             return refusal(format!("{}: expected a scenario without faults: the search adds its own", step.place));
         }
         let operator =
@@ -105,7 +107,7 @@ struct OperatorSearch<'a, 'r> {
     order: &'a Order,
     results: &'a mut Results<'r>,
     runner: &'a mut Runner,
-    plain_runs: Vec<Trace>,
+    plain_runs: Vec<Timeline>,
     plain_ends: Vec<Ending>,
     /// That of the order, with all that was learnt.
     operator: Operator,
@@ -205,7 +207,7 @@ impl OperatorSearch<'_, '_> {
     }
 
     fn learn(&mut self, plain: &Trial) -> Result<(), CliError> {
-        let trace = plain.run.trace();
+        let trace = plain.run.clone();
         check_record(&trace, &self.operator.account)?;
         self.plain_ends.push(Ending::of(&trace, &self.operator.account));
         self.plain_runs.push(trace);
@@ -399,17 +401,18 @@ fn summary(symptoms: &[Symptom]) -> String {
 }
 
 /// Refuses a plain run from which no plans can be derived, or only some.
-fn check_record(run: &Trace, account: &str) -> Result<(), CliError> {
+fn check_record(run: &Timeline, account: &str) -> Result<(), CliError> {
     let callers: BTreeSet<&str> = run.facts.requests.iter().map(|one| &*one.account).collect();
     let Some(first) = run.facts.requests.iter().find(|request| request.account == account) else {
         let others = if callers.is_empty() { "none".to_owned() } else { print::some_names(callers) };
         return Err(CliError::usage(format!("the account {account} has sent no request; these have: {others}")));
     };
-    if check_exists(&run.log.start, account).is_err() {
+    let log = Trace::behind(run).log;
+    if check_exists(&log.start, account).is_err() {
         return Err(CliError::usage("the operator must be installed in `apply` or `setup`, and not in `steps`"));
     }
     let caller = format!("account/{account}");
-    let first_write = run.log.batches.iter().find(|batch| batch.caller.as_str() == caller);
+    let first_write = log.batches.iter().find(|batch| batch.caller.as_str() == caller);
     if run.facts.lacks_first_batches || first_write.is_some_and(|batch| batch.at_ms + 1_000 < first.at_ms) {
         return Err(CliError::refused(
             "the scenario is too long: the cluster has dropped its first events or requests",

@@ -3,24 +3,24 @@
 use std::collections::BTreeMap;
 
 use fault_hooks::RequestPattern;
-use trace::facts::{Facts, Trace};
-
-use crate::scenario::operator::{Operator, QUIET_MS_DEFAULT};
-use crate::scenario::writing::time;
-use crate::scenario::yaml::Yaml;
-use crate::verdict::step_writes;
+use scenario::operator::{Operator, QUIET_MS_DEFAULT};
+use scenario::writing::time;
+use scenario::yaml::Yaml;
+use timeline::Timeline;
+use timeline::facts::Facts;
+use trace::{Trace, step_writes};
 
 /// The least time for which an operator may go on changing objects.
 const WITHIN_MS_MIN: u64 = 60_000;
 
 /// Fills in what the scenario does not say.
-pub(super) fn learn(given: &Operator, runs: &[Trace]) -> Operator {
+pub(super) fn learn(given: &Operator, runs: &[Timeline]) -> Operator {
     let mut operator = given.clone();
     operator.ignored.extend(runs.iter().flat_map(|run| heartbeats(given, &run.facts)));
-    let (mut pause_ms, mut work_ms) = (0, 0);
+    let (mut pause_ms, mut work_ms) = (0_u64, 0_u64);
     // The long rest of a later run may have the write of a timer, which is no pause in the work.
     for run in runs.iter().take(super::PLAIN_RUNS) {
-        let writing = run.facts.steps.iter().filter(|step| !step_writes::of_step(run, step).is_empty());
+        let writing = run.facts.steps.iter().filter(|step| !step_writes::of_step(&Trace::behind(run), step).is_empty());
         let causes: Vec<u64> = [run.facts.began_ms].into_iter().chain(writing.map(|step| step.at_ms)).collect();
         let mut last_ms = 0;
         for request in run.facts.requests.iter().filter(|request| operator.is_work(request)) {
@@ -40,7 +40,7 @@ pub(super) fn steps_ended_ms(facts: &Facts) -> u64 {
 }
 
 /// The longest time that the steps of a run without faults have taken.
-pub(super) fn steps_ms(runs: &[Trace]) -> u64 {
+pub(super) fn steps_ms(runs: &[Timeline]) -> u64 {
     let lengths = runs.iter().map(|run| steps_ended_ms(&run.facts).saturating_sub(run.facts.began_ms));
     lengths.max().unwrap_or(0).next_multiple_of(1_000)
 }
@@ -79,17 +79,17 @@ pub(super) fn to_field(operator: &Operator, typed: Option<&Yaml>) -> Yaml {
 
 #[cfg(test)]
 mod tests {
+    use runner::operator::example_requests as requests;
     use serde_json::json;
 
     use super::*;
-    use crate::run::operator::tests::requests;
 
     #[test]
     fn a_write_that_goes_on_to_the_end_is_ignored_and_the_others_give_the_pause() {
         let text =
             "1 patch sets/a, 2 patch sets/a, 5 patch beats/a, 9 patch sets/a, 15 patch beats/a, 25 patch beats/a";
         let facts = Facts { requests: requests(text), ended_ms: 30_000, ..Facts::default() };
-        let operator = learn(&Operator::default(), &[Trace { facts, ..Trace::default() }]);
+        let operator = learn(&Operator::default(), &[Timeline { facts, ..Timeline::default() }]);
         let expected = json!({"account": "", "quiet": "14s", "within": "60s", "ignore": ["patch beats/a"]});
         assert_eq!(to_field(&operator, None), Yaml::from(expected));
     }

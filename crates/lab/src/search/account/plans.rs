@@ -8,18 +8,19 @@ use domain::{ObjectKind, State};
 use fault_hooks::{ApiRequest, FailedResponse};
 use faults::arguments::{Account, AccountView, Repetition, Timing};
 use faults::{Injection, Target};
+use scenario::operator::Operator;
+use scenario::planned::{PlannedAction, PlannedStep};
+use scenario::yaml::Yaml;
 use serde_json::Value;
-use trace::facts::Trace;
-use trace::objects::{Renderer, fields_of};
+use timeline::Timeline;
+use timeline::fields::fields_of;
+use trace::objects::Renderer;
+use trace::{Trace, step_writes};
+use verdict::end_state::{DELETION, EndState};
 
 use super::baseline::is_compared;
 use super::requests::{Point, Requests, in_turns};
-use crate::scenario::operator::Operator;
-use crate::scenario::planned::{Action, PlannedStep};
-use crate::scenario::yaml::Yaml;
 use crate::search::kinds::Kind;
-use crate::verdict::end_state::{DELETION, EndState};
-use crate::verdict::step_writes;
 
 #[derive(Clone, Debug)]
 pub(super) struct FaultPlan {
@@ -107,7 +108,7 @@ impl Edit {
 pub(super) struct Planner<'a> {
     operator: &'a Operator,
     steps: &'a [PlannedStep],
-    runs: &'a [Trace],
+    runs: &'a [Timeline],
     /// Those of the first run, by the name of their resource.
     edits: BTreeMap<String, Vec<Edit>>,
     /// The resources that the operator or the cluster has changed, each with the steps whose edits have led to that.
@@ -115,8 +116,8 @@ pub(super) struct Planner<'a> {
 }
 
 impl<'a> Planner<'a> {
-    pub(super) fn new(operator: &'a Operator, steps: &'a [PlannedStep], runs: &'a [Trace]) -> Self {
-        let (run, renderer) = (&runs[0], Renderer::default());
+    pub(super) fn new(operator: &'a Operator, steps: &'a [PlannedStep], runs: &'a [Timeline]) -> Self {
+        let (run, renderer) = (&Trace::behind(&runs[0]), Renderer::default());
         let mut edits = BTreeMap::<String, Vec<Edit>>::new();
         for step in &run.facts.steps {
             for (kind, revisions) in step_writes::of_step(run, step) {
@@ -378,7 +379,7 @@ impl<'a> Planner<'a> {
         // Only the operator can end such a deletion.
         if first.waits_for_finalizer()
             && steps[first.step].has_verb("delete")
-            && let Action::Other(words) = &mut steps[first.step].action
+            && let PlannedAction::Other(words) = &mut steps[first.step].action
         {
             words.retain(|word| !word.starts_with("--wait"));
             words.push("--wait=false".to_owned());
@@ -488,16 +489,16 @@ fn move_timing(from: &mut PlannedStep, to: &mut PlannedStep) {
 
 #[cfg(test)]
 mod tests {
+    use runner::operator::example_requests as requests;
+    use scenario::testing::{assert_steps, steps};
+    use scenario::{Scenario, writing};
     use serde_json::json;
-    use trace::facts::Facts;
+    use timeline::facts::Facts;
 
     use super::*;
-    use crate::run::operator::tests::requests;
-    use crate::scenario::planned::tests::{assert_steps, steps};
-    use crate::scenario::writing;
 
-    fn run(requests: Vec<ApiRequest>) -> Trace {
-        Trace { facts: Facts { requests, began_ms: 1_000, ..Facts::default() }, ..Trace::default() }
+    fn run(requests: Vec<ApiRequest>) -> Timeline {
+        Timeline { facts: Facts { requests, began_ms: 1_000, ..Facts::default() }, ..Timeline::default() }
     }
 
     fn titles(planner: &Planner<'_>, kind: Kind) -> Vec<String> {
@@ -599,11 +600,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let archive = std::fs::File::open(crate::golden::path("buggy-operator.tar.gz")).unwrap();
         tar::Archive::new(flate2::read::GzDecoder::new(archive)).unpack(dir.path()).unwrap();
-        let run = trace::kept::read(dir.path()).unwrap().unwrap();
-        let scenario = crate::scenario::parse(&run.source.text, "").unwrap();
-        let steps = crate::scenario::document::Document::of(&run.source, &scenario).unwrap().steps;
+        let run = trace::read_run(dir.path()).unwrap().unwrap();
+        let scenario = Scenario::from_text(&run.source.text).unwrap();
+        let steps = scenario::document::Document::of(&run.source, &scenario).unwrap().steps;
         let operator = Operator { account: "default/store-operator".into(), ..Operator::default() };
-        let runs = [run.trace()];
+        let runs = [run];
         let planner = Planner::new(&operator, &steps, &runs);
         let plans = [Kind::Crash, Kind::Stale, Kind::Lag, Kind::Fail, Kind::Down]
             .into_iter()

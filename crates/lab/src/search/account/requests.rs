@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fault_hooks::{ApiRequest, FailedResponse, RequestPattern};
-use trace::facts::Trace;
-
-use crate::scenario::operator::Operator;
+use scenario::operator::Operator;
+use timeline::Timeline;
 
 /// A request that all plain runs have made.
 #[derive(Clone, Debug)]
@@ -45,7 +44,7 @@ const NTH_MAX: usize = 10_000;
 
 pub(super) struct Requests<'a> {
     pub(super) operator: &'a Operator,
-    pub(super) runs: &'a [Trace],
+    pub(super) runs: &'a [Timeline],
 }
 
 impl<'a> Requests<'a> {
@@ -97,7 +96,7 @@ impl<'a> Requests<'a> {
 
     /// The requests of the first run that all runs have, among those that a fault `counts`.
     fn points(&self, counts: impl Fn(&ApiRequest) -> bool) -> Vec<(&'a ApiRequest, Point)> {
-        let counted = |run: &'a Trace| -> Vec<&'a ApiRequest> {
+        let counted = |run: &'a Timeline| -> Vec<&'a ApiRequest> {
             let own = run.facts.requests.iter().filter(|one| one.account == self.operator.account);
             own.filter(|one| one.at_ms >= run.facts.began_ms && counts(one)).collect()
         };
@@ -161,13 +160,13 @@ pub(super) fn in_turns<T>(lists: Vec<Vec<T>>) -> Vec<T> {
 
 #[cfg(test)]
 mod tests {
-    use trace::facts::Facts;
+    use timeline::facts::Facts;
 
     use super::*;
-    use crate::run::operator::tests::requests;
+    use runner::operator::example_requests as requests;
 
-    fn runs(requests: Vec<ApiRequest>) -> [Trace; 1] {
-        [Trace { facts: Facts { requests, ..Facts::default() }, ..Trace::default() }]
+    fn runs(requests: Vec<ApiRequest>) -> [Timeline; 1] {
+        [Timeline { facts: Facts { requests, ..Facts::default() }, ..Timeline::default() }]
     }
 
     #[test]

@@ -2,12 +2,12 @@
 
 use console::error::CliError;
 use console::print;
+use verdict::{Case, Status};
 
 use super::alarm::Attempt;
 use super::flags::FailureName;
 use super::plans::FaultPlan;
 use super::{Finding, OperatorSearch, Task, summary};
-use crate::verdict::{Case, Status};
 
 impl OperatorSearch<'_, '_> {
     /// Counts the result of a plan, and returns how it counts.

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use console::error::CliError;
 use console::print::Table;
+use verdict::{Cases, Status};
 
 use crate::search::kinds::Kind;
 use crate::search::tally::{doubt, refusal};
-use crate::verdict::{Cases, Status};
 
 #[derive(Debug, Default)]
 pub(super) struct Tally {
@@ -58,9 +58,10 @@ impl Tally {
 
 #[cfg(test)]
 mod tests {
+    use verdict::Case;
+    use verdict::testing::{MET, judged};
+
     use super::*;
-    use crate::verdict::Case;
-    use crate::verdict::tests::{MET, judged};
 
     #[test]
     fn passed_plans_outvote_neither_an_alarm_nor_an_undecided_kind() {

@@ -3,7 +3,7 @@
 //! When a failure is confirmed by a power loss of the node, the program may exit twice. It may answer with wrong data for 5 s,
 //! or for the load's `settle`.
 
-mod verdict;
+mod demands;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
@@ -20,20 +20,21 @@ use console::{duration, print};
 use disk_fs::{RECORDING_BYTES_MAX, Recorded};
 use disk_model::{Change, CrashState, CrashStates, Step};
 use local_cluster::shell_word;
+use runner::Stage;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use timeline::kept;
+use timeline::source::Source;
 use tokio::task::block_in_place;
-use trace::kept;
-use trace::source::Source;
+use verdict::Case;
 
-use self::verdict::{Demand, Failure};
+use self::demands::{Demand, Failure};
 use super::Search;
 use super::draft::Draft;
 use super::results::Results;
 use super::runner::Plan;
-use crate::run::lone_server::{Access, Additions, LoneServer, Restart, copy_state};
-use crate::run::stage::{self, Stage};
-use crate::verdict::Case;
+use crate::local::lone_server::{Access, Additions, LoneServer, Restart, copy_state};
+use crate::local::stage;
 
 /// The name of the results, and the scope of their accepted failures.
 pub(crate) const NAME: &str = "crash-states";
@@ -252,7 +253,7 @@ impl Trials<'_, '_, '_> {
     /// Refuses a recording that can prove nothing. Returns the first time at which a write is demanded.
     async fn check_recording(&mut self, Recorded { recording, is_full }: &Recorded) -> Result<u64, CliError> {
         let limit = format!("the recording has reached its limit of {} MiB", RECORDING_BYTES_MAX >> 20);
-        let Some(first_ms) = verdict::first_demand_ms(&self.additions).filter(|at_ms| *at_ms <= recording.ended_ms)
+        let Some(first_ms) = demands::first_demand_ms(&self.additions).filter(|at_ms| *at_ms <= recording.ended_ms)
         else {
             let reason = if *is_full {
                 format!("{limit} before the first write")
@@ -307,7 +308,7 @@ impl Trials<'_, '_, '_> {
 
     /// Saves a state that has failed, and returns the lines that explain it.
     fn save(&self, state: &CrashState<'_>, demand: Demand, failure: &Failure) -> anyhow::Result<Vec<String>> {
-        let explanation = verdict::explain(failure, &state.explain(), state.is_posix_only, &self.additions);
+        let explanation = demands::explain(failure, &state.explain(), state.is_posix_only, &self.additions);
         let saved = Saved { explanation, demand, access: self.server.access() };
         let write = || {
             let dir = kept::create_dir(self.args.out.out.as_deref(), &format!("{}-state", self.scenario.name()))?;

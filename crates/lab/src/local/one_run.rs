@@ -1,0 +1,234 @@
+//! One run of a scenario on a local cluster: it is carried out, recorded, judged and kept, however far it gets.
+
+use std::path::PathBuf;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use client::ClusterAddress;
+use console::error::CliError;
+use console::print;
+use local_cluster::Layout;
+use report::Outcome;
+use report::junit::Suite;
+use runner::{Course, Prepared, RunOptions, Stage, container_logs, now_ms};
+use scenario::Scenario;
+use scenario::confinement::{Confinement, check_pods};
+use scenario::expectation::Expectation;
+use scenario::manifests::Applied;
+use scenario::own_options::OwnOptions;
+use timeline::Timeline;
+use timeline::facts::Facts;
+use timeline::log::Checks;
+use tokio::task::block_in_place;
+use trace::checks::check_logs;
+use verdict::Conclusion;
+
+use super::cluster::LocalCluster;
+use super::kept_volumes::{self, KeepVolumes};
+use super::operator_command::OperatorCommand;
+use super::own_cluster::OwnCluster;
+use super::preparation::Preparation;
+use super::recording::{self, WholeLogs};
+use super::rounds::Results;
+
+/// Ends when a signal asks this process to end. It must not be polled after that.
+pub(super) type Interrupt<'a> = Pin<&'a mut dyn Future<Output = u8>>;
+
+pub(super) struct Experiment<'a> {
+    pub(super) options: RunOptions,
+    pub(super) dir: PathBuf,
+    pub(super) own: Option<&'a OwnCluster>,
+    pub(super) applied: &'a Applied,
+}
+
+/// A run that is kept.
+pub(super) struct Ended {
+    /// Why it has not passed.
+    pub(super) error: Option<CliError>,
+    pub(super) conclusion: Conclusion,
+    /// Whether it could not be carried out, so that further runs are pointless.
+    pub(super) is_aborted: bool,
+    pub(super) suite: Suite,
+}
+
+/// A run whose setup has begun.
+pub(super) struct Started {
+    pub(super) cluster: Arc<LocalCluster>,
+    pub(super) prepared: Prepared,
+    command: Option<OperatorCommand>,
+}
+
+impl Started {
+    pub(super) async fn finish(self, facts: &mut Facts) -> Result<(), CliError> {
+        self.prepared.finish(facts).await?;
+        if let Some(command) = self.command {
+            command.finish(facts).await?;
+        }
+        Ok(())
+    }
+}
+
+pub(super) async fn unless_interrupted<T>(
+    interrupt: &mut Interrupt<'_>,
+    work: impl Future<Output = Result<T, CliError>>,
+) -> Result<T, CliError> {
+    tokio::select! {
+        biased;
+        _ = interrupt => Err(CliError::refused("interrupted; the faults of the scenario are ended")),
+        outcome = Box::pin(work) => outcome,
+    }
+}
+
+impl Experiment<'_> {
+    /// An error means that the scenario is refused, and nothing was changed.
+    pub(super) async fn run(
+        &self,
+        plan: &Scenario,
+        results: &Results,
+        interrupt: &mut Interrupt<'_>,
+    ) -> Result<Ended, CliError> {
+        let mut course = Course::new();
+        let Some(mut started) = Box::pin(self.prepare(plan, &mut course, interrupt)).await? else {
+            return self.conclude(course, results, None).await;
+        };
+        if course.abort.is_none() {
+            course.abort = Box::pin(self.execute(&mut started, &mut course, interrupt)).await.err();
+        }
+        let cluster = Arc::clone(&started.cluster);
+        started.finish(&mut course.facts).await?;
+        if course.abort.is_some() {
+            container_logs::print_ends(&course.facts.container_logs);
+        }
+        self.conclude(course, results, Some(&cluster)).await
+    }
+
+    /// Starts the cluster, runs the setup, and resolves the picks. A failure is noted in `course`, and gives `None` if it came before
+    /// the setup. An error means that the scenario is refused.
+    pub(super) async fn prepare(
+        &self,
+        plan: &Scenario,
+        course: &mut Course,
+        interrupt: &mut Interrupt<'_>,
+    ) -> Result<Option<Started>, CliError> {
+        // From here on, signals are caught. A cluster is not left half started, so they are noticed afterwards.
+        unless_interrupted(interrupt, async { Ok(()) }).await?;
+        if let Some(own) = self.own
+            && let Err(error) = own.start(plan, self.confinement()).await
+        {
+            course.abort = Some(if self.options.has_episodes { error } else { OwnOptions::in_fields(error) });
+            return Ok(None);
+        }
+        let address = ClusterAddress::Directory(self.dir.clone());
+        address.servers().map_err(|error| match error {
+            client::Error::NoCluster(_) if plan.own_cluster.is_some() => CliError::refused(error.to_string())
+                .hint("without --cluster and HOLDFAST_CLUSTER, the scenario gets its own cluster"),
+            client::Error::NoCluster(_) => CliError::refused(error.to_string())
+                .hint("holdfast up starts one; with `cluster: {servers: 3, nodes: 3}`, a scenario gets its own"),
+            error => error.into(),
+        })?;
+        let mut cluster = LocalCluster::open(&self.dir, self.options.source.dir(), self.options.archive.clone())?;
+        let preparation = Preparation { experiment: self, plan, cluster: &cluster };
+        cluster.earlier_faults = match unless_interrupted(interrupt, async { Ok(preparation.check().await) }).await {
+            Ok(checked) => checked?,
+            Err(interrupted) => {
+                course.abort = Some(interrupted);
+                return Ok(None);
+            }
+        };
+        let cluster = Arc::new(cluster);
+        let prepared = Prepared::new(cluster.clone(), plan, self.options.clone());
+        let preparation = Preparation { experiment: self, plan, cluster: &cluster };
+        let mut command = None;
+        course.abort =
+            unless_interrupted(interrupt, preparation.run(&prepared, &mut course.picked, &mut command)).await.err();
+        course.facts.setup = prepared.take_setup();
+        Ok(Some(Started { cluster, prepared, command }))
+    }
+
+    fn confinement(&self) -> Option<&Confinement> {
+        self.options.archive.as_ref()?.confinement.as_ref()
+    }
+
+    /// Runs the load and the steps, ends the faults, and reads the data for the last time.
+    async fn execute(
+        &self,
+        started: &mut Started,
+        course: &mut Course,
+        interrupt: &mut Interrupt<'_>,
+    ) -> Result<(), CliError> {
+        let mut stage = Stage::open(&mut started.prepared, course)?;
+        let mut outcome = unless_interrupted(interrupt, stage.run(course)).await;
+        if outcome.is_err() {
+            outcome = stage.end_faults().await.and(outcome);
+            course.facts.loads_ended_ms.get_or_insert_with(now_ms);
+            stage.abort_loads().await;
+        }
+        let load_failure = stage.close(&mut course.facts).await.err();
+        let load_objects = std::mem::take(&mut *started.cluster.load_objects.lock().await);
+        if self.own.is_none()
+            && let Err(error) = load_objects.clean_up(&started.cluster.client).await
+        {
+            print::note(format!("warning: removing the load: {error}"));
+        }
+        course.failure = outcome?.err().or(load_failure);
+        Ok(())
+    }
+
+    /// Adds the files of the cluster to a course. Without them, the run is aborted, and has no logs.
+    pub(super) fn record(&self, course: &mut Course) -> (Timeline, Option<WholeLogs>) {
+        let mut logs = None;
+        let timeline = course.record(&self.options, |timeline, course| {
+            let whole = logs.insert(block_in_place(|| recording::complete(&self.dir, timeline, course))?);
+            if self.confinement().is_some()
+                && let Err(error) = check_pods(&whole.timeline)
+            {
+                course.abort = Some(error);
+            }
+            Ok(())
+        });
+        (timeline, logs)
+    }
+
+    /// Judges a run, and keeps it. It has no `cluster` if it has not got past the checks of that.
+    async fn conclude(
+        &self,
+        mut course: Course,
+        results: &Results,
+        cluster: Option<&LocalCluster>,
+    ) -> Result<Ended, CliError> {
+        let source = &self.options.source;
+        let scenario =
+            Scenario::parse(source, &course.picked).map_err(|error| CliError::in_file(&source.path, error))?;
+        let (mut run, logs) = self.record(&mut course);
+        let excused = Expectation::excused(&scenario.expectations);
+        let checked = match logs {
+            Some(WholeLogs { servers, began, .. }) => block_in_place(|| check_logs(&servers, &excused, began)),
+            None => Ok(Checks::default()),
+        };
+        run.violation = checked.as_ref().err().map(ToString::to_string);
+        let flag = if self.own.is_some() { String::new() } else { cli::local::cluster_flag(&self.dir, "--cluster") };
+        let mut outcome = Outcome::of(&run, &scenario, &checked, &flag).with_config(&run, results.config);
+        if let Some(archive) = &self.options.archive {
+            outcome.again = archive.again(self.options.seed) + &flag;
+        }
+        outcome.print_findings();
+        let logs = Layout::open(&self.dir).ok().map(|layout| layout.logs());
+        let kept = report::keep(&run, &outcome, results.out.out.as_deref(), logs.as_deref());
+        let is_aborted = course.abort.is_some();
+        let error =
+            course.abort.or_else(|| Some(self.options.in_file(course.failure.or_else(|| outcome.judgement.error())?)));
+        let keeps_volumes = match results.keep_volumes.unwrap_or(KeepVolumes::Failed) {
+            KeepVolumes::Failed => error.is_some(),
+            KeepVolumes::Always => true,
+            KeepVolumes::Never => false,
+        };
+        if let (Some(kept), Some(cluster), true) = (&kept, cluster, keeps_volumes && self.own.is_some())
+            && let Err(error) = kept_volumes::keep(&self.dir, cluster, kept).await
+        {
+            print::note(format!("warning: the volumes could not be kept: {error:#}"));
+        }
+        outcome.print_checkers(&checked);
+        let conclusion = outcome.judgement.conclusion();
+        Ok(Ended { error, conclusion, is_aborted, suite: Suite::from_run(&outcome, kept.as_deref()) })
+    }
+}

@@ -1,0 +1,85 @@
+//! Steps that run `kubectl` or `helm` on the cluster of the scenario.
+
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::Stdio;
+
+use anyhow::Context as _;
+use console::print;
+use scenario::confinement::{Confinement, reads_chart};
+use tokio::io::{AsyncRead, AsyncReadExt as _};
+use tokio::process::Command;
+
+use super::helm_values;
+use super::process_group::ProcessGroup;
+
+/// The variables that Helm keeps in a confined run, in upper or lower case. kubectl could put them into a ConfigMap.
+const FOR_DOWNLOADS: [&str; 5] = ["HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "SSL_CERT_FILE", "SSL_CERT_DIR"];
+
+/// Runs a command line in `dir`, and returns its exit code.
+pub(crate) async fn run(
+    words: &[String],
+    dir: &Path,
+    kubeconfig: &Path,
+    confinement: Option<&Confinement>,
+) -> anyhow::Result<u8> {
+    let mut command = match confinement {
+        Some(confinement) => confined(&words[0], &confinement.home)?,
+        None => Command::new(&words[0]),
+    };
+    let mut private = None;
+    if words[0] == "helm" {
+        let made =
+            tempfile::Builder::new().prefix("holdfast-values-").permissions(Permissions::from_mode(0o700)).tempdir();
+        let dir = private.insert(made.context("creating a directory for Helm's values")?);
+        command.args(helm_values::without_texts(&words[1..], dir.path())?);
+    } else {
+        command.args(&words[1..]);
+    }
+    // The schema of a chart can refer to any file or URL.
+    if confinement.is_some() && reads_chart(words) {
+        command.arg("--skip-schema-validation");
+    }
+    command.current_dir(dir);
+    set_kubeconfig(&mut command, kubeconfig)?;
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let group = ProcessGroup::new().context("starting /bin/sh")?;
+    let mut child = group.spawn(&mut command).with_context(|| format!("starting {}", words[0]))?;
+    let (output, errors) = (pass_on(child.stdout.take(), print::data), pass_on(child.stderr.take(), print::error_data));
+    let (status, (), ()) = tokio::try_join!(child.wait(), output, errors)?;
+    status.code().and_then(|code| u8::try_from(code).ok()).with_context(|| format!("the command ended with {status}"))
+}
+
+/// A tool that finds no settings, logins, plugins or credential helpers of the user.
+fn confined(tool: &str, home: &Path) -> anyhow::Result<Command> {
+    let program = super::needs::find_in_path(tool).with_context(|| format!("{tool} is not in PATH"))?;
+    let mut command = Command::new(std::path::absolute(program)?);
+    command.env_clear().env("HOME", home).env("TMPDIR", home).env("PATH", "/dev/null");
+    if tool == "helm" {
+        command.envs(
+            std::env::vars_os().filter(|(name, _)| FOR_DOWNLOADS.iter().any(|kept| name.eq_ignore_ascii_case(kept))),
+        );
+    }
+    Ok(command)
+}
+
+pub(super) fn set_kubeconfig(command: &mut Command, kubeconfig: &Path) -> std::io::Result<()> {
+    command.env("KUBECONFIG", std::path::absolute(kubeconfig)?);
+    // These would lead Helm to another cluster.
+    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("HELM_KUBE")) {
+        command.env_remove(name);
+    }
+    Ok(())
+}
+
+async fn pass_on(mut pipe: Option<impl AsyncRead + Unpin>, write: fn(&[u8])) -> std::io::Result<()> {
+    let mut bytes = Vec::new();
+    while let Some(pipe) = &mut pipe
+        && pipe.read_buf(&mut bytes).await? != 0
+    {
+        write(&bytes);
+        bytes.clear();
+    }
+    Ok(())
+}

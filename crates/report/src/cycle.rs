@@ -1,0 +1,34 @@
+//! Draws a cycle of transactions: a column of boxes with an arrow from each to the next, and one from the last back to the first.
+//! The name of each links to its mark in the time line, and that mark links back.
+
+use consistency::CycleStep;
+
+use super::html::escape;
+use super::proof::period;
+
+/// The part that the ids of a transaction's box and of its mark share. Names of loads need no escapes.
+pub(crate) fn id(load: &str, step: &CycleStep) -> String {
+    format!("{load}-{}", step.line)
+}
+
+pub(crate) fn draw(load: &str, cycle: &[CycleStep]) -> String {
+    if cycle.is_empty() {
+        return String::new();
+    }
+    let step = |step: &CycleStep| {
+        let id = id(load, step);
+        let [name, client, sentence] = [&step.name, &step.client, &step.sentence].map(|text| escape(text));
+        let times = period(step.began_ns, step.ended_ns);
+        let operations: String = step.operations.iter().map(|one| format!("<code>{}</code> ", escape(one))).collect();
+        format!(
+            "<div class=transaction id='box-{id}'><a href='#mark-{id}'><b>{name}</b></a> <span class=aside>{client}, \
+             {times}</span><div>{operations}</div></div><div class=dependency><b>{}</b> {sentence}</div>",
+            step.dependency
+        )
+    };
+    let steps: String = cycle.iter().map(step).collect();
+    format!(
+        "<div class=cycle>{steps}</div><p class=aside>Each arrow says that a transaction must come before another one. The \
+         arrows form a cycle, so no order explains them.</p>"
+    )
+}

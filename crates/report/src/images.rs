@@ -1,0 +1,27 @@
+//! What ran for each image of a run. A verdict on a program of the machine says little about the image.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+use timeline::Timeline;
+use timeline::log::Narrative;
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ImageUse {
+    pub(crate) image: String,
+    /// The id of the image, or the description of the program in its place.
+    pub(crate) runs: String,
+    on_machine: bool,
+}
+
+pub(crate) fn of(timeline: &Timeline, narrative: &Narrative) -> Vec<ImageUse> {
+    let mut uses = BTreeSet::new();
+    for (_, pod) in timeline.pod_versions() {
+        for (container, runs) in pod.started_containers() {
+            let on_machine = narrative.stand_ins.contains(runs);
+            uses.insert(ImageUse { image: container.image.clone(), runs: runs.to_owned(), on_machine });
+        }
+    }
+    uses.into_iter().collect()
+}

@@ -1,0 +1,202 @@
+//! The only way in which a run acts on a cluster, and looks at it.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+
+use anyhow::Context as _;
+use api::manifest::Object;
+use api::v1;
+use async_trait::async_trait;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use client::Resource;
+use console::error::CliError;
+use fault_hooks::ApiRequest;
+use faults::{ClusterView, Fault, Injection, Selector};
+use futures_util::future::{BoxFuture, LocalBoxFuture};
+use scenario::Load;
+use scenario::action::Action;
+use scenario::database::SecretKey;
+use scenario::entrance::ApplicationPod;
+use scenario::pods::Pods;
+use scenario::words::Words;
+use serde_json::Value;
+use timeline::facts::{CommandExit, StepDone};
+use timeline::pod::GRACE_S_DEFAULT;
+use timeline::{Snapshot, Timeline};
+
+use crate::Course;
+use crate::containers::Container;
+
+/// A cluster that runs pods, and takes faults.
+///
+/// The methods with a default are optional. A cluster that cannot do what a step asks for returns an error with the reason.
+#[async_trait]
+pub trait Cluster: Any + Debug + Send + Sync {
+    /// Executes an action that injects no fault, and prints its output. Returns 0, or the exit code of the process that it ran.
+    fn execute<'a>(&'a self, action: &'a Action) -> LocalBoxFuture<'a, Result<u8, CliError>>;
+
+    /// Executes a `wait` or a `rollout status`.
+    fn wait<'a>(&'a self, condition: &'a Action) -> LocalBoxFuture<'a, Result<(), CliError>>;
+
+    /// Begins or ends faults, and prints what it has done. Returns each selector with its result.
+    async fn inject(&self, request: FaultRequest<'_>) -> Result<Vec<String>, CliError>;
+
+    async fn heal(&self, fault: &Fault) -> Result<(), CliError>;
+
+    /// The faults of this run that have not ended.
+    async fn active_faults(&self) -> Result<Vec<Fault>, CliError>;
+
+    /// All faults so far, with their true times.
+    fn recorded_faults(&self) -> anyhow::Result<Vec<Fault>>;
+
+    /// What is needed to resolve these selectors now.
+    async fn view(&self, selectors: &[Selector], seed: u64) -> Result<ClusterView, CliError>;
+
+    /// Asks the API server for objects. An empty namespace means all. It fails while a fault keeps the API server away.
+    async fn list(&self, resource: Resource, namespace: &str, labels: &str) -> Result<Vec<Object>, CliError>;
+
+    async fn secret(&self, namespace: &str, name: &str) -> anyhow::Result<v1::Secret>;
+
+    /// The objects as they were last known. No fault is in its way.
+    fn objects(&self) -> Result<Snapshot, CliError>;
+
+    /// Each run of a container so far, in the order in which they were found. No fault is in its way.
+    fn containers(&self) -> anyhow::Result<Vec<Container>>;
+
+    /// Whether each pod has a network of its own.
+    fn has_pod_networks(&self) -> bool;
+
+    /// Creates the pods in which the clients of a load run, unless they exist.
+    fn create_client_pods<'a>(&'a self, pods: ClientPods<'a>) -> LocalBoxFuture<'a, Result<(), CliError>>;
+
+    /// The clients of a load without a model, which write to the API server or run a program.
+    fn plain_clients<'a>(
+        &'a self,
+        load: &'a Load,
+        seed: u64,
+    ) -> LocalBoxFuture<'a, Result<Vec<Box<dyn PlainClient>>, CliError>>;
+
+    /// The kind of a custom object as `KIND.GROUP`, and the JSON pointer to its replicas if it can be scaled.
+    fn custom_kind<'a>(&'a self, object: &'a Value) -> LocalBoxFuture<'a, Result<(String, Option<String>), CliError>>;
+
+    /// Completes a timeline with its log, its faults and its processes, from `course.since_ms` on.
+    fn record(&self, timeline: &mut Timeline, course: &Course) -> Result<(), CliError>;
+
+    /// Notes that the first step of a run or of an episode is due now.
+    fn note_first_step(&self, _at_ms: u64) {}
+
+    /// Whether a node without power leaves its connections open, as a real machine does.
+    fn is_silent_without_power(&self) -> bool {
+        true
+    }
+
+    /// The requests of all service accounts to the API server so far.
+    fn requests(&self) -> Result<Vec<ApiRequest>, CliError> {
+        Ok(Vec::new())
+    }
+
+    /// The exits of an operator that runs as a command with this account.
+    fn command_exits(&self, _account: &str) -> anyhow::Result<Vec<CommandExit>> {
+        Ok(Vec::new())
+    }
+
+    /// Waits while images are being pulled.
+    async fn wait_for_pulls(&self) -> Result<(), CliError> {
+        Ok(())
+    }
+
+    /// Runs a wait for pods. It fails early if one of them lacks an image that will not come.
+    fn unless_images_lack<'a>(
+        &'a self,
+        wait: BoxFuture<'a, Result<(), CliError>>,
+    ) -> BoxFuture<'a, Result<(), CliError>> {
+        wait
+    }
+
+    /// Prints the reasons for the state of the objects that a failed action names. Returns them as the end of an error.
+    fn explain<'a>(&'a self, _action: &'a Action) -> LocalBoxFuture<'a, String> {
+        Box::pin(async { String::new() })
+    }
+}
+
+/// One execution of a `fault` command.
+#[derive(Clone, Copy, Debug)]
+pub struct FaultRequest<'a> {
+    pub injection: &'a Injection,
+    pub namespace: &'a str,
+    /// The name under which its faults are recorded.
+    pub by: &'a str,
+    /// Decides selectors such as `any pod`.
+    pub seed: u64,
+    /// The step that `fault stale --at` names.
+    pub stale_at: Option<&'a StepDone>,
+}
+
+/// A client of a load without a model.
+#[async_trait]
+pub trait PlainClient: Send {
+    /// Makes the change with this number. Returns whether it was acknowledged, and the ID of its request if it has one.
+    async fn change(&mut self, number: u64) -> Result<(bool, String), CliError>;
+}
+
+/// The pods of a load that names an image or an entrance.
+#[derive(Clone, Copy, Debug)]
+pub struct ClientPods<'a> {
+    pub load: &'a str,
+    pub namespace: &'a str,
+    /// `None` if no command runs in them.
+    pub image: Option<&'a str>,
+    /// The command of the image that keeps it running, if not a shell's.
+    pub idle: Option<&'a Words>,
+    /// With it, there is only one, on the node for clients.
+    pub application: Option<&'a ApplicationPod>,
+}
+
+/// One of the pods that [`Pods`] describes.
+#[derive(Clone, Debug)]
+pub struct Member {
+    pub container: String,
+    /// Empty until it has one.
+    pub address: String,
+    pub image: String,
+    pub is_deleted: bool,
+    pub grace_ms: u64,
+}
+
+impl dyn Cluster {
+    /// The pods with some labels, each by its `NAMESPACE/NAME`.
+    pub async fn members(&self, pods: &Pods) -> Result<BTreeMap<String, Member>, CliError> {
+        let found = self.list(Resource::Pod, &pods.namespace, &pods.selector).await?;
+        let member = |object: &Object| {
+            let Object::Pod(pod) = object else { return None };
+            let mut containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+            let container = containers.find(|one| pods.container.as_ref().is_none_or(|wanted| *wanted == one.name))?;
+            let member = Member {
+                container: container.name.clone(),
+                address: pod.status.as_ref().map(|status| status.pod_ip.clone()).unwrap_or_default(),
+                image: container.image.clone(),
+                is_deleted: pod.metadata.as_ref().is_some_and(|meta| !meta.deletion_timestamp.is_empty()),
+                grace_ms: grace_ms(pod),
+            };
+            Some((format!("{}/{}", pods.namespace, object.name()), member))
+        };
+        Ok(found.iter().filter_map(member).collect())
+    }
+
+    pub(crate) async fn secret_value(
+        &self,
+        namespace: &str,
+        SecretKey { secret, key }: &SecretKey,
+    ) -> anyhow::Result<String> {
+        let found = self.secret(namespace, secret).await?;
+        let encoded = found.data.get(key).with_context(|| format!("the Secret {secret} has no key {key:?}"))?;
+        String::from_utf8(BASE64_STANDARD.decode(encoded)?).context("it is not text")
+    }
+}
+
+pub(crate) fn grace_ms(pod: &v1::Pod) -> u64 {
+    let seconds = pod.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds);
+    seconds.map_or(GRACE_S_DEFAULT, i64::unsigned_abs).saturating_mul(1_000)
+}

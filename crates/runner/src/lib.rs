@@ -1,0 +1,36 @@
+//! Executes the steps and the loads of a scenario on a [`Cluster`], which is its only way to act.
+//!
+//! [`Prepared`] has the parts of a run that exist during its setup. A [`Stage`] adds the loads, and then executes either all steps of
+//! the scenario, or many short episodes. Each becomes a timeline.
+
+mod cluster;
+pub mod container_logs;
+pub mod containers;
+mod ending;
+mod events;
+pub mod installation;
+pub mod installed;
+mod load;
+mod log_news;
+pub mod log_text;
+pub mod model_load;
+pub mod objects;
+pub mod observations;
+pub mod operator;
+mod picking;
+mod prepared;
+mod recovery;
+mod roles;
+mod rollouts;
+pub mod settling;
+mod stage;
+mod steps;
+
+pub use self::cluster::{ClientPods, Cluster, FaultRequest, Member, PlainClient};
+pub use self::prepared::{Course, Prepared, RunOptions};
+pub use self::stage::Stage;
+
+/// Milliseconds since 1970, on the monotonic clock of tokio. Tests pause it.
+pub fn now_ms() -> u64 {
+    fault_hooks::true_ms_at(tokio::time::Instant::now().into_std())
+}

@@ -1,0 +1,36 @@
+//! The part of a log that a run keeps.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// So many of the first bytes are kept, and so many of the last. The cause of a failed start is often among the first.
+const FIRST_BYTES_MAX: usize = 128 << 10;
+const LAST_BYTES_MAX: usize = 1 << 20;
+
+#[derive(Debug, Default)]
+pub struct LogText {
+    first: Vec<u8>,
+    last: VecDeque<u8>,
+    is_cut: bool,
+}
+
+impl LogText {
+    /// Adds whole lines.
+    pub fn extend(&mut self, bytes: impl IntoIterator<Item = u8>) {
+        self.last.extend(bytes);
+        // Lines stay whole, because a part of a secret could not be recognised.
+        while self.last.len() > LAST_BYTES_MAX {
+            let length = self.last.iter().position(|byte| *byte == b'\n').map_or(self.last.len(), |end| end + 1);
+            self.is_cut |= self.first.len() + length > FIRST_BYTES_MAX;
+            let line = self.last.drain(..length);
+            if !self.is_cut {
+                self.first.extend(line);
+            }
+        }
+    }
+
+    pub fn finish(self) -> Arc<[u8]> {
+        let note = if self.is_cut { "(lines are missing here)\n" } else { "" };
+        self.first.into_iter().chain(note.bytes()).chain(self.last).collect()
+    }
+}

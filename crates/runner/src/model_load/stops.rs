@@ -1,0 +1,40 @@
+//! Closes the connections of clients to a pod that is slow to stop. PostgreSQL's smart shutdown waits for them.
+//!
+//! The clients keep their connections while a fault lasts, because an old connection shows a split brain.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::Member;
+use crate::containers::Container;
+
+/// The connections are closed each time that a stop has lasted so much longer.
+const CLOSE_AFTER_MS: u64 = 30_000;
+
+/// By the ID of each container that has clients.
+#[derive(Debug, Default)]
+pub(super) struct Stops(BTreeMap<String, Stop>);
+
+#[derive(Debug, Default)]
+struct Stop {
+    since_ms: Option<u64>,
+    closings: Arc<AtomicU64>,
+}
+
+impl Stops {
+    /// How often the clients in a container have been told to close their connections.
+    pub(super) fn closings(&mut self, container: &Container) -> Arc<AtomicU64> {
+        Arc::clone(&self.0.entry(container.id.clone()).or_default().closings)
+    }
+
+    /// Returns whether the clients in the container are told to close their connections now.
+    pub(super) fn look(&mut self, container: &Container, pod: &Member, now_ms: u64) -> anyhow::Result<bool> {
+        if pod.grace_ms <= CLOSE_AFTER_MS || !pod.is_deleted && !container.runtime.is_restarting()? {
+            return Ok(false);
+        }
+        let Stop { since_ms, closings } = self.0.entry(container.id.clone()).or_default();
+        let due = now_ms.saturating_sub(*since_ms.get_or_insert(now_ms)) / CLOSE_AFTER_MS;
+        Ok(closings.fetch_max(due, Ordering::Relaxed) < due)
+    }
+}

@@ -1,0 +1,57 @@
+//! The writes of a load while it runs. They show how a program reacts to a fault.
+
+use consistency::Function;
+
+use super::recorder::{Answer, Response};
+use crate::now_ms;
+
+#[derive(Clone, Debug)]
+pub struct Write {
+    pub began_ms: u64,
+    /// `NAMESPACE/NAME` of the pod of its client.
+    pub pod: String,
+    /// `NAMESPACE/NAME` of the pod that has answered, if the client names it.
+    pub server: Option<String>,
+    pub outcome: WriteOutcome,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WriteOutcome {
+    Pending,
+    Acknowledged,
+    /// The response names a role, or a compare-and-set or a transaction has failed. A healthy server does that, too.
+    Refused,
+    Troubled,
+}
+
+impl WriteOutcome {
+    pub(super) fn from_response(function: Function, response: &Response) -> Self {
+        match response.answer {
+            Answer::Done(_) => Self::Acknowledged,
+            _ if response.role.is_some() => Self::Refused,
+            Answer::Failed(_) if matches!(function, Function::Cas | Function::Txn) => Self::Refused,
+            Answer::Failed(_) | Answer::Unknown(_) | Answer::Silent(_) => Self::Troubled,
+        }
+    }
+}
+
+/// In the order of their beginnings. The limit on the operations of a load bounds them.
+#[derive(Debug, Default)]
+pub(super) struct Writes(Vec<Write>);
+
+impl Writes {
+    /// Returns the index for [`Self::end`].
+    pub(super) fn begin(&mut self, pod: &str) -> usize {
+        self.0.push(Write { began_ms: now_ms(), pod: pod.to_owned(), server: None, outcome: WriteOutcome::Pending });
+        self.0.len() - 1
+    }
+
+    pub(super) fn end(&mut self, index: usize, server: Option<String>, outcome: WriteOutcome) {
+        self.0[index].server = server;
+        self.0[index].outcome = outcome;
+    }
+
+    pub(super) fn since(&self, at_ms: u64) -> Vec<Write> {
+        self.0[self.0.partition_point(|write| write.began_ms < at_ms)..].to_vec()
+    }
+}

@@ -1,0 +1,157 @@
+//! Asks again and again which pods fit the picks of a scenario, so that the report can show how a role has moved.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use console::print;
+use scenario::Scenario;
+use scenario::pod_pick::PodPick;
+use timeline::facts::Role;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use crate::observations::Observations;
+use crate::picking::{self, Listed};
+use crate::{Cluster, now_ms};
+
+/// The pause between two questions about one pod. A slow command gets a pause as long as it took, up to the second value.
+const PAUSE: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(3);
+/// While steps may wait for events, the pause after a quick command is only so many times as long as it took.
+const EAGER_PAUSE_FACTOR: u32 = 10;
+/// How often new pods and finished questions are looked for.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// How long the servers may take to list the pods while there may be faults.
+const LIST_WITHIN: Duration = Duration::from_secs(1);
+/// Further periods are not recorded.
+const ROLES_MAX: usize = 10_000;
+
+/// Asks until it is finished or dropped.
+#[derive(Debug)]
+pub(crate) struct RoleWatcher {
+    tasks: JoinSet<()>,
+    /// It closes when each pod has been asked once.
+    first_round: mpsc::Receiver<()>,
+    record: Arc<Mutex<Record>>,
+}
+
+/// Joins answers into periods.
+#[derive(Debug, Default)]
+pub(crate) struct Record {
+    pub(crate) roles: Vec<Role>,
+    /// The index of the period of each pick and pod whose last answer was yes.
+    open: BTreeMap<(String, String), usize>,
+}
+
+impl RoleWatcher {
+    /// The holders of the roles are noted in `observations`.
+    pub(crate) fn start(
+        scenario: &Scenario,
+        cluster: &Arc<dyn Cluster>,
+        observations: Option<&Arc<Observations>>,
+    ) -> Self {
+        let (asking, first_round) = mpsc::channel(1);
+        let mut watcher = Self { tasks: JoinSet::new(), first_round, record: Arc::default() };
+        for (name, pick) in scenario.picks.roles() {
+            let record = Arc::clone(&watcher.record);
+            watcher.tasks.spawn(watch(
+                name.clone(),
+                Arc::new(pick.clone()),
+                Arc::clone(cluster),
+                record,
+                observations.cloned(),
+                Some(asking.clone()),
+            ));
+        }
+        watcher
+    }
+
+    /// Waits until each pod has been asked once, so that the first holder of a role is not taken for a new one.
+    pub(crate) async fn wait_for_answers(&mut self) {
+        self.first_round.recv().await;
+    }
+
+    /// The periods that may have lasted until this time or longer.
+    pub(crate) fn since(&self, at_ms: u64) -> Vec<Role> {
+        let record = self.record.lock().unwrap_or_else(PoisonError::into_inner);
+        record.roles.iter().filter(|role| role.until_ms + PAUSE_MAX.as_millis() as u64 >= at_ms).cloned().collect()
+    }
+
+    pub(crate) async fn finish(&mut self) -> Vec<Role> {
+        self.tasks.shutdown().await;
+        std::mem::take(&mut self.record.lock().unwrap_or_else(PoisonError::into_inner).roles)
+    }
+}
+
+/// Each pod is asked by itself, because a paused one does not answer.
+async fn watch(
+    name: String,
+    pick: Arc<PodPick>,
+    cluster: Arc<dyn Cluster>,
+    record: Arc<Mutex<Record>>,
+    observations: Option<Arc<Observations>>,
+    mut first_round: Option<mpsc::Sender<()>>,
+) {
+    let mut listed = Listed::default();
+    let mut questions = JoinSet::new();
+    let mut asked = BTreeSet::new();
+    loop {
+        // While a fault keeps the servers away, the last list counts.
+        if let Ok(Ok(newer)) = tokio::time::timeout(LIST_WITHIN, picking::list(&pick, &*cluster)).await {
+            listed = newer;
+        }
+        let candidates = match picking::candidates(&pick, &listed, &*cluster) {
+            Ok(candidates) => candidates,
+            Err(error) => return print::note(format!("warning: the report shows {name} only up to here: {error:#}")),
+        };
+        while let Some(Ok(pod)) = questions.try_join_next() {
+            asked.remove(&pod);
+        }
+        record.lock().unwrap_or_else(PoisonError::into_inner).open.retain(|(pick, pod), _| {
+            let is_open = *pick != name || candidates.iter().any(|one| one.pod == *pod);
+            if !is_open && let Some(observations) = &observations {
+                observations.set_holder(pick, pod, None);
+            }
+            is_open
+        });
+        for candidate in candidates.into_iter().filter(|candidate| asked.insert(candidate.pod.clone())) {
+            let (name, pick, record) = (name.clone(), Arc::clone(&pick), Arc::clone(&record));
+            let observations = observations.clone();
+            let asking = first_round.clone();
+            questions.spawn(async move {
+                let began = Instant::now();
+                let fits = picking::ask(&pick, &candidate).await.is_ok();
+                let mut pause = began.elapsed().clamp(PAUSE, PAUSE_MAX);
+                if let Some(observations) = observations {
+                    observations.set_holder(&name, &candidate.pod, fits.then_some(candidate.pod.as_str()));
+                    pause = pause.min(began.elapsed() * EAGER_PAUSE_FACTOR);
+                }
+                record.lock().unwrap_or_else(PoisonError::into_inner).add(name, &candidate.pod, fits, now_ms());
+                drop(asking);
+                tokio::time::sleep(pause).await;
+                candidate.pod
+            });
+        }
+        first_round = None;
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+impl Record {
+    pub(crate) fn add(&mut self, pick: String, pod: &str, fits: bool, at_ms: u64) {
+        let key = (pick, pod.to_owned());
+        match self.open.get(&key) {
+            _ if !fits => {
+                self.open.remove(&key);
+            }
+            Some(index) => self.roles[*index].until_ms = at_ms,
+            None if self.roles.len() >= ROLES_MAX => {}
+            None => {
+                self.roles.push(Role { pick: key.0.clone(), pod: key.1.clone(), since_ms: at_ms, until_ms: at_ms });
+                self.open.insert(key, self.roles.len() - 1);
+            }
+        }
+    }
+}

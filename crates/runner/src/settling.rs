@@ -1,0 +1,310 @@
+//! Decides whether the objects of a cluster are settled. An installation, a recovery and an upgrade all wait for that.
+//!
+//! With custom objects, no pod, workload or Job may come or go for a while, no such object may get another spec, nor a Lease
+//! another holder. Each Lease that was in use must have been renewed again, or have run out twice.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde_json::Value;
+use timeline::recovery::Unsettled;
+
+use crate::objects::{
+    DEPLOYMENT, JOB, LEASE, Objects, POD, condition, has_old_revision, is_ready, items, name, text, workload_name,
+};
+
+/// An operator makes its pods one after another, so all must have been well for so long.
+pub const OPERATOR_CALM: Duration = Duration::from_secs(20);
+/// The annotation that asks for a restart.
+pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+
+#[derive(Clone, Debug, Default)]
+pub struct Settling {
+    /// The custom objects before the faults, by their uids.
+    owners: BTreeMap<String, Owner>,
+    /// The pods, workloads, Jobs, wishes in custom objects and holders of leases at the last look.
+    members: BTreeSet<String>,
+    /// The uids of the outdated pods of operators before the faults. `None` in an installation.
+    outdated: Option<BTreeSet<String>>,
+    leases: BTreeMap<String, Lease>,
+    /// The Jobs of the release that have failed. They may be deleted soon afterwards.
+    failed_jobs: BTreeSet<String>,
+    disturbed_ms: Option<u64>,
+}
+
+/// A custom object that owns pods.
+#[derive(Clone, Debug)]
+struct Owner {
+    name: String,
+    spec: Value,
+    is_ready: Option<bool>,
+    /// How many of its pods are meant to run for good.
+    pods: usize,
+}
+
+#[derive(Clone, Debug)]
+struct Lease {
+    renewal: Value,
+    /// How often it has differed from the last look. The first renewal may be older than the faults.
+    renewals: u32,
+    first_seen_ms: u64,
+}
+
+impl Settling {
+    /// Begins with objects that are settled.
+    pub(crate) fn after(objects: &Objects) -> Self {
+        let outdated = Some(outdated_pods(objects).map(uid).collect());
+        let mut settling = Self { owners: owners(objects), members: members(objects), outdated, ..Self::default() };
+        settling.unrenewed_leases(objects, 0);
+        settling
+    }
+
+    /// Notes that the caller has seen trouble.
+    pub(crate) const fn disturb(&mut self, now_ms: u64) {
+        self.disturbed_ms = Some(now_ms);
+    }
+
+    /// Empty if all is settled.
+    pub fn look(&mut self, objects: &Objects, now_ms: u64) -> Vec<Unsettled> {
+        let reason = |is_progress| move |sentence| Unsettled { sentence, is_progress };
+        self.failed_jobs.extend(failed_jobs(objects).map(|job| format!("job/{} (failed)", name(job))));
+        let missing = missing_pods(objects)
+            .chain(self.unready_owners(objects))
+            .chain(self.failed_jobs.clone())
+            .map(reason(false));
+        let mut all: Vec<Unsettled> = missing.chain(work(objects).map(reason(true))).collect();
+        if all.is_empty() {
+            all.extend(objects.all(DEPLOYMENT).filter_map(unfinished_rollout));
+        }
+        let is_due = |pod: &&Value| self.outdated.as_ref().is_some_and(|before| !before.contains(&uid(pod)));
+        all.extend(
+            outdated_pods(objects)
+                .filter(is_due)
+                .map(|pod| reason(true)(format!("pod/{} (not updated yet)", name(pod)))),
+        );
+        let former = std::mem::replace(&mut self.members, members(objects));
+        if !all.is_empty() || former != self.members {
+            self.disturb(now_ms);
+        }
+        if all.is_empty()
+            && objects.has_operator()
+            && self
+                .disturbed_ms
+                .is_some_and(|at_ms| Duration::from_millis(now_ms.saturating_sub(at_ms)) < OPERATOR_CALM)
+        {
+            all.push(reason(true)("the operator".to_owned()));
+        }
+        if objects.has_operator() {
+            all.extend(self.unrenewed_leases(objects, now_ms).into_iter().map(reason(true)));
+        }
+        all
+    }
+
+    /// Those that were in use, and have not been renewed since the first look. An operator that has crashed does nothing until its own
+    /// lease has run out.
+    fn unrenewed_leases(&mut self, objects: &Objects, now_ms: u64) -> Vec<String> {
+        let mut unrenewed = Vec::new();
+        for object in objects.all(LEASE).filter(|lease| !text(&lease["spec"]["holderIdentity"]).is_empty()) {
+            let renewal = &object["spec"]["renewTime"];
+            let new = || Lease { renewal: renewal.clone(), renewals: 0, first_seen_ms: 0 };
+            let lease = self.leases.entry(uid(object)).or_insert_with(new);
+            if std::mem::replace(&mut lease.renewal, renewal.clone()) != *renewal {
+                (lease.renewals, lease.first_seen_ms) = (lease.renewals.saturating_add(1), now_ms);
+            }
+            let length_ms = object["spec"]["leaseDurationSeconds"].as_u64().unwrap_or(0).saturating_mul(1_000);
+            if lease.renewals == 1 && now_ms.saturating_sub(lease.first_seen_ms) < length_ms.saturating_mul(2) {
+                unrenewed.push(format!("lease/{} (not renewed)", name(object)));
+            }
+        }
+        unrenewed
+    }
+
+    /// Those that say that they are not ready, or have fewer pods than they had with the same spec.
+    fn unready_owners(&self, objects: &Objects) -> Vec<String> {
+        let now = owners(objects);
+        let unready = now.values().filter(|owner| owner.is_ready == Some(false));
+        let shrunk = self.owners.iter().filter_map(|(uid, before)| {
+            let pods = now.get(uid).map_or(0, |owner| owner.pods);
+            let has_same_spec = objects.with_uid(uid)?["spec"] == before.spec;
+            (has_same_spec && pods < before.pods).then(|| format!("{} ({pods} of {} pods)", before.name, before.pods))
+        });
+        unready.map(|owner| format!("{} (not Ready)", owner.name)).chain(shrunk).collect()
+    }
+}
+
+fn uid(object: &Value) -> String {
+    text(&object["metadata"]["uid"]).to_owned()
+}
+
+fn members(objects: &Objects) -> BTreeSet<String> {
+    let wish = |object: &Value| {
+        let metadata = &object["metadata"];
+        format!("{} {} {}", uid(object), metadata["generation"], metadata["annotations"][RESTARTED_AT])
+    };
+    let holders = objects.all(LEASE).map(|lease| format!("{} {}", uid(lease), lease["spec"]["holderIdentity"]));
+    let own = objects.lasting_pods().chain(objects.workloads()).chain(own_jobs(objects)).map(uid);
+    own.chain(objects.custom().map(wish)).chain(holders).collect()
+}
+
+/// The pods that an operator has yet to replace, after it has changed their set.
+fn outdated_pods(objects: &Objects) -> impl Iterator<Item = &Value> {
+    objects.lasting_pods().filter(|pod| {
+        objects.top_owner(pod).is_some() && objects.workload_of(pod).is_some_and(|set| has_old_revision(pod, set))
+    })
+}
+
+fn owners(objects: &Objects) -> BTreeMap<String, Owner> {
+    let mut all = BTreeMap::new();
+    for owner in objects.lasting_pods().filter_map(|pod| objects.top_owner(pod)) {
+        let new = || Owner {
+            name: format!("{}/{}", text(&owner["kind"]).to_lowercase(), name(owner)),
+            spec: owner["spec"].clone(),
+            is_ready: condition(owner, "Ready"),
+            pods: 0,
+        };
+        all.entry(uid(owner)).or_insert_with(new).pods += 1;
+    }
+    all
+}
+
+/// The workloads that lack ready pods, and the other pods that are not ready.
+fn missing_pods(objects: &Objects) -> impl Iterator<Item = String> {
+    let of_workload = |workload: &Value| {
+        let wanted = workload["spec"]["replicas"].as_u64().unwrap_or(1);
+        let ready = workload["status"]["readyReplicas"].as_u64().unwrap_or(0);
+        (ready < wanted).then(|| format!("{} ({ready} of {wanted} pods)", workload_name(workload)))
+    };
+    let is_retrying = |pod: &&Value| {
+        pod["spec"]["restartPolicy"] == "OnFailure"
+            && items(&pod["metadata"]["ownerReferences"]).is_empty()
+            && pod["status"]["phase"] != "Succeeded"
+    };
+    let others = objects.lasting_pods().chain(objects.all(POD).filter(is_retrying));
+    let others = others.filter(|pod| objects.workload_of(pod).is_none() && !is_ready(pod));
+    objects.workloads().filter_map(of_workload).chain(others.map(|pod| format!("pod/{}", name(pod))))
+}
+
+/// Its old pods stay ready while a new one is refused. With `minReadySeconds`, it may only be waiting.
+fn unfinished_rollout(deployment: &Value) -> Option<Unsettled> {
+    let spec = &deployment["spec"];
+    let [all, updated] = ["replicas", "updatedReplicas"].map(|field| deployment["status"][field].as_u64().unwrap_or(0));
+    (updated < all && spec["paused"] != true).then(|| Unsettled {
+        sentence: format!("{} ({updated} of {all} pods updated)", workload_name(deployment)),
+        is_progress: spec["minReadySeconds"].as_u64().is_some_and(|seconds| seconds > 0),
+    })
+}
+
+/// Those of a CronJob come and go for ever.
+fn own_jobs(objects: &Objects) -> impl Iterator<Item = &Value> {
+    objects.all(JOB).filter(|job| items(&job["metadata"]["ownerReferences"]).iter().all(|one| one["kind"] != "CronJob"))
+}
+
+/// Those that have an owner are left out: an operator may try again.
+pub(crate) fn failed_jobs(objects: &Objects) -> impl Iterator<Item = &Value> {
+    objects
+        .all(JOB)
+        .filter(|job| condition(job, "Failed") == Some(true) && items(&job["metadata"]["ownerReferences"]).is_empty())
+}
+
+/// The unfinished Jobs, and the terminating pods.
+fn work(objects: &Objects) -> impl Iterator<Item = String> {
+    let runs = |job: &&Value| {
+        job["spec"]["suspend"] != true && ["Complete", "Failed"].iter().all(|end| condition(job, end) != Some(true))
+    };
+    let is_terminating = |pod: &&Value| {
+        pod["metadata"]["deletionTimestamp"].is_string()
+            && !matches!(text(&pod["status"]["phase"]), "Succeeded" | "Failed")
+    };
+    let jobs = own_jobs(objects).filter(runs).map(|job| format!("job/{} (unfinished)", name(job)));
+    jobs.chain(objects.all(POD).filter(is_terminating).map(|pod| format!("pod/{} (terminating)", name(pod))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn store(generation: u64, ready: &str) -> String {
+        format!(
+            "- {{apiVersion: example.com/v1, kind: Store, metadata: {{name: db, uid: s, generation: {generation}}},
+                 spec: {{version: {generation}}},
+                 status: {{conditions: [{{type: Ready, status: '{ready}'}}]}}}}\n"
+        )
+    }
+
+    fn pod(name: &str) -> String {
+        format!(
+            "- {{kind: Pod, metadata: {{name: {name}, uid: {name}, ownerReferences: [{{kind: Store, uid: s}}]}},
+                 status: {{conditions: [{{type: Ready, status: 'True'}}]}}}}\n"
+        )
+    }
+
+    fn sentences(settling: &mut Settling, objects: &[String], now_ms: u64) -> String {
+        let all = settling.look(&Objects::of_yaml(&objects.concat()), now_ms);
+        all.into_iter().map(|one| one.sentence).collect::<Vec<_>>().join(", ")
+    }
+
+    #[test]
+    fn each_part_of_the_definition_keeps_a_cluster_unsettled() {
+        let before = [store(1, "True"), pod("a"), pod("b")];
+        let with = |object: &str| [before.concat(), format!("- {object}\n")].to_vec();
+        for (objects, expected) in [
+            (before.to_vec(), ""),
+            (vec![store(1, "False"), pod("a"), pod("b")], "store/db (not Ready)"),
+            (vec![store(1, "True"), pod("a")], "store/db (1 of 2 pods)"),
+            (vec![store(1, "True")], "store/db (0 of 2 pods)"),
+            (vec![store(2, "True"), pod("a")], "the operator"),
+            (vec![store(2, "True"), pod("a"), pod("b")], "the operator"),
+            (with("{kind: StatefulSet, metadata: {name: x}, spec: {replicas: 2}}"), "sts/x (0 of 2 pods)"),
+            (
+                with("{kind: Deployment, metadata: {name: x}, status: {replicas: 1, readyReplicas: 1}}"),
+                "deployment/x (0 of 1 pods updated)",
+            ),
+            (with("{kind: Pod, metadata: {name: x}, spec: {restartPolicy: OnFailure}}"), "pod/x"),
+            (with("{kind: Job, metadata: {name: x}}"), "job/x (unfinished)"),
+            (with("{kind: Job, metadata: {name: x, ownerReferences: [{kind: CronJob}]}}"), ""),
+            (
+                with("{kind: Job, metadata: {name: x}, status: {conditions: [{type: Failed, status: 'True'}]}}"),
+                "job/x (failed)",
+            ),
+            (
+                with(
+                    "{kind: Job, metadata: {ownerReferences: [{uid: s}]}, status: {conditions: [{type: Failed, status: 'True'}]}}",
+                ),
+                "the operator",
+            ),
+            (vec![pod("a").replace("uid: a", "uid: a, deletionTimestamp: now")], "pod/a (terminating)"),
+        ] {
+            let mut settling = Settling::after(&Objects::of_yaml(&before.concat()));
+            assert_eq!(sentences(&mut settling, &objects, 0), expected, "{objects:?}");
+        }
+    }
+
+    #[test]
+    fn an_operator_that_has_crashed_gets_its_time_after_it_has_taken_the_lease_again() {
+        let objects = |holder: &str, renewal: u64| {
+            let lease = format!(
+                "- {{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {{name: l, uid: l}},
+                     spec: {{holderIdentity: {holder}, renewTime: {renewal}, leaseDurationSeconds: 60}}}}\n"
+            );
+            [store(1, "True"), lease]
+        };
+        let mut settling = Settling::after(&Objects::of_yaml(&objects("a", 0).concat()));
+        for (holder, renewal, second, expected) in [
+            ("a", 5, 10, "lease/l (not renewed)"),
+            ("a", 5, 60, "lease/l (not renewed)"),
+            ("b", 70, 70, "the operator"),
+            ("b", 90, 90, ""),
+        ] {
+            assert_eq!(sentences(&mut settling, &objects(holder, renewal), second * 1_000), expected, "{second}");
+        }
+    }
+
+    #[test]
+    fn an_operator_must_have_left_its_pods_alone_for_a_while() {
+        let mut settling = Settling::default();
+        for (pods, second, expected) in [("a", 0, false), ("a", 19, false), ("b", 20, false), ("b", 40, true)] {
+            let is_settled = sentences(&mut settling, &[store(1, "True"), pod(pods)], second * 1_000).is_empty();
+            assert_eq!(is_settled, expected, "{second}");
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! The conditions of steps and expectations.
+
+use cli::commands::rollout::Rollout;
+use cli::commands::wait::WaitFor;
+use cli::targets::{Selection, Targets, name_of_set};
+use cli::verb::Verb;
+use client::Resource;
+use timeline::{Key, ObjectKind, Snapshot};
+
+use super::action::Action;
+pub use super::objects::Objects;
+
+/// How long a condition of the steady state or of the end is waited for, unless it has a timeout.
+pub const TIMEOUT_MS_DEFAULT: u64 = 30_000;
+
+/// The end of a step.
+#[derive(Clone, Debug)]
+pub struct Awaited {
+    pub condition: Condition,
+    /// The step fails after this time.
+    pub timeout_ms: Option<u64>,
+}
+
+/// A condition.
+#[derive(Clone, Debug)]
+pub enum Condition {
+    /// Each object has met this, one after another.
+    Met { objects: Objects, wanted: WaitFor, text: String },
+    /// The objects that exist now are gone.
+    Gone(Objects),
+    /// The rollout of a set is complete.
+    RolledOut(Key),
+    /// The rollout of a Deployment or a DaemonSet is complete.
+    WorkloadRolledOut(Objects),
+}
+
+pub(crate) const EXPECTED: &str = "expected `wait --for=…` or `rollout status`";
+
+/// A command line that is a condition.
+#[derive(Debug)]
+pub struct Asked {
+    pub text: String,
+    pub action: Action,
+    pub awaited: Awaited,
+}
+
+impl Asked {
+    pub fn new(text: String, action: Action) -> Result<Self, String> {
+        let awaited = Awaited::of(&action)?.ok_or(EXPECTED)?;
+        Ok(Self { text, action, awaited })
+    }
+}
+
+impl Awaited {
+    /// The condition that a command waits for, if it does nothing else.
+    pub fn of(action: &Action) -> Result<Option<Self>, String> {
+        let namespace = action.globals.namespace().to_owned();
+        Ok(match action.cluster_verb() {
+            Some(Verb::Wait(args)) => {
+                let objects = Objects::parse(&args.targets, &args.selection, &namespace)?;
+                let condition = match WaitFor::parse(&args.wanted).map_err(|error| error.to_string())? {
+                    WaitFor::Deletion => Condition::Gone(objects),
+                    wanted => Condition::Met { objects, wanted, text: args.wanted.clone() },
+                };
+                Some(Self { condition, timeout_ms: Some(args.timeout) })
+            }
+            Some(Verb::Rollout(Rollout::Status { target, watch: true, timeout })) => {
+                Some(Self { condition: Condition::of_rollout(target, &namespace)?, timeout_ms: *timeout })
+            }
+            _ => None,
+        })
+    }
+}
+
+impl Condition {
+    fn of_rollout(words: &[String], namespace: &str) -> Result<Self, String> {
+        let (kind, name) = match Targets::parse_words(words).map_err(|error| error.to_string())? {
+            Targets::Objects(mut objects) if objects.len() == 1 => objects.remove(0),
+            _ => return Err("expected one object: KIND NAME or KIND/NAME".to_owned()),
+        };
+        if let Some(resource) = Resource::of_word(&kind) {
+            let set = name_of_set((resource, name)).map_err(|error| error.to_string())?;
+            return Ok(Self::RolledOut(Key::new(namespace, &set)));
+        }
+        let row = cli::kinds::built_in_rows().find(|row| row.names().contains(&kind));
+        if !row.is_some_and(|row| ["DaemonSet", "Deployment"].contains(&&*row.kind)) {
+            return Err(format!("expected a statefulset, a deployment or a daemonset, not {kind:?}"));
+        }
+        Objects::parse(words, &Selection::default(), namespace).map(Self::WorkloadRolledOut)
+    }
+
+    /// The objects that it is about, unless that is a set.
+    pub const fn objects(&self) -> Option<&Objects> {
+        match self {
+            Self::Met { objects, .. } | Self::Gone(objects) | Self::WorkloadRolledOut(objects) => Some(objects),
+            Self::RolledOut(_) => None,
+        }
+    }
+
+    /// The condition or the field that an object must have, in words. `None` if objects that are well may lack it.
+    pub fn awaited_field(&self) -> Option<String> {
+        match self {
+            // A pod has this condition only while it is held.
+            Self::Met { wanted: WaitFor::Condition { name, .. }, .. } if !name.eq_ignore_ascii_case("Held") => {
+                Some(format!("the condition {name}"))
+            }
+            Self::Met { wanted: WaitFor::Field { .. }, .. } => Some("a field at that path".to_owned()),
+            _ => None,
+        }
+    }
+
+    /// Whether a snapshot has one of its objects.
+    pub fn has_object_in(&self, snapshot: &Snapshot) -> bool {
+        match self {
+            Self::RolledOut(set) => snapshot.uid(ObjectKind::StatefulSet, set).is_some(),
+            _ => self.objects().is_some_and(|objects| objects.find(snapshot).iter().any(|target| target.uid.is_some())),
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! The entrance of a load: the addresses at which an application reaches the database from a pod of its own.
+//!
+//! After the step of `then`, a client inside a pod keeps the old login until that fails.
+//!
+//! The client node has the hostname label of `n1`, so that it adds no empty domain to a spread constraint. A pod that tolerates
+//! every taint can land there, and an event that hits its node then hits the application, too.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use db_clients::Target;
+use serde::{Deserialize, Serialize};
+
+use super::file::Reader;
+use super::model_load::Way;
+use super::words::Words;
+
+const ADDRESSES_MAX: usize = 64;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Address {
+    /// For a ready-made client.
+    Url(Target),
+    /// For a recipe.
+    Host { name: String, port: u16 },
+}
+
+/// The facts by which network policies know the pod of the application.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct ApplicationPod {
+    /// `None` is that of the database.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub namespace_labels: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+}
+
+impl ApplicationPod {
+    /// `None` if it is a plain pod beside the database.
+    pub fn words(&self) -> Option<String> {
+        let with = |labels: &BTreeMap<String, String>| {
+            let pairs: Vec<String> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+            if pairs.is_empty() { String::new() } else { format!(" with {}", pairs.join(",")) }
+        };
+        let place =
+            self.namespace.as_ref().map(|name| format!(" in the namespace {name}{}", with(&self.namespace_labels)));
+        (*self != Self::default()).then(|| format!("a pod{}{}", with(&self.labels), place.unwrap_or_default()))
+    }
+}
+
+impl Address {
+    fn parse(text: &str, way: &Way) -> Result<Self, String> {
+        match way {
+            Way::Client(database) => {
+                let target: Target = text.parse()?;
+                if target.protocol() != database.target.protocol() || target.is_localhost() {
+                    return Err("expected the protocol of `client`, and the name of a Service or a pod".to_owned());
+                }
+                Ok(Self::Url(target))
+            }
+            Way::Recipe(_) => {
+                let is_name = |name: &str| {
+                    !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c))
+                };
+                let parts = text.rsplit_once(':').filter(|(name, _)| is_name(name));
+                let address =
+                    parts.and_then(|(name, port)| Some(Self::Host { name: name.to_owned(), port: port.parse().ok()? }));
+                address.ok_or_else(|| "expected HOST:PORT for a recipe".to_owned())
+            }
+            Way::Commands { .. } | Way::Program(_) => Err("it needs `client` or `recipe`".to_owned()),
+        }
+    }
+
+    /// Reads the field `entrance` of a load.
+    pub(crate) fn read_all(given: &Words, way: &Way, reader: &Reader) -> Result<Vec<Self>, String> {
+        if !(1..=ADDRESSES_MAX).contains(&given.texts().len()) {
+            return Err(format!("expected 1 to {ADDRESSES_MAX} addresses"));
+        }
+        given.texts().iter().map(|text| Self::parse(&reader.fill(text), way)).collect()
+    }
+
+    /// `HOST:PORT`.
+    pub fn place(&self) -> String {
+        match self {
+            Self::Url(target) => format!("{}:{}", target.host(), target.port()),
+            Self::Host { .. } => self.to_string(),
+        }
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Url(target) => target.fmt(f),
+            Self::Host { name, port } => write!(f, "{name}:{port}"),
+        }
+    }
+}

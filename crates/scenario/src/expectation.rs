@@ -1,0 +1,533 @@
+//! The expectations of a scenario: what is claimed, and of which time. `evaluation.rs` decides them.
+
+use std::collections::BTreeMap;
+
+use consistency::{Level, Model};
+use console::duration;
+use faults::Injection;
+use serde::Deserialize;
+use serde_json::Value;
+use timeline::facts::seconds;
+
+use super::condition::Asked;
+use super::database::SecretKey;
+use super::file::Reader;
+use super::object_claim::{ObjectClaim, text_of};
+use super::pods::Pods;
+use super::{Load, Step};
+
+const TWO_AT_ONCE: &str = "two-at-once";
+pub const RECOVERS: &str = "recovers";
+/// The value of the field `recovery` for the stricter meaning of [`RECOVERS`].
+pub const SETTLED: &str = "settled";
+pub const STAYS_UP: &str = "stays-up";
+pub const UPDATED: &str = "updated";
+pub const ANSWERED: &str = "answered";
+pub const LOGIN_KEPT: &str = "login-kept";
+pub const KUBERNETES_ACCEPTS: &str = "kubernetes-accepts";
+pub const NO_JOB_FAILS: &str = "no-job-fails";
+pub const WHOLE_LOG: &str = "whole-log";
+/// The claims about a whole run.
+const OF_RUN: [&str; 4] = [KUBERNETES_ACCEPTS, NO_JOB_FAILS, STAYS_UP, WHOLE_LOG];
+pub const OPERATOR_STAYS_UP: &str = "the operator does not crash by itself";
+pub const OPERATOR_RESTS: &str = "the operator comes to rest";
+/// The names that a load cannot have.
+pub(crate) const RESERVED: [&str; 6] = [TWO_AT_ONCE, "elections", "holds", "starts", "wait", "rollout"];
+
+/// Something that must be true of a run.
+#[derive(Debug)]
+pub struct Expectation {
+    /// `line 12: expect[0]`.
+    pub place: String,
+    /// For people.
+    pub text: String,
+    pub claim: Claim,
+    pub mode: Mode,
+    /// The step from whose beginning times count; else they count from the beginning of the run.
+    pub after: Option<usize>,
+}
+
+#[derive(Debug)]
+pub enum Claim {
+    /// A command line that waits is satisfied.
+    State(Box<Asked>),
+    /// Two copies of one pod have processes.
+    TwoAtOnce,
+    Measure {
+        measure: Measure,
+        comparison: Comparison,
+        bound: u64,
+    },
+    /// Every change that this load got an answer for is in the log.
+    Kept(String),
+    /// The history of this load is one that its model allows. The level counts only for transactions.
+    History(String, Level),
+    /// The step with this index has not failed.
+    Succeeded(usize),
+    Object(ObjectClaim),
+    /// After the faults, the pods are back and writes succeed.
+    Recovers,
+    /// The operator of the scenario is at rest in the end.
+    OperatorRests,
+    /// None of its containers ends without a fault.
+    OperatorStaysUp,
+    /// No container ends without a fault.
+    StaysUp,
+    /// The run has this evidence. Without it the run is undecided, and never wrong.
+    Observed(Requirement),
+    /// No step has made a change that Holdfast allows and Kubernetes rejects.
+    KubernetesAccepts,
+    /// No Job or pod without an owner fails.
+    NoJobFails,
+    /// A checker finds no violation, or is not asked.
+    Checker {
+        name: String,
+        is_excused: bool,
+    },
+}
+
+/// Evidence without which a run must not pass.
+#[derive(Debug)]
+pub enum Requirement {
+    /// The fault of an account that the step in this line begins has hit a request.
+    RequestHit(u64),
+    /// The step with this index has hit one of these pods.
+    PodsHit(usize, Pods),
+    /// Each pod of this load has responded before the first fault.
+    Answered(String),
+    /// The password of a load is still in its Secret, in this namespace.
+    LoginKept(String, SecretKey),
+    /// In the end, each of these pods that has a set is of its newest revision.
+    Updated(Pods),
+    /// The servers have dropped no event of the run.
+    WholeLog,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Measure {
+    /// The time that this many thousandths of the changes of a load took at most.
+    Quantile {
+        load: String,
+        permille: usize,
+    },
+    Count {
+        load: String,
+        is_done: bool,
+    },
+    Elections,
+    Holds,
+    /// Of containers.
+    Starts,
+    /// For how long, in all.
+    TwoAtOnce,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Comparison {
+    Less,
+    AtMost,
+    Equal,
+    AtLeast,
+    More,
+}
+
+impl Comparison {
+    pub const fn holds(self, value: u64, bound: u64) -> bool {
+        match self {
+            Self::Less => value < bound,
+            Self::AtMost => value <= bound,
+            Self::Equal => value == bound,
+            Self::AtLeast => value >= bound,
+            Self::More => value > bound,
+        }
+    }
+}
+
+/// When a claim must be true.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    /// At the first step: otherwise the run has no verdict.
+    SteadyBefore,
+    SteadyAfter,
+    /// At some moment up to this time.
+    By(u64),
+    Ever,
+    Never,
+    Always,
+    During(u64, u64),
+    /// For so long from the beginning of the first fault on.
+    FromFirstFault(u64),
+    /// While any fault lasts.
+    DuringFaults,
+    End,
+}
+
+impl Mode {
+    /// Whether it is about every moment of its time, and not about one.
+    pub const fn is_throughout(self) -> bool {
+        matches!(self, Self::Never | Self::Always | Self::During(..) | Self::FromFirstFault(_) | Self::DuringFaults)
+    }
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct FileExpectation {
+    about: Option<String>,
+    after: Option<String>,
+    by: Option<String>,
+    during: Option<String>,
+    that: Option<String>,
+    always: Option<String>,
+    never: Option<String>,
+    ever: Option<String>,
+    end: Option<String>,
+    succeeds: Option<String>,
+    is: Option<String>,
+    object: Option<String>,
+    count: Option<usize>,
+    min_creations: Option<usize>,
+    max_creations: Option<usize>,
+    #[serde(default)]
+    fields: BTreeMap<String, Value>,
+}
+
+impl Expectation {
+    /// The two expectations for a line of the steady state.
+    pub(crate) fn steady(place: &str, line: &str, reader: &mut Reader, loads: &[Load]) -> Result<Vec<Self>, String> {
+        let mut read = |(mode, when)| {
+            let (text, claim) = (format!("steady {when}: {}", reader.fill(line)), Claim::read(line, reader, loads)?);
+            Ok(Self { place: place.to_owned(), text, claim, mode, after: None })
+        };
+        [(Mode::SteadyBefore, "before"), (Mode::SteadyAfter, "afterwards")].into_iter().map(&mut read).collect()
+    }
+
+    /// A load with a model is judged, whether the file says so or not. Only the user knows the level that a database promises.
+    pub(crate) fn add_for_models(all: &mut Vec<Self>, loads: &[Load]) -> Result<(), String> {
+        for (Load { place, name, .. }, model) in
+            loads.iter().filter_map(|load| Some((load, load.model.as_ref()?.model)))
+        {
+            if all.iter().any(|one| matches!(&one.claim, Claim::History(load, _) if load == name)) {
+                continue;
+            }
+            if model == Model::Append {
+                return Err(format!(
+                    "{place}: `model: append` needs an expectation with a level, such as {{always: {name}, is: serializable}}"
+                ));
+            }
+            let text = text_of_history(name, model, Level::StrictSerializable);
+            let claim = Claim::History(name.clone(), Level::StrictSerializable);
+            all.push(Self { place: place.clone(), text, claim, mode: Mode::Always, after: None });
+        }
+        Ok(())
+    }
+
+    /// Adds those that an operator and the steps imply. A fault may hit nothing, and a run must not pass for that reason.
+    pub(crate) fn add_implied(all: &mut Vec<Self>, has_operator: bool, steps: &[Step]) {
+        let mut add = |place: &str, text: &str, claim| {
+            all.push(Self { place: place.to_owned(), text: text.to_owned(), claim, mode: Mode::End, after: None });
+        };
+        if has_operator {
+            add("operator", OPERATOR_STAYS_UP, Claim::OperatorStaysUp);
+            add("operator", OPERATOR_RESTS, Claim::OperatorRests);
+        }
+        for Step { place, action, .. } in steps.iter().filter(|step| !step.may_fail) {
+            if action.injection().is_some_and(Injection::is_of_account) {
+                let text = format!("the fault of line {} hits a request", place.line);
+                add(&place.to_string(), &text, Claim::Observed(Requirement::RequestHit(place.line)));
+            }
+        }
+        for (place, pods) in steps.iter().filter_map(|step| Some((step.place, step.hits.clone()?))) {
+            let text = format!("the step of line {} hits a {pods}", place.line);
+            add(&place.to_string(), &text, Claim::Observed(Requirement::PodsHit(place.index, pods)));
+        }
+    }
+
+    /// The condition that a run waits for in this mode.
+    pub fn awaited_in(&self, modes: &[Mode]) -> Option<&Asked> {
+        match &self.claim {
+            Claim::State(asked) if modes.contains(&self.mode) => Some(asked),
+            _ => None,
+        }
+    }
+
+    /// The names of the checkers that are not asked.
+    pub fn excused(all: &[Self]) -> Vec<String> {
+        let name = |one: &Self| match &one.claim {
+            Claim::Checker { name, is_excused: true } => Some(name.clone()),
+            _ => None,
+        };
+        all.iter().filter_map(name).collect()
+    }
+}
+
+fn text_of_history(load: &str, model: Model, level: Level) -> String {
+    match model {
+        Model::Set => format!("every acknowledged write of {load:?} is kept"),
+        Model::Register => format!("the operations of {load:?} are linearizable"),
+        Model::Append => format!("the transactions of {load:?} keep the level {level}"),
+    }
+}
+
+impl FileExpectation {
+    pub(crate) fn read(
+        self,
+        place: &str,
+        reader: &mut Reader,
+        loads: &[Load],
+        steps: &[Step],
+    ) -> Result<Expectation, String> {
+        if let Some(claim) = self.object_claim(reader)? {
+            let text = self.about.map_or_else(|| claim.text(), |about| reader.fill(&about));
+            return Ok(Expectation {
+                place: place.to_owned(),
+                text,
+                claim: Claim::Object(claim),
+                mode: Mode::End,
+                after: None,
+            });
+        }
+        let (mut mode, when, line) = self.mode(reader)?;
+        let (line, mut text) = (line.clone(), format!("{when}: {}", reader.fill(line)));
+        let model =
+            loads.iter().find(|load| load.name == reader.fill(&line)).and_then(|load| Some(load.model.as_ref()?.model));
+        let find = |name: &String| steps.iter().position(|step| step.name.as_ref() == Some(name));
+        let is = self.is.as_ref().map(|is| reader.fill(is));
+        let level = is.as_ref().and_then(|is| is.parse::<Level>().ok());
+        let field = self.claim_field();
+        let in_field = |error: String| format!("{field}: {error}");
+        let claim = match (is.as_deref(), reader.fill(&line)) {
+            (Some(_), _) if mode != Mode::Always => return Err("`is` needs `always`".to_owned()),
+            (None, name) if self.succeeds.is_some() => {
+                text = format!("the step {name:?} succeeds");
+                Claim::Succeeded(find(&name).ok_or_else(|| format!("succeeds: no step is called {name:?}"))?)
+            }
+            (None, word) if word == RECOVERS && mode == Mode::End => {
+                "the program recovers".clone_into(&mut text);
+                Claim::Recovers
+            }
+            (is, word) if is == Some(RECOVERS) || is.is_none() && word == RECOVERS => {
+                return Err("`recovers` is about the end of a run: expected {end: recovers}".to_owned());
+            }
+            (Some(is), name)
+                if matches!(
+                    (is, model, level),
+                    ("acknowledged-kept", Some(Model::Set), _)
+                        | ("linearizable", Some(Model::Register), _)
+                        | (_, Some(Model::Append), Some(_))
+                ) =>
+            {
+                if self.after.is_some() {
+                    return Err("after: a history is judged as a whole".to_owned());
+                }
+                let level = level.unwrap_or(Level::StrictSerializable);
+                text = model.map(|model| text_of_history(&name, model, level)).unwrap_or_default();
+                Claim::History(name, level)
+            }
+            (Some(is @ (ANSWERED | LOGIN_KEPT)), name) => {
+                let requirement;
+                (requirement, text) = Requirement::of_load(is, &name, loads)?;
+                Claim::Observed(requirement)
+            }
+            (None, filled) if mode == Mode::End && filled.split(' ').next() == Some(UPDATED) => {
+                Claim::updated(&line, reader, &mut text).map_err(in_field)?
+            }
+            (None, word) if mode == Mode::Always && OF_RUN.contains(&word.as_str()) => Claim::of_run(&word, &mut text),
+            (Some(other), _) if model == Some(Model::Append) => {
+                return Err(format!("is: expected one of {}, not {other:?}", Level::ALL.map(Level::as_str).join(", ")));
+            }
+            (Some(_), name) if level.is_some() => return Err(format!("{name:?} is no load with `model: append`")),
+            (Some("linearizable"), name) => return Err(format!("{name:?} is no load with `model: register`")),
+            (Some("never"), line_filled) => {
+                (mode, text) = (Mode::Never, format!("never: {line_filled}"));
+                Claim::read(&line, reader, loads).map_err(in_field)?
+            }
+            (Some("acknowledged-kept"), name) if loads.iter().any(|load| load.name == name && load.is_built_in()) => {
+                text = format!("every acknowledged change of {name:?} is in the log");
+                Claim::Kept(name)
+            }
+            (Some("acknowledged-kept"), name) => {
+                return Err(format!("{name:?} is no built-in load, and none with `model: set`"));
+            }
+            (Some(is @ ("kept" | "excused")), name) => Claim::checker(name, is == "excused").map_err(in_field)?,
+            (Some(other), _) => {
+                return Err(format!(
+                    "is: expected never, kept, excused, acknowledged-kept, linearizable, answered or login-kept, not {other:?}"
+                ));
+            }
+            (None, name) if mode == Mode::Always && !name.contains(' ') && name != TWO_AT_ONCE => {
+                Claim::checker(name, false).map_err(in_field)?
+            }
+            (None, _) => Claim::read(&line, reader, loads).map_err(in_field)?,
+        };
+        let after = self
+            .after
+            .as_ref()
+            .map(|name| find(name).ok_or_else(|| format!("after: no step is called {name:?}")))
+            .transpose()?;
+        let text = self.after.as_ref().map_or(text.clone(), |name| format!("after {name:?}, {text}"));
+        Ok(Expectation {
+            place: place.to_owned(),
+            text: self.about.map_or(text, |about| reader.fill(&about)),
+            claim,
+            mode,
+            after,
+        })
+    }
+
+    fn object_claim(&self, reader: &Reader) -> Result<Option<ObjectClaim>, String> {
+        let field =
+            |(path, value): (&String, &Value)| (path.clone(), (!value.is_null()).then(|| reader.fill(&text_of(value))));
+        let claim = ObjectClaim {
+            object: reader.fill(self.object.as_deref().unwrap_or_default()),
+            count: self.count,
+            min_creations: self.min_creations,
+            max_creations: self.max_creations,
+            fields: self.fields.iter().map(field).collect(),
+        };
+        let Self { after, by, during, that, always, never, ever, end, succeeds, is, .. } = self;
+        match self.object {
+            None if claim.is_empty() => Ok(None),
+            None => Err("`count`, `minCreations`, `maxCreations` and `fields` need `object`".to_owned()),
+            Some(_)
+                if [after, by, during, that, always, never, ever, end, succeeds, is]
+                    .iter()
+                    .any(|one| one.is_some()) =>
+            {
+                Err("`object` is about the whole run, and takes no time and no other claim".to_owned())
+            }
+            Some(_) => claim.check().map(|()| Some(claim)),
+        }
+    }
+
+    /// The name of the field that has the claim.
+    fn claim_field(&self) -> &'static str {
+        let fields = [("always", &self.always), ("never", &self.never), ("ever", &self.ever), ("end", &self.end)];
+        fields.into_iter().find(|(_, text)| text.is_some()).map_or("that", |(name, _)| name)
+    }
+
+    /// The mode, its words, and the text of the claim.
+    fn mode(&self, reader: &Reader) -> Result<(Mode, String, &String), String> {
+        let that = || self.that.as_ref().ok_or("`by` and `during` need `that`");
+        let mut found = Vec::new();
+        if let Some(by_ms) = reader.time("by", self.by.as_ref())? {
+            found.push((Mode::By(by_ms), format!("within {}", seconds(by_ms)), that()?));
+        }
+        if let Some(text) = self.during.as_ref().map(|text| reader.fill(text)) {
+            let time = |text: &str| {
+                duration::parse_ms(text.trim_start_matches('+')).map_err(|_| "during: expected faults, 4s..10s or 30s")
+            };
+            let (mode, when) = match text.split_once("..") {
+                None if text == "faults" => (Mode::DuringFaults, "during the faults".to_owned()),
+                None => (Mode::FromFirstFault(time(&text)?), format!("for {text} from the first fault on")),
+                Some((from, to)) if time(to)? <= time(from)? => {
+                    return Err("during: the range ends before it begins".to_owned());
+                }
+                Some((from, to)) => (Mode::During(time(from)?, time(to)?), format!("from {from} to {to}")),
+            };
+            found.push((mode, when, that()?));
+        }
+        let has_unused_that = found.is_empty() && self.that.is_some();
+        for (mode, when, line) in [
+            (Mode::Always, "always", &self.always),
+            (Mode::Never, "never", &self.never),
+            (Mode::Ever, "at some time", &self.ever),
+            (Mode::End, "in the end", &self.end),
+            (Mode::Ever, "", &self.succeeds),
+        ] {
+            found.extend(line.as_ref().map(|line| (mode, when.to_owned(), line)));
+        }
+        match found.pop() {
+            Some(one) if found.is_empty() && !has_unused_that => Ok(one),
+            _ => Err("expected one of `by` or `during` with `that`, `always`, `never`, `ever`, `end`, `succeeds` or `object`"
+                .to_owned()),
+        }
+    }
+}
+
+impl Requirement {
+    /// Reads `is: answered` or `is: login-kept`, and returns its text, too.
+    fn of_load(is: &str, name: &str, loads: &[Load]) -> Result<(Self, String), String> {
+        let model = loads.iter().find(|load| load.name == name).and_then(|load| load.model.as_ref());
+        let model = model.ok_or_else(|| format!("{name:?} is no load with a model"))?;
+        if is == ANSWERED {
+            return Ok((Self::Answered(name.to_owned()), format!("each pod of {name:?} responds")));
+        }
+        let model = model.last();
+        let password = model.password().ok_or_else(|| format!("{name:?} is no load with a `password`"))?;
+        let text = format!("the password of {name:?} stays in its Secret");
+        Ok((Self::LoginKept(model.pods.namespace.clone(), password.clone()), text))
+    }
+}
+
+impl Claim {
+    /// Reads a word of [`OF_RUN`], and sets its text.
+    fn of_run(word: &str, text: &mut String) -> Self {
+        let (claim, words) = match word {
+            WHOLE_LOG => (Self::Observed(Requirement::WholeLog), "the log has all events of the run"),
+            STAYS_UP => (Self::StaysUp, "no container ends without a fault"),
+            NO_JOB_FAILS => (Self::NoJobFails, "no Job fails"),
+            _ => (Self::KubernetesAccepts, "Kubernetes would accept the changes of the steps"),
+        };
+        words.clone_into(text);
+        claim
+    }
+
+    /// Reads `updated pods -l LABELS`, and sets its text.
+    fn updated(line: &str, reader: &Reader, text: &mut String) -> Result<Self, String> {
+        let pods = Pods::parse_hits(reader.words(line)?.split_off(1))?;
+        *text = format!("each {pods} is updated");
+        Ok(Self::Observed(Requirement::Updated(pods)))
+    }
+
+    fn checker(name: String, is_excused: bool) -> Result<Self, String> {
+        let is_known = sim::checker::all().iter().any(|checker| checker.name() == name);
+        if !is_known && (is_excused || name != sim::judge::ONE_HISTORY) {
+            return Err(format!("{name:?} is no checker that can be named: docs/internals/checkers.md lists them"));
+        }
+        Ok(Self::Checker { name, is_excused })
+    }
+
+    fn read(line: &str, reader: &mut Reader, loads: &[Load]) -> Result<Self, String> {
+        let filled = reader.fill(line);
+        let words: Vec<&str> = filled.split_whitespace().collect();
+        let sign = |word: &str| match word {
+            "<" => Some(Comparison::Less),
+            "<=" => Some(Comparison::AtMost),
+            "=" | "==" => Some(Comparison::Equal),
+            ">=" => Some(Comparison::AtLeast),
+            ">" => Some(Comparison::More),
+            _ => None,
+        };
+        let (subject, comparison, bound) = match words[..] {
+            [TWO_AT_ONCE] => return Ok(Self::TwoAtOnce),
+            [ref subject @ .., word, bound] if subject.len() <= 2 && sign(word).is_some() => {
+                (subject, sign(word), bound)
+            }
+            _ => return reader.condition(line).map(|asked| Self::State(Box::new(asked))),
+        };
+        let measure = match *subject {
+            ["elections"] => Measure::Elections,
+            ["holds"] => Measure::Holds,
+            ["starts"] => Measure::Starts,
+            [TWO_AT_ONCE] => Measure::TwoAtOnce,
+            [load, _] if loads.iter().all(|known| known.name != load) => {
+                return Err(format!("{load:?} is no load of this scenario"));
+            }
+            [load, count @ ("done" | "failed")] => Measure::Count { load: load.to_owned(), is_done: count == "done" },
+            [load, "p50"] => Measure::Quantile { load: load.to_owned(), permille: 500 },
+            [load, "p99"] => Measure::Quantile { load: load.to_owned(), permille: 990 },
+            [load, "max"] => Measure::Quantile { load: load.to_owned(), permille: 1_000 },
+            _ => {
+                return Err(
+                    "expected elections, holds, starts, two-at-once, or a load with p50, p99, max, done or failed"
+                        .to_owned(),
+                );
+            }
+        };
+        let bound = match measure {
+            Measure::Quantile { .. } | Measure::TwoAtOnce => duration::parse_ms(bound)?,
+            _ => bound.parse().map_err(|_| format!("expected a number, not {bound:?}"))?,
+        };
+        Ok(Self::Measure { measure, comparison: comparison.unwrap_or(Comparison::Equal), bound })
+    }
+}

@@ -1,0 +1,43 @@
+//! The format of scenarios: files with the steps of an experiment, and with its expectations.
+
+pub mod action;
+pub mod archive;
+pub mod built_in;
+pub mod condition;
+pub mod confinement;
+pub mod database;
+pub mod document;
+pub mod entrance;
+mod examples;
+pub mod expectation;
+mod file;
+mod former_names;
+mod load;
+pub mod manifests;
+pub mod model_load;
+pub mod names;
+pub mod object_claim;
+pub mod objects;
+pub mod operator;
+pub mod own_options;
+mod picks;
+pub mod planned;
+pub mod pod_pick;
+pub mod pods;
+pub mod rate;
+pub mod recipe;
+mod source;
+pub mod step;
+pub mod testing;
+pub mod waiting;
+pub mod when;
+pub mod words;
+pub mod writing;
+pub mod yaml;
+
+pub use cli::kustomize::FILE_NAMES as KUSTOMIZATION_FILES;
+pub use file::Scenario;
+pub use load::{Load, WARM_UP_MS};
+pub use names::Inventory;
+pub use source::{Parameters, open_source, without_dots};
+pub use step::{Place, Step};

@@ -1,0 +1,399 @@
+//! Loads with a model: Holdfast chooses operations, a user's commands or a ready-made client carry them out in pods, and their
+//! history is recorded.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::path::Path;
+
+use consistency::{Function, Model};
+
+use super::database::{Database, SecretKey};
+use super::entrance::{Address, ApplicationPod};
+use super::file::Reader;
+use super::load::{CLIENTS_MAX, FileLoad};
+use super::pods::Pods;
+use super::recipe::RecipeUse;
+use super::words::Words;
+
+/// The label and the namespace of the pods that are made for a load with an image.
+pub const CLIENTS_LABEL: &str = "holdfast.dev/load";
+const CLIENTS_NAMESPACE: &str = "default";
+/// How long the pods of a load may take to run and to answer, unless the scenario has `ready`.
+pub const READY_MS_DEFAULT: u64 = 60_000;
+pub const SETTLE_MS_DEFAULT: u64 = 30_000;
+const KEYS_DEFAULT: u32 = 3;
+const LISTS_DEFAULT: u32 = 8;
+const KEYS_MAX: u32 = 100;
+/// Linux limits an argument to 128 KiB.
+const SIZE_MAX: u64 = 65_536;
+pub const PADDING_VARIABLE: &str = "PADDING";
+
+/// What a load with a model has beside the fields of all loads.
+#[derive(Clone, Debug)]
+pub struct ModelLoad {
+    pub model: Model,
+    pub pods: Pods,
+    /// The image of pods that are made for the clients.
+    pub image: Option<String>,
+    pub way: Way,
+    /// The further variables of its commands. A run adds those of a recipe.
+    pub variables: Vec<(&'static str, String)>,
+    pub functions: Vec<Function>,
+    pub keys: u32,
+    /// The number of letters that each `add` writes beside its value.
+    pub size: Option<RangeInclusive<u64>>,
+    /// The number of further clients in each pod that only read.
+    pub readers: u32,
+    /// How long the program may take to recover, and to show a write, if the file says so.
+    pub settle_ms: Option<u64>,
+    /// Unless it is empty, a further client writes to these addresses from the node for clients.
+    pub entrance: Vec<Address>,
+    /// The pod of that client.
+    pub application: ApplicationPod,
+    /// The name of a step, and the load that takes over the data when that has succeeded.
+    pub then: Option<(String, Box<Self>)>,
+}
+
+/// How an operation is carried out.
+#[derive(Clone, Debug)]
+pub enum Way {
+    /// By a command for each function. These exit codes mean that it has certainly not happened.
+    Commands { lines: BTreeMap<Function, Words>, fails_with: Vec<u8> },
+    /// By a lasting program that answers lines of JSON.
+    Program(Words),
+    /// By a ready-made client, which is a lasting program of Holdfast in the network of the pod.
+    Client(Box<Database>),
+    /// By the commands or the program of a recipe.
+    Recipe(Box<RecipeUse>),
+}
+
+impl ModelLoad {
+    /// `program` has the words of `run`.
+    pub(crate) fn read(
+        given: &FileLoad,
+        program: Option<&Vec<String>>,
+        reader: &Reader,
+        dir: &Path,
+    ) -> Result<Option<Self>, String> {
+        let lines = [
+            (Function::Add, &given.add),
+            (Function::Read, &given.read),
+            (Function::Write, &given.write),
+            (Function::Cas, &given.cas),
+        ];
+        let lines: BTreeMap<_, _> = lines
+            .into_iter()
+            .filter_map(|(function, line)| Some((function, Words::Text(reader.fill(line.as_ref()?)))))
+            .collect();
+        check_database_fields(given)?;
+        let Some(model) = given.model.as_deref().or(given.recipe.as_ref().map(|_| "set")) else {
+            let has_place = given.within.is_some() || given.image.is_some() || given.client.is_some();
+            let has_others = given.keys.is_some() || given.fails_with.is_some() || given.operations.is_some();
+            if given.entrance.is_some() || given.then.is_some() || given.size.is_some() {
+                return Err("`entrance`, `then` and `size` need `model`".to_owned());
+            }
+            if has_place || has_others || given.settle.is_some() || given.readers.is_some() || !lines.is_empty() {
+                return Err(
+                    "`in`, `image`, `client`, `keys`, `readers`, `settle` and the fields for operations need `model`"
+                        .to_owned(),
+                );
+            }
+            return Ok(None);
+        };
+        let model: Model = reader.fill(model).parse().map_err(|error| format!("model: {error}"))?;
+        if given.at.is_some() {
+            return Err("at: a load with a model runs in pods, which `in` or `image` names".to_owned());
+        }
+        let has_own_way = !lines.is_empty() || program.is_some() || given.client.is_some();
+        let (way, functions) = match &given.recipe {
+            Some(_) if model != Model::Set => return Err("recipe: a recipe has the model `set`".to_owned()),
+            Some(_)
+                if has_own_way || given.fails_with.is_some() || given.operations.is_some() || given.image.is_some() =>
+            {
+                return Err("recipe: it takes the place of all commands and of `client`, and needs `in`".to_owned());
+            }
+            Some(named) => (
+                Way::Recipe(Box::new(RecipeUse::read(named, given, reader, dir)?)),
+                vec![Function::Add, Function::Read],
+            ),
+            None => read_way(model, given, program, lines, reader)?,
+        };
+        let keys = match (&given.keys, model) {
+            (Some(_), Model::Set) => return Err("keys: a set has none".to_owned()),
+            (Some(text), _) => reader.fill(text).parse().ok(),
+            (None, Model::Append) => Some(LISTS_DEFAULT),
+            (None, _) => Some(KEYS_DEFAULT),
+        };
+        let keys =
+            keys.filter(|keys| (1..=KEYS_MAX).contains(keys)).ok_or(format!("keys: expected 1 to {KEYS_MAX}"))?;
+        let readers = given.readers.as_ref().map_or(Some(0), |text| reader.fill(text).parse::<u32>().ok());
+        let readers =
+            readers.filter(|count| *count <= CLIENTS_MAX).ok_or(format!("readers: expected 0 to {CLIENTS_MAX}"))?;
+        let pods = match (&given.within, &given.image) {
+            (Some(text), None) => Pods::parse(reader.words(text).map_err(|error| format!("in: {error}"))?)?,
+            (None, Some(_)) => Pods {
+                namespace: CLIENTS_NAMESPACE.to_owned(),
+                selector: format!("{CLIENTS_LABEL}={}", given.name),
+                container: None,
+            },
+            _ => return Err("a load with a model needs one of `in` and `image`".to_owned()),
+        };
+        if (given.entrance.is_some() || given.then.is_some()) && (model != Model::Set || given.within.is_none()) {
+            return Err("`entrance` and `then` need `model: set` and `in`".to_owned());
+        }
+        let entrance = given.entrance.as_ref().map(|entrance| Address::read_all(entrance, &way, reader));
+        let entrance = entrance.transpose().map_err(|error| format!("entrance: {error}"))?.unwrap_or_default();
+        let then = match given.successor() {
+            Some((step, next)) => {
+                let next = Self::read(&next, program, reader, dir).map_err(|error| format!("then: {error}"))?;
+                let next = next.expect("invariant: it has the same model");
+                if let (Way::Client(old), Way::Client(new)) = (&way, &next.way)
+                    && old.target.protocol() != new.target.protocol()
+                {
+                    return Err("then: client: expected the same protocol".to_owned());
+                }
+                Some((step, Box::new(next)))
+            }
+            None => None,
+        };
+        let size = given.size.as_ref().map(|text| read_size(&reader.fill(text), model, &way)).transpose()?;
+        Ok(Some(Self {
+            size,
+            entrance,
+            application: given.application.clone().unwrap_or_default(),
+            then,
+            model,
+            pods,
+            image: given.image.as_ref().map(|image| reader.fill(image)),
+            way,
+            variables: Vec::new(),
+            functions,
+            keys,
+            readers,
+            settle_ms: reader.time("settle", given.settle.as_ref())?,
+        }))
+    }
+
+    /// The namespace and the labels of the pods in which its clients run, unless they have pods of their own.
+    pub fn host_pods(&self) -> Option<(&str, &str)> {
+        self.image.is_none().then_some((&self.pods.namespace, &self.pods.selector))
+    }
+
+    /// The form that it has in the end, if all steps succeed.
+    pub fn last(&self) -> &Self {
+        self.then.as_ref().map_or(self, |(_, next)| next)
+    }
+
+    /// Whether it has a client at an entrance, now or later.
+    pub fn has_application(&self) -> bool {
+        !self.entrance.is_empty() || !self.last().entrance.is_empty()
+    }
+
+    /// Whether a `size` is known to reach its database.
+    pub fn writes_padding(&self) -> bool {
+        self.model == Model::Set && self.way.writes_padding()
+    }
+
+    pub fn password(&self) -> Option<&SecretKey> {
+        match &self.way {
+            Way::Client(database) => database.password.as_ref(),
+            Way::Recipe(named) => named.password.as_ref(),
+            Way::Commands { .. } | Way::Program(_) => None,
+        }
+    }
+
+    pub fn recipe(&self) -> Option<&RecipeUse> {
+        if let Way::Recipe(named) = &self.way { Some(named) } else { None }
+    }
+
+    /// The model, and where its clients run.
+    pub(crate) fn describe(&self) -> String {
+        let model = match self.model {
+            Model::Set => "adds of unique numbers to a set, and reads of it".to_owned(),
+            Model::Register => format!("operations on registers (keys: {})", self.keys),
+            Model::Append => format!("transactions that append to lists and read them (keys at a time: {})", self.keys),
+        };
+        match &self.image {
+            Some(image) => format!("{model}, in a pod of the image {image} on each node"),
+            None if self.entrance.is_empty() => format!("{model}, in each {}", self.pods),
+            None => {
+                let entrance = console::print::some_names(self.entrance.iter().map(Address::place));
+                format!("{model}, in each {}, and as an application through {entrance}", self.pods)
+            }
+        }
+    }
+
+    /// The command line or the statements for each function. A lasting program has none.
+    pub fn commands(&self) -> Vec<(&'static str, String)> {
+        let (lines, fails_with) = match &self.way {
+            Way::Commands { lines, fails_with } => (lines, fails_with),
+            Way::Program(_) => return Vec::new(),
+            Way::Client(database) => return database.statements(),
+            Way::Recipe(named) => return named.describe(),
+        };
+        let mut commands: Vec<_> =
+            lines.iter().map(|(function, line)| (function.as_str(), line.texts().join(" "))).collect();
+        if !fails_with.is_empty() {
+            commands.push(("failsWith", format!("{fails_with:?}")));
+        }
+        commands
+    }
+}
+
+impl Way {
+    fn writes_padding(&self) -> bool {
+        match self {
+            Self::Commands { lines, .. } => {
+                lines.get(&Function::Add).is_some_and(|line| line.texts().concat().contains(PADDING_VARIABLE))
+            }
+            Self::Client(_) => true,
+            Self::Program(_) | Self::Recipe(_) => false,
+        }
+    }
+}
+
+fn read_size(text: &str, model: Model, way: &Way) -> Result<RangeInclusive<u64>, String> {
+    if model != Model::Set || !(way.writes_padding() || matches!(way, Way::Program(_))) {
+        return Err(format!(
+            "size: it needs `model: set`, with `client`, `run`, or an `add` that writes ${PADDING_VARIABLE}"
+        ));
+    }
+    let (least, most) = text.split_once('-').unwrap_or((text, text));
+    let size = least.parse().ok().zip(most.parse().ok()).map(|(least, most)| least..=most);
+    size.filter(|size| !size.is_empty() && *size.end() <= SIZE_MAX)
+        .ok_or_else(|| format!("size: expected up to {SIZE_MAX} bytes, or a range such as 100-9000"))
+}
+
+fn check_database_fields(given: &FileLoad) -> Result<(), String> {
+    if given.application.is_some() && given.within.is_none() {
+        return Err("`application` needs `in` and `entrance`".to_owned());
+    }
+    if given.recipe.is_none() && (given.user.is_some() || given.port.is_some()) {
+        return Err("`user` and `port` need `recipe`".to_owned());
+    }
+    if given.client.is_none() && given.certificate.is_some() {
+        return Err("`certificate` needs `client`".to_owned());
+    }
+    let has_lone_password = given.password.is_some() && given.recipe.is_none();
+    if given.client.is_none() && (has_lone_password || given.isolation.is_some() || given.before.is_some()) {
+        return Err("`password`, `isolation` and `before` need `client`".to_owned());
+    }
+    Ok(())
+}
+
+/// Shells use the higher codes for signals, and for commands that they could not start.
+pub(crate) fn check_exit_codes(fails_with: &[u8]) -> Result<(), String> {
+    if fails_with.iter().any(|code| !(1..126).contains(code)) {
+        return Err("failsWith: expected exit codes from 1 to 125".to_owned());
+    }
+    Ok(())
+}
+
+fn read_way(
+    model: Model,
+    given: &FileLoad,
+    program: Option<&Vec<String>>,
+    lines: BTreeMap<Function, Words>,
+    reader: &Reader,
+) -> Result<(Way, Vec<Function>), String> {
+    let (all, expected) = match model {
+        Model::Set => (&[Function::Add, Function::Read][..], "a set needs `add` and `read`"),
+        Model::Register => (
+            &[Function::Read, Function::Write, Function::Cas][..],
+            "a register needs `read` and `write`, and may have `cas`",
+        ),
+        Model::Append => {
+            (&[Function::Txn][..], "transactions need `client` or `run`, and have only the operation `txn`")
+        }
+    };
+    let has_commands = !lines.is_empty() || given.fails_with.is_some();
+    let named = given.operations.clone().unwrap_or_else(|| all.to_vec());
+    let (way, functions): (_, Vec<Function>) = match (program, &given.client) {
+        (_, Some(_)) if has_commands || program.is_some() => {
+            return Err("client: it takes the place of the commands, of `failsWith` and of `run`".to_owned());
+        }
+        (_, Some(url)) => (Way::Client(Box::new(Database::read(url, model, given, reader)?)), named),
+        (Some(_), None) if has_commands => {
+            return Err(
+                "run: the program carries out all operations, so it takes no commands and no `failsWith`".to_owned()
+            );
+        }
+        (Some(words), None) => (Way::Program(Words::List(words.clone())), named),
+        (None, None) if given.operations.is_some() => return Err("`operations` needs `run` or `client`".to_owned()),
+        (None, None) => {
+            let fails_with = given.fails_with.clone().unwrap_or_default();
+            check_exit_codes(&fails_with)?;
+            if lines.contains_key(&Function::Cas) && fails_with.is_empty() {
+                return Err("cas: it needs `failsWith`, with the exit code for a value that differs".to_owned());
+            }
+            let functions = lines.keys().copied().collect();
+            (Way::Commands { lines, fails_with }, functions)
+        }
+    };
+    if all.iter().any(|one| *one != Function::Cas && !functions.contains(one))
+        || functions.iter().any(|one| !all.contains(one))
+    {
+        return Err(expected.to_owned());
+    }
+    Ok((way, functions))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Scenario;
+
+    #[test]
+    fn a_load_that_cannot_be_judged_is_refused() {
+        for (fields, reason) in [
+            ("add: a", "need `model`"),
+            ("readers: 1", "need `model`"),
+            ("recipe: etcd", "one of `in` and `image`"),
+            ("recipe: etcd, in: pods, model: register", "has the model `set`"),
+            ("recipe: etcd, in: pods, add: a", "takes the place of all commands"),
+            ("recipe: etcd, in: pods, port: 65536", "port: expected"),
+            ("model: set, in: pods, run: p, user: root", "need `recipe`"),
+            ("model: set, in: pods, run: p, readers: 65", "readers: expected 0 to 64"),
+            ("model: queue", "there is no model `queue`"),
+            ("model: append, in: pods, read: r", "transactions need `client` or `run`"),
+            ("model: append, in: pods, run: p", "needs an expectation with a level"),
+            ("client: 'redis://a'", "need `model`"),
+            ("model: set, in: pods, run: p, isolation: serializable", "need `client`"),
+            ("model: set, in: pods, client: 'redis://a', add: a", "takes the place of the commands"),
+            ("model: set, in: pods, client: 'redis://a', isolation: serializable", "RESP has no levels"),
+            ("model: set, in: pods, client: 'mysql://u@a/d', isolation: high", "isolation: "),
+            ("model: set, in: pods, client: 'redis://a', password: hunter2", "{secret: NAME, key: KEY}"),
+            ("model: set, in: pods, client: 'redis://a', before: select 1", "before: expected a list"),
+            ("model: set, in: pods, client: 'http://a'", "client: "),
+            ("entrance: 'db:1'", "need `model`"),
+            ("model: set, in: pods, run: p, entrance: 'db:1'", "entrance: it needs `client` or `recipe`"),
+            ("model: register, in: pods, client: 'redis://a', entrance: 'redis://b'", "need `model: set`"),
+            ("model: set, in: pods, client: 'redis://a', entrance: 'postgres://b'", "the protocol of `client`"),
+            ("model: set, in: pods, client: 'redis://a', entrance: 'redis://localhost'", "the name of a Service"),
+            ("recipe: etcd, in: pods, entrance: []", "expected 1 to 64 addresses"),
+            ("recipe: etcd, in: pods, entrance: [db:1, 'a;b:1']", "expected HOST:PORT"),
+            ("recipe: etcd, in: pods, then: {after: a, in: pods}", "then: after: no step is called \"a\""),
+            ("recipe: etcd, in: pods, then: {after: a, in: nodes}", "then: in: expected"),
+            (
+                "model: set, in: pods, client: 'redis://a', then: {after: a, in: pods, client: 'postgres://a'}",
+                "same protocol",
+            ),
+            ("model: set, in: pods, add: a", "a set needs `add` and `read`"),
+            ("model: set, in: pods, add: a, read: r, write: w", "a set needs `add` and `read`"),
+            ("model: set, add: a, read: r", "one of `in` and `image`"),
+            ("model: set, in: pods, image: i, add: a, read: r", "one of `in` and `image`"),
+            ("model: set, in: nodes, add: a, read: r", "in: expected `pods -l"),
+            ("model: set, in: pods web-0, add: a, read: r", "in: expected `pods -l"),
+            ("model: set, in: pods, add: a, read: r, keys: 2", "a set has none"),
+            ("model: set, in: pods, add: a, read: r, at: n1", "at: a load with a model"),
+            ("model: set, in: pods, add: a, read: r, failsWith: [137]", "from 1 to 125"),
+            ("model: set, in: pods, run: p, read: r", "takes no commands"),
+            ("model: register, in: pods, read: r, write: w, cas: c", "it needs `failsWith`"),
+            ("model: register, in: pods, read: r, write: w, keys: 0", "keys: expected 1 to 100"),
+            ("model: register, in: pods, run: p, operations: [write]", "needs `read` and `write`"),
+            ("model: register, in: pods, read: r, write: w, operations: [read]", "`operations` needs `run`"),
+        ] {
+            let error = Scenario::from_text(&format!("{{steps: [], load: [{{name: a, {fields}}}]}}")).unwrap_err();
+            assert!(error.starts_with("line 1: load[0]: ") && error.contains(reason), "{fields}: {error}");
+        }
+    }
+}

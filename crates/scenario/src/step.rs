@@ -1,0 +1,303 @@
+//! A step of a scenario, and its fields in a file.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::Path;
+
+use cli::commands::fault::accounts::is_moment;
+use client::Resource;
+use console::shell_word;
+use faults::Injection;
+use serde::Deserialize;
+use serde_saphyr::Spanned;
+use timeline::source::Source;
+
+use super::action::Action;
+use super::condition::Asked;
+use super::file::Reader;
+use super::names::ObjectName;
+use super::pods::{Pods, UNKNOWN_POD};
+use super::source::Values;
+use super::when::{EVENT_POD_IN_BRACES, Event, Trigger, When};
+use super::words::Words;
+
+/// The field with the steps that come before the load.
+pub const SETUP: &str = "setup";
+pub const STEPS: &str = "steps";
+pub(crate) const ACTIONS: &str = "actions";
+/// How long a step waits for its `when`, unless it says otherwise.
+const WITHIN_MS_DEFAULT: u64 = 30_000;
+
+/// A command line, and when it begins: after the step before it has ended, and all of its own conditions are true.
+#[derive(Debug)]
+pub struct Step {
+    /// Where the file has it.
+    pub place: Place,
+    /// By which expectations refer to it.
+    pub name: Option<String>,
+    /// The time since the start of the scenario.
+    pub at_ms: Option<u64>,
+    /// The time since the end of the step before.
+    pub after_ms: u64,
+    /// The picks that are resolved again when it is due, each within `within_ms`.
+    pub picks: Vec<String>,
+    /// Conditions and events that are waited for one after another, all within `within_ms`.
+    pub when: Vec<When>,
+    pub within_ms: u64,
+    /// The words of the command line, without the name of the program.
+    pub words: Vec<String>,
+    pub action: Action,
+    /// The index of the step that its `fault stale --at` names.
+    pub stale_at: Option<usize>,
+    /// The pods of which it must hit one, or else the run is undecided.
+    pub hits: Option<Pods>,
+    /// A text without which its output means that it has failed.
+    pub prints: Option<String>,
+    /// For so long it is tried again while it fails.
+    pub retry_ms: Option<u64>,
+    /// After so long, one try has failed.
+    pub timeout_ms: Option<u64>,
+    /// Its texts before the parameters were filled in.
+    pub template: String,
+    /// Whether the scenario continues if the command fails.
+    pub may_fail: bool,
+    /// Its fields and their parameters, to read it again with other picks.
+    pub(crate) given: Box<FileStep>,
+    pub(crate) values: Values,
+}
+
+impl Step {
+    pub fn conditions(&self) -> impl Iterator<Item = &Asked> {
+        self.when.iter().filter_map(When::condition)
+    }
+
+    pub fn events(&self) -> impl Iterator<Item = &Event> {
+        self.when.iter().filter_map(When::event)
+    }
+
+    /// The pods that its events give by name.
+    pub fn pods_of_events(&self) -> impl Iterator<Item = ObjectName> {
+        self.events().filter_map(Event::pods).filter_map(|pods| Some((pods.namespace.clone(), pods.name.clone()?)))
+    }
+
+    pub fn awaits_recovery(&self) -> bool {
+        self.when.iter().any(|when| matches!(when.trigger, Trigger::Recovery))
+    }
+
+    pub(crate) fn awaits_write(&self) -> bool {
+        self.when.iter().any(|when| matches!(when.trigger, Trigger::Write))
+    }
+
+    /// The step with other values of the picks.
+    pub fn refill(self, picked: &BTreeMap<String, String>) -> Result<Self, String> {
+        let step = self.given.read(self.place, &mut Reader::new(self.values, picked))?;
+        Ok(Self { stale_at: self.stale_at, may_fail: self.may_fail, ..step })
+    }
+
+    /// Like [`Self::refill`] for a step whose wait is over. It spends no time on the regular expressions of `when`.
+    pub fn refill_command(mut self, picked: &BTreeMap<String, String>) -> Result<Self, String> {
+        let when = std::mem::take(&mut self.when);
+        self.given.when = Some(Words::List(Vec::new()));
+        Ok(Self { when, ..self.refill(picked)? })
+    }
+
+    /// The command line as it would be typed into a shell.
+    pub fn text(&self) -> String {
+        self.words.iter().map(|word| shell_word(Path::new(word))).collect::<Vec<_>>().join(" ")
+    }
+
+    /// Whether its command, or that of its tool, has this verb. Flags may come before it.
+    pub fn has_verb(&self, verb: &str) -> bool {
+        has_verb(&self.words, verb)
+    }
+
+    /// Whether one of its words names the kind Secret.
+    pub fn names_secret(&self) -> bool {
+        self.words
+            .iter()
+            .any(|word| Resource::of_word(word.split('/').next().unwrap_or_default()) == Some(Resource::Secret))
+    }
+
+    /// The seed for its selectors in one of its repetitions.
+    pub const fn seed(index: usize, round: u32, seed: u64) -> u64 {
+        seed.wrapping_mul(1_000_003).wrapping_add(index as u64 * 100_003 + round as u64 * 11)
+    }
+}
+
+pub(crate) fn has_verb(words: &[String], verb: &str) -> bool {
+    words.iter().take_while(|word| *word != "--").any(|word| word == verb)
+}
+
+/// The position of a step in its file, for errors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Place {
+    /// `steps`, `setup` or `actions`.
+    pub field: &'static str,
+    pub index: usize,
+    /// Counts from 1.
+    pub line: u64,
+}
+
+impl Place {
+    /// The name under which the launcher records the faults of this step.
+    pub fn as_caller(self, source: &Source) -> String {
+        format!("{}, line {}", source.name(), self.line)
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "line {}: {}[{}]", self.line, self.field, self.index)
+    }
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct FileStep {
+    name: Option<String>,
+    at: Option<String>,
+    after: Option<String>,
+    /// The name of a pick, or a list of them.
+    pick: Option<Words>,
+    /// One condition or event, or a list of them.
+    when: Option<Words>,
+    within: Option<String>,
+    /// A command line without the binary's name.
+    #[serde(rename = "do")]
+    words: Words,
+    hits: Option<String>,
+    prints: Option<String>,
+    retry: Option<String>,
+    timeout: Option<String>,
+    #[serde(default)]
+    may_fail: bool,
+}
+
+pub(crate) fn read_steps(
+    field: &'static str,
+    steps: Vec<Spanned<FileStep>>,
+    reader: &mut Reader,
+) -> Result<Vec<Step>, String> {
+    let (mut read, mut latest_ms) = (Vec::<Step>::new(), 0);
+    for (index, step) in steps.into_iter().enumerate() {
+        let place = Place { field, index, line: step.referenced.line() };
+        let at = step.value.at.clone().unwrap_or_default();
+        let mut next = step.value.read(place, reader)?;
+        if next.at_ms.is_some_and(|at_ms| at_ms < std::mem::replace(&mut latest_ms, at_ms)) {
+            return Err(format!("{place}: at: {at} is earlier than the previous step"));
+        }
+        if let Some(name) = next.name.as_ref().filter(|_| read.iter().any(|former| former.name == next.name)) {
+            return Err(format!("{place}: name: another step is called {name:?}"));
+        }
+        if let Some(Injection::Stale { at, .. }) = next.action.injection() {
+            next.stale_at = read.iter().position(|former| former.name.as_ref() == Some(at));
+            if next.stale_at.is_none() && !is_moment(at) {
+                return Err(format!("{place}: do: --at: no earlier step is called {at:?}, and it is no moment"));
+            }
+        }
+        read.push(next);
+    }
+    Ok(read)
+}
+
+impl FileStep {
+    pub(crate) fn read(self, place: Place, reader: &mut Reader) -> Result<Step, String> {
+        self.read_fields(place, reader).map_err(|error| format!("{place}: {error}"))
+    }
+
+    fn check_action(&self) -> Result<(), String> {
+        if self.name.is_none() {
+            return Err("missing field `name`".to_owned());
+        }
+        if self.at.is_some() || self.after.is_some() || self.when.is_some() || self.within.is_some() || self.may_fail {
+            return Err("an action has only `name`, `do`, `pick`, `prints`, `retry` and `timeout`".to_owned());
+        }
+        Ok(())
+    }
+
+    fn read_fields(self, place: Place, reader: &mut Reader) -> Result<Step, String> {
+        if place.field == ACTIONS {
+            self.check_action()?;
+        }
+        if place.field != STEPS && self.hits.is_some() {
+            return Err("`hits` belongs into `steps`".to_owned());
+        }
+        let hits = self.hits.as_ref().map(|text| reader.words(text).and_then(Pods::parse_hits)).transpose();
+        let hits = hits.map_err(|error| format!("hits: {error}"))?;
+        let given = Box::new(self.clone());
+        let at_ms = reader.time("at", self.at.as_ref())?;
+        let after_ms = reader.time("after", self.after.as_ref())?.unwrap_or(0);
+        let within_ms = reader.time("within", self.within.as_ref())?.unwrap_or(WITHIN_MS_DEFAULT);
+        let texts = self.when.iter().chain([&self.words]).flat_map(Words::texts).chain(&self.prints);
+        let template = texts.map(String::as_str).collect();
+        let when = match self.when {
+            None if self.within.is_some() && self.pick.is_none() => {
+                return Err("`within` needs `when` or `pick`".to_owned());
+            }
+            None => Vec::new(),
+            Some(Words::Text(line)) => vec![line],
+            Some(Words::List(lines)) => lines,
+        };
+        let when = when.iter().map(|line| When::read(line, reader)).collect::<Result<Vec<_>, _>>();
+        let when = when.map_err(|error| format!("when: {error}"))?;
+        let mut words: Vec<String> = match self.words {
+            Words::Text(text) => reader.words(&text).map_err(|error| format!("do: {error}"))?,
+            Words::List(words) => words.iter().map(|word| reader.fill(word)).collect(),
+        };
+        for word in words.iter_mut().filter(|word| word.contains(EVENT_POD_IN_BRACES)) {
+            if when.iter().all(|when| when.event().is_none()) {
+                return Err(format!("do: {EVENT_POD_IN_BRACES} needs an event in `when`"));
+            }
+            *word = word.replace(EVENT_POD_IN_BRACES, UNKNOWN_POD);
+        }
+        let action = Action::parse_words(&words).map_err(|error| format!("do: {error}"))?;
+        if !action.can_be_step() {
+            return Err(format!("do: {:?} cannot be a step: it does not work on a running cluster", words.join(" ")));
+        }
+        if action
+            .injection()
+            .is_some_and(|fault| fault.repetition().every.is_some() && fault.repetition().times.is_none())
+        {
+            return Err("do: in a scenario, --every needs --times".to_owned());
+        }
+        let (prints, retry_ms) =
+            (self.prints.map(|text| reader.fill(&text)), reader.time("retry", self.retry.as_ref())?);
+        let timeout_ms = reader.time("timeout", self.timeout.as_ref())?;
+        if action.injection().is_some() && (prints.is_some() || retry_ms.or(timeout_ms).is_some()) {
+            return Err("`prints`, `retry` and `timeout` are not for faults".to_owned());
+        }
+        if place.field == SETUP && (action.injection().is_some() || at_ms.is_some()) {
+            return Err("faults and `at` belong into `steps`".to_owned());
+        }
+        if place.field == SETUP && self.pick.is_some() {
+            return Err("`pick` belongs into `steps`".to_owned());
+        }
+        let is_settling = |when: &When| matches!(when.trigger, Trigger::Settled);
+        if place.field != SETUP && when.iter().any(is_settling) {
+            return Err("when: `settles` belongs into `setup`; a step waits with `recovers`".to_owned());
+        }
+        if place.field == SETUP && when.iter().any(|when| when.condition().is_none() && !is_settling(when)) {
+            return Err("when: events and `recovers` belong into `steps`".to_owned());
+        }
+        Ok(Step {
+            picks: self.pick.iter().flat_map(Words::texts).cloned().collect(),
+            stale_at: None,
+            hits,
+            prints,
+            retry_ms,
+            timeout_ms,
+            template,
+            place,
+            name: self.name,
+            at_ms,
+            after_ms,
+            when,
+            within_ms,
+            words,
+            action,
+            may_fail: self.may_fail,
+            given,
+            values: reader.values.clone(),
+        })
+    }
+}

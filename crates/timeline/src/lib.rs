@@ -1,0 +1,149 @@
+//! What happened in a run, in the terms of Kubernetes. A [`Timeline`] is the only input of verdicts and reports, so they are the
+//! same for a local cluster, for the simulator, and for any other cluster that can fill one.
+
+pub mod facts;
+pub mod fields;
+pub mod kept;
+pub mod log;
+mod objects;
+pub mod pod;
+pub mod recovery;
+pub mod secrets;
+pub mod server;
+pub mod source;
+pub mod spans;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, LazyLock};
+
+pub use domain_types::id::Key;
+pub use domain_types::object_kind::{ObjectKind, StoredKind};
+use serde::{Deserialize, Serialize};
+
+use self::facts::Facts;
+use self::log::{Change, ClusterLog, MemoryLog, Transition};
+pub use self::objects::{Explanation, ObjectList, ObjectStore, Snapshot};
+pub use self::pod::Pod;
+use self::source::Source;
+use self::spans::Overlap;
+
+/// Everything that is known of a run that is over. Its fields are stored as `run.json`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Timeline {
+    pub source: Source,
+    /// The names that `pick` has found.
+    pub picked: BTreeMap<String, String>,
+    pub is_simulated: bool,
+    pub seed: u64,
+    pub facts: Facts,
+    /// Why the steps ended early.
+    pub failure: Option<String>,
+    /// Whether it has failed before its load and its steps began.
+    #[serde(default)]
+    pub never_began: bool,
+    /// Whether a search has chosen its steps and its length, so that it may lack the period of an expectation.
+    #[serde(default)]
+    pub is_generated: bool,
+    /// A violation that Holdfast's checkers have found while it ran. The kept logs may lack its cause.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub violation: Option<String>,
+    #[serde(default)]
+    pub inputs: Inputs,
+    /// A sentence for its report. It has a file of its own, because it may become known after the run is kept.
+    #[serde(skip)]
+    pub note: Option<String>,
+    /// `None` if the cluster has left none.
+    #[serde(skip)]
+    pub log: Option<Arc<dyn ClusterLog>>,
+}
+
+impl Timeline {
+    pub fn log(&self) -> &dyn ClusterLog {
+        static EMPTY: LazyLock<MemoryLog> = LazyLock::new(MemoryLog::default);
+        self.log.as_deref().unwrap_or(&*EMPTY)
+    }
+
+    pub fn objects_at(&self, at_ms: u64) -> Snapshot {
+        self.log().objects_at(at_ms)
+    }
+
+    /// The objects when the first step was due.
+    pub fn first_objects(&self) -> Snapshot {
+        self.objects_at(self.facts.began_ms)
+    }
+
+    pub fn last_objects(&self) -> Snapshot {
+        self.objects_at(self.facts.ended_ms)
+    }
+
+    /// See [`ClusterLog::transitions`].
+    pub fn transitions<'a>(&'a self, is_wanted: impl Fn(&Change) -> bool + 'a) -> impl Iterator<Item = Transition> {
+        self.log().transitions(Box::new(is_wanted))
+    }
+
+    /// The objects from each time on. [Frequent](Change::is_frequent) changes alone begin no new snapshot.
+    pub fn snapshots(&self) -> Vec<(u64, Snapshot)> {
+        self.transitions(|change| !change.is_frequent()).map(|one| (one.at_ms, one.after)).collect()
+    }
+
+    /// Each version of each pod, with the time of its beginning.
+    pub fn pod_versions(&self) -> impl Iterator<Item = (u64, Pod)> {
+        let is_of_pod = |change: &Change| change.kind == ObjectKind::Pod && !change.is_bookkeeping;
+        self.transitions(is_of_pod).flat_map(move |Transition { at_ms, after, mut changes, .. }| {
+            changes.retain(is_of_pod);
+            changes.dedup_by(|one, other| one.key == other.key);
+            changes.into_iter().filter_map(move |change| Some((at_ms, after.pod(&change.key)?)))
+        })
+    }
+
+    /// The periods in which two copies of a pod ran.
+    pub fn overlaps(&self) -> Vec<Overlap> {
+        self.facts.overlaps(&self.log().scheduler_facts().rivals)
+    }
+
+    /// See [`Facts::time`].
+    pub fn time(&self, at_ms: u64) -> String {
+        self.facts.time(at_ms)
+    }
+}
+
+/// The surroundings of a run, for those who read or repeat it elsewhere.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Inputs {
+    /// The objects that the scenario has applied.
+    pub manifests: Vec<serde_json::Value>,
+    /// The files and directories that the scenario names.
+    pub files: Vec<NamedFiles>,
+    /// The values that Secrets had before the kept log begins.
+    pub earlier_secrets: Vec<SecretValue>,
+    /// The directories of the machine that messages may name.
+    pub directories: Vec<PathBuf>,
+    /// The version of Holdfast and the machine. Both are empty in the runs of earlier versions.
+    pub version: String,
+    pub machine: String,
+}
+
+/// A file or a directory that a scenario names.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NamedFiles {
+    /// The path as the scenario has it.
+    pub named: String,
+    /// Each text with its path from the directory, which a kustomization may leave. That path is empty for a single file.
+    pub texts: BTreeMap<String, String>,
+    /// The files that are not kept, each with the reason.
+    pub left_out: Vec<String>,
+}
+
+/// One value of a Secret.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SecretValue {
+    /// The name of the Secret, as people read it.
+    pub secret: String,
+    pub key: String,
+    pub bytes: Vec<u8>,
+}

@@ -1,0 +1,273 @@
+//! The changes of a cluster's objects during a run.
+
+use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::{self, Debug};
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, LazyLock};
+
+use crate::facts::Process;
+use crate::fields::Compared;
+use crate::spans::{Copy, Hold, Rivals, Silence};
+use crate::{Key, ObjectKind, ObjectList, Snapshot};
+
+/// The part of a [`Timeline`](crate::Timeline) that comes from the cluster: from Holdfast's event log, or from a watch.
+///
+/// It is a trait because a load makes tens of thousands of changes. They are replayed on demand, and few are ever rendered.
+/// The methods with a default are optional: they give what only Holdfast knows of itself.
+pub trait ClusterLog: Any + Debug + Send + Sync {
+    fn objects_at(&self, at_ms: u64) -> Snapshot;
+
+    /// The first transition has the time 0, and adds the objects that were there at the beginning. Each later one has a change that
+    /// `is_wanted` accepts.
+    fn transitions<'a>(&'a self, is_wanted: ChangeFilter<'a>) -> Box<dyn Iterator<Item = Transition> + 'a>;
+
+    /// The deleted pods, by their uids. A pod that is lost in the reboot of its node is not among them.
+    fn deletions(&self) -> &BTreeMap<u64, Deletion>;
+
+    /// What its node has reported about the end of a process.
+    fn end_of(&self, process: &Process) -> ProcessEnd;
+
+    /// Each version of each Secret, or of each ConfigMap.
+    fn config_versions(&self, kind: ObjectKind) -> Vec<ConfigVersion>;
+
+    /// The time at which the first Job without an owner failed, and a sentence about it. It may have been deleted at once.
+    fn failed_job(&self) -> Option<(u64, String)>;
+
+    /// Writes its files into the directory `data` of a run. Returns the numbers of the servers that have files there.
+    fn write(&self, data: &Path) -> io::Result<Vec<u64>>;
+
+    fn scheduler_facts(&self) -> &SchedulerFacts {
+        static NONE: LazyLock<SchedulerFacts> = LazyLock::new(SchedulerFacts::default);
+        &NONE
+    }
+
+    fn narrative(&self) -> Narrative {
+        Narrative::default()
+    }
+
+    /// The IDs of the requests that were committed.
+    fn committed_requests(&self) -> BTreeSet<String> {
+        BTreeSet::new()
+    }
+
+    /// Runs the checkers of Holdfast's invariants, except for the `excused` ones.
+    fn check(&self, _excused: &[String]) -> Checked {
+        Ok(Checks::default())
+    }
+}
+
+pub type ChangeFilter<'a> = Box<dyn Fn(&Change) -> bool + 'a>;
+
+/// Changes that took effect together.
+#[derive(Clone, Debug)]
+pub struct Transition {
+    pub at_ms: u64,
+    pub before: Snapshot,
+    pub after: Snapshot,
+    /// An object may have several.
+    pub changes: Vec<Change>,
+}
+
+/// A write of one object.
+#[derive(Clone, Debug)]
+pub struct Change {
+    pub kind: ObjectKind,
+    pub key: Key,
+    /// The client, such as `account/default/operator`. It is empty for a person, and `None` for the control plane.
+    pub caller: Option<String>,
+    /// Whether the request has named this object. Other changes are its consequences.
+    pub is_requested: bool,
+    /// Whether it only keeps a status or a built-in object up to date.
+    pub is_bookkeeping: bool,
+    pub is_force_deletion: bool,
+    /// Whether it declares a pod or a node dead, so that a pod may be replaced while it still runs.
+    pub is_assertion: bool,
+}
+
+#[derive(Clone, Debug)]
+pub struct Deletion {
+    pub pod: Key,
+    /// When it began.
+    pub at_ms: u64,
+    /// A clause that names its author, such as `a person deleted its pod`.
+    pub cause: String,
+}
+
+/// The report of a node about a process that has ended.
+#[derive(Clone, Debug, Default)]
+pub struct ProcessEnd {
+    pub killer: Option<Killer>,
+    /// Whether a container of its pod did not stop in time, and got SIGKILL.
+    pub was_killed_in_stop: bool,
+    /// `None` if the node has reported no exit.
+    pub exit_code: Option<i32>,
+    /// The termination message of the container.
+    pub message: String,
+    /// The message of the pod at that time, which names a probe that has failed.
+    pub pod_message: String,
+}
+
+/// The reason why a node has killed a container by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Killer {
+    LivenessProbe,
+    StartupProbe,
+    Memory,
+}
+
+impl Killer {
+    /// The words that follow the name of the container in a sentence.
+    pub const fn words(self) -> &'static str {
+        match self {
+            Self::LivenessProbe => "was killed by its liveness probe",
+            Self::StartupProbe => "was killed by its startup probe",
+            Self::Memory => "was killed at its memory limit",
+        }
+    }
+}
+
+/// One version of a Secret or a ConfigMap.
+#[derive(Clone, Debug)]
+pub struct ConfigVersion {
+    pub key: Key,
+    /// The field `type` of a Secret.
+    pub secret_type: String,
+    pub data: BTreeMap<String, Arc<[u8]>>,
+    pub binary_data: BTreeMap<String, Arc<[u8]>>,
+}
+
+/// What Holdfast knows of its own decisions in a run.
+#[derive(Debug, Default)]
+pub struct SchedulerFacts {
+    pub holds: Vec<Hold>,
+    pub silences: Vec<Silence>,
+    pub rivals: Rivals,
+    /// The uids of the pods that somebody has declared dead.
+    pub declared_dead: BTreeSet<u64>,
+    /// A sentence for each rule of Kubernetes that has shaped the run.
+    pub notes: Vec<String>,
+    /// A warning that the volumes may have lost more than real disks would.
+    pub disk_caveat: Option<String>,
+}
+
+/// The parts of a report that describe the scheduler. Each list is in the order of its times.
+#[derive(Debug, Default)]
+pub struct Narrative {
+    /// Sentences about nodes, holds and rollouts.
+    pub sentences: Vec<(u64, String)>,
+    /// The periods in which a pod ran, and its node had last reported that it was not ready.
+    pub not_ready: Vec<Copy>,
+    /// The state of each node from each time on: [`REACHABLE`], or another word.
+    pub nodes: BTreeMap<String, Vec<(u64, &'static str)>>,
+    /// The pods that got the new connections of each Service from each time on. Only Services of pods with roles are listed.
+    pub services: BTreeMap<String, Vec<(u64, Vec<String>)>>,
+    /// Each object before the first step, and in the end.
+    pub objects: Vec<Compared>,
+    /// The programs of the machine that ran in place of images, as [`Pod::started_containers`](crate::Pod::started_containers) describes them.
+    pub stand_ins: BTreeSet<String>,
+    /// A sentence that names those images.
+    pub image_note: Option<String>,
+}
+
+/// The state of a node whose heartbeats arrive.
+pub const REACHABLE: &str = "reachable";
+
+/// The result of the checkers of Holdfast's invariants.
+pub type Checked = Result<Checks, Violation>;
+
+/// A check that has found no violation.
+#[derive(Clone, Debug, Default)]
+pub struct Checks {
+    pub sentence: String,
+    /// The checkers that had nothing to judge.
+    pub idle: Vec<&'static str>,
+}
+
+/// An invariant that Holdfast has broken.
+#[derive(Clone, Debug)]
+pub struct Violation {
+    pub checker: &'static str,
+    pub at_ms: u64,
+    pub message: String,
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} at {} ms: {}", self.checker, self.at_ms, self.message)
+    }
+}
+
+/// A log in memory. The default is that of a cluster that never started.
+#[derive(Clone, Debug, Default)]
+pub struct MemoryLog {
+    /// The objects from each time on. The first time is 0.
+    pub snapshots: Vec<(u64, Snapshot)>,
+    pub deletions: BTreeMap<u64, Deletion>,
+}
+
+impl ClusterLog for MemoryLog {
+    fn objects_at(&self, at_ms: u64) -> Snapshot {
+        let last = self.snapshots.iter().rfind(|(since_ms, _)| *since_ms <= at_ms);
+        last.map_or_else(|| Arc::new(ObjectList::default()) as Snapshot, |(_, objects)| Arc::clone(objects))
+    }
+
+    fn transitions<'a>(&'a self, is_wanted: ChangeFilter<'a>) -> Box<dyn Iterator<Item = Transition> + 'a> {
+        let mut last: Snapshot = Arc::new(ObjectList::default());
+        let all = std::iter::once((0, self.objects_at(0))).chain(self.snapshots.iter().skip(1).cloned());
+        let transitions = all.map(move |(at_ms, after)| {
+            let before = std::mem::replace(&mut last, Arc::clone(&after));
+            let mut changes = Vec::new();
+            for kind in after.kinds() {
+                let keys: BTreeSet<Key> = before.keys(kind).into_iter().chain(after.keys(kind)).collect();
+                let changed = keys.into_iter().filter(|key| before.typed(kind, key) != after.typed(kind, key));
+                changes.extend(changed.map(|key| Change::new(kind, key)));
+            }
+            Transition { at_ms, before, after, changes }
+        });
+        Box::new(transitions.filter(move |one| one.at_ms == 0 || one.changes.iter().any(&is_wanted)))
+    }
+
+    fn deletions(&self) -> &BTreeMap<u64, Deletion> {
+        &self.deletions
+    }
+
+    fn end_of(&self, _: &Process) -> ProcessEnd {
+        ProcessEnd::default()
+    }
+
+    fn config_versions(&self, _: ObjectKind) -> Vec<ConfigVersion> {
+        Vec::new()
+    }
+
+    fn failed_job(&self) -> Option<(u64, String)> {
+        None
+    }
+
+    fn write(&self, _: &Path) -> io::Result<Vec<u64>> {
+        Ok(Vec::new())
+    }
+}
+
+impl Change {
+    /// A plain change by the control plane.
+    pub const fn new(kind: ObjectKind, key: Key) -> Self {
+        Self {
+            kind,
+            key,
+            caller: None,
+            is_requested: false,
+            is_bookkeeping: false,
+            is_force_deletion: false,
+            is_assertion: false,
+        }
+    }
+
+    /// Whether it is of a sort that happens every few seconds, or thousands of times under a load.
+    pub const fn is_frequent(&self) -> bool {
+        use crate::StoredKind::{Event, Lease};
+        self.is_bookkeeping
+            || matches!(self.kind, ObjectKind::ConfigMap | ObjectKind::Secret | ObjectKind::Stored(Lease | Event))
+    }
+}

@@ -1,0 +1,100 @@
+//! A pod, with the questions that runs and verdicts ask of it.
+
+use api::v1;
+
+use crate::Key;
+use crate::spans::short;
+
+/// Every pod of a StatefulSet has this label.
+pub const SET_POD_LABEL: &str = "statefulset.kubernetes.io/pod-name";
+/// The label with the revision of a StatefulSet's pod.
+pub const SET_REVISION_LABEL: &str = "controller-revision-hash";
+/// The label with the revision of a Deployment's pod. The name of its ReplicaSet ends with it.
+pub const TEMPLATE_HASH_LABEL: &str = "pod-template-hash";
+pub const GRACE_S_DEFAULT: u64 = 30;
+
+#[derive(Clone, Debug)]
+pub struct Pod {
+    pub key: Key,
+    /// The number by which its [processes](crate::facts::Process) name it.
+    pub uid: u64,
+    pub metadata: v1::ObjectMeta,
+    pub spec: v1::PodSpec,
+    pub status: v1::PodStatus,
+}
+
+impl Pod {
+    pub fn new(uid: u64, pod: v1::Pod) -> Self {
+        let metadata = pod.metadata.unwrap_or_default();
+        let key = Key::new(&metadata.namespace, &metadata.name);
+        Self { key, uid, metadata, spec: pod.spec.unwrap_or_default(), status: pod.status.unwrap_or_default() }
+    }
+
+    /// Its name, with its namespace unless that is the default.
+    pub fn short_name(&self) -> String {
+        short(&self.key.to_string()).to_owned()
+    }
+
+    pub fn is_ready(&self) -> bool {
+        self.status.conditions.iter().any(|one| one.r#type == "Ready" && one.status == "True")
+    }
+
+    pub const fn is_terminating(&self) -> bool {
+        !self.metadata.deletion_timestamp.is_empty()
+    }
+
+    /// Whether it is meant to run for good, unlike the pod of a Job.
+    pub fn is_long_running(&self) -> bool {
+        matches!(self.spec.restart_policy.as_str(), "" | "Always")
+    }
+
+    /// Whether it was to run once, and has succeeded or failed.
+    pub fn has_finished(&self) -> bool {
+        !self.is_long_running() && matches!(self.status.phase.as_str(), "Succeeded" | "Failed")
+    }
+
+    pub fn has_claims(&self) -> bool {
+        self.spec.volumes.iter().any(|volume| volume.persistent_volume_claim.is_some() || volume.ephemeral.is_some())
+    }
+
+    /// Whether it has a claim, or the identity that a StatefulSet gives.
+    pub fn is_stateful(&self) -> bool {
+        self.has_claims() || self.set_name().is_some()
+    }
+
+    /// The StatefulSet that has made it, even if that no longer owns it.
+    pub fn set_name(&self) -> Option<&str> {
+        Some(self.metadata.labels.get(SET_POD_LABEL)?.rsplit_once('-')?.0)
+    }
+
+    pub fn controller(&self) -> Option<&v1::OwnerReference> {
+        self.metadata.owner_references.iter().find(|owner| owner.controller)
+    }
+
+    /// The name of its Deployment, if it has one.
+    pub fn deployment_name(&self) -> Option<&str> {
+        self.controller()?.name.strip_suffix(self.metadata.labels.get(TEMPLATE_HASH_LABEL)?)?.strip_suffix('-')
+    }
+
+    /// Whether a set owns it, and has a newer template.
+    pub fn is_outdated(&self, set: &v1::StatefulSet) -> bool {
+        let (Some(metadata), Some(status)) = (&set.metadata, &set.status) else { return false };
+        self.controller().is_some_and(|owner| owner.uid == metadata.uid)
+            && self.metadata.labels.get(SET_REVISION_LABEL).is_some_and(|own| *own != status.update_revision)
+    }
+
+    /// Its init containers, and then the others.
+    pub fn containers(&self) -> impl Iterator<Item = &v1::Container> {
+        self.spec.init_containers.iter().chain(&self.spec.containers)
+    }
+
+    pub fn container_statuses(&self) -> impl Iterator<Item = &v1::ContainerStatus> {
+        self.status.init_container_statuses.iter().chain(&self.status.container_statuses)
+    }
+
+    /// Each container that has started, with the ID of its image, or the description of the program that ran in its place.
+    pub fn started_containers(&self) -> impl Iterator<Item = (&v1::Container, &str)> {
+        let started = self.container_statuses().filter(|status| !status.image_id.is_empty());
+        started.filter_map(|status| Some((self.containers().find(|one| one.name == status.name)?, &*status.image_id)))
+    }
+}

@@ -1,0 +1,22 @@
+//! The moments at which the faults of accounts have reached their programs.
+
+use fault_hooks::AccountFault;
+use faults::{Fault, FaultKind};
+use timeline::facts::Facts;
+
+/// The arrival of the first request that a fault has hit, or the restart of an account that was down. `None` for other faults.
+pub fn hit_ms(fault: &Fault, facts: &Facts) -> Option<u64> {
+    match fault.kind {
+        // The launcher refuses this fault if nothing runs.
+        FaultKind::OfAccount { fault: AccountFault::Down, .. } => Some(fault.until_ms.unwrap_or(fault.since_ms)),
+        _ => facts.requests.iter().find(|request| request.fault == Some(fault.id)).map(|request| request.at_ms),
+    }
+}
+
+/// Whether a fault of an account that comes from a `Fault` object has hit nothing. The fault of a step has its own expectation.
+pub fn has_idle_fault_object(facts: &Facts) -> bool {
+    facts.faults.iter().any(|one| {
+        let can_hit = matches!(&one.kind, FaultKind::OfAccount { fault, .. } if *fault != AccountFault::Kill);
+        can_hit && !one.by.contains(", line ") && hit_ms(one, facts).is_none()
+    })
+}

@@ -1,0 +1,135 @@
+//! Every object that a run has had: how often it was created, and its fields in the end.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use scenario::object_claim::text_of;
+use serde_json::Value;
+use timeline::fields::fields_of;
+use timeline::log::{Change, Transition};
+use timeline::spans::{object_name, short};
+use timeline::{Key, ObjectKind, Snapshot, Timeline};
+
+/// The value of each key and annotation of a Secret, and of [`DELETION`].
+const PRESENT: &str = "present";
+pub const DELETION: &str = "metadata.deletionTimestamp";
+
+/// Values as texts, by their paths.
+pub type Fields = BTreeMap<String, String>;
+
+pub struct EndState {
+    last: Snapshot,
+    /// By `KIND/NAME`, with the namespace between them unless that is the default.
+    pub objects: BTreeMap<String, Object>,
+}
+
+/// All objects that have had one name.
+pub struct Object {
+    pub kind: ObjectKind,
+    /// One that was there at the beginning counts.
+    pub creations: usize,
+    pub first_created_ms: u64,
+    pub exists: bool,
+    key: Key,
+    uid: u64,
+    /// The objects after its last change.
+    snapshot: Snapshot,
+}
+
+impl Object {
+    /// Whether it is a deleted pod that its node has yet to end.
+    pub fn is_stopping(&self) -> bool {
+        let pod = self.snapshot.pod(&self.key).filter(|_| self.exists && self.kind == ObjectKind::Pod);
+        pod.is_some_and(|pod| pod.is_terminating() && !matches!(pod.status.phase.as_str(), "Succeeded" | "Failed"))
+    }
+
+    /// Its last version, even if it is gone.
+    pub fn json(&self) -> Value {
+        self.snapshot.json(self.kind, &self.key).unwrap_or_default()
+    }
+}
+
+impl EndState {
+    pub fn of(timeline: &Timeline) -> Self {
+        Self::until(timeline, u64::MAX)
+    }
+
+    /// The end that a run would have had at this time.
+    pub fn until(timeline: &Timeline, until_ms: u64) -> Self {
+        let mut end = Self { last: timeline.objects_at(0), objects: BTreeMap::new() };
+        for Transition { at_ms, after, changes, .. } in
+            timeline.transitions(|_| true).take_while(|one| one.at_ms <= until_ms)
+        {
+            end.last = after;
+            for change in changes {
+                end.note(change, at_ms);
+            }
+        }
+        end
+    }
+
+    fn note(&mut self, Change { kind, key, .. }: Change, at_ms: u64) {
+        let name = object_name(kind, &key);
+        let known = self.objects.get_mut(&name);
+        let Some(uid) = self.last.uid(kind, &key) else {
+            if let Some(known) = known {
+                known.exists = false;
+            }
+            return;
+        };
+        let (creations, first_created_ms) =
+            known.map_or((1, at_ms), |known| (known.creations + usize::from(known.uid != uid), known.first_created_ms));
+        let snapshot = self.last.clone();
+        self.objects.insert(name, Object { kind, creations, first_created_ms, exists: true, key, uid, snapshot });
+    }
+
+    /// The objects of a name as people write it. A `*` at its end stands for any text. `None` if there is no such kind.
+    pub fn find(&self, pattern: &str) -> Option<Vec<&Object>> {
+        let (word, name) = pattern.split_once('/')?;
+        // The definition of a kind may be gone by now.
+        let seen = self.objects.values().map(|object| object.kind).find(|kind| kind.word() == word);
+        let kind = seen.or_else(|| self.last.kind_named(word))?;
+        let wanted = format!("{}/{}", kind.word(), short(name));
+        let fits = |name: &str| wanted.strip_suffix('*').map_or(name == wanted, |prefix| name.starts_with(prefix));
+        Some(self.objects.iter().filter(|(name, _)| fits(name)).map(|(_, object)| object).collect())
+    }
+}
+
+/// The fields of an object, in a form that a scenario can have: short, and without the values of a Secret.
+pub fn fields(mut object: Value) -> Fields {
+    // Some operators append to their conditions. The last of each type is the present one.
+    if let Some(conditions) = object.pointer_mut("/status/conditions").and_then(Value::as_array_mut) {
+        let mut types = BTreeSet::new();
+        conditions.reverse();
+        conditions.retain(|condition| types.insert(condition["type"].to_string()));
+    }
+    let field = |(path, value): (String, &Value)| {
+        // Some tools copy an object into its annotations.
+        let is_secret = object["kind"] == "Secret"
+            && ["data.", "metadata.annotations."].iter().any(|start| path.starts_with(start));
+        let text = if is_secret || path == DELETION { PRESENT.to_owned() } else { text_of(value) };
+        (path, text)
+    };
+    fields_of(&object).into_iter().map(field).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn fields_have_no_secret_no_long_value_and_only_the_last_condition_of_a_type() {
+        let ready = |status| json!({"type": "Ready", "status": status});
+        let found = fields(json!({
+            "kind": "Secret",
+            "data": {"password": "c2VjcmV0"},
+            "metadata": {"annotations": {"copy": "c2VjcmV0"}},
+            "long": {"a": "a".repeat(300), "b": "b".repeat(300)},
+            "status": {"conditions": [ready("False"), ready("True")]},
+        }));
+        assert_eq!([&found["data.password"], &found["status.conditions[Ready].status"]], ["present", "True"]);
+        assert_eq!(found["metadata.annotations.copy"], "present");
+        assert!(found["long.a"].starts_with("(300 bytes") && found["long.a"] != found["long.b"], "{found:?}");
+    }
+}

@@ -1,0 +1,78 @@
+//! Tells the ways apart in which one expectation can be missed, so that shrinking does not drift to another failure.
+
+use std::cmp::Ordering;
+
+use scenario::expectation::{Claim, Expectation, Mode};
+
+use super::{Evaluator, Judged, phases_within};
+
+/// The part of a miss that stays the same from run to run.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Cause {
+    /// The claim has the wrong value, and nothing more is known.
+    Claim,
+    /// The run lacks the step, the period or the changes that the claim is about.
+    NotObserved,
+    NoObject,
+    /// A condition was false, for the reason that `why` gives.
+    State(Option<&'static str>),
+    /// Objects are too few or too many, were created too often or too rarely, or differ in the fields with these paths.
+    Object {
+        count: Ordering,
+        has_other_creations: bool,
+        paths: Vec<String>,
+    },
+    /// The gravest anomaly of transactions.
+    Anomaly(String),
+    /// A step has failed, or an operator has not come to rest.
+    Message(String),
+    /// This checker has found a broken promise.
+    Checker(&'static str),
+}
+
+impl Cause {
+    /// A kept run stores only the sentence of an error. Its words with digits differ from run to run.
+    fn of_stored_sentence(sentence: &str) -> Self {
+        Self::Message(sentence.split(' ').filter(|word| !word.contains(char::is_numeric)).collect())
+    }
+}
+
+impl Evaluator<'_> {
+    /// The cause of an expectation that was missed. `history` is its verdict, if it is about one.
+    pub(super) fn cause(&self, expectation: &Expectation, history: Option<&Judged>) -> Cause {
+        if let Some(judged) = history {
+            return judged.verdict.anomalies.first().cloned().map_or(Cause::Claim, Cause::Anomaly);
+        }
+        let Some(origin_ms) = self.origin_ms(expectation) else { return Cause::NotObserved };
+        let windows = self.windows(expectation, origin_ms);
+        let facts = &self.timeline.facts;
+        let mode = expectation.mode;
+        let cause = match &expectation.claim {
+            _ if windows.is_empty() => None,
+            Claim::State(asked) if mode != Mode::Never => {
+                let phases = self.phases_of(&asked.awaited.condition, mode, origin_ms);
+                let mut misses = phases_within(&windows, &phases).into_iter().filter(|(_, phase)| !phase.is_true);
+                let deciding = if mode.is_throughout() { misses.next() } else { misses.next_back() };
+                deciding.map(|(_, phase)| phase.cause.clone())
+            }
+            Claim::Succeeded(index) => {
+                let mut rounds = facts.steps.iter().filter(|step| step.index == *index);
+                rounds.find_map(|step| step.error.as_deref()).map(Cause::of_stored_sentence)
+            }
+            Claim::OperatorRests => facts.operator_unrest.as_deref().map(Cause::of_stored_sentence),
+            Claim::Measure { measure, .. } => self.measure(measure, &windows).map(|_| Cause::Claim),
+            Claim::Object(claim) => self.cause_of_object(claim),
+            Claim::History(..) | Claim::Observed(_) => None,
+            Claim::State(_)
+            | Claim::TwoAtOnce
+            | Claim::Kept(_)
+            | Claim::Recovers
+            | Claim::OperatorStaysUp
+            | Claim::StaysUp
+            | Claim::NoJobFails
+            | Claim::KubernetesAccepts
+            | Claim::Checker { .. } => Some(Cause::Claim),
+        };
+        cause.unwrap_or(Cause::NotObserved)
+    }
+}
