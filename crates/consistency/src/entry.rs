@@ -101,3 +101,23 @@ pub struct Entry {
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub role: Value,
 }
+
+impl Entry {
+    /// An entry without a key, a time, or any of the optional fields.
+    #[must_use]
+    pub const fn new(process: Value, kind: Kind, function: Function, value: Value) -> Self {
+        Self {
+            process,
+            kind,
+            function,
+            key: Value::Null,
+            value,
+            time: None,
+            is_final: false,
+            client: Value::Null,
+            error: Value::Null,
+            server: Value::Null,
+            role: Value::Null,
+        }
+    }
+}

@@ -65,7 +65,7 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
             verdict.evidence.extend(hole.map(|hole| hole.sentence));
             verdict
         }
-        (Some((sentence, _)), _, _) => Verdict::new(Conclusion::Wrong, sentence.clone()),
+        (Some(strange), _, _) => Verdict::new(Conclusion::Wrong, strange.sentence.clone()),
         _ if is_split_for_good => split_brain(words, &last, &kept, total),
         (_, Some(hole), _) => hole,
         (_, _, Some(reason)) => return Verdict { evidence: behind, ..Verdict::undecided(reason) },
@@ -84,7 +84,8 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
         verdict.evidence.extend(steadiness(words, &last, &reads));
         verdict.evidence.extend(silent_clients(words));
     }
-    if let Some((sentence, line)) = strange {
+    if let Some(StrangeRead { sentence, value, line }) = strange {
+        verdict.unexpected_value = Some(value);
         verdict.evidence.extend(is_lost.then_some(sentence));
         verdict.blamed.push(line);
     }
@@ -244,8 +245,15 @@ fn losses(words: &Words<'_>, lost: &[&Operation], total: usize) -> Verdict {
     }
 }
 
-/// The first read that has a value more often than it can have been added by then, as a sentence, and its line.
-fn strange_values(words: &Words<'_>, reads: &[&Operation]) -> Option<(String, usize)> {
+struct StrangeRead {
+    sentence: String,
+    /// The value, with the reason why it is unexpected.
+    value: String,
+    line: usize,
+}
+
+/// The first read that has a value more often than it can have been added by then.
+fn strange_values(words: &Words<'_>, reads: &[&Operation]) -> Option<StrangeRead> {
     let mut adds = HashMap::<Symbol, Vec<&Operation>>::default();
     for add in words.history.operations.iter().filter(|one| one.function == Function::Add) {
         adds.entry(add.values[0]).or_default().push(add);
@@ -262,8 +270,9 @@ fn strange_values(words: &Words<'_>, reads: &[&Operation]) -> Option<(String, us
                 _ => Some((value, " more often than it was written")),
             }
         })?;
-        let (client, value) = (words.history.client(read), words.history.text(*value));
-        Some((format!("at {}, {client} read {value}{why}", words.moment(read.last())), read.began.1))
+        let (client, value) = (words.history.client(read), format!("{}{why}", words.history.text(*value)));
+        let sentence = format!("at {}, {client} read {value}", words.moment(read.last()));
+        Some(StrangeRead { sentence, value, line: read.began.1 })
     })
 }
 

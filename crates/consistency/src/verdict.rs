@@ -58,6 +58,9 @@ pub struct Verdict {
     /// Whether it is wrong only because acknowledged values are missing from all final reads.
     #[serde(skip)]
     pub is_only_loss: bool,
+    /// For a set: the first value that a read should not have returned, with the reason.
+    #[serde(skip)]
+    pub unexpected_value: Option<String>,
     /// For a set, unless it is undecided.
     #[serde(skip)]
     pub writes: Option<WriteCounts>,
@@ -124,6 +127,7 @@ impl Verdict {
             undecided_reason: None,
             not_covered: Vec::new(),
             is_only_loss: false,
+            unexpected_value: None,
             writes: None,
         }
     }

@@ -14,6 +14,7 @@ pub mod experiment;
 #[cfg(test)]
 mod golden;
 pub mod local;
+mod pool;
 mod save;
 mod search;
 pub mod sim;

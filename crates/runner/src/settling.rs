@@ -14,7 +14,7 @@ use crate::objects::{
 };
 
 /// An operator makes its pods one after another, so all must have been well for so long.
-pub const OPERATOR_CALM: Duration = Duration::from_secs(20);
+pub(crate) const OPERATOR_CALM: Duration = Duration::from_secs(20);
 /// The annotation that asks for a restart.
 pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 

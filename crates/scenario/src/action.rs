@@ -28,7 +28,7 @@ use super::former_names;
 static PARSER: LazyLock<Mutex<clap::Command>> = LazyLock::new(|| Mutex::new(Action::command()));
 
 /// The programs besides `holdfast` that a step may run.
-pub const TOOLS: [&str; 2] = ["kubectl", "helm"];
+pub(crate) const TOOLS: [&str; 2] = ["kubectl", "helm"];
 
 /// The command line of a step or of a condition. It names no cluster: the back end that executes it knows which one is meant.
 #[derive(Debug, Parser)]

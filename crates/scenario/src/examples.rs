@@ -164,7 +164,7 @@ pub(crate) mod tests {
 
     /// Gives each field of a file each shape. Every error must name the field, and show an example that is valid there. Returns the
     /// number of places.
-    pub fn check_every_field<T: DeserializeOwned>(examples: &Examples) -> usize {
+    pub(crate) fn check_every_field<T: DeserializeOwned>(examples: &Examples) -> usize {
         let mut holes = vec![Hole { text: "@".to_owned(), path: "line 1".to_owned() }];
         let mut count = 0;
         while let Some(hole) = holes.pop() {

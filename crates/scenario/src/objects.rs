@@ -57,12 +57,12 @@ impl Kind {
 }
 
 impl Target {
-    pub fn kind_in(&self, snapshot: &Snapshot) -> Option<ObjectKind> {
+    pub(crate) fn kind_in(&self, snapshot: &Snapshot) -> Option<ObjectKind> {
         self.kind.resolve(snapshot)
     }
 
     /// The uid of the object that has its name now.
-    pub fn uid_in(&self, snapshot: &Snapshot) -> Option<u64> {
+    pub(crate) fn uid_in(&self, snapshot: &Snapshot) -> Option<u64> {
         snapshot.uid(self.kind_in(snapshot)?, &self.key)
     }
 

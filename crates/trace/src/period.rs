@@ -116,7 +116,7 @@ impl Trace {
     }
 
     /// The first state, and that after each batch with such an event.
-    pub fn states_after(&self, matters: impl Fn(&Event) -> bool) -> Vec<(u64, State)> {
+    pub(crate) fn states_after(&self, matters: impl Fn(&Event) -> bool) -> Vec<(u64, State)> {
         let mut state = State::clone(&self.log.start);
         let mut states = vec![(0, state.clone())];
         for (at_ms, batch) in self.batches() {

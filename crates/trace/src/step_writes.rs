@@ -52,7 +52,7 @@ pub fn revision_of(trace: &Trace, step: &StepDone, word: &str) -> Result<Revisio
 }
 
 /// The object that the request of a batch has named. Its further events are consequences, of which some precede a removal.
-pub fn requested_object(batch: &Batch) -> Option<(ObjectKind, Key)> {
+pub(crate) fn requested_object(batch: &Batch) -> Option<(ObjectKind, Key)> {
     let asked = &batch.events[..batch.events.len().saturating_sub(batch.planned as usize)];
     let removal = asked.iter().find(|event| matches!(event, Event::SetRemoved { .. } | Event::NodeRemoved { .. }));
     removal.or_else(|| asked.iter().find(|event| !event.is_note())).map(Event::object)

@@ -14,7 +14,7 @@ pub fn hit_ms(fault: &Fault, facts: &Facts) -> Option<u64> {
 }
 
 /// Whether a fault of an account that comes from a `Fault` object has hit nothing. The fault of a step has its own expectation.
-pub fn has_idle_fault_object(facts: &Facts) -> bool {
+pub(crate) fn has_idle_fault_object(facts: &Facts) -> bool {
     facts.faults.iter().any(|one| {
         let can_hit = matches!(&one.kind, FaultKind::OfAccount { fault, .. } if *fault != AccountFault::Kill);
         can_hit && !one.by.contains(", line ") && hit_ms(one, facts).is_none()

@@ -16,6 +16,8 @@ pub const DELETION: &str = "metadata.deletionTimestamp";
 /// Values as texts, by their paths.
 pub type Fields = BTreeMap<String, String>;
 
+/// The objects that a run has had, and their state at its end.
+#[derive(Debug)]
 pub struct EndState {
     last: Snapshot,
     /// By `KIND/NAME`, with the namespace between them unless that is the default.
@@ -23,6 +25,7 @@ pub struct EndState {
 }
 
 /// All objects that have had one name.
+#[derive(Debug)]
 pub struct Object {
     pub kind: ObjectKind,
     /// One that was there at the beginning counts.

@@ -121,7 +121,7 @@ impl Finding {
     }
 
     /// The parts on which the run says nothing, if it is met.
-    pub fn parts_not_covered(&self) -> Vec<String> {
+    pub(crate) fn parts_not_covered(&self) -> Vec<String> {
         let of_history = self.history.iter().flat_map(|judged| &judged.verdict.not_covered);
         of_history.chain(&self.not_covered).filter(|_| self.is_met).cloned().collect()
     }

@@ -12,7 +12,7 @@ const RESTART_MS_MAX: u64 = 5_000;
 
 /// The processes that have ended during the run without a fault, each with its end. Only a container that was started again counts:
 /// others have done their work, or have ended with their pods.
-pub fn own_ends(facts: &Facts) -> impl Iterator<Item = (&Process, u64)> {
+pub(crate) fn own_ends(facts: &Facts) -> impl Iterator<Item = (&Process, u64)> {
     facts.processes.iter().filter(|process| is_of_user(&process.container)).filter_map(|process| {
         let at_ms = process.until_ms.filter(|at_ms| *at_ms >= facts.began_ms)?;
         let is_successor = |next: &Process| {
@@ -24,7 +24,7 @@ pub fn own_ends(facts: &Facts) -> impl Iterator<Item = (&Process, u64)> {
 }
 
 /// The exits of the operator's command during the run that no fault explains.
-pub fn own_exits(facts: &Facts) -> impl Iterator<Item = &CommandExit> {
+pub(crate) fn own_exits(facts: &Facts) -> impl Iterator<Item = &CommandExit> {
     facts.command_exits.iter().filter(|exit| {
         let is_its_kill = |fault: &Fault| {
             matches!(fault.kind, FaultKind::OfAccount { fault: AccountFault::Kill, .. })
@@ -35,7 +35,7 @@ pub fn own_exits(facts: &Facts) -> impl Iterator<Item = &CommandExit> {
 }
 
 /// Whether a process of an operator may end by itself. A leader that has lost its lease should, and a paused one fails its probes.
-pub fn is_excused_for_operator(facts: &Facts, process: &Process, at_ms: u64) -> bool {
+pub(crate) fn is_excused_for_operator(facts: &Facts, process: &Process, at_ms: u64) -> bool {
     let has_met =
         |fault: &&Fault| at_ms >= fault.since_ms && fault.until_ms.is_none_or(|until_ms| process.since_ms <= until_ms);
     facts.faults.iter().filter(has_met).any(|fault| match &fault.kind {

@@ -186,23 +186,6 @@ fn an_upgrade_that_kubernetes_would_reject_fails() {
 }
 
 #[test]
-fn an_event_that_spares_the_database_is_not_tried() {
-    let place = Cluster::prepared(&[]);
-    let budget = "{apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {name: files},
-      spec: {minAvailable: 1, selector: {matchLabels: {app: files}}}}";
-    let neighbour =
-        "{apiVersion: apps/v1, kind: Deployment, metadata: {name: api}, spec: {selector: {matchLabels: {app: api}},
-      template: {metadata: {labels: {app: api}}, spec: {terminationGracePeriodSeconds: 1,
-      containers: [{name: main, image: busybox, command: [sleep, '100000']}]}}}}";
-    place.file("files.yaml", &format!("{FILES}---\n{budget}\n---\n{neighbour}"));
-    place.file("recipe.yaml", RECIPE);
-    let flags = "--pull=false --nodes 1 --recipe recipe.yaml --junit results.xml";
-    let said = alone(&place, &format!("check files.yaml --events drain {flags}"));
-    assert!(said.code == Some(3) && said.stdout.contains("the drain has evicted no pod with data"), "{said:#?}");
-    assert_eq!(rows(&result(&place, "files-check-1")), ["drain notTried []"]);
-}
-
-#[test]
 fn the_table_is_written_before_the_search_begins() {
     let place = Cluster::prepared(&[]);
     place.file("files.yaml", FILES);
@@ -221,20 +204,6 @@ fn the_table_is_written_before_the_search_begins() {
         "{during}"
     );
     assert_eq!(rows(&result(&place, "files-check-1")), ["crash-primary passed []", "search undecided []"]);
-}
-
-#[test]
-fn a_restart_that_spares_a_pod_says_so() {
-    let place = Cluster::prepared(&[]);
-    place.file(
-        "files.yaml",
-        &FILES.replace(
-            "spec:\n  selector",
-            "spec:\n  replicas: 2\n  updateStrategy: {rollingUpdate: {partition: 1}}\n  selector",
-        ),
-    );
-    let said = alone(&place, "check files.yaml --events rolling-restart --pull=false --nodes 1");
-    assert!(said.stdout.contains("not covered: these pods were not replaced: files-0"), "{said:#?}");
 }
 
 #[test]

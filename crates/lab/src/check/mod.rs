@@ -111,7 +111,7 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
     job.write_refusal(&unfinished).map_err(with_code(Failure::Usage))?;
     print::note(format!("profile: {}", job.profile.name()));
     let result = async {
-        let target = tokio::task::block_in_place(|| runner::run_events(&job, &mut table));
+        let target = runner::run_events(&job, &mut table);
         let target = target.or_else(|error| job.write_refusal(&error).and(Err(error)))?;
         let saved = job.save(&target, &table);
         let search_of = |saved: &PathBuf, for_ms| {

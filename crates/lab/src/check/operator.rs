@@ -65,7 +65,7 @@ impl Operator {
     }
 
     /// The lasting pod that has created the pods with data, or has written their workload. It has no data itself.
-    fn among(objects: &Objects, pods: &DataPods, requests: &[ApiRequest]) -> Option<Self> {
+    pub(super) fn among(objects: &Objects, pods: &DataPods, requests: &[ApiRequest]) -> Option<Self> {
         let changes = || requests.iter().filter(|one| one.is_change && one.namespace == pods.namespace);
         let is_of_data = |one: &ApiRequest| one.resource == "pods" && pods.names.contains(&one.name);
         let makes_data = |one: &&ApiRequest| {

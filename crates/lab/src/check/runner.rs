@@ -11,15 +11,12 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use console::error::CliError;
 use console::{duration, print};
-use report;
 use report::{Outcome, PAGE_FILE};
 use runner::installed::Installed;
 use runner::objects::Objects;
 use runner::{Stage, container_logs, now_ms};
 use scenario::writing;
 use timeline::Timeline;
-use tokio::runtime::Handle;
-use tokio::task::block_in_place;
 use verdict::{Case, Cases, FailureKind, Status};
 
 use super::discovery::{Discovery, Target};
@@ -31,6 +28,7 @@ use super::schedule::{self, Installation, Schedule};
 use super::table::Table;
 use super::{Job, operator, progress};
 use crate::local::stage;
+use crate::pool::with_pool;
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// The time between two lines about an episode that has not ended.
@@ -41,8 +39,6 @@ const OUTPUT_LINES_MAX: usize = 10;
 const INTERRUPTED_RUN: &str = "interrupted";
 const INTERRUPTED: &str = "the check was interrupted";
 const MUST_PASS_QUIETLY: &str = "the installation must pass without a fault first";
-/// As much as the main thread has.
-const STACK_BYTES: usize = 8 << 20;
 
 /// What all jobs share.
 struct Common<'a> {
@@ -88,16 +84,12 @@ pub(super) fn run_events(job: &Job<'_>, table: &mut Table) -> Result<Target, Cli
         jobs: schedule::wanted_jobs(job.args.jobs),
         available_kib: schedule::available_kib(),
     };
-    let runtime = Handle::current();
-    // Judging a run takes long, and must not delay the steps of other clusters.
-    std::thread::scope(|scope| {
+    with_pool(async |pool| {
         (0..common.jobs).try_for_each(|number| {
-            let (common, runtime, signal) = (&common, &runtime, console::terminal::wait_for_signal());
-            let work = move || runtime.block_on(Box::pin(common.work(number, Box::pin(signal))));
-            std::thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, work).map(drop)
+            let (common, signal) = (&common, console::terminal::wait_for_signal());
+            pool.spawn(async move || common.work(number, Box::pin(signal)).await)
         })
-    })
-    .context("starting a job")?;
+    })??;
     table.is_interrupted = common.is_interrupted.into_inner();
     let mut schedule = common.schedule.into_inner().unwrap_or_else(PoisonError::into_inner);
     let error = schedule.error.take().unwrap_or_else(|| CliError::refused(INTERRUPTED));
@@ -294,10 +286,10 @@ impl Installing<'_> {
 
         for (event, (number, mut run)) in std::mem::take(&mut self.runs) {
             run.facts.container_logs.clone_from(&closed.container_logs);
-            block_in_place(|| common.keep_if_shown(event, number, &run))?;
+            common.keep_if_shown(event, number, &run)?;
         }
         if let Some(run) = &closed.interrupted {
-            block_in_place(|| keep(job, INTERRUPTED_RUN, run))?;
+            keep(job, INTERRUPTED_RUN, run)?;
             print::command(format!("report: {}", job.dir.join(INTERRUPTED_RUN).join(PAGE_FILE).display()));
         }
         let Err(mut error) = closed.outcome else { return Ok(()) };
@@ -456,7 +448,8 @@ impl Installing<'_> {
     }
 }
 
-async fn episode(
+/// Plays an event under load, waits for the recovery, and judges the run.
+pub(super) async fn episode(
     stage: &mut Stage<'_>,
     builder: &ScenarioBuilder<'_>,
     event: Event,
@@ -470,7 +463,7 @@ async fn episode(
     run.picked.retain(|name, _| tried.picks.contains(name.as_str()));
     run.note = (!notes.is_empty()).then(|| notes.join("; "));
     let target = builder.next.filter(|_| event == Event::UPGRADE).unwrap_or(builder.target);
-    let row = block_in_place(|| Row::from_run(tried, target, &run))?;
+    let row = Row::from_run(tried, target, &run)?;
     Ok((row, run))
 }
 
@@ -488,7 +481,7 @@ fn keep(job: &Job<'_>, name: &str, run: &Timeline) -> Result<Outcome, CliError> 
 fn explain(job: &Job<'_>, run: &Timeline, mut error: CliError) -> Result<CliError, CliError> {
     static FAILED: AtomicUsize = AtomicUsize::new(0);
     let name = format!("installation-{}", FAILED.fetch_add(1, Ordering::Relaxed) + 1);
-    let outcome = block_in_place(|| keep(job, &name, run))?;
+    let outcome = keep(job, &name, run)?;
     let lines: Vec<&str> = outcome.output_of_failed_step().lines().collect();
     let objects = Objects::new(&run.last_objects());
     // Helm prints its error, and the verbs of Holdfast return theirs.

@@ -10,7 +10,6 @@ use runner::Stage;
 use runner::observations::Observation;
 use scenario::planned::PlannedStep;
 use timeline::Timeline;
-use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 use verdict::Conclusion;
 
@@ -85,35 +84,33 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// Blocks until the cluster is removed.
-    pub(super) fn run(self) {
-        Handle::current().block_on(async {
-            let mut lifeline = self.lifeline.clone();
-            let stop = async move { lifeline.changed().await.map_or(1, |()| 0) };
-            let mut ending = Ending::Plain;
-            let execute = async |stage: &mut Stage<'_>| Box::pin(self.execute(stage)).await.map(|last| ending = last);
-            let source = self.draft.source_for(&self.plan(Vec::new()));
-            let options = stage::Options {
-                seed: self.seed,
-                allows_privileged: self.allows_privileged,
-                shows_setup: false,
-                watches_events: true,
-                records_volumes: false,
-                records_interrupted: false,
-            };
-            let closed = Box::pin(stage::open(&source, options, stop, async |_| Ok(None), execute)).await;
-            closed.left_behind.iter().for_each(|cluster| cluster.warn());
-            match &mut ending {
-                Ending::Plain => {}
-                Ending::Unfit(trial) => trial.run.facts.container_logs = closed.container_logs,
-                Ending::Failed(result, _) => result.trial.run.facts.container_logs = closed.container_logs,
-            }
-            let ending = match closed.not_started {
-                Some(run) => self.judge(self.plan(Vec::new()), run).map(|trial| Ending::Unfit(Box::new(trial))),
-                None => closed.outcome.map(|()| ending),
-            };
-            self.send(Message::Ended(ending)).await;
-        });
+    /// Returns when the cluster is removed.
+    pub(super) async fn run(self) {
+        let mut lifeline = self.lifeline.clone();
+        let stop = async move { lifeline.changed().await.map_or(1, |()| 0) };
+        let mut ending = Ending::Plain;
+        let execute = async |stage: &mut Stage<'_>| Box::pin(self.execute(stage)).await.map(|last| ending = last);
+        let source = self.draft.source_for(&self.plan(Vec::new()));
+        let options = stage::Options {
+            seed: self.seed,
+            allows_privileged: self.allows_privileged,
+            shows_setup: false,
+            watches_events: true,
+            records_volumes: false,
+            records_interrupted: false,
+        };
+        let closed = Box::pin(stage::open(&source, options, stop, async |_| Ok(None), execute)).await;
+        closed.left_behind.iter().for_each(|cluster| cluster.warn());
+        match &mut ending {
+            Ending::Plain => {}
+            Ending::Unfit(trial) => trial.run.facts.container_logs = closed.container_logs,
+            Ending::Failed(result, _) => result.trial.run.facts.container_logs = closed.container_logs,
+        }
+        let ending = match closed.not_started {
+            Some(run) => self.judge(self.plan(Vec::new()), run).map(|trial| Ending::Unfit(Box::new(trial))),
+            None => closed.outcome.map(|()| ending),
+        };
+        self.send(Message::Ended(ending)).await;
     }
 
     fn plan(&self, steps: Vec<PlannedStep>) -> Plan {

@@ -9,7 +9,6 @@ use report::PAGE_FILE;
 use scenario::rate::Rate;
 use scenario::writing;
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
 use verdict::evidence::FaultEvidence;
 use verdict::{Case, Cases, Status, notes};
 
@@ -26,6 +25,7 @@ use super::tally::{self, Tally};
 use super::targets::Targets;
 use super::trial::Trial;
 use super::{Search, Shrinking, UNDECIDED_KEPT, replay};
+use crate::pool::{Pool, with_pool};
 
 /// The search ends when so many clusters in a row have not passed without faults.
 const UNFIT_MAX: usize = 3;
@@ -64,9 +64,7 @@ pub(super) async fn run(
     let cases = &mut results.cases;
     let mut main_loop =
         MainLoop { args, runner, cases, targets: Arc::new(targets), seed, progress: None, unfit_in_a_row: 0 };
-    let mut threads = JoinSet::new();
-    let found = main_loop.find(&mut threads).await;
-    threads.join_all().await;
+    let found = with_pool(async |pool| main_loop.find(pool).await)?;
     let progress = main_loop.progress;
     results.progress = format!("{} runs with faults were judged", results.cases.count_good());
     match (found, progress) {
@@ -93,8 +91,8 @@ fn interrupted() -> CliError {
 }
 
 impl MainLoop<'_> {
-    /// Returns a finding. Its return stops all clusters in `threads`.
-    async fn find(&mut self, threads: &mut JoinSet<()>) -> Result<Option<Confirmed>, CliError> {
+    /// Returns a finding. Its return stops all clusters in the pool.
+    async fn find(&mut self, pool: &mut Pool<'_, '_>) -> Result<Option<Confirmed>, CliError> {
         let (_alive, lifeline) = watch::channel(());
         let (messages, mut inbox) = mpsc::channel(1);
         let allows_privileged = self.runner.allows_privileged;
@@ -111,23 +109,19 @@ impl MainLoop<'_> {
             while running < if self.progress.is_some() { self.runner.jobs } else { 1 } && self.runner.can_start() {
                 let learns_operations = self.progress.is_none() && self.args.choice.may_aim_at_files();
                 let cluster = Cluster { learns_operations, ..cluster.clone() };
-                threads.spawn_blocking(move || cluster.run());
+                pool.spawn(async move || cluster.run().await)?;
                 running += 1;
             }
             if running == 0 {
                 return Ok(None);
             }
             let next = async {
-                loop {
-                    tokio::select! {
-                        Some(message) = inbox.recv() => return Ok(message),
-                        Some(ended) = threads.join_next() => ended.map_err(anyhow::Error::from)?,
-                    }
+                tokio::select! {
+                    message = inbox.recv() => message,
+                    () = pool.panicked() => None,
                 }
             };
-            let message: anyhow::Result<Message> =
-                self.runner.unless_interrupted(next).await.ok_or_else(interrupted)?;
-            match message? {
+            match self.runner.unless_interrupted(next).await.flatten().ok_or_else(interrupted)? {
                 Message::Quiet { mut trial, began_ms, holders, observations, operations, reply } => {
                     self.unfit_in_a_row = 0;
                     if self.progress.is_none() {

@@ -14,7 +14,6 @@ use cli::privileged::PrivilegedFlag;
 use console::error::CliError;
 use console::{duration, print};
 use futures_util::future::LocalBoxFuture;
-use report;
 use report::{Outcome, PAGE_FILE};
 use rustix::process::{Pid, Signal, kill_process};
 use scenario::planned::PlannedStep;

@@ -24,7 +24,6 @@ use console::{duration, print};
 use local_cluster::shell_word;
 use played::{NOT_AS_EXPECTED, Played, STEP_FAILED};
 use report::Out;
-use scenario;
 use scenario::{Parameters, writing};
 use script::Script;
 use sim::scenario::Scenario;

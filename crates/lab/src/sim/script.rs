@@ -19,7 +19,6 @@ use console::error::CliError;
 use domain::spec::{ClaimTemplate, SetSpec};
 use faults::{FaultKind, Injection, ProcessName, Selector};
 use local_cluster::{AGENTS_MAX, Request, SERVERS_MAX};
-use scenario;
 use scenario::action::Action;
 use scenario::condition::{Awaited, Condition, Objects};
 use scenario::expectation::Claim;

@@ -7,7 +7,7 @@ const ENTITIES: [(&str, &str); 6] =
 
 /// Changes the texts, titles and links of a report. Each text of a user is escaped there, so every angle bracket and single quote
 /// belongs to the markup.
-pub fn change_html(page: &str, change: &dyn Fn(&str) -> String) -> String {
+pub(crate) fn change_html(page: &str, change: &dyn Fn(&str) -> String) -> String {
     let escaped = |html: &str| {
         let text = ENTITIES.iter().fold(html.to_owned(), |text, (entity, plain)| text.replace(entity, plain));
         let changed = change(&text);
@@ -30,7 +30,7 @@ pub fn change_html(page: &str, change: &dyn Fn(&str) -> String) -> String {
 }
 
 /// Changes only the strings that are values, so that the names of fields, the times and the counts stay true.
-pub fn change_json(mut json: &str, change: &dyn Fn(&str) -> String) -> String {
+pub(crate) fn change_json(mut json: &str, change: &dyn Fn(&str) -> String) -> String {
     let mut changed = String::new();
     while let Some(start) = json.find('"') {
         let mut strings = serde_json::Deserializer::from_str(&json[start..]).into_iter::<String>();

@@ -41,6 +41,7 @@ pub(super) fn unpack(packed: impl Read, root: &Path) -> anyhow::Result<()> {
 }
 
 /// A plain file of an archive.
+#[expect(missing_debug_implementations, reason = "its reader has none")]
 pub struct PackedFile<'a> {
     pub content: &'a mut dyn Read,
     pub size: u64,

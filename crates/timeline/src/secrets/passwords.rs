@@ -216,7 +216,7 @@ fn passwords_of_arguments(words: &[String]) -> Vec<String> {
 }
 
 /// Whether a word of a command can be a password, and is no path, variable or template.
-pub fn is_literal_word(word: &str) -> bool {
+pub(crate) fn is_literal_word(word: &str) -> bool {
     is_searchable(word) && !word.starts_with(['/', '`', '$', '{'])
 }
 
@@ -278,7 +278,7 @@ fn after_names(line: &str) -> Vec<&str> {
 }
 
 /// The first word of a text, without the quotes around it, and the rest.
-pub fn first_word(text: &str) -> (&str, &str) {
+pub(crate) fn first_word(text: &str) -> (&str, &str) {
     let bytes = text.as_bytes();
     let mut at = 1;
     while text.starts_with(QUOTES) && at < bytes.len() {

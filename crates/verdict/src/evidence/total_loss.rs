@@ -9,7 +9,7 @@ use super::Evidence;
 const CONCURRENT_MS: u64 = 1_000;
 
 /// Whether the one fault of a run has cost all acknowledged writes from before it, and none from after it.
-pub fn is_total_loss(recorded: &LoadHistory, history: &History, verdict: &Verdict, evidence: &Evidence) -> bool {
+pub(crate) fn is_total_loss(recorded: &LoadHistory, history: &History, verdict: &Verdict, evidence: &Evidence) -> bool {
     let periods: Vec<_> = evidence.faults.iter().filter_map(|fault| fault.period.as_ref()).collect();
     let ([period], true) = (periods.as_slice(), verdict.is_only_loss) else { return false };
     let acknowledged = history.operations.iter().filter(|one| one.is_write() && one.outcome == Kind::Ok);

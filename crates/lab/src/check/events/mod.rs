@@ -6,6 +6,8 @@ mod list;
 mod operator;
 mod requirements;
 mod script;
+#[cfg(test)]
+mod script_tests;
 mod thorough;
 mod upgrade;
 

@@ -13,7 +13,6 @@ use console::error::CliError;
 use console::print::{self, some_names};
 use domain::profile::Profile;
 use local_cluster::shell_word;
-use report;
 use report::junit;
 use serde::{Serialize, Serializer};
 use verdict::{Cases, Conclusion, Status};

@@ -15,7 +15,6 @@ use anyhow::Context as _;
 use clap::Args;
 use console::error::CliError;
 use console::print;
-use report;
 use report::config_maps::{self, ShowConfig};
 use report::output::{self, Document};
 use report::{Outcome, PAGE_FILE, RESULT_FILE, secrets};

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use anyhow::Context as _;
+use consistency::{Entry, Function, History, Kind, Level, Model};
 use console::print::some_names;
 use disk_model::{Explanation, LostFile, Operation, Verb};
 use serde::{Deserialize, Serialize};
@@ -13,7 +15,6 @@ use crate::local::lone_server::{Additions, Reading};
 /// The clients and the volume round their times to milliseconds. A write whose order is in doubt is not demanded.
 const DOUBT_MS: u64 = 3;
 const LISTED_MAX: usize = 5;
-const QUOTED_CHARS_MAX: usize = 40;
 
 /// What a state must have.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -44,37 +45,44 @@ impl Demand {
         Self { acknowledged: earlier.map(|(_, value)| *value).collect(), highest: additions.highest }
     }
 
-    pub(super) fn judge(&self, reading: Reading) -> Option<Failure> {
+    pub(super) fn judge(&self, reading: Reading) -> anyhow::Result<Option<Failure>> {
         match reading {
             Reading::Values(values) => self.judge_values(&values),
             Reading::Nothing(reason, log) => {
                 let words = format!("does not recover: {reason}");
-                Some(Failure { kind: FailureKind::NoRecovery, words, log, lost: self.acknowledged.clone() })
+                Ok(Some(Failure { kind: FailureKind::NoRecovery, words, log, lost: self.acknowledged.clone() }))
             }
         }
     }
 
-    pub(super) fn judge_values(&self, values: &[Value]) -> Option<Failure> {
-        let lost = &self.acknowledged - &values.iter().filter_map(Value::as_u64).collect();
-        let (kind, words) = match lost.len() {
-            0 => (FailureKind::WrongData, self.unexpected_in_words(values)?),
-            count => {
+    /// Whether the checker of sets accepts these values.
+    pub(super) fn is_met_by(&self, values: &[Value]) -> bool {
+        matches!(self.judge_values(values), Ok(None))
+    }
+
+    /// Gives the checker of sets a history of the additions, followed by one read of `values`.
+    fn judge_values(&self, values: &[Value]) -> anyhow::Result<Option<Failure>> {
+        let read = values.iter().filter_map(Value::as_u64).filter(|value| (1..=self.highest).contains(value));
+        let added = Vec::from_iter(&self.acknowledged | &read.collect());
+        let outcome = |value| if self.acknowledged.contains(&value) { Kind::Ok } else { Kind::Info };
+        let adds = added.iter().map(|&value| (value, Function::Add, outcome(value), Value::from(value)));
+        let operations = adds.chain([(0, Function::Read, Kind::Ok, values.into())]);
+        let entries = operations.flat_map(|(process, function, outcome, value)| {
+            [Kind::Invoke, outcome].map(|kind| Entry::new(process.into(), kind, function, value.clone()))
+        });
+        let history = History::of(Model::Set, &Vec::from_iter(entries)).context("judging the values of a state")?;
+        let verdict = consistency::judge(&history, 0, Level::Serializable);
+        // Each operation has two lines, and the first line is number 1.
+        let lost: BTreeSet<u64> = verdict.blamed.iter().filter_map(|line| added.get(line / 2).copied()).collect();
+        let (kind, words) = match (lost.len(), verdict.unexpected_value) {
+            (0, None) => return Ok(None),
+            (0, Some(value)) => (FailureKind::WrongData, format!("returns {value}")),
+            (count, _) => {
                 let (all, names) = (self.acknowledged.len(), some_names(lost.iter().map(u64::to_string)));
                 (FailureKind::LostWrites, format!("has lost {count} of {all} acknowledged writes: {names}"))
             }
         };
-        Some(Failure { kind, words, log: Vec::new(), lost })
-    }
-
-    fn unexpected_in_words(&self, values: &[Value]) -> Option<String> {
-        let mut seen = BTreeSet::new();
-        values.iter().find_map(|value| match value.as_u64().filter(|number| (1..=self.highest).contains(number)) {
-            Some(number) => (!seen.insert(number)).then(|| format!("returns {number} twice, which was written once")),
-            None => {
-                let quoted = consistency::shorten(&value.to_string(), QUOTED_CHARS_MAX);
-                Some(format!("returns {quoted}, which nobody has written"))
-            }
-        })
+        Ok(Some(Failure { kind, words, log: Vec::new(), lost }))
     }
 }
 
@@ -152,14 +160,17 @@ mod tests {
     fn a_state_must_have_the_writes_that_were_certainly_acknowledged() {
         for (at_ms, values, expected) in [
             (202, json!([1]), None),
-            (203, json!([1]), Some("has lost 1 of 2 acknowledged writes: 2")),
+            (203, json!([1]), Some((FailureKind::LostWrites, vec![2]))),
+            (303, json!([2, 3, 5]), Some((FailureKind::LostWrites, vec![1, 4]))),
+            (303, json!([]), Some((FailureKind::LostWrites, vec![1, 2, 4]))),
             (203, json!([1, 2, 3]), None),
-            (203, json!([1, 2, 5]), Some("returns 5, which nobody has written")),
-            (203, json!([1, 2, 1]), Some("returns 1 twice, which was written once")),
-            (0, json!(["x"]), Some("returns \"x\", which nobody has written")),
+            (203, json!([1, 2, 5]), Some((FailureKind::WrongData, vec![]))),
+            (203, json!([1, 2, 1]), Some((FailureKind::WrongData, vec![]))),
+            (0, json!([]), None),
+            (0, json!(["x"]), Some((FailureKind::WrongData, vec![]))),
         ] {
-            let failure = Demand::at(at_ms, &additions()).judge_values(values.as_array().unwrap());
-            assert_eq!(failure.map(|failure| failure.words).as_deref(), expected, "{at_ms}: {values}");
+            let failure = Demand::at(at_ms, &additions()).judge_values(values.as_array().unwrap()).unwrap();
+            assert_eq!(failure.map(|one| (one.kind, Vec::from_iter(one.lost))), expected, "{at_ms}: {values}");
         }
     }
 
@@ -177,7 +188,7 @@ mod tests {
             (vec![], vec![rename], Some(190), None, "missing sync: of the directory a, before the write"),
         ] {
             let state = Explanation { before: vec![], after: vec![], files, undone, first_loss_ms, overtaking };
-            let failure = Demand::at(260, &additions()).judge_values(&[json!(1)]).unwrap();
+            let failure = Demand::at(260, &additions()).judge_values(&[json!(1)]).unwrap().unwrap();
             let words = missing_sync(&failure, &state, &additions());
             assert!(words.starts_with(expected), "{words}");
         }

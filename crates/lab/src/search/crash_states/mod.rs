@@ -269,8 +269,8 @@ impl Trials<'_, '_, '_> {
             print::note(format!("note: {limit}, and has ended early"));
         }
         let demand = Demand::at(u64::MAX, &self.additions);
-        let reading = self.server.read_now(|values| demand.judge_values(values).is_none()).await?;
-        match demand.judge(reading) {
+        let reading = self.server.read_now(|values| demand.is_met_by(values)).await?;
+        match demand.judge(reading)? {
             Some(failure) => {
                 Err(super::tally::refusal(&format!("without any fault, {} {}", self.server.name(), failure.words)))
             }
@@ -301,9 +301,9 @@ impl Trials<'_, '_, '_> {
         demand: &Demand,
         restart: Restart,
     ) -> Result<Option<Failure>, CliError> {
-        let is_right = |values: &[Value]| demand.judge_values(values).is_none();
+        let is_right = |values: &[Value]| demand.is_met_by(values);
         let has_data = !demand.acknowledged.is_empty();
-        Ok(demand.judge(Box::pin(self.server.try_state(fill, restart, has_data, is_right)).await?))
+        Ok(demand.judge(Box::pin(self.server.try_state(fill, restart, has_data, is_right)).await?)?)
     }
 
     /// Saves a state that has failed, and returns the lines that explain it.

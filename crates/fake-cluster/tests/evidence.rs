@@ -1,0 +1,100 @@
+//! The rules of evidence, on whole runs of scenarios in a fake cluster.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use console::print;
+use fake_cluster::{FakeCluster, Flaw, Release};
+use runner::{Cluster as _, Course, Prepared, RunOptions, Stage};
+use scenario::Scenario;
+use timeline::log::Checks;
+use timeline::source::Source;
+use verdict::Conclusion::{self, Passed, Undecided, Wrong};
+use verdict::evidence::{Effect, Evidence};
+
+const LOAD: &str = "{name: w, model: set, client: 'redis://localhost', in: pods -l app=db, every: 100ms}";
+
+/// Runs steps under a load, and judges the run.
+async fn run(release: Release, steps: &[&str]) -> (Conclusion, Evidence) {
+    let steps: String = steps.iter().map(|step| format!("- {{after: 3s, do: {step}}}\n")).collect();
+    let text = format!("load: [{LOAD}]\nrest: 5s\nsteps:\n{steps}");
+    let options = RunOptions { source: Source { text, ..Source::default() }, ..RunOptions::default() };
+    let plan = Scenario::parse(&options.source, &BTreeMap::new()).unwrap();
+    let cluster = FakeCluster::start(release).await.unwrap();
+    let (mut prepared, mut course) = (Prepared::new(Arc::new(cluster.clone()), &plan, options.clone()), Course::new());
+    let mut stage = Stage::open(&mut prepared, &mut course).unwrap();
+    print::silently(Box::pin(stage.run(&mut course))).await.unwrap().unwrap();
+    stage.close(&mut course.facts).await.unwrap();
+    prepared.finish(&mut course.facts).await.unwrap();
+    let timeline = course.record(&options, |timeline, course| cluster.record(timeline, course));
+    let conclusion = verdict::judge(&plan, &timeline, &Ok(Checks::default())).conclusion();
+    (conclusion, Evidence::of(&timeline.facts.histories[0], &plan, &timeline))
+}
+
+fn flawed(flaw: Flaw) -> Release {
+    Release { flaw: Some(flaw), ..Release::default() }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_fault_has_its_effect_and_its_pods() {
+    for (step, effect, pods) in [
+        ("fault crash pod/db-1", Effect::EndedProcess, "db-1"),
+        ("fault power-loss n3", Effect::EndedProcess, "db-2"),
+        ("fault pause pod/db-0 --for 4s", Effect::RanProcess, "db-0"),
+        ("fault partition pod/db-0 --for 4s", Effect::HitPacket, "db-0"),
+        ("fault partition pod/operator-0 --for 4s", Effect::NoPacket, ""),
+        ("fault crash account/default --after 'patch pods'", Effect::NoRequest, ""),
+        ("delete pod db-0", Effect::EndedProcess, "db-0"),
+        ("delete pod nobody", Effect::NoEnd, ""),
+        ("drain n2", Effect::EndedProcess, "db-1"),
+        ("rollout restart sts/db", Effect::EndedProcess, "db-0 db-1 db-2"),
+    ] {
+        let (conclusion, evidence) = run(Release { has_operator: true, ..Release::default() }, &[step]).await;
+        let [fault] = evidence.faults.as_slice() else { panic!("{step}: {:?}", evidence.faults) };
+        let hit = Vec::from_iter(fault.pods.iter().cloned()).join(" ");
+        assert_eq!((conclusion, fault.effect, hit.as_str()), (Passed, effect, pods), "{step}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_passed_run_has_writes_around_its_fault_and_a_final_read_of_each_pod() {
+    let (conclusion, Evidence { writes, pods, .. }) =
+        run(Release::default(), &["fault partition pod/db-0 --for 4s"]).await;
+    assert_eq!(conclusion, Passed);
+    assert!(writes.before > 0 && writes.during > 0 && writes.after > 0, "{writes:?}");
+    let answers = Vec::from_iter(pods.iter().map(|pod| [pod.has_answered, pod.is_back, pod.is_read]));
+    assert_eq!(answers, [[Some(true); 3]; 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_whose_only_fault_was_refused_is_undecided() {
+    let refused = "fault crash pods -l app=nobody, may-fail: true";
+    let (conclusion, evidence) = run(Release::default(), &[refused]).await;
+    assert_eq!((conclusion, evidence.faults[0].effect), (Undecided, Effect::Refused));
+    assert_eq!(run(Release::default(), &[refused, "fault crash pod/db-0"]).await.0, Passed);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_without_a_write_after_its_fault_is_undecided() {
+    let release = Release { has_operator: true, ..Release::default() };
+    let (conclusion, evidence) = run(release, &["scale sts/operator --replicas=0", "fault crash pod/db-0"]).await;
+    assert_eq!((conclusion, evidence.writes.during + evidence.writes.after), (Undecided, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_loss_is_wrong_only_after_the_fault_that_causes_it() {
+    for (flaw, harmless, harmful) in [
+        (Flaw::KeepsDataInMemory, "fault crash pod/db-0", "fault crash pods -l app=db"),
+        (Flaw::SkipsSync, "fault crash pods -l app=db", "fault power-loss n1 n2 n3"),
+        (Flaw::WritesWithoutQuorum, "fault pause pod/db-0 --for 4s", "fault partition pod/db-0 --for 4s"),
+    ] {
+        let conclusions = [run(flawed(flaw), &[harmless]).await.0, run(flawed(flaw), &[harmful]).await.0];
+        assert_eq!(conclusions, [Passed, Wrong], "{flaw:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_that_stays_away_is_not_back() {
+    let (_, evidence) = run(flawed(Flaw::StaysUnreadyAfterCrash), &["fault crash pod/db-1"]).await;
+    assert_eq!(Vec::from_iter(evidence.pods.iter().map(|pod| pod.is_back)), [Some(true), Some(false), Some(true)]);
+}
