@@ -1,7 +1,7 @@
 //! The `holdfast` program: parses a command line, and passes its verb to the crate that has it.
 //!
 //! * `cli` has the verbs for objects, clusters, servers and agents.
-//! * `lab` has scenarios, the front end of the simulator, and reports.
+//! * `lab` has `check`, the verbs of `experiment`, and the front end of the simulator.
 //! * `bench` has the benchmarks.
 //!
 //! Here, `args.rs` lists the verbs and `help/` describes them. `commands/` has the verbs that describe the command line itself.

@@ -23,13 +23,14 @@ pub struct ShowConfig {
 
 #[derive(Debug, Serialize)]
 pub struct ConfigMap {
-    /// With its namespace, unless that is the default.
+    /// The name of the ConfigMap, with its namespace unless that is the default.
     pub name: String,
     /// The text of each key. Binary data is left out.
     pub files: BTreeMap<String, String>,
 }
 
-/// As they were in the end. `secrets` are hidden, and so are the words after settings such as `requirepass`.
+/// The ConfigMaps that pods mount, as they were at the end. `secrets` are hidden, and so are the values of settings such as
+/// `requirepass`.
 pub fn mounted(timeline: &Timeline, secrets: &Secrets) -> Vec<ConfigMap> {
     let mut maps = BTreeMap::new();
     for objects in [timeline.first_objects(), timeline.last_objects()] {

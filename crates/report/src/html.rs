@@ -86,7 +86,7 @@ pub(crate) fn limited(rows: impl IntoIterator<Item = String>) -> (String, String
     )
 }
 
-/// The cells are HTML. On a narrow screen, each has the name of its column before it.
+/// A table whose cells are HTML. On a narrow screen, each cell is labelled with its column.
 pub fn table(columns: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let row = |cells: Vec<String>| {
         format!(
@@ -107,7 +107,7 @@ pub fn table(columns: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> S
     }
 }
 
-/// Those with a content.
+/// A section for each title and content, except for the empty ones.
 pub fn sections(all: impl IntoIterator<Item = (&'static str, String)>) -> String {
     let all = all.into_iter().filter(|(_, content)| !content.is_empty());
     all.map(|(title, content)| format!("<section><h2>{title}</h2>\n{content}</section>\n")).collect()

@@ -20,7 +20,7 @@ pub struct Suite {
 }
 
 impl Suite {
-    /// A case that was not tried is left out, because CI services show a skipped one as a success.
+    /// A suite of these cases. One that was not tried is left out, because CI services show a skipped case as a success.
     pub fn new(name: &str, seconds: f64, cases: &Cases) -> Self {
         let conclusion = cases.conclusion();
         Self {
@@ -32,7 +32,8 @@ impl Suite {
         }
     }
 
-    /// The suite of a search, whose first case says whether it has ended with a result, and has the time outside of the others.
+    /// The suite of a search. Its first case says whether the search has ended with a result, and gets the time spent outside of
+    /// runs.
     pub fn from_search(name: &str, seconds: f64, cases: &Cases, progress: &str) -> Self {
         let mut suite = Self::new(name, seconds, cases);
         let rest = Duration::from_secs_f64(seconds).saturating_sub(cases.iter().map(|case| case.took).sum());
@@ -40,7 +41,7 @@ impl Suite {
         suite
     }
 
-    /// `dir` is the directory in which the run is kept.
+    /// The suite of one run, which is kept in `dir`.
     pub fn from_run(outcome: &Outcome, dir: Option<&Path>) -> Self {
         let name = dir.and_then(Path::file_name).map_or(outcome.name.as_str().into(), |name| name.to_string_lossy());
         Self::new(&name, outcome.until_ms as f64 / 1_000.0, &Cases::from_parts(&outcome.judgement))
@@ -48,12 +49,12 @@ impl Suite {
             .with_properties(dir.map(|dir| ("report", dir.join(PAGE_FILE).display().to_string())))
     }
 
-    /// For a scenario that was refused.
+    /// The suite of a scenario that was refused.
     pub fn not_started(name: &str, error: &CliError) -> Self {
         Self::new(name, 0.0, &Cases::from_refusal(error))
     }
 
-    /// For a scenario with a mistake in its files. The reason quotes them, and their Secrets are not known.
+    /// The suite of a scenario whose files are invalid. It omits the error, which may quote Secrets that are not known yet.
     pub fn unreadable(name: &str) -> Self {
         let text = "the scenario or one of its manifests cannot be read; standard error has the place and the reason";
         Self::not_started(name, &CliError::refused(text))

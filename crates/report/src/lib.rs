@@ -95,13 +95,13 @@ pub struct Outcome {
     holds: Vec<Hold>,
     others: Vec<Comparison>,
     state: Vec<Compared>,
-    /// The command that runs it again.
+    /// The command that repeats the run.
     pub again: String,
     simulated: bool,
     seed: u64,
     version: String,
     machine: String,
-    /// The values of Secrets that are hidden in it.
+    /// The values of Secrets that the report hides.
     #[serde(skip)]
     pub secret_values: BTreeSet<SecretValue>,
 }
@@ -152,7 +152,7 @@ fn relative(timeline: &Timeline, at_ms: u64) -> i64 {
 }
 
 impl Outcome {
-    /// `cluster` is the flag that names the cluster of the run, if it needs one.
+    /// The outcome of a run. `cluster` is the flag that selects its cluster, or empty.
     pub fn of(timeline: &Timeline, scenario: &Scenario, checked: &Checked, cluster: &str) -> Self {
         Self::hiding(RunSecrets::gather(timeline, scenario, &[]), timeline, scenario, checked, cluster)
     }
@@ -234,7 +234,7 @@ impl Outcome {
         }
     }
 
-    /// Adds the ConfigMaps of its run, if they are asked for.
+    /// Adds the ConfigMaps of the run, if `--show-config` is given.
     pub fn with_config(mut self, timeline: &Timeline, flag: ShowConfig) -> Self {
         if flag.show_config {
             let secrets = Secrets::of(self.secret_values.iter().map(|value| value.bytes.as_slice()));
@@ -362,7 +362,7 @@ pub fn write(outcome: &Outcome, dir: &Path) -> anyhow::Result<()> {
     Ok(output::write(&dir.join(RESULT_FILE), Document::Json(&serde_json::to_string(outcome)?))?)
 }
 
-/// Keeps a run with its report, and says where. The verdict does not depend on that, so a failure is a warning.
+/// Writes a run with its report, and prints the path. A failure is only a warning, because the verdict does not depend on it.
 pub fn keep(timeline: &Timeline, outcome: &Outcome, below: Option<&Path>, logs: Option<&Path>) -> Option<PathBuf> {
     let write_all = || -> anyhow::Result<_> {
         let dir = kept::create_dir(below, &outcome.name)?;

@@ -72,22 +72,22 @@ pub struct Comparison {
 #[serde(rename_all = "camelCase")]
 pub struct Decision {
     pub rule: String,
-    /// `None` for what has really happened.
+    /// The source of the rule. `None` for what really happened in the run.
     pub source: Option<String>,
     replaces_after_ms: Option<u64>,
     second_copy_ms: Option<i64>,
     pub two_at_once_ms: u64,
-    /// For how long the servers had no copy on a node that they could reach.
+    /// How long the pod had no copy on a reachable node.
     pub away_ms: u64,
 }
 
 impl Rule {
-    /// Holdfast without a person's word.
+    /// Holdfast's own rule, when nobody intervenes.
     pub fn own() -> Self {
         Self { name: "Holdfast, nobody intervenes".to_owned(), replaces_after_ms: None, source: String::new() }
     }
 
-    /// For a silence that begins at `since_ms`, in which the first copy runs for `ran_ms`.
+    /// Applies the rule to a silence that begins at `since_ms`, during which the first copy runs for `ran_ms`.
     pub fn decide(&self, since_ms: i64, silent_ms: u64, ran_ms: u64) -> Decision {
         let after_ms = self.replaces_after_ms.filter(|after_ms| *after_ms < silent_ms);
         Decision {

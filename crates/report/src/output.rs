@@ -31,7 +31,7 @@ struct Known {
     secrets: Option<Arc<Secrets>>,
 }
 
-/// The content of a file. Its format tells the texts from the syntax, which must stay as it is.
+/// The content of a file, with its format. Secrets are hidden only in its texts, so that its syntax stays valid.
 #[derive(Clone, Copy, Debug)]
 pub enum Document<'a> {
     Text(&'a str),
@@ -122,13 +122,13 @@ pub fn write(path: &Path, document: Document<'_>) -> Result<(), CliError> {
     written.map_err(|error| CliError::refused(format!("writing {}: {error}", path.display())))
 }
 
-/// Writes a document without secrets to standard output. The filter of the terminal would not spare its syntax.
+/// Prints a document without secrets to standard output. It bypasses the terminal's filter, which could break the syntax.
 pub fn print(document: Document<'_>) {
     print::unfiltered_data(document.render(&hide).as_bytes());
 }
 
-/// Writes an archive. All files are below the directory `top`, and have no owner. Its scenario must still run, so the caller gives the
-/// secrets new values, and renders the other files with its own redaction.
+/// Writes an archive with all files below the directory `top`. It hides nothing: the scenario must still run, so the caller
+/// replaces the secrets.
 pub fn write_archive(path: &Path, top: &str, files: &[(String, String)]) -> io::Result<()> {
     let mut archive = tar::Builder::new(GzEncoder::new(File::create(path)?, Compression::default()));
     for (name, text) in files {

@@ -16,7 +16,7 @@ const BEFORE_MAX: usize = 8;
 const AFTER_MAX: usize = 30;
 const LAST_MAX: usize = 8;
 const LINE_CHARS_MAX: usize = 300;
-/// A report shows so many faults in this way.
+/// A report shows the requests around at most this many faults.
 pub const FAULTS_MAX: usize = 10;
 
 #[derive(Debug, Serialize)]

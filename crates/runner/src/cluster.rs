@@ -146,11 +146,11 @@ pub trait PlainClient: Send {
 pub struct ClientPods<'a> {
     pub load: &'a str,
     pub namespace: &'a str,
-    /// `None` if no command runs in them.
+    /// The image of the pods. `None` if no command runs in them.
     pub image: Option<&'a str>,
-    /// The command of the image that keeps it running, if not a shell's.
+    /// The command that keeps a pod running. `None` uses a shell.
     pub idle: Option<&'a Words>,
-    /// With it, there is only one, on the node for clients.
+    /// If this is set, only the application's pod is created, on the node for clients.
     pub application: Option<&'a ApplicationPod>,
 }
 
@@ -158,7 +158,7 @@ pub struct ClientPods<'a> {
 #[derive(Clone, Debug)]
 pub struct Member {
     pub container: String,
-    /// Empty until it has one.
+    /// The pod's IP address, or empty until it has one.
     pub address: String,
     pub image: String,
     pub is_deleted: bool,
@@ -166,7 +166,7 @@ pub struct Member {
 }
 
 impl dyn Cluster {
-    /// The pods with some labels, each by its `NAMESPACE/NAME`.
+    /// Lists the matching pods, by `NAMESPACE/NAME`.
     pub async fn members(&self, pods: &Pods) -> Result<BTreeMap<String, Member>, CliError> {
         let found = self.list(Resource::Pod, &pods.namespace, &pods.selector).await?;
         let member = |object: &Object| {

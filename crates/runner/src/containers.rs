@@ -24,7 +24,7 @@ pub type EnvChanges = BTreeMap<String, Option<String>>;
 /// One run of a container.
 #[derive(Clone, Debug)]
 pub struct Container {
-    /// No other run has it.
+    /// Unique among all runs of all containers.
     pub id: String,
     /// `NAMESPACE/NAME`.
     pub pod: String,
@@ -38,7 +38,7 @@ pub struct Container {
     pub runtime: Arc<dyn ContainerRuntime>,
 }
 
-/// The means of a [`Cluster`](crate::Cluster) to reach one run of a container, whatever faults there are.
+/// Access to one run of a container. It works despite any fault.
 #[async_trait]
 pub trait ContainerRuntime: Debug + Send + Sync {
     fn is_alive(&self) -> bool;
@@ -77,7 +77,7 @@ pub type LogReader = Box<dyn FnMut() -> io::Result<LogBatch> + Send>;
 pub struct LogBatch {
     /// How many lines before these were lost, if any were.
     pub gap: Option<u64>,
-    /// Each with its time, as in RFC 3339.
+    /// Each line with its timestamp in RFC 3339.
     pub lines: Vec<(String, Vec<u8>)>,
 }
 

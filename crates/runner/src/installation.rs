@@ -28,7 +28,7 @@ pub(crate) async fn wait_until_settled(cluster: &dyn Cluster, within_ms: u64) ->
     cluster.unless_images_lack(Box::pin(unless_refused(cluster, until_settled(cluster, within_ms)))).await
 }
 
-/// Runs a wait. It fails early if admission keeps refusing a pod, and no operator or Job is there to change that.
+/// Runs a wait, and fails early if admission keeps refusing a pod while no operator or Job could fix that.
 pub async fn unless_refused(
     cluster: &dyn Cluster,
     waiting: impl Future<Output = Result<(), CliError>>,

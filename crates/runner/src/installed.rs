@@ -80,7 +80,7 @@ impl Installed<'_> {
         Box::pin(installation::wait_until_settled(self.cluster(), within_ms)).await
     }
 
-    /// Executes the step that follows those of `setup`.
+    /// Executes one more step of the setup.
     pub async fn execute(&self, step: &PlannedStep) -> Result<(), CliError> {
         let place = Place { field: SETUP, index: self.scenario.setup.len(), line: 0 };
         let step = self.scenario.read_step(step, place, &self.steps.picked);

@@ -30,7 +30,7 @@ pub use self::cluster::{ClientPods, Cluster, FaultRequest, Member, PlainClient};
 pub use self::prepared::{Course, Prepared, RunOptions};
 pub use self::stage::Stage;
 
-/// Milliseconds since 1970, on the monotonic clock of tokio. Tests pause it.
+/// Milliseconds since 1970, measured on the monotonic clock of tokio, so that tests can pause time.
 pub fn now_ms() -> u64 {
     fault_hooks::true_ms_at(tokio::time::Instant::now().into_std())
 }

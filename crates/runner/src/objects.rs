@@ -25,7 +25,7 @@ const OWNERS_MAX: usize = 8;
 pub struct Objects(Vec<Value>);
 
 impl Objects {
-    /// Leaves out the pods that are made for loads.
+    /// The objects of a snapshot, without the pods that are created for loads.
     pub fn new(snapshot: &Snapshot) -> Self {
         let mut all = snapshot.all_json(|kind| {
             KINDS.contains(&kind.as_str()) || matches!(kind, ObjectKind::Stored(StoredKind::Custom(_)))
@@ -51,7 +51,7 @@ impl Objects {
         self.0.iter().find(|object| object["metadata"]["uid"] == uid)
     }
 
-    /// The pods that are meant to run for good.
+    /// The pods that are restarted for ever, unlike those of Jobs.
     pub fn lasting_pods(&self) -> impl Iterator<Item = &Value> {
         self.all(POD).filter(|pod| matches!(text(&pod["spec"]["restartPolicy"]), "" | "Always"))
     }
@@ -79,7 +79,7 @@ impl Objects {
         self.custom().next().is_some()
     }
 
-    /// The last custom object among the owners of a pod and of its workload.
+    /// The topmost custom object among the owners of a pod and of its workload.
     pub fn top_owner<'a>(&'a self, pod: &'a Value) -> Option<&'a Value> {
         let owner = |object: &&Value| {
             let mut owners = items(&object["metadata"]["ownerReferences"]).iter();
@@ -89,7 +89,7 @@ impl Objects {
         chain.take(OWNERS_MAX).filter(|object| is_custom(object)).last()
     }
 
-    /// The values of a Secret or a ConfigMap that are text. It has none if it does not exist.
+    /// The text values of a Secret or a ConfigMap. Empty if it does not exist.
     pub fn data(&self, kind: &str, in_namespace: &str, named: &str) -> BTreeMap<String, String> {
         let decode = |value: &str| match kind {
             SECRET => String::from_utf8(BASE64_STANDARD.decode(value).ok()?).ok(),
@@ -114,12 +114,12 @@ pub fn is_ready(pod: &Value) -> bool {
     condition(pod, "Ready") == Some(true)
 }
 
-/// Empty unless it is a string.
+/// The text of a string. Empty for any other value.
 pub fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-/// Empty unless it is a list.
+/// The items of a list. Empty for any other value.
 pub fn items(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
@@ -137,7 +137,7 @@ pub fn namespace(object: &Value) -> &str {
     text(&object["metadata"]["namespace"])
 }
 
-/// Whether a pod of a set has another revision than its set wants.
+/// Whether a pod's revision differs from the update revision of its StatefulSet.
 pub fn has_old_revision(pod: &Value, set: &Value) -> bool {
     set["kind"] == SET && pod["metadata"]["labels"]["controller-revision-hash"] != set["status"]["updateRevision"]
 }

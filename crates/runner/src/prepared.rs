@@ -29,9 +29,9 @@ pub struct RunOptions {
     pub seed: u64,
     /// The archive that has the scenario.
     pub archive: Option<Arc<Archive>>,
-    /// Whether its steps come as episodes, and so are not known beforehand. Their output is not printed.
+    /// Whether the steps come in episodes, and so are not known beforehand. Their output is not printed.
     pub has_episodes: bool,
-    /// Whether such steps may wait for log lines, starts and roles. Watching them closely takes processor time.
+    /// Whether the steps of episodes may wait for log lines, container starts and roles. Watching for those costs processor time.
     pub watches_events: bool,
 }
 
@@ -41,16 +41,16 @@ pub struct Course {
     pub picked: BTreeMap<String, String>,
     /// The beginning of the setup.
     pub setup_ms: u64,
-    /// The beginning of the time that is kept.
+    /// The start of the period that the timeline covers.
     pub since_ms: u64,
-    /// The objects at about that time, once the setup is over.
+    /// The objects at about `since_ms`. `None` until the setup is over.
     pub first_objects: Option<Snapshot>,
     /// `None` if the run has not got as far as its first step.
     pub objects_before_steps: Option<Snapshot>,
     pub facts: Facts,
-    /// A step or a load has failed.
+    /// The error of a step or a load.
     pub failure: Option<CliError>,
-    /// The run could not be executed.
+    /// The error that kept the run from being executed.
     pub abort: Option<CliError>,
 }
 
@@ -66,7 +66,7 @@ impl Course {
         }
     }
 
-    /// Turns it into a timeline, which `complete` gets to add the part of the cluster. If that fails, the run is aborted.
+    /// Builds the timeline. `complete` adds the cluster's part; if that fails, the run counts as aborted.
     pub fn record(
         &mut self,
         options: &RunOptions,
@@ -111,7 +111,7 @@ pub struct Prepared {
 }
 
 impl Prepared {
-    /// `plan` is the scenario before its picks are known.
+    /// Starts to collect the logs of containers. `plan` is the scenario before its picks are resolved.
     pub fn new(cluster: Arc<dyn Cluster>, plan: &Scenario, options: RunOptions) -> Self {
         let steps = Steps {
             cluster: Arc::clone(&cluster),
@@ -161,7 +161,7 @@ impl Prepared {
         Installed { scenario: plan, steps: &self.steps }
     }
 
-    /// Replaces the scenario with one whose setup would leave the cluster as it is now. Returns the values of its picks.
+    /// Switches to another scenario, whose setup must lead to the present state of the cluster. Returns the values of its picks.
     pub async fn adopt(
         &mut self,
         source: Source,

@@ -64,7 +64,7 @@ impl Settling {
         self.disturbed_ms = Some(now_ms);
     }
 
-    /// Empty if all is settled.
+    /// Returns the reasons why the objects are not settled yet.
     pub fn look(&mut self, objects: &Objects, now_ms: u64) -> Vec<Unsettled> {
         let reason = |is_progress| move |sentence| Unsettled { sentence, is_progress };
         self.failed_jobs.extend(failed_jobs(objects).map(|job| format!("job/{} (failed)", name(job))));

@@ -178,19 +178,20 @@ impl<'a> Stage<'a> {
         Ok(done.and(read))
     }
 
-    /// Ends the clients without a model in the middle of their changes.
+    /// Stops the clients of loads without a model, even in the middle of a change.
     pub async fn abort_loads(&mut self) {
         self.live.clients.abort().await;
     }
 
-    /// Ends all clients and the collection of logs. Returns the way to the data of the first load, and what that has added to its set.
+    /// Stops all clients and the collection of logs. Returns a probe for the first load's database, and the values that this load
+    /// has added.
     pub async fn halt(&mut self) -> Result<(Probe, Additions), CliError> {
         let halted = self.live.clients.halt().await?;
         self.prepared.logs.stop();
         Ok(halted)
     }
 
-    /// Stops the loads and the questions about roles, and notes their results and the steps. The error is that of a load.
+    /// Stops the loads and the watch of roles, and adds their results and the steps to `facts`. An error comes from a load.
     pub async fn close(mut self, facts: &mut Facts) -> Result<(), CliError> {
         facts.roles = self.live.clients.primaries();
         let failure;
@@ -294,8 +295,8 @@ impl<'a> Stage<'a> {
         self.prepared.steps.end_faults().await
     }
 
-    /// Ends the episode, and returns it as a run of `source`, which has the executed steps in their order. The histories
-    /// of the run reach back to the start of the cluster, so that the loss of an old write is seen.
+    /// Ends the episode, and returns it as a run of `source`, which must list the executed steps. Its histories reach back to the
+    /// start of the cluster, so the loss of an old write is seen.
     pub async fn finish(&mut self, source: Source, rest_ms: u64) -> Result<Timeline, CliError> {
         self.repetitions.shutdown().await;
         let mut episode = std::mem::take(&mut self.episode);
@@ -332,7 +333,7 @@ impl<'a> Stage<'a> {
         Ok(Timeline { source, ..run })
     }
 
-    /// The node of each pod that has one, and is neither finished nor being deleted. These names have no namespace.
+    /// The node of each scheduled pod that is neither finished nor terminating. The keys are names without a namespace.
     pub async fn pods(&self, namespace: &str, labels: &str) -> Result<BTreeMap<String, String>, CliError> {
         let placed = |object: &Object| {
             let Object::Pod(pod) = object else { return None };
@@ -350,7 +351,7 @@ impl<'a> Stage<'a> {
         self.prepared.steps.observations.seen_since(at_ms)
     }
 
-    /// The pods of each role, or its last ones while no pod has it.
+    /// The pods that hold each role. While nobody holds a role, its last holders are listed.
     pub fn holders(&self) -> BTreeMap<String, BTreeSet<String>> {
         self.prepared.steps.observations.holders()
     }

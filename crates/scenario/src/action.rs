@@ -92,7 +92,7 @@ pub enum Experiment {
     Page(Unparsed),
 }
 
-/// The arguments of a command that a crate above this one defines. That crate checks them before a run begins.
+/// The arguments of a command that `lab` defines. `lab` validates them before a run begins.
 #[derive(Debug, clap::Args)]
 pub struct Unparsed {
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
@@ -106,7 +106,7 @@ pub(crate) struct Usage {
     pub(crate) flags: BTreeSet<String>,
 }
 
-/// The words for the parser of `holdfast`, with present names in place of former ones.
+/// Replaces the former names of verbs and flags in a command line with their present names.
 pub fn own_words(words: &[String]) -> Vec<String> {
     match words.first().filter(|first| TOOLS.contains(&first.as_str())) {
         // Their flags are not ours.
@@ -144,7 +144,7 @@ impl Action {
         Self::parse_for(words, "")
     }
 
-    /// Parses the words of a step, for this value of `--cluster`.
+    /// Parses the words of a step, and adds this value of `--cluster`.
     pub fn parse_for(words: &[String], cluster: &str) -> Result<Self, String> {
         if words.first().is_some_and(|first| first == "holdfast") {
             return Err("expected the command without `holdfast`, such as `get pods`".to_owned());
@@ -158,12 +158,12 @@ impl Action {
         Ok(Self { words: words.to_vec(), ..command })
     }
 
-    /// Whether it is a command line of another program.
+    /// Whether the action runs kubectl or Helm.
     pub const fn is_tool(&self) -> bool {
         matches!(self.verb, StepVerb::Kubectl | StepVerb::Helm)
     }
 
-    /// The verb, if it is one for objects and clusters.
+    /// The verb, if it is one of the crate `cli`, such as `delete` or `scale`.
     pub const fn cluster_verb(&self) -> Option<&Verb> {
         match &self.verb {
             StepVerb::Cluster(verb) => Some(verb),
@@ -179,13 +179,13 @@ impl Action {
         }
     }
 
-    /// Whether it patches a Secret or a ConfigMap, so that its words have their values.
+    /// Whether the action patches a Secret or a ConfigMap. Its words then contain values of that object.
     pub fn patches_config(&self) -> bool {
         let Some(Verb::Patch(args)) = self.cluster_verb() else { return false };
         matches!(Targets::parse_one(&args.target), Ok((Resource::Secret | Resource::ConfigMap, _)))
     }
 
-    /// Whether it only lists the faults or the changes.
+    /// Whether the action only lists faults or changes.
     pub const fn is_listing(&self) -> bool {
         matches!(self.verb, StepVerb::Fault(Fault::List(_)) | StepVerb::Experiment(Experiment::Changes(_)))
     }

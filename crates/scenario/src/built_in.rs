@@ -17,7 +17,7 @@ macro_rules! scenarios {
     };
 }
 
-/// Each with its text.
+/// The name and the text of each built-in scenario.
 pub const ALL: &[(&str, &str)] = scenarios![
     "two-writers",
     "hold-until-heal",

@@ -10,10 +10,10 @@ use timeline::{Key, ObjectKind, Snapshot};
 use super::action::Action;
 pub use super::objects::Objects;
 
-/// How long a condition of the steady state or of the end is waited for, unless it has a timeout.
+/// The timeout of a condition in `steady` or `end` that names none.
 pub const TIMEOUT_MS_DEFAULT: u64 = 30_000;
 
-/// The end of a step.
+/// A condition that is waited for, with its timeout.
 #[derive(Clone, Debug)]
 pub struct Awaited {
     pub condition: Condition,
@@ -21,7 +21,7 @@ pub struct Awaited {
     pub timeout_ms: Option<u64>,
 }
 
-/// A condition.
+/// The condition of a `wait` or of a `rollout status`.
 #[derive(Clone, Debug)]
 pub enum Condition {
     /// Each object has met this, one after another.
@@ -36,7 +36,7 @@ pub enum Condition {
 
 pub(crate) const EXPECTED: &str = "expected `wait --for=…` or `rollout status`";
 
-/// A command line that is a condition.
+/// A command line that a scenario uses as a condition.
 #[derive(Debug)]
 pub struct Asked {
     pub text: String,
@@ -89,7 +89,7 @@ impl Condition {
         Objects::parse(words, &Selection::default(), namespace).map(Self::WorkloadRolledOut)
     }
 
-    /// The objects that it is about, unless that is a set.
+    /// The objects that the condition names. `None` for the rollout of a set.
     pub const fn objects(&self) -> Option<&Objects> {
         match self {
             Self::Met { objects, .. } | Self::Gone(objects) | Self::WorkloadRolledOut(objects) => Some(objects),
@@ -97,7 +97,7 @@ impl Condition {
         }
     }
 
-    /// The condition or the field that an object must have, in words. `None` if objects that are well may lack it.
+    /// A description of the status condition or field that is waited for. `None` if a healthy object may lack it.
     pub fn awaited_field(&self) -> Option<String> {
         match self {
             // A pod has this condition only while it is held.
@@ -109,7 +109,7 @@ impl Condition {
         }
     }
 
-    /// Whether a snapshot has one of its objects.
+    /// Whether the snapshot has any object that the condition names.
     pub fn has_object_in(&self, snapshot: &Snapshot) -> bool {
         match self {
             Self::RolledOut(set) => snapshot.uid(ObjectKind::StatefulSet, set).is_some(),

@@ -16,7 +16,7 @@ pub struct Document {
 }
 
 impl Document {
-    /// The file for a single run of a parsed scenario: it has the values of `--with`, and no `repeat`.
+    /// Prepares the file of a parsed scenario for a single run: it fills in the values of `--with`, and removes `repeat`.
     pub fn of(source: &Source, scenario: &Scenario) -> Result<Self, String> {
         let fields = Yaml::parse(&source.text)?.into_fields();
         let mut document = Self { text: source.text.clone(), fields, steps: Vec::new(), actions: Vec::new() };
@@ -40,7 +40,7 @@ impl Document {
         self.field(field).map_or(&[], Yaml::items)
     }
 
-    /// The text with other steps, a seed, and new values in further fields.
+    /// Returns the text with these steps and this seed. `further` replaces other fields.
     pub fn text_with(&self, steps: &[PlannedStep], seed: u64, further: &Fields) -> String {
         let mut edited = self.clone();
         let originals: Vec<_> = steps.iter().map(|step| step.typed.as_ref().map(|typed| &typed.step)).collect();

@@ -25,11 +25,11 @@ pub enum Address {
     Host { name: String, port: u16 },
 }
 
-/// The facts by which network policies know the pod of the application.
+/// The namespace and the labels of the application's pod, by which network policies select it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ApplicationPod {
-    /// `None` is that of the database.
+    /// `None` means the namespace of the database.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -39,7 +39,7 @@ pub struct ApplicationPod {
 }
 
 impl ApplicationPod {
-    /// `None` if it is a plain pod beside the database.
+    /// A description of the pod. `None` if it has no labels, and is in the namespace of the database.
     pub fn words(&self) -> Option<String> {
         let with = |labels: &BTreeMap<String, String>| {
             let pairs: Vec<String> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();

@@ -18,7 +18,7 @@ use super::{Load, Step};
 
 const TWO_AT_ONCE: &str = "two-at-once";
 pub const RECOVERS: &str = "recovers";
-/// The value of the field `recovery` for the stricter meaning of [`RECOVERS`].
+/// The value of the field `recovery` with which [`RECOVERS`] also waits until all objects are settled.
 pub const SETTLED: &str = "settled";
 pub const STAYS_UP: &str = "stays-up";
 pub const UPDATED: &str = "updated";
@@ -37,13 +37,13 @@ pub(crate) const RESERVED: [&str; 6] = [TWO_AT_ONCE, "elections", "holds", "star
 /// Something that must be true of a run.
 #[derive(Debug)]
 pub struct Expectation {
-    /// `line 12: expect[0]`.
+    /// Its position in the file, such as `line 12: expect[0]`.
     pub place: String,
-    /// For people.
+    /// The expectation as reports show it.
     pub text: String,
     pub claim: Claim,
     pub mode: Mode,
-    /// The step from whose beginning times count; else they count from the beginning of the run.
+    /// The index of the step from whose start its times count. `None` means the start of the run.
     pub after: Option<usize>,
 }
 
@@ -163,7 +163,7 @@ pub enum Mode {
 }
 
 impl Mode {
-    /// Whether it is about every moment of its time, and not about one.
+    /// Whether the claim must hold during a whole period, rather than at one moment.
     pub const fn is_throughout(self) -> bool {
         matches!(self, Self::Never | Self::Always | Self::During(..) | Self::FromFirstFault(_) | Self::DuringFaults)
     }
@@ -242,7 +242,7 @@ impl Expectation {
         }
     }
 
-    /// The condition that a run waits for in this mode.
+    /// The condition that a run waits for, if the expectation has one of these modes.
     pub fn awaited_in(&self, modes: &[Mode]) -> Option<&Asked> {
         match &self.claim {
             Claim::State(asked) if modes.contains(&self.mode) => Some(asked),
@@ -250,7 +250,7 @@ impl Expectation {
         }
     }
 
-    /// The names of the checkers that are not asked.
+    /// The names of the checkers that these expectations turn off.
     pub fn excused(all: &[Self]) -> Vec<String> {
         let name = |one: &Self| match &one.claim {
             Claim::Checker { name, is_excused: true } => Some(name.clone()),

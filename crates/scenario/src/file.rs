@@ -42,7 +42,7 @@ pub struct Scenario {
     pub about: String,
     /// The seed of the simulator, and of `any`.
     pub seed: Option<u64>,
-    /// How many servers and nodes there are at the beginning, at least.
+    /// The least number of servers at the start. `nodes` is the same for nodes.
     pub servers: u64,
     pub nodes: u64,
     /// The cluster that is made for the run, unless the user names one.
@@ -53,27 +53,27 @@ pub struct Scenario {
     pub sets: BTreeMap<String, u32>,
     /// The manifests that are applied first: files, examples and objects.
     pub apply: Vec<Value>,
-    /// How long its pods may take to become ready, if the file says so.
+    /// How long pods may take to become ready, if the file has the field `ready`.
     pub ready_ms: Option<u64>,
-    /// The steps between the manifests and the picks.
+    /// The steps that run after the manifests are applied, and before the picks are resolved.
     pub setup: Vec<Step>,
     pub picks: Picks,
     pub loads: Vec<Load>,
     pub operator: Option<Operator>,
-    /// In the order in which they are executed.
+    /// The steps, in the order of their execution.
     pub steps: Vec<Step>,
     /// The steps that a search may draw. A run ignores them.
     pub actions: Vec<Step>,
-    /// With those of the steady state.
+    /// All expectations, including those of the steady state.
     pub expectations: Vec<Expectation>,
     /// The pause between the end of all faults and the check.
     pub rest_ms: u64,
-    /// Whether a recovery needs more than pods that are back, and a write.
+    /// Whether a recovery also waits until all objects are settled. Otherwise ready pods and one write suffice.
     pub must_settle: bool,
-    /// The seeds that the simulator runs, and how often a real cluster does.
+    /// The seeds that the simulator runs. A real cluster runs once for each.
     pub seeds: Option<RangeInclusive<u64>>,
     pub times: u32,
-    /// How often it failed when it was saved. It then runs only until its first failure.
+    /// The failure rate with which the scenario was saved. With a rate, it is repeated only until its first failure.
     pub rate: Option<Rate>,
     pub(crate) parameters: Values,
     /// The parameters and the picks.
@@ -180,7 +180,7 @@ impl Scenario {
         Self::parse(&Source { text: text.to_owned(), ..Source::default() }, &BTreeMap::new())
     }
 
-    /// Those of `setup`, `steps` and `actions`.
+    /// The steps of `setup`, `steps` and `actions`.
     pub fn all_steps(&self) -> impl Iterator<Item = &Step> {
         self.setup.iter().chain(&self.steps).chain(&self.actions)
     }
@@ -189,7 +189,7 @@ impl Scenario {
         self.expectations.iter().any(|one| matches!(one.claim, Claim::Recovers))
     }
 
-    /// How long a run waits for its programs after the faults, unless it expects their recovery. It is 0 without a model.
+    /// How long a run without the expectation `recovers` waits for its pods after the faults. It is 0 if no load has a model.
     pub fn settle_ms(&self) -> u64 {
         let models = self.loads.iter().filter_map(|load| load.model.as_ref());
         models.map(|model| model.settle_ms.unwrap_or(SETTLE_MS_DEFAULT)).max().unwrap_or(0)
@@ -201,8 +201,7 @@ impl Scenario {
         given.fold(self.ready_ms.unwrap_or(READY_MS_DEFAULT), u64::max)
     }
 
-    /// Parses the scenario, and every command line in it. Parameters that are not
-    /// `picked` yet stand for the first server or node. An error quotes only the beginning of a long text.
+    /// Parses the scenario, and each command line in it. A pick that is missing in `picked` stands for the first server or node.
     pub fn parse(source: &Source, picked: &BTreeMap<String, String>) -> Result<Self, String> {
         let scenario = Self::parse_draft(source, picked)?;
         if !scenario.has_field_steps {
@@ -230,7 +229,7 @@ impl Scenario {
             .chain(self.expectations.iter().filter_map(|one| Some((one.place.clone(), one.awaited_in(&[one.mode])?))))
     }
 
-    /// Reads one further step, which is much quicker than parsing the scenario with it.
+    /// Parses one further step. That is much faster than parsing the whole scenario again.
     pub fn read_step(
         &self,
         planned: &PlannedStep,

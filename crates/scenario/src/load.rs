@@ -23,27 +23,27 @@ const EVERY_MS_MAX: u64 = 3_600_000;
 const EVERY_MS_DEFAULT: u64 = 100;
 /// A program that runs longer is killed, and has failed.
 const TIMEOUT_MS_DEFAULT: u64 = 10_000;
-/// The load begins so long before the first step.
+/// How long the loads run before the first step.
 pub const WARM_UP_MS: u64 = 1_000;
 
-/// Clients of one kind.
+/// An entry of the field `load`: a group of clients that do the same work.
 #[derive(Clone, Debug)]
 pub struct Load {
-    /// `line 7: load[0]`.
+    /// Its position in the file, such as `line 7: load[0]`.
     pub place: String,
     pub name: String,
     pub clients: u32,
     pub every_ms: u64,
-    /// The server or node on whose side of a cut the clients are.
+    /// The server or node beside which the clients run. A partition cuts them off together with it.
     pub at: Option<Selector>,
-    /// It runs for each change, unless the load has a model.
+    /// The command that runs for each change, in a load without a model.
     pub program: Option<Vec<String>>,
     pub model: Option<ModelLoad>,
     pub timeout_ms: u64,
 }
 
 impl Load {
-    /// Whether each client counts up in a config map of its own.
+    /// Whether this is the default load, in which each client increments a counter in its own ConfigMap.
     pub const fn is_built_in(&self) -> bool {
         self.program.is_none() && self.model.is_none()
     }

@@ -14,12 +14,12 @@ pub const EXAMPLE: &str = "example:";
 /// The manifests of a run on a real cluster.
 #[derive(Debug)]
 pub struct Applied {
-    /// Those of custom objects come last.
+    /// All manifests. Those of custom objects come last.
     pub all: Vec<Manifest>,
 }
 
 impl Applied {
-    /// `is_own`: whether the cluster is made for the run.
+    /// Reads the manifests of a scenario. `is_own` says whether the cluster is created for this run.
     pub fn read(source: &Source, scenario: &Scenario, is_own: bool) -> Result<Self, CliError> {
         let mut all = if is_own { of_sets(source, scenario)? } else { Vec::new() };
         all.extend(read(source, scenario)?);
@@ -32,7 +32,7 @@ impl Applied {
     }
 }
 
-/// Reads the manifests of `apply`. Files are relative to the scenario. Those without objects are skipped, unless all are.
+/// Reads the manifests of `apply`, relative to the scenario. A file without objects is skipped, unless no file has any.
 pub fn read(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>, CliError> {
     let mut objects = Vec::new();
     let mut allowance = api::manifest::Allowance::default();

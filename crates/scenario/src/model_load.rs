@@ -15,7 +15,7 @@ use super::pods::Pods;
 use super::recipe::RecipeUse;
 use super::words::Words;
 
-/// The label and the namespace of the pods that are made for a load with an image.
+/// The label of the pods that are created for the clients of a load. Its value is the name of the load.
 pub const CLIENTS_LABEL: &str = "holdfast.dev/load";
 const CLIENTS_NAMESPACE: &str = "default";
 /// How long the pods of a load may take to run and to answer, unless the scenario has `ready`.
@@ -28,7 +28,7 @@ const KEYS_MAX: u32 = 100;
 const SIZE_MAX: u64 = 65_536;
 pub const PADDING_VARIABLE: &str = "PADDING";
 
-/// What a load with a model has beside the fields of all loads.
+/// The fields that only a load with a consistency model has.
 #[derive(Clone, Debug)]
 pub struct ModelLoad {
     pub model: Model,
@@ -40,17 +40,17 @@ pub struct ModelLoad {
     pub variables: Vec<(&'static str, String)>,
     pub functions: Vec<Function>,
     pub keys: u32,
-    /// The number of letters that each `add` writes beside its value.
+    /// How many bytes of padding each `add` writes beside its value.
     pub size: Option<RangeInclusive<u64>>,
     /// The number of further clients in each pod that only read.
     pub readers: u32,
     /// How long the program may take to recover, and to show a write, if the file says so.
     pub settle_ms: Option<u64>,
-    /// Unless it is empty, a further client writes to these addresses from the node for clients.
+    /// The addresses to which the application's client writes, from the node for clients. Empty if there is no such client.
     pub entrance: Vec<Address>,
-    /// The pod of that client.
+    /// The pod of the application's client.
     pub application: ApplicationPod,
-    /// The name of a step, and the load that takes over the data when that has succeeded.
+    /// The name of a step, and the load that replaces this one after that step has succeeded.
     pub then: Option<(String, Box<Self>)>,
 }
 
@@ -179,17 +179,17 @@ impl ModelLoad {
         self.image.is_none().then_some((&self.pods.namespace, &self.pods.selector))
     }
 
-    /// The form that it has in the end, if all steps succeed.
+    /// The load as it is at the end of the run: the one in `then`, if there is one.
     pub fn last(&self) -> &Self {
         self.then.as_ref().map_or(self, |(_, next)| next)
     }
 
-    /// Whether it has a client at an entrance, now or later.
+    /// Whether this load or the one in `then` has an entrance.
     pub fn has_application(&self) -> bool {
         !self.entrance.is_empty() || !self.last().entrance.is_empty()
     }
 
-    /// Whether a `size` is known to reach its database.
+    /// Whether the padding of `size` is known to be written to the database.
     pub fn writes_padding(&self) -> bool {
         self.model == Model::Set && self.way.writes_padding()
     }
@@ -223,7 +223,7 @@ impl ModelLoad {
         }
     }
 
-    /// The command line or the statements for each function. A lasting program has none.
+    /// The command line or the statements of each operation. Empty for a long-running program.
     pub fn commands(&self) -> Vec<(&'static str, String)> {
         let (lines, fails_with) = match &self.way {
             Way::Commands { lines, fails_with } => (lines, fails_with),

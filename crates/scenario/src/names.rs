@@ -29,15 +29,15 @@ pub type ObjectName = (String, String);
 pub struct Inventory {
     /// The servers and nodes of the cluster.
     pub processes: BTreeSet<ProcessName>,
-    /// Further nodes.
+    /// The names of other nodes.
     pub nodes: BTreeSet<String>,
-    /// Sets, each with the ordinals that its pods may have had.
+    /// Each StatefulSet, with the ordinals that its pods may have had.
     pub sets: BTreeMap<ObjectName, Range<u32>>,
     /// Pods that exist, whether they have a set or not.
     pub pods: BTreeSet<ObjectName>,
-    /// A step has added servers, whose numbers are higher than all others.
+    /// Whether a step has added servers. Their numbers are higher than all others.
     pub has_new_servers: bool,
-    /// A step may have created objects whose names are not known beforehand.
+    /// Whether a step may have created objects whose names are not known beforehand.
     pub is_open: bool,
 }
 

@@ -8,11 +8,11 @@ use serde_json::Value;
 /// A longer value is replaced by its length and its checksum.
 const VALUE_BYTES_MAX: usize = 200;
 
-/// It is serialized as a scenario has it.
+/// An expectation about objects at the end of a run. It serializes to its form in a scenario.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ObjectClaim {
-    /// For [`EndState::find`].
+    /// The name or the pattern of the objects, such as `pod/db-*`.
     pub object: String,
     /// How many such objects exist in the end.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -21,7 +21,7 @@ pub struct ObjectClaim {
     pub min_creations: Option<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_creations: Option<usize>,
-    /// `None` stands for a field that is absent.
+    /// The expected value of each field, by its path. `None` expects the field to be absent.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub fields: BTreeMap<String, Option<String>>,
 }

@@ -12,7 +12,7 @@ use timeline::{Key, ObjectKind, Snapshot};
 const SIMULATED: [Resource; 5] =
     [Resource::StatefulSet, Resource::Pod, Resource::Claim, Resource::Volume, Resource::Node];
 
-/// The objects of a command line.
+/// The objects that a command line selects.
 #[derive(Clone, Debug)]
 pub struct Objects {
     targets: Targets<Kind>,
@@ -34,7 +34,7 @@ pub enum Kind {
 pub struct Target {
     pub kind: Kind,
     pub key: Key,
-    /// `None` if it was named, and did not exist.
+    /// `None` if the command line names an object that does not exist.
     pub uid: Option<u64>,
 }
 
@@ -125,7 +125,7 @@ impl Objects {
         self.kinds().into_iter().find(|kind| kind.resolve(snapshot).is_none()).map(ToString::to_string)
     }
 
-    /// The kinds among them that the cluster has.
+    /// The kinds that the command line names, except for those that the cluster lacks.
     pub fn known_kinds(&self, snapshot: &Snapshot) -> Vec<ObjectKind> {
         self.kinds().into_iter().filter_map(|kind| kind.resolve(snapshot)).collect()
     }

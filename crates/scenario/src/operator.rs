@@ -10,7 +10,7 @@ use super::file::Reader;
 use super::words::Words;
 
 pub const QUIET_MS_DEFAULT: u64 = 5_000;
-/// kopf retries a failed handler after 60 s.
+/// The longest wait for a retry, unless `backoff_ms` is set. kopf retries a failed handler after 60 s.
 pub const BACKOFF_MS_DEFAULT: u64 = 70_000;
 
 #[derive(Debug, Deserialize)]
@@ -31,13 +31,13 @@ pub struct Operator {
     pub account: String,
     /// The program and its arguments, if it runs on this machine and not in a pod.
     pub command: Option<Vec<String>>,
-    /// The time after a failed request in which it is not at rest. Without it, that time ends with a retry.
+    /// How long the operator counts as busy after a failed request. With `None`, it is busy until it retries.
     pub backoff_ms: Option<u64>,
-    /// It is at rest when it has changed nothing for so long.
+    /// The operator counts as idle when it has changed nothing for this long.
     pub quiet_ms: Option<u64>,
-    /// For so long it may go on changing objects.
+    /// How long the operator may keep changing objects before the run gives up.
     pub within_ms: Option<u64>,
-    /// The writes that it also makes at rest, beside those of Leases and Events.
+    /// The writes that the operator also makes when idle. Those of Leases and Events are always ignored.
     pub ignored: BTreeSet<RequestPattern>,
 }
 
@@ -60,7 +60,7 @@ impl FileOperator {
 }
 
 impl Operator {
-    /// Whether a request is a change that it does not make at rest.
+    /// Whether a request is a change that the operator would not make when idle.
     pub fn is_work(&self, request: &ApiRequest) -> bool {
         request.account == self.account
             && request.is_change

@@ -27,10 +27,10 @@ const NO_HOST_PROGRAMS: &str = "--host-programs=false";
 pub struct OwnOptions {
     #[command(flatten)]
     pub up: Up,
-    /// The fields that are not about its size.
+    /// The names of its fields, except for `servers` and `nodes`.
     #[arg(skip)]
     pub others: Vec<String>,
-    /// The names of the flags that its fields give.
+    /// The flags of `up` that its fields stand for.
     #[arg(skip)]
     pub flags: BTreeSet<String>,
     /// The file of `images`, as the scenario names it.
@@ -77,7 +77,7 @@ impl OwnOptions {
         Ok(Self { others, flags, catalogue, ..Self::try_parse_from(words).map_err(|error| explain(&error))? })
     }
 
-    /// Rewrites an error of the start of a cluster for the author of a scenario, who gives fields in place of the flags of `up`.
+    /// Replaces the flags of `up` in an error with the fields of `cluster`, which the author of a scenario knows.
     pub fn in_fields(error: CliError) -> CliError {
         let flags = Regex::new(r"(?:holdfast up )?--([a-z][a-z-]*)(?:=([\w-]+))?").expect("invariant: it is valid");
         let options = options();

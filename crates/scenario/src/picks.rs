@@ -16,7 +16,7 @@ use super::{Load, Step};
 #[derive(Debug, Default)]
 pub struct Picks {
     selectors: Vec<(String, Selector)>,
-    /// Each comes after the picks of its `except`.
+    /// The picks of pods, by name. A pick comes after those that its `except` names.
     pub pods: Vec<(String, PodPick)>,
 }
 
@@ -99,7 +99,7 @@ impl Picks {
         self.pods.iter().filter(|(_, pick)| pick.except.is_empty() && pick.role.is_none())
     }
 
-    /// Whether a text has one of them as a parameter.
+    /// Whether a text has any of these picks as a parameter.
     pub fn are_in(&self, text: &str) -> bool {
         self.names().any(|name| text.contains(&format!("{{{name}}}")))
     }
@@ -128,7 +128,7 @@ impl Picks {
         self.selectors.iter().map(|(_, selector)| selector.clone()).collect()
     }
 
-    /// Resolves those that are selectors. Several names have commas between them.
+    /// Resolves the picks that are selectors. Several results are joined with commas.
     pub fn resolve(&self, view: &mut ClusterView) -> Result<BTreeMap<String, String>, String> {
         let resolve = |(name, selector): &(String, Selector)| {
             let found = view.resolve(selector).map_err(|error| format!("pick: {name}: {error}"))?;

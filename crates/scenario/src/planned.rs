@@ -10,7 +10,7 @@ use super::step::has_verb;
 use super::when::EVENT_POD_IN_BRACES;
 use super::yaml::{Fields, Yaml};
 
-/// A pod may take so much longer to go than its grace period.
+/// How long after the end of its grace period a deleted pod may still exist.
 pub const REMOVAL_MS: u64 = 5_000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub enum PlannedAction {
     Other(Vec<String>),
 }
 
-/// A length of time in a field.
+/// A duration as a scenario has it. It may be a parameter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Time(pub(crate) Yaml);
 
@@ -29,7 +29,7 @@ impl Time {
         Self(duration::to_text(ms).into())
     }
 
-    /// `None` if it has a parameter.
+    /// The duration in milliseconds. `None` if it has a parameter.
     pub fn ms(&self) -> Option<u64> {
         duration::parse_ms(self.0.as_str()?).ok()
     }
@@ -78,7 +78,7 @@ impl PlannedStep {
         Self::new(PlannedAction::Fault(Box::new(line.into())))
     }
 
-    /// A command whose words have no spaces.
+    /// A step from a command line, which is split at spaces.
     pub fn command(line: &str) -> Self {
         Self::of_words(line.split(' '))
     }
@@ -127,7 +127,7 @@ impl PlannedStep {
         Self { at: Some(Time::of_ms(ms)), ..self }
     }
 
-    /// An action as a step. It has a time limit, and follows those of the `picks` that it names.
+    /// Turns an entry of `actions` into a step with a timeout. The step resolves again those of `picks` that it names.
     pub fn for_episode(&self, picks: &[String], timeout_ms: u64) -> Self {
         let mut step = Self { name: None, ..self.clone() };
         let is_named = |pick: &&String| matches!(&self.action, PlannedAction::Other(words) if words.iter().any(|word| word.contains(&format!("{{{pick}}}"))));
@@ -144,7 +144,7 @@ impl PlannedStep {
         self
     }
 
-    /// `pods` has the form `pods -l LABELS`.
+    /// Makes the run undecided unless the step hits one of these pods, given as `pods -l LABELS`.
     pub fn require_hit(&mut self, pods: String) {
         self.checks.insert("hits".to_owned(), pods.into());
     }
@@ -161,7 +161,7 @@ impl PlannedStep {
         if let PlannedAction::Fault(line) = &mut self.action { Some(&mut line.injection) } else { None }
     }
 
-    /// Whether its command, or that of its tool, has this verb. A fault has none.
+    /// Whether the command has this verb, also after `kubectl` or `helm`. It is false for a fault.
     pub fn has_verb(&self, verb: &str) -> bool {
         matches!(&self.action, PlannedAction::Other(words) if has_verb(words, verb))
     }
@@ -174,7 +174,7 @@ fn words_of(command: &Yaml, values: &Values) -> Vec<String> {
     }
 }
 
-/// The same step, which may fail.
+/// Lets the scenario continue if the step fails.
 pub fn optional(mut step: PlannedStep) -> PlannedStep {
     step.allow_failure();
     step

@@ -14,9 +14,9 @@ pub struct PodPick {
     pub pods: Pods,
     /// A command line for a shell, or the words of a program.
     pub command: Option<Words>,
-    /// The pods in one of which the command runs. `None`: it runs in each candidate.
+    /// The pods in one of which the command runs. With `None`, it runs in each candidate.
     pub askers: Option<Pods>,
-    /// The picks whose pods it must not be.
+    /// The names of other picks, whose pods this one must avoid.
     pub except: Vec<String>,
     pub role: Option<LoadRole>,
 }

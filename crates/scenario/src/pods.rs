@@ -11,9 +11,9 @@ pub(crate) const UNKNOWN_POD: &str = "picked-pod";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pods {
     pub namespace: String,
-    /// Empty for all.
+    /// A label selector. An empty one selects all pods.
     pub selector: String,
-    /// `None`: the first.
+    /// `None` means the first container.
     pub container: Option<String>,
 }
 

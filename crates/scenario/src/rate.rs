@@ -11,7 +11,7 @@ const TIMES_MAX: u32 = 50;
 const MEASURED_FAILURES: u32 = 4;
 const MEASURED_RUNS: u32 = 20;
 
-/// At least one run has failed.
+/// How often a scenario has failed, of how many runs. At least one run has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rate {
     failed: u32,
@@ -34,7 +34,7 @@ impl Rate {
         self.failed == self.runs
     }
 
-    /// Whether it fails in at least four runs of five.
+    /// Whether at least four runs of five fail.
     pub const fn is_high(self) -> bool {
         self.failed * 5 >= self.runs * 4
     }
@@ -51,7 +51,7 @@ impl Rate {
         (1..=passes).map(f64::from).map(|next| (passed + next) / (runs + next)).product()
     }
 
-    /// How many passes in a row show a mend.
+    /// How many passes in a row show that the failure is fixed.
     pub fn times(self) -> u32 {
         if self.has_never_passed() {
             return 1;
@@ -59,7 +59,7 @@ impl Rate {
         (1..TIMES_MAX).find(|passes| self.luck(*passes) < LUCK_MAX).unwrap_or(TIMES_MAX)
     }
 
-    /// Such as `about once in 22 times`.
+    /// How often so many passes would happen by luck, such as `about once in 22 times`.
     pub fn luck_in_words(self, passes: u32) -> String {
         match self.luck(passes).recip().round() {
             ..2.0 => "more often than not".to_owned(),

@@ -45,7 +45,7 @@ const EXAMPLES: &settings::Examples = &[
     ("settings.*.against", "power-loss"),
 ];
 
-/// Each with its text.
+/// The name and the text of each built-in recipe.
 pub const BUILT_IN: [(&str, &str); 3] = [
     ("etcd", include_str!("../../../cluster-config/recipes/etcd.yaml")),
     ("mongodb", include_str!("../../../cluster-config/recipes/mongodb.yaml")),
@@ -60,7 +60,7 @@ pub struct Recipe {
     pub logins: Vec<LoginRule>,
     /// Matches the error of a rejected login.
     pub denied: Option<Pattern>,
-    /// Applies to all commands. A value may name their variables, as in `$(DB_PASSWORD)`.
+    /// The variables of all commands. A value may refer to another variable, as in `$(DB_PASSWORD)`.
     #[serde(default)]
     pub env: EnvChanges,
     pub add: Option<Words>,
@@ -70,7 +70,7 @@ pub struct Recipe {
     pub run: Option<Words>,
     /// A command that succeeds in the primary.
     pub primary: Option<Words>,
-    /// Matches the output of that command in the primary.
+    /// Matches the output of the command `primary` in the primary.
     pub primary_prints: Option<Pattern>,
     /// A command that never ends. It keeps the pod of the application running, if the image has no shell.
     pub idle: Option<Words>,
@@ -89,8 +89,8 @@ pub struct Setting {
     pub against: Hazard,
 }
 
-/// The places of a login in a container. In each field, the first entry that has a value counts: `$NAME` is a variable, and any other
-/// word stands for itself.
+/// Where to find a login in a container. Each field takes its first entry that has a value: `$NAME` is a variable, and any other
+/// word is a literal.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LoginRule {
@@ -143,7 +143,7 @@ impl Recipe {
         Ok(recipe)
     }
 
-    /// Whether its writes go to `POD_IP`, so that they can go elsewhere.
+    /// Whether the recipe writes to the address in `POD_IP`, so that it can also write to an entrance.
     pub fn takes_address(&self) -> bool {
         let texts = self.add.iter().chain(&self.run).flat_map(Words::texts);
         texts.chain(self.env.values().flatten()).any(|text| text.contains("POD_IP"))
@@ -193,7 +193,7 @@ pub fn built_in(name: &Path) -> Option<&'static str> {
 /// The fields of a load that names a recipe. Only a run reads the recipe, so a kept run can be judged without it.
 #[derive(Clone, Debug)]
 pub struct RecipeUse {
-    /// As the scenario has it.
+    /// The name or the path of the recipe, as written in the scenario.
     pub named: String,
     /// The name of a built-in recipe, or the path of a file.
     pub path: PathBuf,

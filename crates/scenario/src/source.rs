@@ -142,7 +142,7 @@ impl Values {
     }
 }
 
-/// The same path without `.`, and with `..` only at its beginning.
+/// Normalizes a path: it removes each `.`, and each `..` that is not at its beginning.
 pub fn without_dots(path: &Path) -> PathBuf {
     let mut plain = PathBuf::new();
     for part in path.components() {

@@ -31,15 +31,15 @@ const WITHIN_MS_DEFAULT: u64 = 30_000;
 /// A command line, and when it begins: after the step before it has ended, and all of its own conditions are true.
 #[derive(Debug)]
 pub struct Step {
-    /// Where the file has it.
+    /// Its position in the file.
     pub place: Place,
-    /// By which expectations refer to it.
+    /// The name by which expectations refer to the step.
     pub name: Option<String>,
-    /// The time since the start of the scenario.
+    /// The step begins no earlier than this, counted from the start of the scenario.
     pub at_ms: Option<u64>,
-    /// The time since the end of the step before.
+    /// The pause after the end of the previous step.
     pub after_ms: u64,
-    /// The picks that are resolved again when it is due, each within `within_ms`.
+    /// The picks that are resolved again when the step is due, each within `within_ms`.
     pub picks: Vec<String>,
     /// Conditions and events that are waited for one after another, all within `within_ms`.
     pub when: Vec<When>,
@@ -49,15 +49,15 @@ pub struct Step {
     pub action: Action,
     /// The index of the step that its `fault stale --at` names.
     pub stale_at: Option<usize>,
-    /// The pods of which it must hit one, or else the run is undecided.
+    /// The run is undecided unless the step hits one of these pods.
     pub hits: Option<Pods>,
-    /// A text without which its output means that it has failed.
+    /// The step fails unless its output contains this text.
     pub prints: Option<String>,
-    /// For so long it is tried again while it fails.
+    /// How long a failing step is retried.
     pub retry_ms: Option<u64>,
-    /// After so long, one try has failed.
+    /// The time limit of one try.
     pub timeout_ms: Option<u64>,
-    /// Its texts before the parameters were filled in.
+    /// The texts of the step before its parameters were filled in.
     pub template: String,
     /// Whether the scenario continues if the command fails.
     pub may_fail: bool,
@@ -75,7 +75,7 @@ impl Step {
         self.when.iter().filter_map(When::event)
     }
 
-    /// The pods that its events give by name.
+    /// The pods that the events in its `when` name.
     pub fn pods_of_events(&self) -> impl Iterator<Item = ObjectName> {
         self.events().filter_map(Event::pods).filter_map(|pods| Some((pods.namespace.clone(), pods.name.clone()?)))
     }
@@ -88,13 +88,13 @@ impl Step {
         self.when.iter().any(|when| matches!(when.trigger, Trigger::Write))
     }
 
-    /// The step with other values of the picks.
+    /// Parses the step again, with new values of the picks.
     pub fn refill(self, picked: &BTreeMap<String, String>) -> Result<Self, String> {
         let step = self.given.read(self.place, &mut Reader::new(self.values, picked))?;
         Ok(Self { stale_at: self.stale_at, may_fail: self.may_fail, ..step })
     }
 
-    /// Like [`Self::refill`] for a step whose wait is over. It spends no time on the regular expressions of `when`.
+    /// Like [`Self::refill`], but only for the command. It is faster, because it does not compile the patterns of `when` again.
     pub fn refill_command(mut self, picked: &BTreeMap<String, String>) -> Result<Self, String> {
         let when = std::mem::take(&mut self.when);
         self.given.when = Some(Words::List(Vec::new()));
@@ -106,7 +106,7 @@ impl Step {
         self.words.iter().map(|word| shell_word(Path::new(word))).collect::<Vec<_>>().join(" ")
     }
 
-    /// Whether its command, or that of its tool, has this verb. Flags may come before it.
+    /// Whether the command has this verb, also after `kubectl`, `helm` or flags.
     pub fn has_verb(&self, verb: &str) -> bool {
         has_verb(&self.words, verb)
     }
@@ -118,7 +118,7 @@ impl Step {
             .any(|word| Resource::of_word(word.split('/').next().unwrap_or_default()) == Some(Resource::Secret))
     }
 
-    /// The seed for its selectors in one of its repetitions.
+    /// The seed for the selectors of a step in one of its repetitions.
     pub const fn seed(index: usize, round: u32, seed: u64) -> u64 {
         seed.wrapping_mul(1_000_003).wrapping_add(index as u64 * 100_003 + round as u64 * 11)
     }

@@ -16,7 +16,7 @@ pub fn steps(text: &str) -> Vec<PlannedStep> {
     Yaml::parse(text).expect(VALID).items().iter().map(|step| PlannedStep::read(step, &values, &values)).collect()
 }
 
-/// Asserts that a scenario would have these steps as `expected` has them.
+/// Asserts that the steps equal those in the YAML of `expected`.
 #[track_caller]
 pub fn assert_steps(found: &[PlannedStep], expected: &str) {
     assert_eq!(writing::steps(found), Yaml::parse(expected).expect(VALID));

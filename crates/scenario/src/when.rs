@@ -31,7 +31,7 @@ pub enum Trigger {
     Write,
 }
 
-/// An event counts from the beginning of the previous step.
+/// Something that a step can wait for. It counts if it happens after the start of the previous step.
 #[derive(Debug)]
 pub enum Event {
     /// A container prints a line.

@@ -76,7 +76,7 @@ pub fn item_line(item: &Yaml) -> String {
     format!("- {}\n", flow(item))
 }
 
-/// The text of a new scenario, which has the fields of `others` beside its steps.
+/// The text of a new scenario with these steps, and with the fields of `others`.
 pub fn new_scenario(comment: &[String], others: Value, planned: &[PlannedStep]) -> String {
     let mut fields = Yaml::from(others).into_fields();
     fields.insert("steps".to_owned(), steps(planned));

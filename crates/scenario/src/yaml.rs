@@ -19,7 +19,8 @@ pub enum Yaml {
 }
 
 impl Yaml {
-    /// Reads a scenario, or a part of one. The parser of scenarios must have accepted it, because only that limits its aliases.
+    /// Parses a scenario, or a part of one. It does not limit YAML aliases, so the parser of scenarios must have accepted the
+    /// text.
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut anchors = BTreeMap::<usize, Self>::new();
         // The lists and maps that have begun, each with its anchor and its values so far.
@@ -103,17 +104,17 @@ impl Yaml {
         matches!(self, Self::Map(fields) if fields.get(field).is_some_and(|value| !value.is_null()))
     }
 
-    /// Empty unless it is a list.
+    /// The items of a list. Empty for any other value.
     pub fn items(&self) -> &[Self] {
         if let Self::List(items) = self { items } else { &[] }
     }
 
-    /// Empty unless it is a map.
+    /// The fields of a map. Empty for any other value.
     pub fn into_fields(self) -> Fields {
         if let Self::Map(fields) = self { fields } else { Fields::new() }
     }
 
-    /// Replaces the parts in which two versions of its JSON differ.
+    /// Applies the differences between `old` and `new`, and keeps the spelling of everything else.
     pub fn update(&mut self, old: &Value, new: &Value) {
         match (self, new) {
             _ if old == new => {}

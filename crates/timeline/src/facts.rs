@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use crate::recovery::Recovery;
 use crate::server::Server;
 
-/// All times are true times in milliseconds: since 1970, or since the beginning of a simulation.
+/// The facts of a run that no object shows. Times are in milliseconds on the machine's clock: since 1970, or since the start of a
+/// simulation.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Facts {
@@ -19,7 +20,7 @@ pub struct Facts {
     pub ended_ms: u64,
     /// When each batch of the log was committed.
     pub commits: Vec<u64>,
-    /// `until_ms` is the true end of each.
+    /// The faults of the run. Here, `until_ms` is the time at which a fault really ended.
     pub faults: Vec<Fault>,
     /// The effects of faults on volumes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -41,15 +42,16 @@ pub struct Facts {
     pub container_logs: Vec<ContainerLog>,
     #[serde(default)]
     pub pod_links: PodLinks,
-    /// Whether the fault with each id has met a packet or a connection, as far as the network counts that.
+    /// For each network fault by its ID, whether it hit a packet or a connection. A fault that the network did not count is
+    /// missing.
     #[serde(default)]
     pub hits: BTreeMap<u64, bool>,
-    /// The runs of earlier versions have this in place of `hits`: the ports on which a fault has hit no packet.
+    /// The ports on which a fault hit no packet. Only runs of earlier releases have this field, in place of `hits`.
     #[serde(default)]
     pub unused_ports: Vec<u16>,
     #[serde(default)]
     pub roles: Vec<Role>,
-    /// Whether the servers had dropped the first batches of the period before they were read.
+    /// Whether the log lacks the start of the run, because the servers had already dropped those batches.
     #[serde(default)]
     pub lacks_first_batches: bool,
     /// When the loads were stopped, if that was before the end.
@@ -61,16 +63,16 @@ pub struct Facts {
     /// What the operator of the scenario was still doing when the run gave up waiting for it.
     #[serde(default)]
     pub operator_unrest: Option<String>,
-    /// The ends of an operator that is a command, except for the one at the end of the run.
+    /// The exits of an operator that runs as a local command. Its exit at the end of the run is not listed.
     #[serde(default)]
     pub command_exits: Vec<CommandExit>,
-    /// The lines that the programs of an account have printed around each of its faults, by the id of the fault.
+    /// For each fault of a service account by its ID, the log lines that the account's programs printed around it.
     #[serde(default)]
     pub log_excerpts: BTreeMap<u64, Vec<LogLine>>,
-    /// `None` unless the run has waited for it.
+    /// The state of the pods and loads after the faults. `None` if the run did not wait for a recovery.
     #[serde(default)]
     pub recovery: Option<Recovery>,
-    /// `NAMESPACE/NAME` of the pods whose clients closed their connections, because a stop took long.
+    /// The pods, as `NAMESPACE/NAME`, whose clients disconnected so that a slow shutdown could finish.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub closed_connections: BTreeSet<String>,
 }
@@ -79,7 +81,7 @@ const fn true_if_absent() -> bool {
     true
 }
 
-/// The end of one process of an operator that is a command.
+/// One exit of an operator that runs as a local command.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CommandExit {
@@ -97,20 +99,20 @@ pub struct LogLine {
     pub text: String,
 }
 
-/// A period in which a pod has fitted a pick, such as `primary`.
+/// A period in which a pod matched a pick, such as `primary`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Role {
     pub pick: String,
     /// `NAMESPACE/NAME`.
     pub pod: String,
-    /// The first and the last time at which it was seen to fit.
+    /// The first time at which the pod was seen to match. `until_ms` is the last.
     pub since_ms: u64,
     pub until_ms: u64,
 }
 
 impl Role {
-    /// The short name of its pod. The role of a load has the name of a client instead, such as `new db-0 on n1`.
+    /// The short name of the pod. For the role of a load, it is taken from the name of the client, such as `new db-0 on n1`.
     pub fn short_pod(&self) -> &str {
         crate::spans::short(pod_in(&self.pod))
     }
@@ -125,24 +127,24 @@ fn pod_in(client: &str) -> &str {
 /// The name of the client that goes through the entrance of a load.
 pub const APPLICATION: &str = "application";
 
-/// The operations of a load with a model.
+/// The client history of a load that has a consistency model.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LoadHistory {
     pub load: String,
     pub model: consistency::Model,
-    /// The time from which those of its entries count.
+    /// The origin of the times in `entries`.
     pub began_ms: u64,
     /// `NAMESPACE/NAME` of the pods in which its clients ran. Empty if they had pods of their own.
     #[serde(default)]
     pub pods: BTreeSet<String>,
-    /// The versions that servers have told its ready-made clients.
+    /// The server versions that the ready-made clients have seen.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub versions: BTreeSet<String>,
-    /// `None` if its clients had pods of their own and could not ask, and in the runs of earlier releases.
+    /// The durability settings of the server. `None` if the clients could not ask for them, and in runs of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server: Option<Server>,
-    /// They have a file of their own.
+    /// The lines of the history. They are stored in a separate file.
     #[serde(skip)]
     pub entries: Arc<[consistency::Entry]>,
 }
@@ -155,7 +157,7 @@ impl LoadHistory {
         self.pods.iter().map(String::as_str).find(|pod| crate::spans::short(pod) == name)
     }
 
-    /// The true time of an entry.
+    /// The time of an entry on the machine's clock.
     pub fn time_ms(&self, entry: &consistency::Entry) -> u64 {
         self.began_ms + entry.time.unwrap_or(0) / 1_000_000
     }
@@ -175,16 +177,16 @@ pub struct ContainerLog {
     pub container: String,
     pub node: String,
     pub since_ms: u64,
-    /// The file that its first process has run last, if that was seen.
+    /// The executable that the container's first process ran last, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<String>,
-    /// It has a file of its own, which is not read again.
+    /// The log itself. It is stored in a separate file, and is empty when a kept run is read.
     #[serde(skip)]
     pub text: Arc<[u8]>,
 }
 
 impl ContainerLog {
-    /// The file of the log in the directory of a run, if it has this index among the logs.
+    /// The path of this log in the directory of a run. `index` is its position in `container_logs`.
     pub fn file(&self, index: usize) -> String {
         format!(
             "data/pods/{:03}-{}-{}.txt",
@@ -204,7 +206,7 @@ pub struct Lead {
     pub term: u64,
 }
 
-/// The main process of a container, whatever the log says about it.
+/// The main process of a container, as observed on its node. The control plane may not know of it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Process {
@@ -220,7 +222,7 @@ pub struct Process {
     pub until_ms: Option<u64>,
 }
 
-/// One change by a client of a load, or one run of its program.
+/// One write by a client of a load, or one run of the load's program.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Change {
@@ -244,10 +246,10 @@ pub struct StepDone {
     /// The selectors of the step, with their results.
     pub resolved: Vec<String>,
     pub error: Option<String>,
-    /// The end of what it has printed.
+    /// The last part of the step's output.
     #[serde(default)]
     pub output: String,
-    /// The values of all picks, if it or an earlier step has resolved one again.
+    /// The values of all picks at this step. Empty unless this step or an earlier one resolved a pick again.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub picked: BTreeMap<String, String>,
 }
@@ -270,7 +272,7 @@ impl Facts {
         if at_ms < self.began_ms { format!("{length} {}", consistency::BEFORE_START) } else { format!("+{length}") }
     }
 
-    /// Ends a run at this time, or with its last batch. The time of a batch is an estimate, and may be a little late.
+    /// Sets the end of the run to this time, or to that of the last commit if that is later. Commit times are estimates.
     pub fn end_at(&mut self, at_ms: u64) {
         self.ended_ms = self.commits.last().map_or(at_ms, |last_ms| at_ms.max(*last_ms));
     }

@@ -33,7 +33,7 @@ impl FieldChange {
         self.is_long
     }
 
-    /// A copy of the change with other texts for its values.
+    /// Returns a copy in which `text` has replaced both values.
     #[must_use]
     pub fn map_values(&self, text: impl Fn(&str) -> String) -> Self {
         Self { before: self.before.as_deref().map(&text), after: self.after.as_deref().map(&text), ..self.clone() }
@@ -51,7 +51,7 @@ impl fmt::Display for FieldChange {
     }
 }
 
-/// The fields that differ, in the order of their paths. Long values are replaced.
+/// The fields that differ, sorted by path. A long value is replaced by a placeholder.
 pub fn changed_fields(before: &Value, after: &Value) -> Vec<FieldChange> {
     let shorten =
         |text: &str| if text.len() > VALUE_BYTES_MAX { format!("({} bytes)", text.len()) } else { text.to_owned() };
@@ -59,7 +59,7 @@ pub fn changed_fields(before: &Value, after: &Value) -> Vec<FieldChange> {
     differing(&before, &after).iter().map(|change| change.map_values(shorten)).collect()
 }
 
-/// The same with whole values. It also has the empty maps that came or went, and the lists whose order has changed.
+/// Like [`changed_fields`], but with long values in full. It also lists added and removed empty maps, and reordered lists.
 pub fn whole_changed_fields(before: &Value, after: &Value) -> Vec<FieldChange> {
     let [old, new] = [before, after].map(Fields::of);
     let [before, after] = [(&old, &new), (&new, &old)].map(|(own, other)| {
@@ -156,7 +156,7 @@ fn flatten<'a>(path: String, value: &'a Value, fields: &mut Fields<'a>) {
 pub struct Compared {
     /// `KIND/NAME`.
     pub object: String,
-    /// `None`: it did not exist.
+    /// A description of the earlier version. `None` if the object did not exist.
     pub before: Option<String>,
     pub after: Option<String>,
     /// The fields that differ.

@@ -75,7 +75,7 @@ impl Timeline {
     }
 }
 
-/// The file that makes a directory a run. It is written last.
+/// The path of the file that marks a directory as a kept run. That file is written last.
 pub fn run_file(dir: &Path) -> PathBuf {
     dir.join(DATA_DIR).join(RUN_FILE)
 }

@@ -33,28 +33,28 @@ use self::spans::Overlap;
 #[serde(rename_all = "camelCase")]
 pub struct Timeline {
     pub source: Source,
-    /// The names that `pick` has found.
+    /// The value of each pick, by the pick's name.
     pub picked: BTreeMap<String, String>,
     pub is_simulated: bool,
     pub seed: u64,
     pub facts: Facts,
     /// Why the steps ended early.
     pub failure: Option<String>,
-    /// Whether it has failed before its load and its steps began.
+    /// Whether the run failed before its loads and steps began.
     #[serde(default)]
     pub never_began: bool,
-    /// Whether a search has chosen its steps and its length, so that it may lack the period of an expectation.
+    /// Whether a search generated the run. Such a run may lack a period that an expectation refers to.
     #[serde(default)]
     pub is_generated: bool,
-    /// A violation that Holdfast's checkers have found while it ran. The kept logs may lack its cause.
+    /// A violation that Holdfast's checkers found during the run. The kept logs may lack its cause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub violation: Option<String>,
     #[serde(default)]
     pub inputs: Inputs,
-    /// A sentence for its report. It has a file of its own, because it may become known after the run is kept.
+    /// A note for the report. It is stored in a separate file, because it may be added after the run is kept.
     #[serde(skip)]
     pub note: Option<String>,
-    /// `None` if the cluster has left none.
+    /// The changes of the cluster's objects. `None` if the cluster left no log.
     #[serde(skip)]
     pub log: Option<Arc<dyn ClusterLog>>,
 }
@@ -83,12 +83,13 @@ impl Timeline {
         self.log().transitions(Box::new(is_wanted))
     }
 
-    /// The objects from each time on. [Frequent](Change::is_frequent) changes alone begin no new snapshot.
+    /// Each snapshot of the run, with the time at which it took effect. [Frequent](Change::is_frequent) changes alone make no
+    /// snapshot.
     pub fn snapshots(&self) -> Vec<(u64, Snapshot)> {
         self.transitions(|change| !change.is_frequent()).map(|one| (one.at_ms, one.after)).collect()
     }
 
-    /// Each version of each pod, with the time of its beginning.
+    /// Each version of each pod, with the time at which it was written.
     pub fn pod_versions(&self) -> impl Iterator<Item = (u64, Pod)> {
         let is_of_pod = |change: &Change| change.kind == ObjectKind::Pod && !change.is_bookkeeping;
         self.transitions(is_of_pod).flat_map(move |Transition { at_ms, after, mut changes, .. }| {
@@ -109,7 +110,7 @@ impl Timeline {
     }
 }
 
-/// The surroundings of a run, for those who read or repeat it elsewhere.
+/// What somebody needs in order to read or repeat a run on another machine.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Inputs {
@@ -121,7 +122,7 @@ pub struct Inputs {
     pub earlier_secrets: Vec<SecretValue>,
     /// The directories of the machine that messages may name.
     pub directories: Vec<PathBuf>,
-    /// The version of Holdfast and the machine. Both are empty in the runs of earlier versions.
+    /// The version of Holdfast. This field and `machine` are empty in runs of earlier releases.
     pub version: String,
     pub machine: String,
 }
@@ -132,7 +133,8 @@ pub struct Inputs {
 pub struct NamedFiles {
     /// The path as the scenario has it.
     pub named: String,
-    /// Each text with its path from the directory, which a kustomization may leave. That path is empty for a single file.
+    /// The content of each file, by its path relative to the directory. The path is empty for a single file, and may begin with
+    /// `..` in a kustomization.
     pub texts: BTreeMap<String, String>,
     /// The files that are not kept, each with the reason.
     pub left_out: Vec<String>,
@@ -142,7 +144,7 @@ pub struct NamedFiles {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SecretValue {
-    /// The name of the Secret, as people read it.
+    /// The name of the Secret, with its namespace unless that is the default.
     pub secret: String,
     pub key: String,
     pub bytes: Vec<u8>,

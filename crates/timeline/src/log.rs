@@ -66,7 +66,7 @@ pub struct Transition {
     pub at_ms: u64,
     pub before: Snapshot,
     pub after: Snapshot,
-    /// An object may have several.
+    /// The writes of the transition. One object may be written more than once.
     pub changes: Vec<Change>,
 }
 
@@ -77,21 +77,21 @@ pub struct Change {
     pub key: Key,
     /// The client, such as `account/default/operator`. It is empty for a person, and `None` for the control plane.
     pub caller: Option<String>,
-    /// Whether the request has named this object. Other changes are its consequences.
+    /// Whether the request named this object. Otherwise the change is a consequence of the request.
     pub is_requested: bool,
-    /// Whether it only keeps a status or a built-in object up to date.
+    /// Whether the change only keeps a status or a built-in object up to date.
     pub is_bookkeeping: bool,
     pub is_force_deletion: bool,
-    /// Whether it declares a pod or a node dead, so that a pod may be replaced while it still runs.
+    /// Whether the change declares a pod or a node dead, so that a pod may be replaced while it still runs.
     pub is_assertion: bool,
 }
 
 #[derive(Clone, Debug)]
 pub struct Deletion {
     pub pod: Key,
-    /// When it began.
+    /// When the deletion began.
     pub at_ms: u64,
-    /// A clause that names its author, such as `a person deleted its pod`.
+    /// A clause that says who deleted the pod, such as `a person deleted its pod`.
     pub cause: String,
 }
 
@@ -105,7 +105,7 @@ pub struct ProcessEnd {
     pub exit_code: Option<i32>,
     /// The termination message of the container.
     pub message: String,
-    /// The message of the pod at that time, which names a probe that has failed.
+    /// The status message of the pod at that time. It names a failed probe.
     pub pod_message: String,
 }
 
@@ -159,15 +159,15 @@ pub struct Narrative {
     pub sentences: Vec<(u64, String)>,
     /// The periods in which a pod ran, and its node had last reported that it was not ready.
     pub not_ready: Vec<Copy>,
-    /// The state of each node from each time on: [`REACHABLE`], or another word.
+    /// For each node, its states with their start times. A state is [`REACHABLE`], or a word for the trouble.
     pub nodes: BTreeMap<String, Vec<(u64, &'static str)>>,
-    /// The pods that got the new connections of each Service from each time on. Only Services of pods with roles are listed.
+    /// For each Service, its endpoints with their start times. Only Services that select pods with roles are listed.
     pub services: BTreeMap<String, Vec<(u64, Vec<String>)>>,
-    /// Each object before the first step, and in the end.
+    /// Each object before the first step, compared with its version at the end.
     pub objects: Vec<Compared>,
     /// The programs of the machine that ran in place of images, as [`Pod::started_containers`](crate::Pod::started_containers) describes them.
     pub stand_ins: BTreeSet<String>,
-    /// A sentence that names those images.
+    /// A sentence that names the images which local programs replaced.
     pub image_note: Option<String>,
 }
 
@@ -177,7 +177,7 @@ pub const REACHABLE: &str = "reachable";
 /// The result of the checkers of Holdfast's invariants.
 pub type Checked = Result<Checks, Violation>;
 
-/// A check that has found no violation.
+/// The result of the checkers if they found no violation.
 #[derive(Clone, Debug, Default)]
 pub struct Checks {
     pub sentence: String,
@@ -199,10 +199,10 @@ impl fmt::Display for Violation {
     }
 }
 
-/// A log in memory. The default is that of a cluster that never started.
+/// A log that is a list of snapshots. The default is the empty log of a cluster that never started.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryLog {
-    /// The objects from each time on. The first time is 0.
+    /// Each snapshot with the time at which it took effect, in order. The first time is 0.
     pub snapshots: Vec<(u64, Snapshot)>,
     pub deletions: BTreeMap<u64, Deletion>,
 }
@@ -264,7 +264,7 @@ impl Change {
         }
     }
 
-    /// Whether it is of a sort that happens every few seconds, or thousands of times under a load.
+    /// Whether such changes happen every few seconds, or thousands of times under a load.
     pub const fn is_frequent(&self) -> bool {
         use crate::StoredKind::{Event, Lease};
         self.is_bookkeeping

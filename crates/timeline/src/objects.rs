@@ -19,7 +19,7 @@ pub type Snapshot = Arc<dyn ObjectStore>;
 #[derive(Clone, Debug)]
 pub struct Explanation {
     pub sentence: String,
-    /// A word that stays the same from run to run.
+    /// A short code for the reason. Unlike the sentence, it is the same in each run.
     pub reason: &'static str,
 }
 

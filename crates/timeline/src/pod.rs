@@ -16,7 +16,7 @@ pub const GRACE_S_DEFAULT: u64 = 30;
 #[derive(Clone, Debug)]
 pub struct Pod {
     pub key: Key,
-    /// The number by which its [processes](crate::facts::Process) name it.
+    /// The pod's uid as a number. Its [processes](crate::facts::Process) have the same.
     pub uid: u64,
     pub metadata: v1::ObjectMeta,
     pub spec: v1::PodSpec,
@@ -43,12 +43,12 @@ impl Pod {
         !self.metadata.deletion_timestamp.is_empty()
     }
 
-    /// Whether it is meant to run for good, unlike the pod of a Job.
+    /// Whether the pod is restarted for ever, unlike the pod of a Job.
     pub fn is_long_running(&self) -> bool {
         matches!(self.spec.restart_policy.as_str(), "" | "Always")
     }
 
-    /// Whether it was to run once, and has succeeded or failed.
+    /// Whether the pod runs to completion, and has succeeded or failed.
     pub fn has_finished(&self) -> bool {
         !self.is_long_running() && matches!(self.status.phase.as_str(), "Succeeded" | "Failed")
     }
@@ -57,12 +57,12 @@ impl Pod {
         self.spec.volumes.iter().any(|volume| volume.persistent_volume_claim.is_some() || volume.ephemeral.is_some())
     }
 
-    /// Whether it has a claim, or the identity that a StatefulSet gives.
+    /// Whether the pod has a claim, or belongs to a StatefulSet.
     pub fn is_stateful(&self) -> bool {
         self.has_claims() || self.set_name().is_some()
     }
 
-    /// The StatefulSet that has made it, even if that no longer owns it.
+    /// The name of the StatefulSet that created the pod, even if the pod is now an orphan.
     pub fn set_name(&self) -> Option<&str> {
         Some(self.metadata.labels.get(SET_POD_LABEL)?.rsplit_once('-')?.0)
     }
@@ -76,7 +76,7 @@ impl Pod {
         self.controller()?.name.strip_suffix(self.metadata.labels.get(TEMPLATE_HASH_LABEL)?)?.strip_suffix('-')
     }
 
-    /// Whether a set owns it, and has a newer template.
+    /// Whether this StatefulSet owns the pod, and has a newer revision than the pod.
     pub fn is_outdated(&self, set: &v1::StatefulSet) -> bool {
         let (Some(metadata), Some(status)) = (&set.metadata, &set.status) else { return false };
         self.controller().is_some_and(|owner| owner.uid == metadata.uid)

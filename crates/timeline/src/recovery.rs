@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Everything that was not back then.
+/// The last observation of the wait for a recovery: the pods and loads that were still missing.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Recovery {
@@ -11,13 +11,15 @@ pub struct Recovery {
     /// How many pods were back.
     pub pods_back: usize,
     pub absent: Vec<AbsentPod>,
-    /// `NAMESPACE/NAME` of the pods that were not waited for: they need not be ready, or are gone without a successor.
+    /// The pods, as `NAMESPACE/NAME`, that the recovery did not wait for. They need not be ready, or are gone without a
+    /// replacement.
     pub exempt: Vec<String>,
     /// The loads that had no write acknowledged since the waiting began, or since a restart.
     pub stalled_loads: Vec<String>,
-    /// The time since the waiting began, a pod came back, or a restarted one showed progress while a load was stalled.
+    /// The time since the last progress: the start of the wait, the return of a pod, or a new log line of a restarted pod while a
+    /// load was stalled.
     pub quiet_ms: u64,
-    /// What else keeps the programs from being settled, if the scenario asks for that.
+    /// Further reasons why the programs are not settled. Empty unless the scenario has `recovery: settled`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unsettled: Vec<Unsettled>,
 }
@@ -28,7 +30,7 @@ pub struct Recovery {
 pub struct Unsettled {
     /// Such as `sts/db has 2 of 3 ready pods`.
     pub sentence: String,
-    /// Whether it is work that ends by itself, such as a Job.
+    /// Whether the reason is work that will end by itself, such as a Job.
     pub is_progress: bool,
 }
 
@@ -41,13 +43,13 @@ pub struct AbsentPod {
     pub absence: Absence,
     /// The column `STATUS` of `get pods`.
     pub status: String,
-    /// The container that keeps it away. The following fields are about that one.
+    /// The container that keeps the pod from being ready. The following fields describe this container.
     pub container: String,
-    /// How many of its attempts have ended, of those that began after the faults.
+    /// How often the container has started and exited since the faults ended.
     pub failed_starts: usize,
-    /// How long after the faults, or after the return of another pod, the last of them began.
+    /// When the last failed start began, counted from the end of the faults or from the return of another pod.
     pub failing_ms: u64,
-    /// The time since its last start, back-off, or new line in its log.
+    /// The time since the container last started, backed off, or printed a new line.
     pub quiet_ms: u64,
     pub exit_code: Option<i32>,
     pub last_lines: Vec<String>,

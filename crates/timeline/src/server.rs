@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// The primary of a ready-made client, or else the first pod of a load.
+/// The durability settings of a load's database. They are read from the primary, or else from the first pod.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Server {
-    /// `NAMESPACE/NAME` of its pod, and its container. `None` if the clients reach it over the network.
+    /// The server's pod as `NAMESPACE/NAME`, and its container. `None` if the clients reach it over the network.
     pub place: Option<(String, String)>,
     pub settings: BTreeMap<String, String>,
-    /// For the settings that a recipe names.
+    /// The safe value of each setting that a recipe names.
     pub advice: BTreeMap<String, Advice>,
     /// Why a setting could not be read.
     pub error: Option<String>,

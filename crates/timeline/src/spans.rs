@@ -7,31 +7,31 @@ use domain_types::object_kind::ObjectKind;
 
 use crate::facts::Facts;
 
-/// The volume of each pair of pods that may write to it, and are not meant to do so at the same time. The key has their uids, and
-/// that of the pod that had its node first stands first.
+/// The pairs of pods that must not write to the same volume at once, each with that volume. A key has the uids of both; the pod
+/// that was scheduled first comes first.
 pub type Rivals = BTreeMap<(u64, u64), String>;
 
-/// From one time up to another.
+/// A period, in milliseconds.
 pub type Span = std::ops::Range<u64>;
 
-/// A pod was held.
+/// A period in which a pod was held on an unreachable node.
 #[derive(Clone, Debug)]
 pub struct Hold {
     pub pod: String,
     pub node: String,
     pub span: Span,
-    /// What ended it; `None` if nothing did.
+    /// What ended the hold. `None` if it lasted to the end of the run.
     pub exit: Option<String>,
 }
 
-/// The servers did not hear from a node, for longer than its lease.
+/// A period in which the servers did not hear from a node for longer than its lease.
 #[derive(Clone, Debug)]
 pub struct Silence {
     pub node: String,
     pub span: Span,
 }
 
-/// One incarnation of a pod had a process.
+/// A period in which one incarnation of a pod had a running process.
 #[derive(Clone, Debug)]
 pub struct Copy {
     pub pod: String,
@@ -40,14 +40,14 @@ pub struct Copy {
     pub span: Span,
 }
 
-/// Two copies of a pod had processes: two pods of one name, or [`Rivals`] for a volume.
+/// A period in which two copies of a pod ran: two pods with the same name, or [`Rivals`] for a volume.
 #[derive(Clone, Debug)]
 pub struct Overlap {
     /// The name of the newer copy.
     pub pod: String,
-    /// The name of the older copy and the volume of both, if that name is another one.
+    /// The older copy and the shared volume, if the two pods have different names.
     pub rival: Option<Rival>,
-    /// That of the older copy first.
+    /// The nodes of the older and of the newer copy.
     pub nodes: [String; 2],
     pub span: Span,
 }
@@ -59,7 +59,7 @@ pub struct Rival {
     pub volume: String,
 }
 
-/// Whether a container is one of a manifest. The names of Holdfast's own processes in a pod begin with an underscore.
+/// Whether a manifest declares this container. Holdfast's own processes in a pod have names that begin with an underscore.
 #[must_use]
 pub fn is_of_user(container: &str) -> bool {
     !container.starts_with('_')
@@ -76,7 +76,7 @@ pub fn object_name(kind: ObjectKind, key: &Key) -> String {
     format!("{}/{name}", kind.word())
 }
 
-/// The service account among the callers of batches, as people read it.
+/// The short name of the service account, if the caller of a batch is one.
 pub fn account_of(caller: &str) -> Option<&str> {
     caller.strip_prefix("account/").map(short)
 }
@@ -102,7 +102,7 @@ impl Overlap {
 }
 
 impl Facts {
-    /// The containers of one pod count as one copy as long as any of them runs. Holdfast's own processes in it do not count.
+    /// The periods in which each pod had a running container. Holdfast's own processes in a pod do not count.
     pub fn copies(&self) -> Vec<Copy> {
         let (mut copies, mut latest) = (Vec::<Copy>::new(), BTreeMap::<_, usize>::new());
         for process in self.processes.iter().filter(|process| is_of_user(&process.container)) {

@@ -26,7 +26,7 @@ impl Status {
     pub const UNDECIDED: Self = Self::Concluded(Conclusion::Undecided);
     pub const NOT_STARTED: Self = Self::Concluded(Conclusion::NotStarted);
 
-    /// Whether it counts as tested without a complaint.
+    /// Whether the case has passed, or its failure is accepted.
     pub const fn is_good(self) -> bool {
         matches!(self, Self::PASSED | Self::Accepted)
     }
@@ -42,14 +42,14 @@ impl Serialize for Status {
     }
 }
 
-/// A named result. Only a [`Judgement`] or the read of a crash state makes one pass.
+/// One named result, such as a row of a check. Only a [`Judgement`] or the read of a crash state can make a case pass.
 #[derive(Clone, Debug)]
 pub struct Case {
     pub name: String,
     /// The finding, or the reason why there is none.
     pub message: String,
     pub details: Vec<String>,
-    /// Zero if it has no run of its own.
+    /// The length of its run, or zero if it has none.
     pub took: Duration,
     status: Status,
     kinds: BTreeSet<FailureKind>,
@@ -93,7 +93,7 @@ impl Case {
         judgement.lacks_only_hit().then(|| Self::not_tried(name, reason))
     }
 
-    /// The case of a run that has ended otherwise than the runs without faults. A difference without a name cannot be accepted.
+    /// The case of a run whose end state differs from that of the runs without faults. Only a named difference can be accepted.
     pub fn from_differences(name: &str, message: &str, differences: Vec<Option<String>>) -> Self {
         let failures = differences.into_iter().map(Vec::from_iter).collect();
         Self { failures, ..Self::new(name, Status::WRONG, message) }
@@ -149,12 +149,12 @@ pub struct Cases {
 }
 
 impl Cases {
-    /// A list in which each case counts.
+    /// An empty list, which passes only if each of its cases is decided.
     pub fn new(accepted: BTreeSet<String>) -> Self {
         Self { accepted, ..Self::default() }
     }
 
-    /// The list of a search, which calls [`Self::add_doubt`] if too many of its cases are undecided.
+    /// An empty list for a search, which tolerates undecided cases. The search calls [`Self::add_doubt`] if there are too many.
     pub fn of_search(accepted: BTreeSet<String>) -> Self {
         Self { tolerates_undecided: true, ..Self::new(accepted) }
     }
@@ -186,7 +186,7 @@ impl Cases {
         Self { all: vec![case], ..Self::default() }
     }
 
-    /// The case after the accepted failures are applied to it. An accepted failure excuses only itself.
+    /// Marks the accepted failures of a case. It still fails if it has any other.
     pub fn apply_accepted(&self, mut case: Case) -> Case {
         let is_accepted = |names: &Vec<String>| names.iter().any(|name| self.accepted.contains(name));
         if case.status != Status::WRONG || case.failures.is_empty() || !case.failures.iter().all(is_accepted) {
@@ -211,7 +211,7 @@ impl Cases {
         }
     }
 
-    /// Keeps the list from passing. The first reason stays.
+    /// Keeps the list from passing. Only the first reason is kept.
     pub fn add_doubt(&mut self, error: CliError) {
         self.doubt.get_or_insert(error);
     }
@@ -260,7 +260,7 @@ impl Cases {
         }
     }
 
-    /// A case that says whether the list is complete. `message` is for one that is.
+    /// A case that says whether the list is complete. It gets `message` if so.
     pub fn summary_case(&self, name: &str, message: &str) -> Case {
         match &self.doubt {
             Some(error) => {
@@ -270,7 +270,7 @@ impl Cases {
         }
     }
 
-    /// The whole list as a case of another one.
+    /// Sums up the list as one case of another list.
     pub fn to_case(&self, name: &str) -> Case {
         match self.all.iter().find(|case| case.status == Status::WRONG) {
             Some(wrong) => Case { name: name.to_owned(), failures: Vec::new(), ..wrong.clone() },

@@ -24,11 +24,11 @@ pub struct EndState {
     pub objects: BTreeMap<String, Object>,
 }
 
-/// All objects that have had one name.
+/// The objects that have had the same name during a run.
 #[derive(Debug)]
 pub struct Object {
     pub kind: ObjectKind,
-    /// One that was there at the beginning counts.
+    /// How many were created. One that existed at the start counts, too.
     pub creations: usize,
     pub first_created_ms: u64,
     pub exists: bool,
@@ -39,7 +39,7 @@ pub struct Object {
 }
 
 impl Object {
-    /// Whether it is a deleted pod that its node has yet to end.
+    /// Whether this is a deleted pod whose containers are still stopping.
     pub fn is_stopping(&self) -> bool {
         let pod = self.snapshot.pod(&self.key).filter(|_| self.exists && self.kind == ObjectKind::Pod);
         pod.is_some_and(|pod| pod.is_terminating() && !matches!(pod.status.phase.as_str(), "Succeeded" | "Failed"))
@@ -56,7 +56,7 @@ impl EndState {
         Self::until(timeline, u64::MAX)
     }
 
-    /// The end that a run would have had at this time.
+    /// The end state as it would be if the run had ended at this time.
     pub fn until(timeline: &Timeline, until_ms: u64) -> Self {
         let mut end = Self { last: timeline.objects_at(0), objects: BTreeMap::new() };
         for Transition { at_ms, after, changes, .. } in
@@ -85,7 +85,7 @@ impl EndState {
         self.objects.insert(name, Object { kind, creations, first_created_ms, exists: true, key, uid, snapshot });
     }
 
-    /// The objects of a name as people write it. A `*` at its end stands for any text. `None` if there is no such kind.
+    /// The objects that match `KIND/NAME`, where a final `*` matches any text. `None` if the kind does not exist.
     pub fn find(&self, pattern: &str) -> Option<Vec<&Object>> {
         let (word, name) = pattern.split_once('/')?;
         // The definition of a kind may be gone by now.

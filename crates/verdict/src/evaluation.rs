@@ -32,11 +32,11 @@ pub struct Finding {
     pub place: String,
     pub text: String,
     pub is_met: bool,
-    /// Whether the run proves nothing about it. Then it is not met.
+    /// Whether the run proves nothing about the expectation. `is_met` is then false.
     pub is_undecided: bool,
     /// What happened.
     pub seen: String,
-    /// Both in one sentence that is true.
+    /// The expectation and what happened, in one sentence.
     pub sentence: String,
     /// For an expectation that is met: the parts of it on which the run says nothing.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -47,25 +47,25 @@ pub struct Finding {
     /// For a load with a model.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub history: Option<Judged>,
-    /// Whether it is about the steady state before the first step.
+    /// Whether the expectation is about the steady state before the first step.
     #[serde(skip)]
     pub is_premise: bool,
-    /// Whether it was missed in a way that no further step could have changed.
+    /// Whether the expectation has failed in a way that no further step could have changed.
     #[serde(skip)]
     pub is_refuted: bool,
-    /// Whether it is about a period that the run does not have.
+    /// Whether the expectation is about a period that the run does not have.
     #[serde(skip)]
     pub lacks_period: bool,
-    /// Whether it only asks that a step has hit its pods.
+    /// Whether the expectation only demands that a step hits its pods.
     #[serde(skip)]
     pub is_about_hit: bool,
     /// The ways in which the run has failed, if it is wrong.
     #[serde(skip)]
     pub failures: Vec<FailureKind>,
-    /// Why it was missed.
+    /// Why the expectation is not met.
     #[serde(skip)]
     pub cause: Option<Cause>,
-    /// Why it is undecided, with its load or its text.
+    /// Why the finding is undecided, after the name of its load or the text of its expectation.
     #[serde(skip)]
     pub undecided_reason: Option<String>,
 }

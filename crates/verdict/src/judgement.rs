@@ -105,7 +105,7 @@ pub struct Judgement {
     failures: BTreeSet<FailureKind>,
     /// The finding in one sentence.
     pub headline: String,
-    /// What else the reader must know to trust it.
+    /// Caveats that the reader needs in order to trust the conclusion.
     pub notes: Vec<String>,
     /// The known reasons for its failures, each with a remedy.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -114,7 +114,7 @@ pub struct Judgement {
     pub failure: Option<String>,
     pub expectations: Vec<Finding>,
     pub checkers: Finding,
-    /// For each load with a model.
+    /// The evidence of each load with a model.
     pub evidence: Vec<Evidence>,
     #[serde(skip)]
     pub is_aborted: bool,
@@ -197,12 +197,12 @@ impl Judgement {
         self.conclusion
     }
 
-    /// Empty unless the conclusion is `Wrong`.
+    /// The kinds of the run's failures. Empty unless the conclusion is `Wrong`.
     pub const fn failures(&self) -> &BTreeSet<FailureKind> {
         &self.failures
     }
 
-    /// Those of the expectations, and that of the checkers.
+    /// The finding of each expectation, and that of Holdfast's checkers.
     pub fn findings(&self) -> impl Iterator<Item = &Finding> {
         self.expectations.iter().chain([&self.checkers])
     }
@@ -214,7 +214,7 @@ impl Judgement {
         wrong
     }
 
-    /// The reason why a part of the run is undecided, which a failure of another part does not settle.
+    /// Why a part of the run is undecided. The doubt remains even if another part has failed.
     pub fn doubt(&self) -> Option<&str> {
         // A rejected step is not expected to hit anything.
         let is_rejected = self.failures.contains(&FailureKind::Rejected);
@@ -238,7 +238,7 @@ impl Judgement {
         self.findings().flat_map(Finding::parts_not_covered)
     }
 
-    /// The texts of the expectations whose periods an episode of a search does not have.
+    /// The expectations that an episode of a search cannot decide, because it lacks their periods.
     pub fn missing_periods(&self) -> BTreeSet<String> {
         self.expectations.iter().filter(|one| one.is_met && one.lacks_period).map(|one| one.text.clone()).collect()
     }
@@ -249,12 +249,12 @@ impl Judgement {
             || self.expectations.iter().any(|one| one.is_premise && !one.is_undecided)
     }
 
-    /// Whether people get to see a finding. A run that was aborted shows no success.
+    /// Whether a report shows this finding. An aborted run shows none that is met.
     pub const fn shows(&self, finding: &Finding) -> bool {
         !(self.is_aborted && finding.is_met)
     }
 
-    /// Changes its texts, to hide secrets. The conclusion stays.
+    /// Maps all texts of the judgement, to hide secrets. The conclusion does not change.
     pub fn map_texts(self, finding: impl Fn(Finding) -> Finding, text: impl Fn(&str) -> String) -> Self {
         let changed = Self {
             notes: self.notes.iter().map(|note| text(note)).collect(),

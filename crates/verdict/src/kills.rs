@@ -5,7 +5,7 @@ use faults::{Endpoint, Fault, FaultKind};
 use timeline::facts::{CommandExit, Facts, Process};
 use timeline::spans::is_of_user;
 
-/// The records of a fault, of a batch and of the end that they cause may be so far apart.
+/// The largest gap between the recorded times of a fault or a batch, and of the exit that it causes.
 pub const APART_MS_MAX: u64 = 1_000;
 /// A node is recorded as restarted only when it is up again.
 const RESTART_MS_MAX: u64 = 5_000;

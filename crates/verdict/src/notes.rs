@@ -95,8 +95,8 @@ pub fn unsynced_rename(timeline: &Timeline) -> Option<String> {
     ))
 }
 
-/// A sentence about the first Job or pod without an owner that has failed. An installation does not wait for the end of a pod, so that
-/// may precede the run.
+/// A sentence about the first failed Job or pod that has no owner. Such a pod may have failed before the run, because an
+/// installation does not wait for it.
 pub fn failed_job(timeline: &Timeline) -> Option<String> {
     let pod = timeline.pod_versions().find_map(|(at_ms, pod)| Some((at_ms, failure_of_bare_pod(&pod)?)));
     pod.into_iter().chain(timeline.log().failed_job()).min_by_key(|(at_ms, _)| *at_ms).map(|(_, sentence)| sentence)

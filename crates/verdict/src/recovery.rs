@@ -12,7 +12,7 @@ const FAILED_STARTS_MIN: usize = 3;
 /// How many pods get their exit code and their log into a verdict.
 const PODS_SHOWN: usize = 3;
 
-/// `patience_ms`: how long a program may show no progress.
+/// Decides whether the programs have recovered. A program is stuck if it has shown no progress for `patience_ms`.
 pub fn judge(recovery: &Recovery, patience_ms: u64) -> Verdict {
     let Recovery { took_ms, pods_back, absent, exempt, stalled_loads, quiet_ms, unsettled } = recovery;
     let has_failed = |pod: &AbsentPod| pod.failed_starts >= FAILED_STARTS_MIN && pod.failing_ms >= patience_ms / 2;

@@ -14,7 +14,7 @@ use super::passwords::{
 use super::values::{flags, value_of_step};
 
 const PASSWORDS_KEY: &str = "helm-values";
-/// The key of a chart's value that is a part of a Secret is this, and its path.
+/// A chart value that is part of a Secret has this key, followed by its path.
 pub const PART_PREFIX: &str = "helm-values.";
 /// Helm keeps the whole chart, compressed, in Secrets with this in their names.
 const RELEASE: &str = "sh.helm.release.";

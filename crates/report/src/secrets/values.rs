@@ -30,7 +30,7 @@ const CONFIG_KEY: &str = "config-files";
 #[derive(Debug)]
 pub struct RunSecrets {
     pub hidden: BTreeSet<SecretValue>,
-    /// The names that stand openly elsewhere, and the values of public keys.
+    /// The values that need no hiding: public keys, and names that appear openly elsewhere.
     pub readable: BTreeSet<SecretValue>,
 }
 
@@ -95,7 +95,7 @@ fn passwords_within(value: &SecretValue) -> Vec<SecretValue> {
     passwords.map(|text| SecretValue { bytes: text.into(), ..value.clone() }).collect()
 }
 
-/// The values of Secrets and the passwords within them, for a run that is not over. Only its end shows whether a name stands openly.
+/// The values and the passwords within them that must be hidden while a run goes on. Only its end shows which are harmless names.
 pub fn credentials_among(values: Vec<SecretValue>) -> Vec<SecretValue> {
     let passwords: Vec<_> = values.iter().flat_map(passwords_within).collect();
     values.into_iter().filter(|value| !is_name(value)).chain(passwords).collect()
@@ -190,7 +190,7 @@ pub fn values_in_log(timeline: &Timeline) -> BTreeSet<SecretValue> {
     values
 }
 
-/// The values of the Secrets, and the passwords of containers. Only the end of a run shows whether a plain word is also a name.
+/// The values of the Secrets, and the passwords of containers. It includes plain words, which may later turn out to be names.
 pub fn values_in_objects(objects: &Snapshot) -> Vec<SecretValue> {
     let mut values = containers::passwords_in_objects(objects);
     values.retain(|value| !helm::is_plain_word(&String::from_utf8_lossy(&value.bytes)));

@@ -22,7 +22,7 @@ use super::recorder::Request;
 use crate::containers::Container;
 use crate::{ClientPods, Cluster, now_ms};
 
-/// The values with which entrances are tried. A recipe has only one set, so its load ignores them.
+/// The values that are written to try an entrance. A recipe has only one set, so its load ignores them.
 pub const TRIAL_VALUES: Range<u64> = 1_000_000_000..1_000_010_000;
 /// A new connection costs a server much more than a write.
 const EVERY_MS_MIN: u64 = 200;

@@ -160,7 +160,7 @@ impl Probe {
         &self.model.pods
     }
 
-    /// Reads the set, outside of any history. Unless it `has_table`, a ready-made client only logs in.
+    /// Reads the set without recording the read. If `has_table` is false, a ready-made client only logs in.
     pub async fn read_set(&self, container: &Container, has_table: bool) -> Result<Vec<Value>, Refusal> {
         let mut adapter = self.adapter(container, ANSWER_WITHIN);
         let response = match self.settings.is_some() && !has_table {

@@ -99,7 +99,7 @@ impl Answer {
 /// The values that a load has added to its set.
 #[derive(Debug)]
 pub struct Additions {
-    /// Each after the time of its acknowledgement, in that order.
+    /// The time of each acknowledgement with its value, ordered by time.
     pub acknowledged: Vec<(u64, u64)>,
     /// All values from 1 to this one were sent.
     pub highest: u64,

@@ -16,11 +16,11 @@ const RESULT_MIB_MAX: u64 = 32;
 
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Index {
-    /// Its path in the archive.
+    /// The path of the scenario in the archive.
     pub scenario: PathBuf,
     pub with: BTreeMap<String, String>,
     pub seed: u64,
-    /// Those of the run's images. Nobody could tell them from a chart or an operator.
+    /// The registries of the run's images. They are listed because a chart or an operator hides them until it runs.
     pub registries: BTreeSet<String>,
 }
 

@@ -25,14 +25,14 @@ use super::{Parameters, Scenario};
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
-/// Its files are removed when it is dropped.
+/// An unpacked archive of a shared run. Its files are removed when it is dropped.
 #[derive(Debug)]
 pub struct Archive {
     /// As the user has named it.
     path: PathBuf,
     pub source: Source,
     pub seed: u64,
-    /// `None` if the user trusts it.
+    /// The limits for its scenario. `None` if the user trusts the archive.
     pub confinement: Option<Confinement>,
     bounds: Bounds,
     registries: BTreeSet<String>,
@@ -41,7 +41,8 @@ pub struct Archive {
     temporary: TempDir,
 }
 
-/// The name counts, too: otherwise a plain scenario could pose as an archive, and would run with all rights.
+/// Whether a file is an archive, by its content or by its name. Without the name, a plain scenario could pose as an archive and
+/// run unconfined.
 pub fn is_archive(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     let is_scenario = [".yaml", ".yml", ".json"].iter().any(|end| name.ends_with(end));
@@ -63,7 +64,7 @@ impl Archive {
         Ok(archive)
     }
 
-    /// Refuses an archive that cannot run confined. `registries` are allowed beside its own.
+    /// Opens an archive for a confined run, or refuses it. The run may pull from `registries`, besides the archive's own.
     pub fn confined(path: &Path, parameters: &Parameters, registries: &[String]) -> Result<Self, CliError> {
         let mut archive = Self::open(path, parameters)?;
         archive.flags.extend(registries.iter().map(|registry| format!(" --allow-registry {registry}")));
@@ -115,7 +116,7 @@ impl Archive {
         open().map_err(|error| CliError::in_file(path, format!("{error:#}")))
     }
 
-    /// Checks the command of a step, whose picks are known by now, and lets it read its files in the archive.
+    /// Checks an action whose picks are filled in, and points its file arguments into the archive.
     pub fn prepare(&self, command: &mut Action) -> Result<(), CliError> {
         if let Some(confinement) = &self.confinement {
             confinement.check_command(&command.words)?;
@@ -134,7 +135,7 @@ impl Archive {
         format!("holdfast experiment run {}{} --seed {seed}", shell_word(&self.path), self.flags)
     }
 
-    /// Lets an error name the archive in place of its temporary directory.
+    /// Replaces the temporary directory in an error with the name of the archive.
     pub fn named_in(&self, mut error: CliError) -> CliError {
         for text in error.details.iter_mut().chain([&mut error.message]) {
             *text = text.replace(&format!("{}/", self.bounds.root.display()), &format!("{}: ", self.path.display()));

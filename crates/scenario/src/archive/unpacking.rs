@@ -48,10 +48,10 @@ pub struct PackedFile<'a> {
     is_executable: bool,
 }
 
-/// Takes a path, and its file unless it is a directory. It must read the file to its end.
+/// Called with each path of an archive, and with its content unless it is a directory. It must read the content to its end.
 pub type Visitor<'a> = dyn FnMut(&Path, Option<PackedFile<'_>>) -> anyhow::Result<()> + 'a;
 
-/// Visits the content of the archive's only top directory, whose files may have `bytes_max` together.
+/// Visits everything below the archive's single top directory. It fails if the files have more than `bytes_max` in all.
 pub fn read(packed: impl Read, bytes_max: u64, visit: &mut Visitor<'_>) -> anyhow::Result<()> {
     let left = Cell::new(HEADER_BYTES_MAX);
     let mut archive = tar::Archive::new(Limited { inner: GzDecoder::new(packed.take(BYTES_MAX)), left: &left });

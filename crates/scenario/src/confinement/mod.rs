@@ -71,7 +71,7 @@ impl Confinement {
         if refusals.is_empty() { Ok(Self { bounds, home, registries, mirrors, chart_hosts }) } else { Err(refusals) }
     }
 
-    /// Names the hosts that will be asked.
+    /// Prints the hosts that the run may contact.
     pub fn announce(&self) {
         print::note(
             "the archive runs confined: it gets none of your files and logins, but its pods can use the network",
@@ -87,7 +87,7 @@ impl Confinement {
         }
     }
 
-    /// The options of a cluster that does not start without sandboxes and networks for pods.
+    /// Changes the options so that the cluster starts only with sandboxes and pod networks.
     pub fn restrict(&self, given: UpOptions) -> UpOptions {
         let flags = ["--runtime=sandbox", "--confined"].map(str::to_owned);
         let registries = self.registries.iter().map(|registry| format!("--allow-registry={registry}"));
@@ -124,7 +124,7 @@ impl Confinement {
     }
 }
 
-/// Fails if a node has refused a pod. Without that pod, the run is not the one of the archive, and must not pass.
+/// Fails if a node has refused a pod. Such a run differs from the archived one, so it must not pass.
 pub fn check_pods(timeline: &Timeline) -> Result<(), CliError> {
     let mut refused = BTreeMap::new();
     for (_, pod) in timeline.pod_versions() {
@@ -140,7 +140,7 @@ pub fn check_pods(timeline: &Timeline) -> Result<(), CliError> {
     Err(CliError { details, ..CliError::refused("these pods cannot run confined") }.hint(TRUST_HINT))
 }
 
-/// Names the parts of a scenario that act outside of sandboxes, for a run that is not confined.
+/// Prints the parts of an unconfined scenario that act outside of sandboxes.
 pub fn announce_rights(source: &Source, scenario: &Scenario) {
     let bounds = Bounds::new(source.dir().to_owned(), Path::new(""));
     let mut review = Review::new(&bounds);

@@ -24,7 +24,7 @@ struct Uses {
     is_bare: bool,
 }
 
-/// Refuses a command that gets a variable, but cannot expand it.
+/// Refuses a command that names this variable in a form which would not expand.
 pub fn check_expands(command: &Words, name: &str) -> Result<(), String> {
     let text = command.texts().join(" ");
     let uses = Uses::find(&text, name);

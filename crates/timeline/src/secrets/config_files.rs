@@ -8,8 +8,8 @@ const ENDINGS: [&str; 7] = [".cnf", ".conf", ".cfg", ".ini", ".env", ".propertie
 /// Galera has `USER:PASSWORD` there.
 const LOGIN_SETTING: &str = "wsrep_sst_auth";
 
-/// The passwords in a file with such a name, or in the sections such as `[client]` of any other text. In a script, the word after
-/// `password =` could be any word of the scenario.
+/// Finds the passwords in a configuration file. If `name` is not that of one, only sections such as `[client]` are searched,
+/// because the text may be a script.
 pub fn passwords_in_config(name: &str, text: &str) -> Vec<String> {
     let is_config = ENDINGS.iter().any(|ending| name.ends_with(ending));
     let mut is_in_config = is_config;

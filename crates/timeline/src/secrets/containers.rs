@@ -10,7 +10,7 @@ use super::passwords::{
 use crate::log::{Change, Transition};
 use crate::{ObjectKind, SecretValue, Snapshot, Timeline};
 
-/// For `--public`, the passwords in commands have this key. That of a variable is its name.
+/// The key under which `--public` names a password in a command. A password in a variable has the variable's name as its key.
 pub const COMMAND_KEY: &str = "command";
 /// This variable has `USER/PASSWORD`.
 const LOGIN_OF_NEO4J: &str = "NEO4J_AUTH";

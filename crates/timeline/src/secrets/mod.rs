@@ -18,18 +18,18 @@ use consistency::CUT;
 use self::patterns::Patterns;
 use self::spelling::Plain;
 
-/// A shorter value is hidden only where it is assigned, because such letters are part of any text.
+/// A value with fewer bytes is hidden only where it is assigned, because it would also match ordinary text.
 pub const VALUE_BYTES_MIN: usize = 4;
-/// A longer value is searched line by line, and in base64.
+/// A value with more bytes is searched for line by line, and in base64.
 pub const VALUE_BYTES_MAX: usize = 4_096;
 /// A shorter piece of base64 could be that of another value.
 const PIECE_CHARS_MIN: usize = 6;
 /// The lengths of the lines of `base64` and of `openssl base64`.
 const BASE64_WIDTHS: [usize; 2] = [76, 64];
-/// These are words of JSON and YAML, and no secrets.
+/// Keywords of JSON and YAML, which are never hidden.
 pub const KEYWORDS: [&str; 3] = ["true", "false", "null"];
 
-/// What a place in a text spells.
+/// A secret value that was found in a text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Found {
     /// A value, or one of its lines.
@@ -110,7 +110,8 @@ impl Secrets {
         self.replace(text, |_, _| HIDDEN.to_owned())
     }
 
-    /// Spares a plain word within a longer name. With the password `postgres`, the pod `postgres-0` and the path of its report stay.
+    /// Hides the values, except for a plain word within a longer name. With the password `postgres`, the name `postgres-0` stays
+    /// readable.
     pub fn hide_outside_of_names(&self, text: &str) -> String {
         let mut places = self.find(text);
         places.retain(|(place, _)| !is_within_name(text, place));
@@ -145,7 +146,7 @@ fn is_within_name(text: &str, place: &Range<usize>) -> bool {
     (continues || follows) && text[place.clone()].chars().all(|one| one.is_ascii_lowercase() || one == '-')
 }
 
-/// The part of a value that is replaced. Quotes at its ends stay, because they cannot be told from those of the text around it.
+/// The range of a value that is hidden. Quotes at its ends are left, because they may belong to the surrounding text.
 pub fn core(value: &[u8]) -> Range<usize> {
     let is_inner = |byte: &u8| !byte.is_ascii_whitespace() && !b"\"'\\".contains(byte);
     match value.iter().position(is_inner).zip(value.iter().rposition(is_inner)) {

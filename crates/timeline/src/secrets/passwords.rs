@@ -34,7 +34,7 @@ pub fn is_password_name(name: &str) -> bool {
         && !NEGATIONS.iter().any(|ending| name.ends_with(ending))
 }
 
-/// Whether a template or a shell puts something else in the place of a text.
+/// Whether the text is a placeholder that a template or a shell expands.
 pub fn is_placeholder(text: &str) -> bool {
     let is_variable = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'_');
     ["{{", "${", "$("].iter().any(|start| text.starts_with(start)) || text.strip_prefix('$').is_some_and(is_variable)
@@ -144,7 +144,7 @@ pub fn passwords_in_command(words: &[String]) -> Vec<String> {
     found
 }
 
-/// The passwords in lines for a shell.
+/// The passwords in a shell script.
 pub fn passwords_in_script(script: &str) -> Vec<String> {
     let mut found = passwords_in_sql(script);
     for line in script.replace("\\\n", " ").lines() {
@@ -301,7 +301,7 @@ fn words(mut text: &str) -> Vec<&str> {
     words
 }
 
-/// The passwords in a line that configures Redis, in their order. Their syntax leaves no doubt.
+/// The passwords in a line of a Redis configuration, in order.
 pub fn redis_passwords(line: &str) -> Vec<&str> {
     let all = words(line);
     let mut found = match all[..] {

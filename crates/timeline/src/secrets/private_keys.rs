@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-/// For `--public`, private keys outside of Secrets have this key.
+/// The key under which `--public` names a private key that is in no Secret.
 pub const PRIVATE_KEY: &str = "private-key";
 const BEGIN: &str = "-----BEGIN ";
 const DASHES: &str = "-----";

@@ -6,7 +6,7 @@ use scenario::expectation::{Claim, Expectation, Mode};
 
 use super::{Evaluator, Judged, phases_within};
 
-/// The part of a miss that stays the same from run to run.
+/// The reason why an expectation is not met, without the details that vary from run to run.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
     /// The claim has the wrong value, and nothing more is known.

@@ -19,25 +19,25 @@ use crate::kills::{APART_MS_MAX, has_killed};
 const RECORDED_WITHIN_MS: u64 = 5_000;
 const ROLLOUT: &str = "rollout";
 
-/// A step with all its targets and rounds, or a fault that no step has asked for.
+/// The evidence of one step that injects faults, over all its targets and repetitions. Faults without a step share one entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FaultEvidence {
     /// The word after `fault`; or `delete`, `rollout`, `drain` or `scale`.
     pub verb: &'static str,
     pub line: Option<u64>,
-    /// The only port that it is about.
+    /// The port to which the fault is limited.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
     pub effect: Effect,
-    /// The short names of the pods that it has met. Of a split, only the side that is cut off.
+    /// The short names of the pods that the fault has hit. For a split, only those on the side that is cut off.
     pub pods: BTreeSet<String>,
-    /// `None` if it never began.
+    /// From the start of the first fault to the end of the last. `None` if none began.
     #[serde(skip)]
     pub period: Option<Span>,
 }
 
-/// The weakest comes first. Of the targets and rounds of a step, the strongest counts.
+/// What a fault has done, ordered from the weakest evidence to the strongest. A step gets the strongest effect of its faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Effect {
@@ -80,7 +80,7 @@ pub enum Effect {
 }
 
 impl Effect {
-    /// Whether the fault has met something, or may have.
+    /// Whether the fault has had an effect, or may have had one.
     pub fn is_possible(self) -> bool {
         self >= Self::Uncounted
     }
@@ -149,7 +149,7 @@ impl FaultEvidence {
     }
 }
 
-/// In the order of the steps. Those without a step come last.
+/// The evidence of all faults and deletions of a run, in the order of their steps. Those without a step come last.
 pub fn of(scenario: &Scenario, timeline: &Timeline) -> Vec<FaultEvidence> {
     let facts = &timeline.facts;
     let done = || facts.steps.iter().filter_map(|done| Some((scenario.steps.get(done.index)?, done)));

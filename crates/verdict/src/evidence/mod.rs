@@ -37,10 +37,10 @@ pub struct Evidence {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Writes {
-    /// Those that began before the first fault.
+    /// The writes that began before the first fault.
     pub before: usize,
     pub during: usize,
-    /// Those that began after the end of the last fault.
+    /// The writes that began after the end of the last fault.
     pub after: usize,
     /// Those that got no answer in time, and so are in no other count.
     timed_out: usize,

@@ -10,16 +10,16 @@ use timeline::{Pod, Snapshot, Timeline};
 
 use super::FaultEvidence;
 
-/// `None` means that the question does not apply to the pod.
+/// The evidence about one pod of a load. A field is `None` if it does not apply to the pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PodEvidence {
     pub pod: String,
-    /// Before the first fault. It is asked of the pods that had clients then.
+    /// Whether the pod responded before the first fault. It applies to the pods that had clients then.
     pub has_answered: Option<bool>,
-    /// After the faults. It is asked of the pods that should run.
+    /// Whether the pod came back after the faults. It applies to the pods that should run.
     pub is_back: Option<bool>,
-    /// By final reads of all the data. It is asked of the pods that should run, and may have data.
+    /// Whether the final reads got all data from the pod. It applies to the pods that should run, and may have data.
     pub is_read: Option<bool>,
     /// Whether it ran at the last acknowledged write, and went down afterwards. It may then have values that no other pod has.
     pub(super) is_last_witness: bool,
