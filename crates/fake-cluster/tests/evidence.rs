@@ -1,4 +1,5 @@
 //! The rules of evidence, on whole runs of scenarios in a fake cluster.
+#![allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -15,7 +15,7 @@ use super::relative;
 pub(crate) struct Change {
     pub(crate) load: String,
     client: u32,
-    /// The client, for people.
+    /// The name of the client, as reports show it.
     pub(crate) name: String,
     pub(crate) at_ms: i64,
     pub(crate) took_ms: u64,
@@ -34,7 +34,7 @@ pub(crate) enum Outcome {
     Wrong,
 }
 
-/// In the order of their beginnings.
+/// The operations of all clients, in the order of their start times.
 pub(crate) fn of(timeline: &Timeline, findings: &[Finding]) -> Vec<Change> {
     let facts = &timeline.facts;
     let change = |change: &facts::Change| Change {
@@ -52,7 +52,7 @@ pub(crate) fn of(timeline: &Timeline, findings: &[Finding]) -> Vec<Change> {
     for recorded in &facts.histories {
         let judged = findings.iter().filter_map(|one| one.history.as_ref()).filter(|one| one.load == recorded.load);
         let blamed = judged.flat_map(|one| one.verdict.blamed.iter().copied()).collect();
-        // The verdict says so if it cannot be read.
+        // If the history cannot be read, the verdict already says so.
         if let Ok(history) = History::of(recorded.model, &recorded.entries) {
             changes.extend(operations(timeline, recorded, &history, &blamed));
         }

@@ -9,7 +9,8 @@ use timeline::spans::Span;
 /// A shorter period may be a conflict of transactions, or one broken connection.
 const PERIOD_MS_MIN: u64 = 1_000;
 
-/// Each with `NAMESPACE/NAME` of its pod. Reads and writes count apart: either kind may fail alone.
+/// The periods in which operations failed, each with its pod as `NAMESPACE/NAME`. Reads and writes are counted apart, since
+/// either may fail alone.
 pub(crate) fn periods(facts: &Facts) -> Vec<(&str, Span)> {
     let mut periods = Vec::new();
     for history in &facts.histories {
@@ -29,7 +30,7 @@ pub(crate) fn periods(facts: &Facts) -> Vec<(&str, Span)> {
                 open.entry(key).or_insert(since_ms..at_ms).end = at_ms;
             }
         }
-        // Nothing shows that these would have succeeded again.
+        // These periods were still open at the end of the run.
         let unended = open.into_iter().filter(|(_, span)| is_long(span));
         periods.extend(unended.map(|((pod, _), span)| (pod, span.start..span.end.max(facts.ended_ms))));
     }

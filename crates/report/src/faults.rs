@@ -22,7 +22,7 @@ pub(crate) struct FaultEffect {
     pub(crate) acknowledged: BTreeMap<String, Acknowledged>,
 }
 
-/// An operation counts for the time of its answer.
+/// Counts of acknowledged operations. Each is counted at the time of its response.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Acknowledged {
     pub(crate) before: Counts,

@@ -15,7 +15,7 @@ use super::{Outcome, cycle, others, proof, requests, time_line};
 
 /// A table, a list or a group of lanes shows at most so many rows; `result.json` has all.
 const ROWS_MAX: usize = 300;
-/// The same for the comparisons with other schedulers.
+/// A page shows at most this many comparisons with other schedulers.
 const COMPARISONS_MAX: usize = 6;
 
 const ABOUT_PODS: &str = "Holdfast runs programs as Kubernetes does, and injects faults. A program is a <b>pod</b>; it runs on a \
@@ -60,7 +60,7 @@ pub fn code(text: &str) -> String {
     format!("<code>{}</code>", escape(text))
 }
 
-/// A text in which each pair of backticks encloses code. It has no other markup.
+/// Renders a text as HTML. Backticks enclose code; there is no other markup.
 fn prose(mut text: &str) -> String {
     let mut html = String::new();
     while let Some((before, rest)) = text.split_once('`')
@@ -113,7 +113,7 @@ pub fn sections(all: impl IntoIterator<Item = (&'static str, String)>) -> String
     all.map(|(title, content)| format!("<section><h2>{title}</h2>\n{content}</section>\n")).collect()
 }
 
-/// The part about Holdfast itself. It is folded away unless the run was about that.
+/// The section about Holdfast itself. It is collapsed unless the run was about Holdfast.
 fn own_side(outcome: &Outcome) -> String {
     let own = sections([("Holds", holds(outcome)), ("Comparison with other schedulers", comparisons(outcome))]);
     if outcome.is_about_holdfast {
@@ -164,7 +164,7 @@ pub fn document(origin: &str, title: &str, body: &str) -> String {
     )
 }
 
-/// What the reader has come for: the finding, everything else that was missed, and each verdict on a history.
+/// The main section: the finding, the other unmet expectations, and the verdict on each history.
 fn verdict(outcome: &Outcome) -> String {
     let class = match outcome.judgement.conclusion() {
         Conclusion::Passed => "good",
@@ -209,7 +209,7 @@ fn findings(outcome: &Outcome, is_shown: impl Fn(&Finding) -> bool) -> String {
             format!("{proof}{cycle}<details><summary>Outages and latencies</summary>{clients}<a href='{file}'>The client history</a></details>")
         });
         let sentence = match &one.history {
-            // The headline has its verdict.
+            // The headline already has this verdict.
             Some(judged) if outcome.judgement.headline.ends_with(&one.sentence) && !judged.verdict.evidence.is_empty() => {
                 format!("Expected: {}", prose(&one.text))
             }

@@ -10,7 +10,7 @@ use timeline::log::Narrative;
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ImageUse {
     pub(crate) image: String,
-    /// The id of the image, or the description of the program in its place.
+    /// The ID of the image, or a description of the local program that replaced it.
     pub(crate) runs: String,
     on_machine: bool,
 }

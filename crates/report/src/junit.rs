@@ -74,7 +74,7 @@ impl Suite {
         self.conclusion == Conclusion::Passed
     }
 
-    /// The name of the element in a case. A search passes although a few of its runs are undecided.
+    /// The XML element that marks the result of a case. A search passes although a few of its runs are undecided.
     fn element(&self, case: &Case) -> &'static str {
         match case.status() {
             Status::PASSED | Status::Accepted => "system-out",
@@ -84,7 +84,7 @@ impl Suite {
         }
     }
 
-    /// `name` is escaped.
+    /// Renders the suite as XML. The caller has already escaped `name`.
     fn to_xml(&self, name: &str, escape: &dyn Fn(&str) -> String) -> String {
         let mut names = Names::default();
         let property =
@@ -114,7 +114,7 @@ impl Suite {
     }
 }
 
-/// The names that are taken. CI services show only one of several cases with the same names.
+/// The names in use. CI services show only one of several cases with the same name.
 #[derive(Default)]
 struct Names(BTreeSet<String>);
 
@@ -146,7 +146,7 @@ fn counts(suites: &[Suite]) -> String {
     )
 }
 
-/// Applies `change` to each text.
+/// Renders the suites as JUnit XML. Each text passes through `change` before it is escaped.
 pub(crate) fn to_xml(suites: &[Suite], change: &dyn Fn(&str) -> String) -> String {
     let counts = counts(suites);
     let written = |text: &str| escape(&change(text));

@@ -47,7 +47,7 @@ pub(crate) enum Kind {
     NotReady,
     Held,
     TwoAtOnce,
-    /// The pod fits a pick.
+    /// The pod matches a pick.
     Picked,
     Holder,
     Status,
@@ -58,7 +58,7 @@ pub(crate) enum Kind {
     ForceDelete,
 }
 
-/// Bars that began before `first_ms` begin then.
+/// The lanes of a run. A bar that began before `first_ms` is cut off there.
 pub(crate) fn of(timeline: &Timeline, narrative: &Narrative, activity: &Activity, first_ms: i64) -> Vec<Lane> {
     let (facts, end_ms) = (&timeline.facts, timeline.facts.ended_ms);
     let bar = |kind, text: String, span: Span| Bar {
@@ -124,8 +124,8 @@ pub(crate) fn of(timeline: &Timeline, narrative: &Narrative, activity: &Activity
     lanes
 }
 
-/// Pods are asked only every few seconds, and only while the loads run. A role lasts until the event that has followed its last answer:
-/// a pause, the end of a process, or the end of the questions.
+/// When a role ended. Pods are polled only every few seconds, so the role lasts until the next event after its last answer: a
+/// pause, an exit, or the end of the polling.
 fn end_of_role(role: &Role, facts: &Facts) -> u64 {
     let soon = role.until_ms..role.until_ms + ROLE_SEEN_WITHIN_MS;
     let is_of_pod = |process: &&Process| short(&process.pod) == role.short_pod() && process.since_ms <= role.until_ms;
@@ -183,7 +183,7 @@ fn bars_of_pods(
         let lane = format!("{pod} on {}: {}", process.node, process.container);
         for (kind, text, span) in process_phases(process, facts) {
             pods.push((pod.to_owned(), lane.clone(), bar(kind, text.to_owned(), span.clone())));
-            // These cover a part of that bar.
+            // The periods of failing operations are drawn over the bar of the running process.
             let own = failing.iter().filter(|(failing_pod, _)| kind == Kind::Running && *failing_pod == process.pod);
             let covered = own.map(|(_, period)| period.start.max(span.start)..period.end.min(span.end));
             for period in covered.filter(|period| failing::is_long(period) && relative(timeline, period.end) > first_ms)
@@ -192,7 +192,7 @@ fn bars_of_pods(
             }
         }
     }
-    for copy in narrative.not_ready.iter().cloned().filter(|copy| first_ms < relative(timeline, copy.span.end)) {
+    for copy in narrative.not_ready.iter().filter(|copy| first_ms < relative(timeline, copy.span.end)).cloned() {
         let text = format!("not ready on {}", copy.node);
         pods.push((copy.pod.clone(), format!("{} is not ready", copy.pod), bar(Kind::NotReady, text, copy.span)));
     }

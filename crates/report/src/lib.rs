@@ -65,7 +65,7 @@ pub struct Outcome {
     verdict: &'static str,
     #[serde(flatten)]
     pub judgement: Judgement,
-    /// The further notes are about the images, which are the same in all runs of a cluster.
+    /// How many notes are about the run. The others are about the images, which are the same in all runs of a cluster.
     #[serde(skip)]
     run_note_count: usize,
     /// Whether the run has judged neither a program nor an operator, or Holdfast has broken a promise.
@@ -86,7 +86,7 @@ pub struct Outcome {
     writes: Vec<writes::Write>,
     endings: Vec<endings::Ending>,
     subject: subject::Subject,
-    /// Only on request.
+    /// Empty without `--show-config`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     config_maps: Vec<ConfigMap>,
     logs: Vec<Log>,
@@ -114,7 +114,7 @@ struct Log {
     container: String,
     node: String,
     since_ms: i64,
-    /// The file that it has run.
+    /// The executable that the container ran.
     program: Option<String>,
     file: String,
 }
@@ -142,11 +142,11 @@ struct Hold {
     node: String,
     since_ms: i64,
     until_ms: i64,
-    /// `None`: it was still held at the end.
+    /// What ended the hold. `None` if it lasted to the end of the run.
     exit: Option<String>,
 }
 
-/// A true time as the report has it.
+/// A time in milliseconds since the first step was due.
 fn relative(timeline: &Timeline, at_ms: u64) -> i64 {
     at_ms.wrapping_sub(timeline.facts.began_ms).cast_signed()
 }
@@ -193,7 +193,7 @@ impl Outcome {
         let verb = if timeline.is_simulated { "experiment simulate" } else { "experiment run" };
         let (file, with) = (shell_word(&timeline.source.path), secrets.hide(&timeline.source.flags()));
         let until_ms = time(facts.ended_ms).max(1);
-        // A little of the time before the first step shows how things were.
+        // Show a little of the time before the first step, for comparison.
         let since_ms = facts.changes.first().map_or(0, |change| time(change.at_ms)).min(-until_ms / 25);
         Self {
             name: timeline.source.name(),

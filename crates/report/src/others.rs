@@ -55,7 +55,7 @@ pub fn built_in() -> Vec<Rule> {
     BUILT_IN.iter().flat_map(|text| parse(text).expect("invariant: the built-in rules are valid")).collect()
 }
 
-/// All rules for one pod in one silence of its node.
+/// What each rule would have decided for one pod while its node was silent.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Comparison {
@@ -63,7 +63,7 @@ pub struct Comparison {
     node: String,
     since_ms: i64,
     silent_ms: u64,
-    /// For how long of that the pod had a process there.
+    /// How long the pod kept running during the silence.
     ran_ms: u64,
     pub decisions: Vec<Decision>,
 }

@@ -19,7 +19,7 @@ use timeline::SecretValue;
 use super::junit::{self, Suite};
 use super::secrets::{RunSecrets, Secrets, markup};
 
-/// Beyond this, the longest values are forgotten first, so passwords stay.
+/// The limit for all remembered values. Beyond it, the longest are forgotten first, so that passwords are kept.
 const KNOWN_BYTES_MAX: usize = 32 << 20;
 
 static KNOWN: Mutex<Known> = Mutex::new(Known { values: BTreeSet::new(), secrets: None });
@@ -27,7 +27,7 @@ static KNOWN: Mutex<Known> = Mutex::new(Known { values: BTreeSet::new(), secrets
 struct Known {
     /// Each key with its value.
     values: BTreeSet<(String, Vec<u8>)>,
-    /// Made of `values` when it is first needed.
+    /// Built from `values` when it is first needed.
     secrets: Option<Arc<Secrets>>,
 }
 
@@ -46,7 +46,7 @@ impl Document<'_> {
     pub fn render(self, change: &dyn Fn(&str) -> String) -> String {
         match self {
             Self::Text(text) => change(text),
-            // A secret with a comment in it would not be found.
+            // Hide the secrets first: with a comment inserted, a secret would not be found.
             Self::Markdown(text) => without_mentions(&change(text)),
             Self::Html(page) => markup::change_html(page, change),
             Self::Json(json) => markup::change_json(json, change),
@@ -181,7 +181,7 @@ mod tests {
         assert_eq!(known.values, [("password".into(), "sesame".into())].into());
     }
 
-    /// The files that write by themselves. No user is told to publish their output.
+    /// The source files that may write files directly. No user is told to publish their output.
     const PRIVATE_WRITERS: [&str; 10] = [
         // The files of tests.
         "lab/src/golden.rs",

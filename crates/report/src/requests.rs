@@ -25,7 +25,7 @@ pub(crate) struct Around {
     pub(crate) fault: String,
     pub(crate) explanation: &'static str,
     pub(crate) requests: Vec<Line>,
-    /// The last requests of the run, as far as `requests` does not reach them.
+    /// The last requests of the run, unless `requests` already has them.
     pub(crate) last_requests: Vec<Line>,
     /// Each line begins with its time.
     pub(crate) log: Vec<String>,

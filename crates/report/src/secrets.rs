@@ -25,7 +25,7 @@ pub use self::values::{
     values_in_objects,
 };
 
-/// The hidden values of a run, and those of its ConfigMaps that are not readable in a Secret.
+/// The values to hide: the secrets of a run, and the values of its ConfigMaps unless they are among the readable ones.
 pub(crate) fn with_config_values(secrets: &RunSecrets, config_values: &[Vec<u8>]) -> Secrets {
     let hidden = || secrets.hidden.iter().map(|value| &value.bytes);
     let readable = secrets.readable.iter().map(|value| value.bytes.clone());
@@ -54,7 +54,7 @@ pub(crate) fn hide_in(secrets: &Secrets, mut finding: Finding) -> Finding {
             .chain(cycle)
     });
     for text in of_history.chain([&mut finding.seen, &mut finding.sentence]).chain(&mut finding.undecided_reason) {
-        // The verdict on a history has the words of programs only in quotes.
+        // In the verdict on a history, only quoted text comes from a program.
         let start = if is_of_history { text.find('"').unwrap_or(text.len()) } else { 0 };
         text.replace_range(start.., &secrets.hide(&text[start..]));
     }

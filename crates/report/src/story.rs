@@ -12,9 +12,9 @@ use super::endings::Ending;
 use super::writes::Write;
 use super::{Step, relative};
 
-/// Each pod is not ready for a moment when it starts. That gets no sentence.
+/// A pod gets a sentence only if it is unready for this long, because each pod is briefly unready when it starts.
 const NOT_READY_MS_MIN: u64 = 1_000;
-/// A role is asked for at intervals. One that is seen so near to the beginning or the end of a run has not moved.
+/// Roles are polled at intervals. A role that is seen within this time of the start or the end of a run has not moved.
 const ROLE_SEEN_WITHIN_MS: u64 = 5_000;
 
 #[derive(Debug, Serialize)]

@@ -11,10 +11,10 @@ use timeline::{ObjectKind, Snapshot, StoredKind, Timeline};
 
 use super::secrets::{HIDDEN, Secrets};
 
-/// Further manifests are left out, and so is a longer one.
+/// A report shows at most this many manifests. The next constant limits their length.
 const MANIFESTS_MAX: usize = 200;
 const MANIFEST_BYTES_MAX: usize = 64 << 10;
-/// Other files that the command of a container names are settings, which may have passwords.
+/// The endings of scripts. Other files that a container's command names are settings, which may have passwords.
 const SCRIPTS: [&str; 6] = [".py", ".sh", ".js", ".rb", ".pl", ".lua"];
 const WORKLOADS: [ObjectKind; 3] = [ObjectKind::StatefulSet, ObjectKind::Deployment, ObjectKind::DaemonSet];
 
@@ -32,10 +32,10 @@ pub(crate) struct Subject {
 pub(crate) struct Load {
     pub(crate) name: String,
     pub(crate) about: String,
-    /// Those of the servers, if it has a ready-made client.
+    /// The versions of the servers, if the load has a ready-made client.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) versions: Vec<String>,
-    /// By the name of their field, or of their file.
+    /// The commands of the load, each with the name of its field or file.
     pub(crate) commands: Vec<(String, String)>,
 }
 
@@ -53,9 +53,9 @@ pub(crate) struct Container {
     pub(crate) owner: String,
     pub(crate) name: String,
     pub(crate) image: String,
-    /// The id of the image, or the description of the program in its place.
+    /// The ID of the image, or a description of the local program that replaced it.
     pub(crate) runs: String,
-    /// Empty if the image decides.
+    /// Empty if the container runs the image's own command.
     pub(crate) command: String,
 }
 
@@ -68,7 +68,8 @@ pub(crate) struct Manifest {
     pub(crate) yaml: String,
 }
 
-/// `secrets` has the values of Secrets alone: those of ConfigMaps are often words of a manifest.
+/// What a run has tested. `secrets` has only the values of Secrets, because those of ConfigMaps are often ordinary words of a
+/// manifest.
 pub(crate) fn of(timeline: &Timeline, scenario: &Scenario, secrets: &Secrets) -> Subject {
     let load = |load: &scenario::Load| {
         let mut commands: Vec<_> = load.commands().into_iter().map(|(field, line)| (field.to_owned(), line)).collect();
@@ -130,7 +131,7 @@ fn containers(timeline: &Timeline, secrets: &Secrets) -> Vec<Container> {
     all.into_iter().map(|one| Container { command: secrets.hide(&one.command), ..one }).collect()
 }
 
-/// Those of `apply`, and then the workloads and custom objects that Helm, an operator or anybody else has made.
+/// The manifests of `apply`, followed by the workloads and custom objects that Helm or an operator has created.
 fn manifests(applied: &[Value], first: &Snapshot, secrets: &Secrets) -> Vec<Manifest> {
     let name = |object: &Value| {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();

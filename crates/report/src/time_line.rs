@@ -10,18 +10,18 @@ use super::html::{escape, limited, time};
 use super::lanes::{Bar, Kind, Lane, OWN_GROUPS};
 use super::{Outcome, Step, cycle};
 
-/// The changes of one client are drawn on a grid with so many columns: those that fall on the same point are drawn once.
+/// The number of columns of the grid on which a client's changes are drawn. Changes in the same column are drawn once.
 const COLUMNS: f64 = 1_000.0;
-/// Further faults have only their own lanes.
+/// At most this many faults get a background band. The others have only their lanes.
 const BANDS_MAX: usize = 50;
-/// The width of the mark of a step without its digits, and that of a digit, in a lane on a phone.
+/// The width of a step's mark without its digits, in percent of a lane on a phone. The next constant is the width of a digit.
 const MARK_PERCENT: f64 = 4.0;
 const DIGIT_PERCENT: f64 = 3.0;
 /// A lane shows at most so many bars.
 const BARS_MAX: usize = 2_000;
-/// Of a longer word in the name of a lane, a wide page shows only so many of the first and of the last characters.
+/// How many characters a wide page shows from the start and from the end of a long word in a lane's name.
 const WORD_ENDS: [usize; 2] = [10, 14];
-/// Each with whether it is a read, its class and its words, in the order in which they are drawn.
+/// Each outcome of an operation with whether it is a read, its CSS class and its label, in drawing order.
 const OUTCOMES: [(changes::Outcome, bool, &str, &str); 8] = [
     (changes::Outcome::Wrong, false, "wrong", "write that is lost or wrong"),
     (changes::Outcome::Wrong, true, "wrong read", "read that is wrong"),
@@ -71,7 +71,7 @@ pub(crate) fn lane_name(name: &str) -> String {
     )
 }
 
-/// The time of the report, from the left edge of a lane to its right.
+/// The time axis, from the left edge of a lane to its right edge.
 struct Axis {
     since_ms: i64,
     length_ms: i64,
@@ -272,7 +272,7 @@ impl Axis {
     }
 }
 
-/// The further class of a mark, and the percentages that it covers. Near the right edge, it stands before its time.
+/// The extra CSS class of a mark, and the range that it covers in percent. Near the right edge, a mark stands left of its time.
 fn place_of_mark(at: f64, text: &str) -> (&'static str, Range<f64>) {
     let width = MARK_PERCENT + DIGIT_PERCENT * text.chars().count() as f64;
     if at + width > 100.0 { (" before", at - width..at) } else { ("", at..at + width) }

@@ -12,10 +12,10 @@ use verdict::{Conclusion, FailureKind, Judgement};
 
 /// More faults are only counted.
 const FAULTS_NAMED_MAX: usize = 2;
-/// A role was last seen at most so long before a fault that has ended it.
+/// A fault has ended a role if the role was last seen within this time before it.
 pub(crate) const ROLE_SEEN_WITHIN_MS: u64 = 3_500;
 
-/// `None` if the run has nothing to say that its name does not.
+/// The title of a run. `None` if it would say no more than the scenario's name.
 pub(crate) fn of(judgement: &Judgement, scenario: &Scenario, timeline: &Timeline) -> Option<String> {
     let findings = &judgement.expectations;
     let is_wrong = |one: &&Finding| one.is_wrong();
@@ -60,7 +60,7 @@ pub(crate) fn of(judgement: &Judgement, scenario: &Scenario, timeline: &Timeline
     Some(format!("{result}{}", causes(scenario, timeline, &with_data, preposition)))
 }
 
-/// The version that the servers have told their clients, or else the set of the pods with data.
+/// The subject of the title: the version that the servers reported, or else the StatefulSet with the data.
 fn subject(judged: &Judged, with_data: &BTreeSet<&str>, timeline: &Timeline) -> Option<String> {
     let history = timeline.facts.histories.iter().find(|history| history.load == judged.load)?;
     if !history.versions.is_empty() {

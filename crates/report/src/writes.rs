@@ -12,7 +12,7 @@ use timeline::{Key, ObjectKind, StoredKind, Timeline};
 use super::relative;
 use super::secrets::{HIDDEN, Secrets};
 
-/// So many writes that change only numbers or times in the same fields are renewals, and are told as one.
+/// From this many writes on that change only numbers or times in the same fields, they count as renewals, and are shown as one.
 const RENEWALS_MIN: usize = 5;
 /// How many fields a sentence names.
 const FIELDS_SHOWN: usize = 6;
@@ -20,11 +20,11 @@ const LEASE: ObjectKind = ObjectKind::Stored(StoredKind::Lease);
 
 #[derive(Debug, Default)]
 pub(crate) struct Activity {
-    /// Without the renewals, of which only the first of each series stays.
+    /// The writes. Of each series of renewals, only the first is listed.
     pub(crate) writes: Vec<Write>,
-    /// For each lease, its holder from each time on. It is empty while there is none.
+    /// For each Lease, its holders with their start times. The holder is empty while there is none.
     pub(crate) holders: BTreeMap<String, Vec<(u64, String)>>,
-    /// The same for the status of each custom object, in a few words.
+    /// For each custom object, short descriptions of its status with their start times.
     pub(crate) statuses: BTreeMap<String, Vec<(u64, String)>>,
 }
 
@@ -32,14 +32,14 @@ pub(crate) struct Activity {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Write {
     pub(crate) at_ms: i64,
-    /// As events name it, such as `account/default/operator`. `None` if Holdfast has decided it.
+    /// The caller, such as `account/default/operator`. `None` for a decision of the control plane.
     pub(crate) caller: Option<String>,
     pub(crate) verb: Verb,
     pub(crate) object: String,
     pub(crate) fields: Vec<String>,
     /// How many renewals have followed.
     pub(crate) renewals: usize,
-    /// Whether it has ended a pod at once, which has a sentence of its own.
+    /// Whether the write declared a pod or a node dead, which gets a sentence of its own.
     #[serde(skip)]
     pub(crate) is_exit: bool,
     #[serde(skip)]
@@ -83,7 +83,7 @@ impl Write {
     }
 }
 
-/// Whether a definition of the user adds a kind. Fault objects have the lanes of their faults.
+/// Whether a user's CRD defines this kind. Fault objects are left out, because their faults have lanes.
 fn is_custom(kind: ObjectKind) -> bool {
     matches!(kind, ObjectKind::Stored(StoredKind::Custom(kind)) if kind.parts().1 != "holdfast.dev")
 }
@@ -166,7 +166,7 @@ fn difference(
             if !is_custom(kind) && changes.iter().any(|change| !change.path.starts_with("status.")) {
                 changes.retain(|change| !change.path.starts_with("status."));
             }
-            // Times say less than the fields beside them.
+            // Put timestamps last, because they say less than other fields.
             changes.sort_by_key(|change| change.path.ends_with("Time"));
             return (!changes.is_empty()).then_some((Verb::Change, changes));
         }
@@ -218,7 +218,8 @@ fn status_in_words(status: &Value) -> String {
     }
 }
 
-/// Keeps the first of each series of renewals. A value that comes back is no time and no counter, so its writes are no renewals.
+/// Keeps only the first write of each series of renewals. A value that repeats is no time or counter, so its writes are no
+/// renewals.
 fn fold_renewals(writes: &mut Vec<Write>) {
     let has_number = |change: &FieldChange| {
         change.after.as_ref().is_some_and(|value| value.contains(|one: char| one.is_ascii_digit()))

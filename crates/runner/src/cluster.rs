@@ -48,7 +48,7 @@ pub trait Cluster: Any + Debug + Send + Sync {
     /// The faults of this run that have not ended.
     async fn active_faults(&self) -> Result<Vec<Fault>, CliError>;
 
-    /// All faults so far, with their true times.
+    /// All faults so far, with the times at which they really began and ended.
     fn recorded_faults(&self) -> anyhow::Result<Vec<Fault>>;
 
     /// What is needed to resolve these selectors now.
@@ -59,10 +59,10 @@ pub trait Cluster: Any + Debug + Send + Sync {
 
     async fn secret(&self, namespace: &str, name: &str) -> anyhow::Result<v1::Secret>;
 
-    /// The objects as they were last known. No fault is in its way.
+    /// The objects as they were last known. It works despite any fault.
     fn objects(&self) -> Result<Snapshot, CliError>;
 
-    /// Each run of a container so far, in the order in which they were found. No fault is in its way.
+    /// Each run of a container so far, in the order of discovery. It works despite any fault.
     fn containers(&self) -> anyhow::Result<Vec<Container>>;
 
     /// Whether each pod has a network of its own.

@@ -19,17 +19,17 @@ use crate::{Cluster, now_ms};
 
 /// The logs of further containers are not kept.
 const CONTAINERS_MAX: usize = 256;
-/// How many batches of one log are read in a turn, so that an endless one leaves time for the others.
+/// How many batches of one log are read in a turn, so that an endless log leaves time for the others.
 const BATCHES_MAX: usize = 64;
-/// Of a run that could not begin, so many lines of so many logs are shown.
+/// How many lines of each log are shown for a run that could not begin.
 const LINES_SHOWN: usize = 10;
 const LOGS_SHOWN: usize = 6;
 const LINE_CHARS_SHOWN: usize = 1_000;
 const PAUSE: Duration = Duration::from_millis(250);
-/// The pause while steps may wait for events.
+/// The polling interval if a step may wait for a log line or a container start.
 const EAGER_PAUSE: Duration = Duration::from_millis(25);
 
-/// Collects until it is finished or dropped.
+/// Collects the logs of containers until it is finished or dropped.
 #[derive(Debug)]
 pub(crate) struct Collector {
     must_stop: Option<oneshot::Sender<()>>,
@@ -37,7 +37,7 @@ pub(crate) struct Collector {
     news: Arc<News>,
 }
 
-/// By the ID of the container.
+/// The recent output of each container, by its ID.
 type News = Mutex<BTreeMap<String, LogNews>>;
 
 struct Followed {
@@ -151,7 +151,7 @@ impl Logs {
 
 /// Shows the ends of the logs of a run that could not begin.
 pub fn print_ends(logs: &[ContainerLog]) {
-    // The attempts of a container that crashes all say the same.
+    // A crash-looping container prints the same in each attempt.
     let mut seen = std::collections::BTreeSet::new();
     let newest = logs.iter().rev().filter(|log| !log.text.is_empty() && seen.insert((&log.pod, &log.container)));
     for log in newest.take(LOGS_SHOWN) {

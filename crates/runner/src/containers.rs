@@ -14,7 +14,7 @@ use timeline::spans::is_of_user;
 
 /// A command that prints more has failed.
 pub(crate) const OUTPUT_BYTES_MAX: usize = 16 << 20;
-/// Of the errors that a command prints, so many of the last bytes are kept.
+/// How many of the last bytes of a command's standard error are kept.
 const ERRORS_BYTES_MAX: usize = 500;
 const PAUSED_LOOK_EVERY: Duration = Duration::from_millis(10);
 
@@ -59,12 +59,12 @@ pub trait ContainerRuntime: Debug + Send + Sync {
     /// Starts a ready-made client that connects as from within the container, and speaks the line protocol of long-running clients.
     async fn connect(&self, settings: &Settings) -> anyhow::Result<Command>;
 
-    /// The file that its first process runs now, if that can be seen.
+    /// The executable that the container's first process runs now, if that can be seen.
     fn program(&self) -> Option<String> {
         None
     }
 
-    /// Lets its next exit count as its first one.
+    /// Resets the restart back-off, so that the next exit counts as the first.
     fn reset_back_off(&self) -> anyhow::Result<()> {
         Ok(())
     }
@@ -128,9 +128,9 @@ impl Container {
 
     /// Waits while the container is paused, and fails if no command can run in it.
     async fn check_usable(&self) -> anyhow::Result<()> {
-        // Holdfast's own processes have the files of the machine, also in a pod with images.
+        // Holdfast's own processes in a pod see the machine's files, so no command may run in them.
         anyhow::ensure!(is_of_user(&self.name), "the pod has no such container");
-        // A fault stops a new process only after a while, and it would do the work of a paused pod until then.
+        // A pause takes a moment to reach a new process, which could do the paused pod's work meanwhile.
         self.wait_while_paused().await;
         anyhow::ensure!(self.is_alive() && !self.runtime.is_over(), "the container has ended");
         Ok(())
@@ -225,7 +225,7 @@ pub(crate) async fn read_errors(source: Option<&(dyn OutputStream + 'static)>, l
 }
 
 impl Output {
-    /// The exit code, with the command's own words.
+    /// The exit code, followed by the command's error output.
     pub(crate) fn reason(&self) -> String {
         let said = if self.errors.is_empty() { &self.printed } else { &self.errors };
         let said = consistency::shorten(said, ERRORS_BYTES_MAX + 1);

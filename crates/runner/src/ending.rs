@@ -20,8 +20,8 @@ use crate::{Cluster, Prepared, now_ms};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Ends the faults, waits for the recovery, lets the operator rest, and reads the data for the last time. A run whose step has failed
-/// has no `rest_ms`, and does not wait. The inner error is that of a load.
+/// Ends the faults, waits for the recovery and for the operator, and makes the final reads. After a failed step, `rest_ms` is
+/// `None`, and nothing is waited for. The inner error comes from a load.
 pub(crate) async fn end(
     prepared: &Prepared,
     live: &mut Live,
@@ -37,11 +37,11 @@ pub(crate) async fn end(
         tokio::time::sleep(Duration::from_millis(rest_ms)).await;
         let were_met = wait_for_end_conditions(&*steps.cluster, scenario).await;
         if let Some(watcher) = watcher {
-            // A stage may have given up between two steps.
+            // An episode may already have given up on the recovery, between two steps.
             if facts.recovery.is_none() {
                 facts.recovery = watcher.wait().await?;
             }
-            // Right after a fault, the servers may not have known of it.
+            // Check again: right after a fault, the servers may not have noticed it yet.
             if were_met {
                 wait_for_end_conditions(&*steps.cluster, scenario).await;
             }
@@ -66,7 +66,7 @@ fn behind_for_good(seen: &Recovery, scenario: &Scenario) -> BTreeSet<String> {
     behind.map(|pod| pod.pod.clone()).collect()
 }
 
-/// Returns whether they are met. One that stays false is reported with the other expectations.
+/// Waits for the conditions of the end, and returns whether they are met. An unmet one is reported with the other expectations.
 async fn wait_for_end_conditions(cluster: &dyn Cluster, scenario: &Scenario) -> bool {
     wait_for(cluster, scenario, &[Mode::SteadyAfter, Mode::End], None).await.is_ok()
 }

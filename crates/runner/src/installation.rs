@@ -18,12 +18,13 @@ use crate::{Cluster, now_ms};
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// The least time between two notes about the pods that are not ready.
 const REPORT_EVERY: Duration = Duration::from_secs(10);
-/// A refusal of a pod counts when two looks so far apart have found it.
+/// A pod counts as refused if two looks this far apart have both found the refusal.
 const REFUSAL_LASTS: Duration = Duration::from_secs(3);
-/// A container that has been restarted so often during the installation will not start.
+/// A container that is restarted this often during the installation is taken as unable to start.
 const RESTARTS_MAX: u64 = 4;
 
-/// Pulls do not count towards `within_ms`. The Secrets of the cluster are hidden from now on, also if the wait is interrupted.
+/// Waits until the objects are settled. Image pulls do not count towards `within_ms`. From now on, the cluster's Secrets are
+/// hidden in all output.
 pub(crate) async fn wait_until_settled(cluster: &dyn Cluster, within_ms: u64) -> Result<(), CliError> {
     cluster.unless_images_lack(Box::pin(unless_refused(cluster, until_settled(cluster, within_ms)))).await
 }

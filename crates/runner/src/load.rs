@@ -18,7 +18,7 @@ use crate::model_load::{Additions, ModelClients, Pace};
 use crate::observations::Observations;
 use crate::{Cluster, PlainClient, now_ms};
 
-/// When so many changes are recorded, the clients stop.
+/// The clients stop when this many changes are recorded.
 const CHANGES_MAX: usize = 1_000_000;
 
 /// The clients of all loads.
@@ -70,8 +70,8 @@ impl Clients {
         try_join_all(self.with_models.iter_mut().map(ModelClients::wait_for_answers)).await.map(drop)
     }
 
-    /// The loads with a model that have had writes acknowledged, but none that began at this time or later, and their applications
-    /// that have had no such write.
+    /// The loads with a model that had writes acknowledged, but none that began since `since_ms`. It also lists application
+    /// clients without such a write.
     pub(crate) fn stalled_loads(&self, since_ms: u64) -> Vec<String> {
         let stalled = |load: &ModelClients| {
             load.is_stalled(since_ms).then(|| load.name().to_owned()).or_else(|| load.stalled_application(since_ms))
@@ -79,7 +79,7 @@ impl Clients {
         self.with_models.iter().filter_map(stalled).collect()
     }
 
-    /// The entrances that have taken a write since this time, but do not take all, in words.
+    /// Describes the entrances that have accepted a write since this time, but still fail some.
     pub(crate) fn failing_entrances(&self, since_ms: u64) -> Vec<String> {
         self.with_models.iter().filter_map(|load| load.failing_entrance(since_ms)).collect()
     }
@@ -89,7 +89,7 @@ impl Clients {
         self.with_models.iter().all(|load| load.stalled_application(since_ms).is_none())
     }
 
-    /// When the data of a pod last changed, if it must follow the others and has none of their writes from this time on.
+    /// If a replica must follow and has no write from `since_ms` on: when its data last changed.
     pub(crate) fn behind_since(&self, pod: &str, since_ms: u64) -> Option<u64> {
         self.with_models.iter().find_map(|load| load.behind_since(pod, since_ms))
     }
@@ -108,8 +108,8 @@ impl Clients {
         self.with_models.iter().any(|load| load.is_silent(pod, since_ms))
     }
 
-    /// Stops the loads with a model, and reads their data in all pods but the `skipped` ones. The other loads go on after an
-    /// episode, whose pace is quick.
+    /// Stops the loads with a model, and reads their data in all pods but the `skipped` ones. After an episode, the other loads
+    /// keep running.
     pub(crate) async fn read_last(&mut self, pace: Pace, skipped: &BTreeSet<String>) -> Result<(), CliError> {
         if matches!(pace, Pace::Calm) {
             self.must_stop.send_replace(true);
@@ -118,8 +118,8 @@ impl Clients {
         join_all(self.with_models.iter_mut().map(|load| load.finish(pace, skipped))).await.into_iter().collect()
     }
 
-    /// Copies the results so far to `facts`. The changes of the loads without a model are compared with the log of the episode, so only
-    /// those from `since_ms` on count.
+    /// Copies the results so far to `facts`. Of loads without a model, only the changes since `since_ms` are copied, because they
+    /// are compared with the episode's log.
     pub(crate) fn end_episode(&mut self, facts: &mut Facts, since_ms: u64) -> Result<(), CliError> {
         facts.roles = self.primaries();
         facts.changes = std::mem::take(&mut *self.changes.lock().unwrap_or_else(PoisonError::into_inner));
@@ -135,7 +135,8 @@ impl Clients {
         Ok(())
     }
 
-    /// Ends all clients. Returns the way to the data of the first load with a model, and what that has added to its set.
+    /// Stops all clients. Returns a probe for the database of the first load with a model, and the values that this load has
+    /// added.
     pub(crate) async fn halt(&mut self) -> Result<(Probe, Additions), CliError> {
         self.must_stop.send_replace(true);
         let halted = join_all(self.with_models.iter_mut().map(ModelClients::halt)).await;
@@ -175,7 +176,7 @@ impl Clients {
         self.with_models.iter().flat_map(ModelClients::primaries).collect()
     }
 
-    /// Ends the clients without a model in the middle of their changes.
+    /// Stops the clients of loads without a model, even in the middle of a change.
     pub(crate) async fn abort(&mut self) {
         self.tasks.shutdown().await;
     }

@@ -3,22 +3,22 @@
 use std::collections::{HashSet, VecDeque};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-/// A log with so many different lines always has news.
+/// Once a log has this many different lines, each further line counts as new.
 const LINES_MAX: usize = 10_000;
 const LAST_LINES: usize = 5;
 const LINE_CHARS_MAX: usize = 300;
-/// The number after such a word grows without any progress.
+/// A number after one of these words counts retries, which are no progress.
 const WORDS_OF_TRIES: [&str; 7] = ["retry", "retries", "attempt", "attempts", "connection", "id", "port"];
-/// A longer number is a time.
+/// A number with more characters is taken for a timestamp.
 const COUNT_CHARS_MAX: usize = 9;
 /// PostgreSQL logs each statement of a ready-made client that fails. Their values are no progress.
 const STATEMENTS_OF_LOADS: [&str; 3] = ["INTO \"holdfast_", "UPDATE \"holdfast_", "FROM \"holdfast_"];
 
-/// The end of the log of one run of a container.
+/// The recent output of one run of a container.
 #[derive(Debug, Default)]
 pub(crate) struct LogNews {
     seen: HashSet<u64>,
-    /// When it last had a line that it had not had before.
+    /// When the container last printed a line that it had not printed before.
     pub(crate) at_ms: u64,
     pub(crate) last_lines: VecDeque<String>,
 }

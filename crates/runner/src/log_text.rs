@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// So many of the first bytes are kept, and so many of the last. The cause of a failed start is often among the first.
+/// How many of the first bytes of a log are kept, besides the last ones. The cause of a failed start is often among the first.
 const FIRST_BYTES_MAX: usize = 128 << 10;
 const LAST_BYTES_MAX: usize = 1 << 20;
 

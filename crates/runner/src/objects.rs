@@ -16,9 +16,9 @@ pub const SECRET: &str = "Secret";
 pub const CONFIG_MAP: &str = "ConfigMap";
 pub const JOB: &str = "Job";
 pub(crate) const LEASE: &str = "Lease";
-/// Besides the custom ones.
+/// The kinds that are kept, besides the custom ones.
 const KINDS: [&str; 8] = [POD, SET, DEPLOYMENT, JOB, LEASE, SERVICE, SECRET, CONFIG_MAP];
-/// Owners may form a circle.
+/// The longest chain of owners that is followed, since owners may form a cycle.
 const OWNERS_MAX: usize = 8;
 
 #[derive(Debug, Default)]

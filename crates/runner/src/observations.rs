@@ -52,7 +52,7 @@ struct Record {
 #[derive(Debug, Default)]
 struct Holders {
     by_witness: BTreeMap<String, String>,
-    /// The pods that the witnesses name, or the last ones while they name none.
+    /// The pods that currently hold the role. While none does, the last holders.
     pods: BTreeSet<String>,
 }
 
@@ -74,7 +74,7 @@ impl Observations {
         self.writes.notified().await;
     }
 
-    /// Notes the pod that has a role according to one witness, such as the clients in a pod.
+    /// Notes which pod has a role according to one source, such as the clients in one pod.
     pub(crate) fn set_holder(&self, role: &str, witness: &str, pod: Option<&str>) {
         let mut record = self.lock();
         let holders = record.roles.entry(role.to_owned()).or_default();
@@ -108,7 +108,7 @@ impl Observations {
         record.latest.range(first..).map(|(_, observation)| observation.clone()).collect()
     }
 
-    /// The events that happened at this time or later. `cursor` begins at 0, and skips those of earlier calls.
+    /// The events that happened at this time or later. Pass a `cursor` that starts at 0 to skip those of earlier calls.
     pub(crate) fn happened_since(&self, at_ms: u64, cursor: &mut usize) -> Vec<Observation> {
         let record = self.lock();
         let first = cursor.saturating_sub(record.dropped_count);

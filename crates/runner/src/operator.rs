@@ -20,15 +20,15 @@ use crate::{Cluster, now_ms, objects};
 const WITHIN_MS_DEFAULT: u64 = 60_000;
 /// How long an operator may take to resume after a crash. The longest lease in common use lasts 137 s.
 const RESUME_MS_MAX: u64 = 180_000;
-/// An operator that has renewed a lease within this time before its crash needs one to resume.
+/// An operator that renewed a lease within this time before its crash needs a lease to resume.
 const LEASE_RENEWED_MS: u64 = 60_000;
-/// For so long a run waits until an operator watches all its custom kinds again. It may have no further use for some.
+/// How long a run waits for an operator to watch all its custom kinds again. The operator may no longer need some.
 const WATCHES_MS_MAX: u64 = 90_000;
 /// How long a command may take to send its first request. It may have to compile the operator.
 const COMMAND_START_MS_DEFAULT: u64 = 600_000;
 /// How long a run waits for the first request of a pod, which may have no reason to send one.
 const POD_START_MS_DEFAULT: u64 = 30_000;
-/// A command that has ended so often before the first step cannot start.
+/// A command that has exited this often before the first step is taken as unable to start.
 const FAILED_STARTS_MAX: usize = 3;
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
@@ -36,11 +36,11 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 enum Progress {
     AtRest,
     Busy,
-    /// The time of the operator is over. The text says what it still does.
+    /// The operator has run out of time. The text says what it is still doing.
     Restless(String),
 }
 
-/// `since_ms` is the last time at which it was given work.
+/// Whether the operator is at rest yet. `since_ms` is when it was last given work.
 fn progress(operator: &Operator, seen: &Seen, since_ms: u64, now_ms: u64) -> Progress {
     let mut since_ms = since_ms.max(seen.disturbed_ms());
     for fault in &seen.faults {
@@ -105,7 +105,8 @@ impl Seen {
         self.faults.iter().filter(|fault| fault.kind.is_momentary()).map(|fault| fault.since_ms).max()
     }
 
-    /// The last crash or failed request, or the last beginning of an isolation or end of a lasting fault.
+    /// When the operator was last disturbed: by a crash, a failed request, the start of an isolation, or the end of a longer
+    /// fault.
     fn disturbed_ms(&self) -> u64 {
         let moment = |fault: &Fault| match &fault.kind {
             FaultKind::OfAccount { fault: own, .. } if own.nth().is_some() => {
@@ -134,7 +135,7 @@ impl Seen {
         }
     }
 
-    /// When another pod took the lease of an isolated one, or that one renewed it after the fault.
+    /// When another pod took over the lease of an isolated pod, or that pod renewed it after the fault.
     fn takeover_ms(&self, isolation: &Fault, pod: &str) -> Option<u64> {
         let is_connected = |one: &&ApiRequest| {
             one.pod.as_deref() != Some(pod) || isolation.until_ms.is_some_and(|until_ms| one.at_ms >= until_ms)
@@ -143,7 +144,7 @@ impl Seen {
         renewals.find(is_connected).map(|one| one.at_ms)
     }
 
-    /// The last request that was the first with its verb and resource. An operator that starts reads one kind after another.
+    /// When the operator last used a verb on a resource for the first time. A starting operator reads one kind after another.
     fn started_ms(&self, since_ms: u64) -> Option<u64> {
         let mut kinds = BTreeSet::new();
         let firsts =
@@ -151,14 +152,14 @@ impl Seen {
         firsts.map(|one| one.at_ms).max()
     }
 
-    /// When it had its objects and its lease again, or what it lacks. A standby may have taken over.
+    /// When the operator had its objects and its lease again, or else what it still lacks. A standby may have taken over.
     fn resumed_ms(&self, crashed_ms: u64, heartbeats: &BTreeSet<RequestPattern>) -> Result<u64, &'static str> {
         let (before, after) = self.requests.split_at(self.requests.partition_point(|one| one.at_ms <= crashed_ms));
         let mut resumed_ms = after.first().ok_or("sent no request")?.at_ms;
         if before.iter().any(ApiRequest::is_list_or_watch) {
             resumed_ms = after.iter().find(|one| one.is_list_or_watch()).ok_or("listed nothing")?.at_ms;
         }
-        // An operator that waits for its turn in some other way begins to watch only then.
+        // An operator that elects its leader without a Lease begins to watch only once it leads.
         let is_custom = |resource: &&String| resource.matches('.').count() > 1 && !resource.ends_with(".k8s.io");
         let watched = before.iter().filter(|one| one.verb == "watch").map(|one| &one.resource);
         for resource in watched.filter(is_custom).collect::<BTreeSet<_>>() {
@@ -166,7 +167,7 @@ impl Seen {
             resumed_ms = resumed_ms.max(again.map_or(crashed_ms + WATCHES_MS_MAX, |one| one.at_ms));
         }
         let is_renewal = |one: &&ApiRequest| {
-            // Older libraries have their lock in one of these.
+            // Older libraries keep their leader lock in a ConfigMap or in Endpoints.
             let is_old_lock = ["configmaps", "endpoints"].contains(&one.resource.as_str())
                 && heartbeats.iter().any(|pattern| pattern.matches(one));
             (one.is_of_lease() || is_old_lock) && one.is_change && ["update", "patch"].contains(&one.verb.as_str())
@@ -202,8 +203,8 @@ impl Waiter {
         Seen::read(&*self.cluster, &self.operator.account)
     }
 
-    /// Waits until it has started and come to rest, so that the steps meet none of the writes of its start. Only the requests since
-    /// `setup_ms` show the start of a command.
+    /// Waits until the operator has started and come to rest, so that its initial writes do not mix with the steps. For a
+    /// command, only requests since `setup_ms` count.
     pub(crate) async fn start(&self, setup_ms: u64, ready_ms: Option<u64>) -> Result<(), CliError> {
         let is_command = self.operator.command.is_some();
         if !is_command && !self.has_pod()? {
@@ -256,7 +257,7 @@ impl Waiter {
         Ok(self.cluster.objects()?.all_json(|kind| kind == ObjectKind::Pod).iter().any(has_account))
     }
 
-    /// Waits for its rest if a fault has disturbed it since the last wait. Returns whether one has.
+    /// If a fault has disturbed the operator since the last wait, waits until it is at rest. Returns whether it has waited.
     pub(crate) async fn recovery(&self) -> Result<bool, CliError> {
         let is_disturbed = self.look()?.disturbed_ms() >= self.settled_ms.load(Ordering::Relaxed);
         if is_disturbed {
@@ -265,7 +266,7 @@ impl Waiter {
         Ok(is_disturbed)
     }
 
-    /// Waits until it has come to rest after this time. If it does not, returns what it does instead.
+    /// Waits until the operator is at rest after this time. If that never happens, returns what it keeps doing.
     pub(crate) async fn rest(&self, since_ms: u64) -> Result<Option<String>, CliError> {
         let began_ms = now_ms();
         let mut is_said = false;

@@ -34,7 +34,7 @@ pub(crate) struct Candidate {
     /// `NAMESPACE/NAME`.
     pub(crate) pod: String,
     address: String,
-    /// The container in which the command runs for it, if there is one.
+    /// The container in which the pick's command runs for this pod, if there is one.
     asker: Option<Container>,
 }
 
@@ -103,7 +103,7 @@ pub(crate) async fn resolve(
 
 pub(crate) async fn list(pick: &PodPick, cluster: &dyn Cluster) -> Result<Listed, CliError> {
     let askers = match &pick.askers {
-        Some(askers) => cluster.members(&askers).await?,
+        Some(askers) => cluster.members(askers).await?,
         None => BTreeMap::new(),
     };
     Ok(Listed { candidates: cluster.members(&pick.pods).await?, askers })

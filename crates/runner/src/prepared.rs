@@ -85,7 +85,7 @@ impl Course {
         if let Err(error) = complete(&mut timeline, self) {
             self.abort.get_or_insert(error);
         }
-        // Processes that started after the jump have other times, as have the logs of containers.
+        // After a jump, new processes and the logs of containers have times that do not match the earlier ones.
         let jump = fault_hooks::clock_jump();
         if jump > CLOCK_JUMP_MAX {
             self.failure = Some(CliError::refused(format!(
@@ -139,7 +139,7 @@ impl Prepared {
             async |steps: Vec<Step>| Box::pin(self.steps.run(steps, None)).await.map_err(|error| self.in_file(error));
         let early = plan.setup.iter().take_while(|step| !plan.picks.are_in(&step.template)).count();
         let first = run(self.steps.parse(picked)?.setup.drain(..early).collect());
-        // A later step of a user's scenario may lift a refusal.
+        // In a user's scenario, a later step may remove the cause of a refusal, so only episodes fail early.
         if self.options.has_episodes { unless_refused(&*self.steps.cluster, first).await } else { first.await }?;
         let found = self.pick_all(plan).await.map_err(|error| self.in_file(error))?;
         let last = self.steps.parse(&found)?.setup.split_off(early);

@@ -28,11 +28,11 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 const REFUTING_LOOKS: u32 = 4;
 /// A longer wait is announced.
 pub(crate) const ANNOUNCE_AFTER_MS: u64 = 5_000;
-/// A program that makes progress gets so many times its patience.
+/// A program that keeps making progress gets this many times the patience.
 const PATIENCES_MAX: u64 = 3;
 /// Back-offs and grace periods extend the wait by at most three of the longest back-offs, and the longest grace period.
 const BACK_OFFS_MS_MAX: u64 = 900_000;
-/// A new container counts when it has run for so long. Without a probe, one that ends at once is ready for a moment.
+/// A new container must run this long to count as recovered. Without a probe, even one that exits at once is briefly ready.
 const STEADY_MS: u64 = 1_000;
 /// The reasons of Kubernetes for which a container waits.
 const CRASHING: &str = "CrashLoopBackOff";
@@ -44,7 +44,7 @@ const PROBE_PERIOD_DEFAULT_S: i32 = 10;
 #[derive(Debug, Default)]
 pub(crate) struct Baseline {
     pub(crate) at_ms: u64,
-    /// Each with its owner.
+    /// The pods that were ready, each with the uid of its owner.
     ready: BTreeMap<String, String>,
     unready: BTreeMap<String, String>,
     /// `None` unless the programs must settle.
@@ -74,13 +74,13 @@ impl Baseline {
         self.ready.contains_key(pod)
     }
 
-    /// The pods that are gone, unless as many new ones have come. A step may have scaled down, or an operator may have failed.
+    /// The pods that are gone and have no replacement. A step may have scaled down, or an operator may have failed.
     fn vanished(&self, pods: &BTreeMap<String, v1::Pod>) -> Vec<String> {
         let has_shrunk = pods.len() < self.ready.len() + self.unready.len();
         self.ready.keys().filter(|name| has_shrunk && !pods.contains_key(*name)).cloned().collect()
     }
 
-    /// Drops the pods that need not be ready. In some programs only the leader is, so another pod may take the place of one.
+    /// Removes the pods that need not be ready. In some programs only the leader is ready, so pods may swap places.
     fn excuse(&self, absent: &mut Vec<AbsentPod>, pods: &BTreeMap<String, v1::Pod>) {
         if self.settling.is_some() {
             return;
@@ -110,12 +110,12 @@ pub(crate) struct Watcher<'a> {
 struct Memory {
     /// The time of the first look. Earlier answers do not count, because a program may have stopped working since.
     began_ms: u64,
-    /// The pods that were back at some look, and the last time at which one more was.
+    /// The pods that have been back at any look. `returned_ms` is when that set last grew.
     returned: BTreeSet<String>,
     returned_ms: Option<u64>,
     /// The last time at which each pod waited for the cluster, a back-off or its startup probe.
     waited_ms: BTreeMap<String, u64>,
-    /// When the grace periods end at the latest, by the uid of a deleted pod, or the ID of a container that is restarted.
+    /// The latest end of each grace period, by the uid of a deleted pod or the ID of a restarting container.
     grace_ends_ms: BTreeMap<String, u64>,
     longest_grace_ms: u64,
     settling: Option<Settling>,
@@ -147,7 +147,8 @@ impl Memory {
 }
 
 impl Watcher<'_> {
-    /// With `recovers`, it waits until that is decided, and otherwise for `settle`. `None` if the servers never listed the pods.
+    /// Waits until `recovers` is decided or, without that expectation, for the time `settle`. `None` if the pods could never be
+    /// listed.
     pub(crate) async fn wait(&self) -> Result<Option<Recovery>, CliError> {
         let patience_ms = self.scenario.patience_ms();
         let limit_ms = |memory: &Memory, excused_ms: u64| match self.scenario.expects_recovery() {
@@ -262,7 +263,7 @@ impl Watcher<'_> {
             pod.failing_ms = pod.failing_ms.saturating_sub(returned_ms.saturating_sub(self.healed_ms));
         }
 
-        // Otherwise an absent pod may be the reason why they wait.
+        // Only once all pods are back, because an absent pod may be what a rollout waits for.
         if absent.is_empty() {
             let waiting = |pod| AbsentPod {
                 pod,
@@ -292,7 +293,7 @@ impl Watcher<'_> {
         Ok(Recovery {
             took_ms: now_ms.saturating_sub(self.healed_ms),
             pods_back: back.len(),
-            // A long rest is no standstill: the answers that count may not be due yet.
+            // Count from the first look, so that a long `rest` is not taken for a standstill.
             quiet_ms: now_ms.saturating_sub(news.fold(returned_ms.max(memory.began_ms), u64::max)),
             absent,
             exempt,
@@ -359,11 +360,11 @@ impl Watcher<'_> {
         attempt.since_ms >= self.healed_ms && !attempt.is_alive()
     }
 
-    /// Why a container keeps its pod away. Its status may be older than its last attempt.
+    /// Why a container keeps its pod from being back. Its status may be older than its last start.
     fn trouble(&self, pod: &v1::Pod, status: &v1::ContainerStatus, attempts: &[&Container]) -> Option<Absence> {
         let age_ms = |attempt: &Container| now_ms().saturating_sub(attempt.since_ms);
         let is_young = match attempts {
-            // It has to outlive the attempt that has failed.
+            // After a failed start, the new one must run longer than that did.
             [.., failed, last] if self.has_failed(failed) => {
                 age_ms(last) < STEADY_MS + (last.since_ms - failed.since_ms).min(self.scenario.patience_ms() / 2)
             }
@@ -377,7 +378,7 @@ impl Watcher<'_> {
         match status.state.as_ref().and_then(|state| state.waiting.as_ref()).map(|waiting| waiting.reason.as_str()) {
             Some(CRASHING) => Some(Absence::BackingOff),
             Some(INITIALIZING) => None,
-            // Only the release can supply a missing ConfigMap or Secret.
+            // The cluster cannot fix a missing ConfigMap or Secret, so this counts against the release.
             Some(CONFIG_ERROR) => Some(Absence::NotReady),
             Some(_) => Some(Absence::Waiting),
             None if attempts.last().is_some_and(|last| !last.is_alive()) => Some(Absence::Starting),
@@ -387,7 +388,7 @@ impl Watcher<'_> {
     }
 }
 
-/// The pods and the writes that a recovery lacks, in words.
+/// Describes the pods and the writes that a recovery still lacks.
 fn missing(seen: &Recovery) -> Vec<String> {
     let pods = seen.absent.iter().map(|pod| format!("{} ({})", short(&pod.pod), pod.status));
     let pods = pods.chain(seen.unsettled.iter().map(|one| one.sentence.clone()));
@@ -420,7 +421,7 @@ fn probing_ms(pod: &v1::Pod) -> u64 {
     pod.spec.iter().flat_map(|spec| &spec.containers).map(of_container).max().unwrap_or(0) * 1_000 + STEADY_MS
 }
 
-/// The uid of its controller, or nothing.
+/// The uid of the pod's controller, or empty.
 fn owner(pod: &v1::Pod) -> String {
     let mut owners = pod.metadata.iter().flat_map(|meta| &meta.owner_references);
     owners.find(|owner| owner.controller).map(|owner| owner.uid.clone()).unwrap_or_default()

@@ -16,10 +16,10 @@ use crate::observations::Observations;
 use crate::picking::{self, Listed};
 use crate::{Cluster, now_ms};
 
-/// The pause between two questions about one pod. A slow command gets a pause as long as it took, up to the second value.
+/// The pause between two polls of one pod. After a slow command, the pause is as long as the command took, up to a limit.
 const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(3);
-/// While steps may wait for events, the pause after a quick command is only so many times as long as it took.
+/// If steps may wait for events, the pause after a quick command is this many times its duration.
 const EAGER_PAUSE_FACTOR: u32 = 10;
 /// How often new pods and finished questions are looked for.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -28,20 +28,20 @@ const LIST_WITHIN: Duration = Duration::from_secs(1);
 /// Further periods are not recorded.
 const ROLES_MAX: usize = 10_000;
 
-/// Asks until it is finished or dropped.
+/// Polls the pods for their roles, until it is finished or dropped.
 #[derive(Debug)]
 pub(crate) struct RoleWatcher {
     tasks: JoinSet<()>,
-    /// It closes when each pod has been asked once.
+    /// This channel closes when each pod has been polled once.
     first_round: mpsc::Receiver<()>,
     record: Arc<Mutex<Record>>,
 }
 
-/// Joins answers into periods.
+/// Merges the results of polls into periods.
 #[derive(Debug, Default)]
 pub(crate) struct Record {
     pub(crate) roles: Vec<Role>,
-    /// The index of the period of each pick and pod whose last answer was yes.
+    /// For each pick and pod whose last poll succeeded, the index of the open period.
     open: BTreeMap<(String, String), usize>,
 }
 
@@ -85,7 +85,7 @@ impl RoleWatcher {
     }
 }
 
-/// Each pod is asked by itself, because a paused one does not answer.
+/// Polls each pod in its own task, because a paused pod does not respond.
 async fn watch(
     name: String,
     pick: Arc<PodPick>,

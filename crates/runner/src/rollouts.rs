@@ -39,7 +39,7 @@ fn will_update(set: &v1::StatefulSet, pod: &v1::ObjectMeta) -> Option<bool> {
     )
 }
 
-/// Whether a pod is of a later revision of the Deployment of another.
+/// Whether `newer` belongs to a later revision of the same Deployment as `older`.
 fn is_successor(newer: &v1::ObjectMeta, older: &v1::ObjectMeta) -> bool {
     let deployment = |pod: &v1::ObjectMeta| {
         let name = pod.owner_references.first()?.name.strip_suffix(pod.labels.get(TEMPLATE_HASH_LABEL)?)?;

@@ -13,7 +13,7 @@ use crate::objects::{
     DEPLOYMENT, JOB, LEASE, Objects, POD, condition, has_old_revision, is_ready, items, name, text, workload_name,
 };
 
-/// An operator makes its pods one after another, so all must have been well for so long.
+/// An operator creates its pods one after another, so everything must stay settled for this long.
 pub(crate) const OPERATOR_CALM: Duration = Duration::from_secs(20);
 /// The annotation that asks for a restart.
 pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
@@ -22,7 +22,8 @@ pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 pub struct Settling {
     /// The custom objects before the faults, by their uids.
     owners: BTreeMap<String, Owner>,
-    /// The pods, workloads, Jobs, wishes in custom objects and holders of leases at the last look.
+    /// A fingerprint of the last look: the pods, workloads and Jobs, the generations of custom objects, and the holders of
+    /// leases.
     members: BTreeSet<String>,
     /// The uids of the outdated pods of operators before the faults. `None` in an installation.
     outdated: Option<BTreeSet<String>>,
@@ -45,7 +46,7 @@ struct Owner {
 #[derive(Clone, Debug)]
 struct Lease {
     renewal: Value,
-    /// How often it has differed from the last look. The first renewal may be older than the faults.
+    /// How many renewals were seen. The first may be older than the faults.
     renewals: u32,
     first_seen_ms: u64,
 }
@@ -100,8 +101,8 @@ impl Settling {
         all
     }
 
-    /// Those that were in use, and have not been renewed since the first look. An operator that has crashed does nothing until its own
-    /// lease has run out.
+    /// The leases that were in use, and have not been renewed since the first look. A crashed operator does nothing until its own
+    /// lease has expired.
     fn unrenewed_leases(&mut self, objects: &Objects, now_ms: u64) -> Vec<String> {
         let mut unrenewed = Vec::new();
         for object in objects.all(LEASE).filter(|lease| !text(&lease["spec"]["holderIdentity"]).is_empty()) {
@@ -119,7 +120,7 @@ impl Settling {
         unrenewed
     }
 
-    /// Those that say that they are not ready, or have fewer pods than they had with the same spec.
+    /// The custom objects that are not Ready, or have fewer pods than they had with the same spec.
     fn unready_owners(&self, objects: &Objects) -> Vec<String> {
         let now = owners(objects);
         let unready = now.values().filter(|owner| owner.is_ready == Some(false));
@@ -184,7 +185,8 @@ fn missing_pods(objects: &Objects) -> impl Iterator<Item = String> {
     objects.workloads().filter_map(of_workload).chain(others.map(|pod| format!("pod/{}", name(pod))))
 }
 
-/// Its old pods stay ready while a new one is refused. With `minReadySeconds`, it may only be waiting.
+/// Reports a Deployment with old pods, which stay ready while a new one is refused. With `minReadySeconds`, the rollout may only
+/// be waiting.
 fn unfinished_rollout(deployment: &Value) -> Option<Unsettled> {
     let spec = &deployment["spec"];
     let [all, updated] = ["replicas", "updatedReplicas"].map(|field| deployment["status"][field].as_u64().unwrap_or(0));
@@ -194,12 +196,12 @@ fn unfinished_rollout(deployment: &Value) -> Option<Unsettled> {
     })
 }
 
-/// Those of a CronJob come and go for ever.
+/// The Jobs, except those of CronJobs, which keep coming.
 fn own_jobs(objects: &Objects) -> impl Iterator<Item = &Value> {
     objects.all(JOB).filter(|job| items(&job["metadata"]["ownerReferences"]).iter().all(|one| one["kind"] != "CronJob"))
 }
 
-/// Those that have an owner are left out: an operator may try again.
+/// The failed Jobs without an owner. An operator may retry its own.
 pub(crate) fn failed_jobs(objects: &Objects) -> impl Iterator<Item = &Value> {
     objects
         .all(JOB)

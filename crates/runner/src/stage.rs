@@ -63,14 +63,14 @@ pub(crate) struct Live {
 }
 
 impl Live {
-    /// The watcher of a recovery from faults that have ended now.
+    /// A watcher for the recovery from faults that have just ended.
     pub(crate) fn watcher<'a>(&'a self, cluster: &'a dyn Cluster, logs: &'a Collector) -> Option<Watcher<'a>> {
         let Self { clients, scenario, baseline, .. } = self;
         Some(Watcher { cluster, logs, clients, scenario, baseline: baseline.as_ref()?, healed_ms: now_ms() })
     }
 }
 
-/// The place of a step until the text of its episode is known.
+/// A provisional position for a step, until the scenario of its episode is written.
 const fn provisional_place(index: usize) -> Place {
     Place { field: STEPS, index, line: index as u64 + 1 }
 }
@@ -145,7 +145,7 @@ impl<'a> Stage<'a> {
             let started = clients.start(load, cluster, *seed, scenario.ready_ms).await;
             started.map_err(|error| CliError::in_file(&source.path, format!("{}: {error}", load.place)))?;
         }
-        // Otherwise the time of the last change could be that of the first step.
+        // Without a pause, the last change of the setup could have the same time as the first step.
         tokio::time::sleep(Duration::from_millis(if scenario.loads.is_empty() { 2 } else { WARM_UP_MS })).await;
         clients.wait_for_answers().await.map_err(|error| self.prepared.in_file(error))?;
         Ok(Ok(()))
@@ -170,7 +170,7 @@ impl<'a> Stage<'a> {
         let rest_ms = done.is_ok().then_some(self.live.scenario.rest_ms);
         if let Some(rest) = rest_ms.map(duration::format_ms) {
             steps.wait_for_timed_faults().await?;
-            // The write for which a crash waits may still come.
+            // A crash that waits for a write of the operator may still be triggered.
             steps.let_operator_rest().await?;
             print::note(format!("the faults of the scenario are ended; waiting {rest} before the check"));
         }
@@ -316,7 +316,7 @@ impl<'a> Stage<'a> {
         }
     }
 
-    /// Gives a run its text, and each fault the line that its step has there.
+    /// Sets the scenario of an episode's run, and attributes each fault to the line of its step there.
     fn with_source(&self, mut run: Timeline, source: Source) -> Result<Timeline, CliError> {
         let in_file = |error: String| CliError::in_file(&source.path, error);
         let steps = Scenario::parse(&source, &run.picked).map_err(in_file)?.steps;

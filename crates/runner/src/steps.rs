@@ -25,9 +25,9 @@ use crate::operator::Waiter;
 use crate::recovery::Watcher;
 use crate::{Cluster, FaultRequest, events, installation, now_ms, picking};
 
-/// A step that begins so much later than planned says when it was planned.
+/// A step that begins this much later than planned prints its planned time.
 const LATE_MS: u64 = 1_000;
-/// Of the output of a step, so many of the last bytes are kept.
+/// How many of the last bytes of a step's output are kept.
 const OUTPUT_BYTES_MAX: usize = 32 * 1024;
 /// The pause before a step is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
@@ -36,7 +36,7 @@ const FAULTS_PAUSE_MS: u64 = 20;
 /// Lets a deletion succeed whose first try has timed out. kubectl and Helm have this flag, too.
 const IGNORE_NOT_FOUND: &str = "--ignore-not-found";
 
-/// The steps of one run.
+/// The interpreter of the steps of one run.
 #[derive(Clone, Debug)]
 pub(crate) struct Steps {
     pub(crate) cluster: Arc<dyn Cluster>,
@@ -75,7 +75,7 @@ impl Steps {
             while let Some(outcome) = repetitions.try_join_next() {
                 outcome.map_err(anyhow::Error::from)??;
             }
-            // The steps keep their distances, however long the operator has been away.
+            // Shift the steps by the time spent waiting for the operator, so that they keep their spacing.
             let waited_ms = self.operator.as_ref().map_or(0, |operator| operator.waited_ms());
             tokio::time::sleep_until(
                 after(after(self.began, waited_ms), step.at_ms.unwrap_or(0)).max(after(Instant::now(), step.after_ms)),
@@ -105,7 +105,7 @@ impl Steps {
         }
     }
 
-    /// Resolves the picks of a step, waits for its `when`, and fills in the results. `None` if it has failed, and may.
+    /// Resolves the picks of a step, waits for its `when`, and fills in the results. `None` if that fails, and the step may fail.
     async fn prepare(&mut self, mut step: Step, watcher: Option<Watcher<'_>>) -> Result<Option<Step>, CliError> {
         // During a recovery, roles still move.
         let picks_late = step.awaits_recovery();
@@ -121,7 +121,7 @@ impl Steps {
         if picks_late || self.event_pod.is_some() {
             step = step.refill_command(&self.values()).map_err(CliError::refused)?;
         }
-        // It may wait for a state that is over when the operator is at rest, or aim at the moment of an event.
+        // Do not wait before a step that reads a transient state, or that is timed by an event.
         if !step.has_verb("wait") && !step.has_verb("get") && self.event_pod.is_none() {
             self.let_operator_recover().await?;
         }
@@ -155,8 +155,13 @@ impl Steps {
     }
 
     pub(crate) fn parse(&self, picked: &BTreeMap<String, String>) -> Result<Scenario, CliError> {
-        let scenario =
-            Scenario::parse(&self.source, picked).map_err(|error| CliError::in_file(&self.source.path, error))?;
+        self.confine(
+            Scenario::parse(&self.source, picked).map_err(|error| CliError::in_file(&self.source.path, error))?,
+        )
+    }
+
+    /// Refuses the loads that a confined run must not have.
+    fn confine(&self, scenario: Scenario) -> Result<Scenario, CliError> {
         if let Some(confinement) = self.archive.as_ref().and_then(|archive| archive.confinement.as_ref()) {
             confinement.check_loads(&scenario)?;
         }
@@ -171,13 +176,14 @@ impl Steps {
         seed: u64,
         within_ms: Option<u64>,
     ) -> Result<BTreeMap<String, String>, CliError> {
-        for (name, pick) in self.parse(&picked)?.picks.only(names).pods {
+        let parse = |picked: &_| self.confine(Scenario::parse(&self.source, picked).map_err(CliError::refused)?);
+        for (name, pick) in parse(&picked)?.picks.only(names).pods {
             let refusal = |error: CliError| CliError { message: format!("pick: {name}: {}", error.message), ..error };
             let pod = picking::resolve(&pick, &*self.cluster, &picked, seed, within_ms).await.map_err(refusal)?;
             picked.insert(name, pod);
         }
         // A selector may name a picked pod.
-        let picks = self.parse(&picked)?.picks.only(names);
+        let picks = parse(&picked)?.picks.only(names);
         let mut view = self.cluster.view(&picks.selectors(), seed).await?;
         picked.extend(picks.resolve(&mut view).map_err(CliError::refused)?);
         for (name, value) in picked.iter().filter(|(name, _)| names.contains(name)) {
@@ -201,7 +207,7 @@ impl Steps {
             }
             Err(error) => {
                 self.note(step.place, now_ms(), Vec::new(), String::new(), Some(&error));
-                self.fail(step.place, step.may_fail, error, "").map(|()| false)
+                self.fail(step.place, step.may_fail, error).map(|()| false)
             }
         }
     }
@@ -221,11 +227,8 @@ impl Steps {
             }
             if let Err(error) = waited {
                 self.note(step.place, now_ms(), Vec::new(), String::new(), Some(&error));
-                let reasons = match when.condition().filter(|_| !step.may_fail) {
-                    Some(asked) => self.cluster.explain(&asked.action).await,
-                    None => String::new(),
-                };
-                return self.fail(step.place, step.may_fail, error, &reasons).map(|()| false);
+                let failed = self.fail(step.place, step.may_fail, error);
+                return self.explain(failed, when.condition().map(|asked| &asked.action)).await.map(|()| false);
             }
         }
         Ok(true)
@@ -278,7 +281,7 @@ impl Steps {
                     tokio::time::sleep(repeated.pause_before(round, first.elapsed())).await;
                     steps.announce(&format!("{text} (time {})", round + 1));
                     if let Err(error) = steps.inject(&repeated, &namespace, stale_at.as_ref(), place, round).await {
-                        steps.fail(place, may_fail, error, "")?;
+                        steps.fail(place, may_fail, error)?;
                     }
                 }
                 Ok::<(), CliError>(())
@@ -292,9 +295,9 @@ impl Steps {
         match outcome {
             Ok(()) => Ok(()),
             // The refusal of a fault has its own reason and hint, and the state of its target adds nothing.
-            Err(error) if may_fail || step.action.injection().is_some() => self.fail(place, may_fail, error, ""),
+            Err(error) if step.action.injection().is_some() => self.fail(place, may_fail, error),
             // The objects are explained now, because their state changes as soon as the faults end.
-            Err(error) => self.fail(place, may_fail, error, &self.cluster.explain(&step.action).await),
+            Err(error) => self.explain(self.fail(place, may_fail, error), Some(&step.action)).await,
         }
     }
 
@@ -349,15 +352,21 @@ impl Steps {
         outcome.map(drop)
     }
 
-    /// Returns the error of a step that has failed, unless it may. `reasons` are about the state of its objects.
-    fn fail(&self, place: Place, may_fail: bool, error: CliError, reasons: &str) -> Result<(), CliError> {
+    /// Returns the error of a step that has failed, unless it may.
+    fn fail(&self, place: Place, may_fail: bool, error: CliError) -> Result<(), CliError> {
         if may_fail {
             print::note(format!("the step failed, which the scenario allows: {error}"));
             return Ok(());
         }
         let at = duration::format_ms(self.elapsed_ms());
-        let message = format!("{place}, failed at +{at}: {}{reasons}", error.message);
-        Err(CliError { message, hint: error.hint.filter(|_| reasons.is_empty()), ..error })
+        Err(CliError { message: format!("{place}, failed at +{at}: {}", error.message), ..error })
+    }
+
+    /// Adds to an error the reasons for the state of the objects that an action names.
+    async fn explain(&self, outcome: Result<(), CliError>, action: Option<&Action>) -> Result<(), CliError> {
+        let (Err(error), Some(action)) = (&outcome, action) else { return outcome };
+        let (reasons, error) = (self.cluster.explain(action).await, error.clone());
+        Err(CliError { message: error.message + &reasons, hint: error.hint.filter(|_| reasons.is_empty()), ..error })
     }
 
     fn announce(&self, text: &str) {

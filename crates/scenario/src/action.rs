@@ -24,7 +24,7 @@ use faults::{Injection, join_words};
 
 use super::former_names;
 
-/// Built once, because that is most of the work for a command line, and a step may have to follow an event at once.
+/// The parser is built only once. Building it is most of the work of parsing, and a step may have to follow an event at once.
 static PARSER: LazyLock<Mutex<clap::Command>> = LazyLock::new(|| Mutex::new(Action::command()));
 
 /// The programs besides `holdfast` that a step may run.
@@ -99,7 +99,7 @@ pub struct Unparsed {
     _arguments: Vec<String>,
 }
 
-/// The parts of a command line by their full names, whichever alias or short form it has.
+/// The verbs and flags of a command line by their full names, even if it uses aliases or short forms.
 #[derive(Debug, Default)]
 pub(crate) struct Usage {
     pub(crate) verbs: Vec<String>,
@@ -109,7 +109,7 @@ pub(crate) struct Usage {
 /// Replaces the former names of verbs and flags in a command line with their present names.
 pub fn own_words(words: &[String]) -> Vec<String> {
     match words.first().filter(|first| TOOLS.contains(&first.as_str())) {
-        // Their flags are not ours.
+        // The flags of kubectl and Helm are not for our parser.
         Some(tool) => vec![tool.clone()],
         None => join_words(former_names::convert(words)),
     }
@@ -120,7 +120,7 @@ impl Action {
         PARSER.lock().unwrap_or_else(PoisonError::into_inner).find_subcommand(word).is_some()
     }
 
-    /// Parses the words of a step for a review.
+    /// Parses the words of a step, and also returns the verbs and flags that it uses.
     pub(crate) fn with_usage(words: &[String]) -> Result<(Self, Usage), String> {
         let mut parser = PARSER.lock().unwrap_or_else(PoisonError::into_inner);
         let all = ["holdfast".to_owned()].into_iter().chain(own_words(words));
@@ -140,7 +140,7 @@ impl Action {
 
     /// Parses the words of a step.
     pub fn parse_words(words: &[String]) -> Result<Self, String> {
-        // The empty value keeps HOLDFAST_CLUSTER out.
+        // An empty `--cluster` overrides HOLDFAST_CLUSTER.
         Self::parse_for(words, "")
     }
 

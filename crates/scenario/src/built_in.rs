@@ -45,7 +45,7 @@ pub const ALL: &[(&str, &str)] = scenarios![
     "node-shutdown",
 ];
 
-/// Those that judge a program in pods, and so cannot be simulated.
+/// The scenarios that test a program in pods, and so cannot be simulated.
 const WITH_PROGRAMS: &[(&str, &str)] = scenarios![
     "redis-sentinel",
     "redis-power-loss",

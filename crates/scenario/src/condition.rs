@@ -24,7 +24,7 @@ pub struct Awaited {
 /// The condition of a `wait` or of a `rollout status`.
 #[derive(Clone, Debug)]
 pub enum Condition {
-    /// Each object has met this, one after another.
+    /// Each object has met the condition, not necessarily at the same time.
     Met { objects: Objects, wanted: WaitFor, text: String },
     /// The objects that exist now are gone.
     Gone(Objects),

@@ -56,8 +56,8 @@ impl Document {
         self.replace(name, value, &[]);
     }
 
-    /// Sets or removes a field at the top. A text in which that field has no lines of its own is written anew. `originals` has the
-    /// items of a list as they were before a change.
+    /// Sets or removes a top-level field. If the field shares its lines with others, the whole text is rewritten. `originals` are
+    /// the items of a list before the change.
     fn replace(&mut self, name: &str, value: Option<Yaml>, originals: &[Option<&Yaml>]) {
         if self.fields.get(name) == value.as_ref() {
             return;
@@ -82,8 +82,8 @@ impl Document {
     }
 }
 
-/// The text of a field with these items. An item of `old_lines` keeps its comments, and its lines unless it has changed.
-/// `old_values` are the items of those lines, since an item with an alias cannot be read alone.
+/// Writes a list field. An item from `old_lines` keeps its comments, and also its text unless it has changed. `old_values` are
+/// those items parsed, because an item with an alias cannot be parsed alone.
 fn list_text(old_lines: &[String], old_values: &[Yaml], items: &[Yaml], originals: &[Option<&Yaml>]) -> Option<String> {
     let (head, mut rest) = old_lines.split_first()?;
     let is_comment = |line: &String| line.trim().is_empty() || line.trim_start().starts_with('#');

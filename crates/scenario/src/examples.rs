@@ -125,12 +125,12 @@ pub(crate) mod tests {
         ["~", "x", "-1", "1.5", "99999999999999999999", "true", "[x]", "[[x]]", "[{zzz: x}]", "{zzz: x}", "{zzz: [x]}"];
     const RUST_WORDS: [&str; 9] = ["u8", "u16", "u32", "u64", "usize", "struct", "enum", "variant", "unit"];
 
-    /// A place in a file.
+    /// A position in a file at which the test puts values.
     #[derive(Clone)]
     struct Hole {
         /// The file, with `@` at the place.
         text: String,
-        /// As errors name it.
+        /// The path of the position, as errors show it.
         path: String,
     }
 
@@ -143,7 +143,7 @@ pub(crate) mod tests {
             Self { text: self.text.replace('@', value), path: format!("{}{segment}", self.path) }
         }
 
-        /// The places one level below. The parser itself names the fields, so that no new one can be forgotten.
+        /// The positions one level below. The parser itself lists the fields, so a new field cannot be forgotten.
         fn children<T: DeserializeOwned>(&self) -> Vec<Self> {
             let error_of = |value| self.read::<T>(value, &[]).err().unwrap_or_default();
             let field = |name: &str| self.inner(&format!("{{{name}: @}}"), &format!(": {name}"));
@@ -162,8 +162,8 @@ pub(crate) mod tests {
         }
     }
 
-    /// Gives each field of a file each shape. Every error must name the field, and show an example that is valid there. Returns the
-    /// number of places.
+    /// Puts a value of each type into each field. Each error must name the field, and show an example that is valid there.
+    /// Returns the number of positions tried.
     pub(crate) fn check_every_field<T: DeserializeOwned>(examples: &Examples) -> usize {
         let mut holes = vec![Hole { text: "@".to_owned(), path: "line 1".to_owned() }];
         let mut count = 0;

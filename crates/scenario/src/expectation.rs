@@ -18,7 +18,7 @@ use super::{Load, Step};
 
 const TWO_AT_ONCE: &str = "two-at-once";
 pub const RECOVERS: &str = "recovers";
-/// The value of the field `recovery` with which [`RECOVERS`] also waits until all objects are settled.
+/// With `recovery: settled`, [`RECOVERS`] also waits until all objects are settled.
 pub const SETTLED: &str = "settled";
 pub const STAYS_UP: &str = "stays-up";
 pub const UPDATED: &str = "updated";
@@ -49,18 +49,18 @@ pub struct Expectation {
 
 #[derive(Debug)]
 pub enum Claim {
-    /// A command line that waits is satisfied.
+    /// The condition of a `wait` or a `rollout status` is true.
     State(Box<Asked>),
-    /// Two copies of one pod have processes.
+    /// Two copies of one pod run at the same time.
     TwoAtOnce,
     Measure {
         measure: Measure,
         comparison: Comparison,
         bound: u64,
     },
-    /// Every change that this load got an answer for is in the log.
+    /// Each acknowledged change of this load is in the log.
     Kept(String),
-    /// The history of this load is one that its model allows. The level counts only for transactions.
+    /// The history of this load is valid in its model. The isolation level applies only to transactions.
     History(String, Level),
     /// The step with this index has not failed.
     Succeeded(usize),
@@ -69,7 +69,7 @@ pub enum Claim {
     Recovers,
     /// The operator of the scenario is at rest in the end.
     OperatorRests,
-    /// None of its containers ends without a fault.
+    /// No container of the operator exits without a fault.
     OperatorStaysUp,
     /// No container ends without a fault.
     StaysUp,
@@ -79,7 +79,7 @@ pub enum Claim {
     KubernetesAccepts,
     /// No Job or pod without an owner fails.
     NoJobFails,
-    /// A checker finds no violation, or is not asked.
+    /// A checker finds no violation, or is turned off.
     Checker {
         name: String,
         is_excused: bool,
@@ -89,7 +89,7 @@ pub enum Claim {
 /// Evidence without which a run must not pass.
 #[derive(Debug)]
 pub enum Requirement {
-    /// The fault of an account that the step in this line begins has hit a request.
+    /// The account fault of the step in this line has hit a request.
     RequestHit(u64),
     /// The step with this index has hit one of these pods.
     PodsHit(usize, Pods),
@@ -97,7 +97,7 @@ pub enum Requirement {
     Answered(String),
     /// The password of a load is still in its Secret, in this namespace.
     LoginKept(String, SecretKey),
-    /// In the end, each of these pods that has a set is of its newest revision.
+    /// At the end, each of these pods has the newest revision of its StatefulSet.
     Updated(Pods),
     /// The servers have dropped no event of the run.
     WholeLog,
@@ -105,7 +105,7 @@ pub enum Requirement {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Measure {
-    /// The time that this many thousandths of the changes of a load took at most.
+    /// A quantile of the latency of a load's changes, given in thousandths.
     Quantile {
         load: String,
         permille: usize,
@@ -116,9 +116,9 @@ pub enum Measure {
     },
     Elections,
     Holds,
-    /// Of containers.
+    /// The number of container starts.
     Starts,
-    /// For how long, in all.
+    /// The total time in which two copies of a pod ran.
     TwoAtOnce,
 }
 
@@ -146,7 +146,7 @@ impl Comparison {
 /// When a claim must be true.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// At the first step: otherwise the run has no verdict.
+    /// The claim must hold at the first step, or else the run has no verdict.
     SteadyBefore,
     SteadyAfter,
     /// At some moment up to this time.
@@ -155,7 +155,7 @@ pub enum Mode {
     Never,
     Always,
     During(u64, u64),
-    /// For so long from the beginning of the first fault on.
+    /// For this long, from the start of the first fault.
     FromFirstFault(u64),
     /// While any fault lasts.
     DuringFaults,
@@ -201,7 +201,8 @@ impl Expectation {
         [(Mode::SteadyBefore, "before"), (Mode::SteadyAfter, "afterwards")].into_iter().map(&mut read).collect()
     }
 
-    /// A load with a model is judged, whether the file says so or not. Only the user knows the level that a database promises.
+    /// Adds an expectation for each load with a model that has none. Transactions need an explicit one, because only the user
+    /// knows the promised level.
     pub(crate) fn add_for_models(all: &mut Vec<Self>, loads: &[Load]) -> Result<(), String> {
         for (Load { place, name, .. }, model) in
             loads.iter().filter_map(|load| Some((load, load.model.as_ref()?.model)))
@@ -221,7 +222,8 @@ impl Expectation {
         Ok(())
     }
 
-    /// Adds those that an operator and the steps imply. A fault may hit nothing, and a run must not pass for that reason.
+    /// Adds the expectations that an operator and the steps imply, so that a run does not pass merely because a fault hit
+    /// nothing.
     pub(crate) fn add_implied(all: &mut Vec<Self>, has_operator: bool, steps: &[Step]) {
         let mut add = |place: &str, text: &str, claim| {
             all.push(Self { place: place.to_owned(), text: text.to_owned(), claim, mode: Mode::End, after: None });

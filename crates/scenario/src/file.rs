@@ -33,7 +33,7 @@ const REST_MS_DEFAULT: u64 = 10_000;
 const ERROR_CHARS_MAX: usize = 1_000;
 /// A file with more steps is refused.
 const STEPS_MAX: usize = 10_000;
-/// The same for expectations, with those of the steady state.
+/// A file with more expectations is refused. Those of the steady state count, too.
 const EXPECTATIONS_MAX: usize = 1_000;
 
 /// A valid scenario. Before it runs, the cluster is checked for the servers, nodes and sets that it needs.
@@ -55,7 +55,7 @@ pub struct Scenario {
     pub apply: Vec<Value>,
     /// How long pods may take to become ready, if the file has the field `ready`.
     pub ready_ms: Option<u64>,
-    /// The steps that run after the manifests are applied, and before the picks are resolved.
+    /// The steps that run after the manifests are applied. The picks are resolved before the first step that names one.
     pub setup: Vec<Step>,
     pub picks: Picks,
     pub loads: Vec<Load>,
@@ -94,7 +94,7 @@ struct File {
     needs: BTreeMap<String, String>,
     #[serde(default)]
     sets: BTreeMap<String, u32>,
-    /// Its manifests are read by the rules of kubectl instead.
+    /// Ignored here, because manifests are parsed by the YAML rules of kubectl.
     #[serde(default, rename = "apply")]
     _apply: Vec<serde::de::IgnoredAny>,
     #[serde(default)]
@@ -251,7 +251,7 @@ impl Scenario {
         let mut reader = Reader { values: Values::new(file.with, &source.with)? };
         let whole = api::manifest::settings::parse_as_kubectl(&source.text)?;
         reader.values.check_expansion(&whole)?;
-        // These come before the picks, and so cannot use them.
+        // These fields are read before the picks, and so cannot use them.
         let own_cluster =
             file.cluster.map(|given| OwnOptions::read(given, |value| reader.fill_all(value), source.dir()));
         let own_cluster = own_cluster.transpose().map_err(|error| format!("cluster: {error}"))?;
@@ -615,7 +615,7 @@ rest: 3s
         }
     }
 
-    /// Every run has the same cases.
+    /// A runner with a fixed seed.
     fn runner(cases: u32) -> TestRunner {
         let config = Config { cases, failure_persistence: None, ..Config::default() };
         TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha))
@@ -677,7 +677,7 @@ rest: 3s
                     Ok(())
                 })
                 .unwrap();
-            // Each of these would need more than the machine has if it were carried out as it is written.
+            // Each of these inputs would exhaust the machine if it were expanded.
             let doubled: String = (0..60).map(|n| format!("&a{} [*a{n}, *a{n}], ", n + 1)).collect();
             for text in [
                 format!("steps: [{{at: 0s, do: [&a0 [x], {doubled}]}}]"),

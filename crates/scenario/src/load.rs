@@ -13,7 +13,7 @@ use super::words::Words;
 
 pub(crate) const LOADS_MAX: usize = 16;
 pub(crate) const CLIENTS_MAX: u32 = 64;
-/// Transactions must meet, also if only the clients of one pod reach a primary.
+/// Transactions must run concurrently, even if only the clients of one pod reach a primary.
 const APPEND_CLIENTS_DEFAULT: u32 = 4;
 const APPEND_EVERY_MS_DEFAULT: u64 = 20;
 const EVERY_MS_MIN: u64 = 10;

@@ -57,13 +57,13 @@ pub struct ModelLoad {
 /// How an operation is carried out.
 #[derive(Clone, Debug)]
 pub enum Way {
-    /// By a command for each function. These exit codes mean that it has certainly not happened.
+    /// One command for each operation. An exit code in `fails_with` means that the operation has certainly not happened.
     Commands { lines: BTreeMap<Function, Words>, fails_with: Vec<u8> },
-    /// By a lasting program that answers lines of JSON.
+    /// A long-running program that responds to lines of JSON.
     Program(Words),
-    /// By a ready-made client, which is a lasting program of Holdfast in the network of the pod.
+    /// A ready-made client: a long-running program of Holdfast, in the network of the pod.
     Client(Box<Database>),
-    /// By the commands or the program of a recipe.
+    /// The commands or the program of a recipe.
     Recipe(Box<RecipeUse>),
 }
 
@@ -281,7 +281,7 @@ fn check_database_fields(given: &FileLoad) -> Result<(), String> {
     Ok(())
 }
 
-/// Shells use the higher codes for signals, and for commands that they could not start.
+/// Refuses the high exit codes, which shells use for signals and for commands that could not start.
 pub(crate) fn check_exit_codes(fails_with: &[u8]) -> Result<(), String> {
     if fails_with.iter().any(|code| !(1..126).contains(code)) {
         return Err("failsWith: expected exit codes from 1 to 125".to_owned());

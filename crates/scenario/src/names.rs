@@ -62,7 +62,7 @@ impl Inventory {
             }
             self.note_changes(&step.action);
         }
-        // Something that does not exist would never meet a condition, and a mistake in its name would go unnoticed.
+        // An object that does not exist never meets a condition, so a typo in its name would go unnoticed.
         for expectation in &scenario.expectations {
             if let Claim::State(asked) = &expectation.claim {
                 self.check_step(&asked.action).map_err(|reason| format!("{}: {reason}", expectation.place))?;

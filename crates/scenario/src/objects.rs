@@ -23,9 +23,9 @@ pub struct Objects {
 /// A kind as a command line names it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// `wait` sees its objects as messages.
+    /// A kind that has a protobuf message, which is the form that `wait` sees.
     Typed(Resource),
-    /// Any other word. Each snapshot decides what it means, because a definition may come later.
+    /// Any other word. It is looked up in each snapshot, because its CRD may be created later.
     Named(String),
 }
 

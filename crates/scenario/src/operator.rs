@@ -31,7 +31,7 @@ pub struct Operator {
     pub account: String,
     /// The program and its arguments, if it runs on this machine and not in a pod.
     pub command: Option<Vec<String>>,
-    /// How long the operator counts as busy after a failed request. With `None`, it is busy until it retries.
+    /// How long the operator counts as busy after a failed request. With `None`, a retry or [`BACKOFF_MS_DEFAULT`] ends that.
     pub backoff_ms: Option<u64>,
     /// The operator counts as idle when it has changed nothing for this long.
     pub quiet_ms: Option<u64>,

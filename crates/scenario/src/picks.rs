@@ -55,7 +55,7 @@ impl<'de> Visitor<'de> for PickVisitor {
 }
 
 impl Picks {
-    /// Adds each to the values: as it is `picked`, or else as an example of its sort.
+    /// Adds each pick to the parameters: its value from `picked`, or else a placeholder of the right sort.
     pub(crate) fn read(
         given: BTreeMap<String, FilePick>,
         picked: &BTreeMap<String, String>,

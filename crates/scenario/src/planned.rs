@@ -44,7 +44,7 @@ pub struct PlannedStep {
     pub when: Option<Yaml>,
     pub within: Option<Time>,
     pub action: PlannedAction,
-    /// `hits`, `prints`, `retry`, `timeout` and `mayFail`.
+    /// The fields `hits`, `prints`, `retry`, `timeout` and `mayFail`.
     pub(crate) checks: Fields,
     pub(crate) typed: Option<Typed>,
 }
@@ -101,7 +101,7 @@ impl PlannedStep {
         let fault_of = |words: &[String]| FaultLine::of_template(words.to_vec(), fill).ok();
         let template = words_of(&command, &Values::default());
         let filled = words_of(&command, parameters);
-        // A parameter that stands for a verb, a flag or several arguments has no place in a fault.
+        // A fault cannot be parsed if a parameter stands for a verb, a flag or several arguments.
         let are_alike = join_words(template.clone()).len() == join_words(filled.clone()).len();
         let (fault, words) = match fault_of(&template).filter(|_| are_alike) {
             Some(line) => (Some(line), template),

@@ -4,7 +4,7 @@ use std::fmt;
 
 use clap::Parser;
 
-/// The value of a picked pod before it is known.
+/// The placeholder for a picked pod until the pick is resolved.
 pub(crate) const UNKNOWN_POD: &str = "picked-pod";
 
 /// One container of each pod with some labels.

@@ -3,11 +3,11 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// A program that is not mended is to pass all repetitions less than once in 20. This is half of that, because a short count often
-/// overrates a rare failure.
+/// An unfixed program should pass all repetitions less than once in 20 times. This is half of that, because a few runs often
+/// overestimate a rare failure.
 const LUCK_MAX: f64 = 0.025;
 const TIMES_MAX: u32 = 50;
-/// A rate is measured well enough after so many failures, or so many runs.
+/// A rate counts as measured after this many failures, or after the next constant's number of runs.
 const MEASURED_FAILURES: u32 = 4;
 const MEASURED_RUNS: u32 = 20;
 
@@ -43,9 +43,8 @@ impl Rate {
         self.has_never_passed() || self.failed >= MEASURED_FAILURES || self.runs >= MEASURED_RUNS
     }
 
-    /// The chance that the same program passes so many runs in a row. Few runs leave the true rate open, so this is the average over
-    /// all rates, weighted by how well they fit: Laplace's rule of succession. The first failure is left out, because without it
-    /// nobody would have counted.
+    /// The chance that an unfixed program passes this many runs in a row, by Laplace's rule of succession. The first failure is
+    /// left out, because the counting only began with it.
     fn luck(self, passes: u32) -> f64 {
         let [passed, runs] = [self.runs - self.failed, self.runs].map(f64::from);
         (1..=passes).map(f64::from).map(|next| (passed + next) / (runs + next)).product()
@@ -116,7 +115,7 @@ mod tests {
     fn a_program_that_is_not_mended_rarely_passes() {
         const FINDINGS: u32 = 20_000;
         let mut rng = fastrand::Rng::with_seed(1);
-        // A failure that comes in about six runs of seven may look certain, and then gets only one run.
+        // A failure in six of seven runs may look certain, and then needs only one passing run.
         for (share, luck_max) in [(0.11, 0.05), (0.2, 0.05), (0.35, 0.05), (0.5, 0.05), (0.85, 0.07), (1.0, 0.0)] {
             let mut passes = 0;
             for _ in 0..FINDINGS {

@@ -149,7 +149,7 @@ impl Recipe {
         texts.chain(self.env.values().flatten()).any(|text| text.contains("POD_IP"))
     }
 
-    /// The error has the field, and the reason.
+    /// Checks the variables of the commands. The error is the field and the reason.
     fn check_variables(&self) -> Result<(), (&'static str, String)> {
         if let Some(add) = &self.add {
             expansion::check_expands(add, VALUE).map_err(|reason| ("add", reason))?;
@@ -180,7 +180,7 @@ impl Recipe {
     }
 }
 
-/// A field at the top of a recipe, with its line if it begins one.
+/// The position of a top-level field of a recipe, with its line number if it begins a line.
 fn place_of(field: &str, text: &str) -> String {
     let index = text.lines().position(|line| line.strip_prefix(field).is_some_and(|rest| rest.starts_with(':')));
     index.map_or_else(|| field.to_owned(), |index| format!("line {}: {field}", index + 1))

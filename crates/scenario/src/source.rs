@@ -18,7 +18,7 @@ pub(crate) const FILE_BYTES_MAX: u64 = 1024 * 1024;
 const VALUE_BYTES_MAX: usize = 256;
 /// Each word of a command takes about 300 bytes of memory.
 const EXPANDED_MIB_MAX: usize = 4;
-/// The limit for a scenario that is not trusted.
+/// The limit in MiB for an untrusted scenario after its expansion.
 const UNTRUSTED_MIB_MAX: usize = 2;
 
 #[derive(Clone, Debug, Default, Args)]
@@ -53,7 +53,7 @@ pub fn open_source(path: &Path, parameters: &Parameters) -> Result<Source, CliEr
     Ok(source)
 }
 
-/// Fails if aliases and any values of the parameters can make the texts of an untrusted scenario too large.
+/// Fails if YAML aliases and the longest possible parameters could make an untrusted scenario too large.
 pub(crate) fn check_expansion(text: &str) -> Result<(), String> {
     check_expanded(&settings::parse_as(text)?, &|_| VALUE_BYTES_MAX, UNTRUSTED_MIB_MAX)
 }

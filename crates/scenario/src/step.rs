@@ -61,7 +61,7 @@ pub struct Step {
     pub template: String,
     /// Whether the scenario continues if the command fails.
     pub may_fail: bool,
-    /// Its fields and their parameters, to read it again with other picks.
+    /// The fields before their parameters were filled in, so that the step can be parsed again with other picks.
     pub(crate) given: Box<FileStep>,
     pub(crate) values: Values,
 }

@@ -27,9 +27,9 @@ pub struct Obstacle {
 #[derive(Debug)]
 pub struct Waiting<'a> {
     condition: &'a Condition,
-    /// The objects that have not met it.
+    /// The objects that have not met the condition yet.
     left: Vec<Target>,
-    /// Whether a condition counts although it was set for an earlier spec.
+    /// Whether a status condition counts even if it was set for an earlier generation.
     takes_stale: bool,
 }
 

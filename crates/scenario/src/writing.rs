@@ -139,7 +139,7 @@ pub fn save_privately(source: &Source) -> Result<(), CliError> {
 
 fn ordered(fields: &Fields) -> Vec<(&String, &Yaml)> {
     let mut fields: Vec<_> = fields.iter().collect();
-    // The `pick` of a step has the place of its `when`.
+    // In a step, `pick` is sorted as if it were `when`.
     let is_step = fields.iter().any(|(name, _)| *name == "do");
     let place = |name: &str| ORDER.iter().position(|known| *known == name).unwrap_or(ORDER.len());
     fields.sort_by_key(|(name, _)| place(if is_step && *name == "pick" { "when" } else { name }));

@@ -68,7 +68,7 @@ impl Yaml {
         }
     }
 
-    /// `values` has keys and their values in turns.
+    /// Builds a map from alternating keys and values.
     fn map(values: Vec<Self>) -> Result<Self, String> {
         let mut fields = Fields::new();
         let mut merged = Vec::new();

@@ -102,7 +102,7 @@ struct Fields<'a> {
     values: BTreeMap<String, &'a Value>,
     /// Whether each map is empty.
     maps: BTreeMap<String, bool>,
-    /// The names in each list whose elements have one.
+    /// For each list of named elements, the names in their order.
     orders: BTreeMap<String, Vec<&'a str>>,
 }
 
@@ -126,7 +126,7 @@ fn flatten<'a>(path: String, value: &'a Value, fields: &mut Fields<'a>) {
             fields.maps.insert(path, map.is_empty());
         }
         Value::Array(items) if items.iter().all(Value::is_object) => {
-            // Elements with names keep their paths when others are added.
+            // Address named elements by their names, so that their paths do not shift when others are added.
             let are_names = |field: &&str| {
                 items.iter().filter_map(|item| item[*field].as_str()).collect::<BTreeSet<_>>().len() == items.len()
             };
@@ -136,7 +136,7 @@ fn flatten<'a>(path: String, value: &'a Value, fields: &mut Fields<'a>) {
                     Some((field, name)) => {
                         flatten(format!("{path}[{name}]"), item, fields);
                         fields.orders.entry(path.clone()).or_default().push(name);
-                        // The path has the name already.
+                        // The name is already part of the path.
                         if item.as_object().is_some_and(|item| item.len() > 1) {
                             fields.values.remove(&format!("{path}[{name}].{field}"));
                         }

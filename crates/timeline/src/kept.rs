@@ -20,7 +20,7 @@ const DATA_DIR: &str = "data";
 const RUN_FILE: &str = "run.json";
 const NOTE_FILE: &str = "note.txt";
 const FORMAT: u32 = 1;
-/// Twice as many as a scenario can apply, because the objects are kept with their empty fields.
+/// Twice the number of values that a scenario may apply, because objects are kept with their empty fields.
 const MANIFEST_VALUES_MAX: usize = 4_000_000;
 
 #[derive(Serialize, Deserialize)]
@@ -30,7 +30,7 @@ struct RunFile<R> {
     run: R,
 }
 
-/// The part of a run that can hold any JSON, which takes up to 90 times its size in memory.
+/// The part of `run.json` that can hold arbitrary JSON. Parsed, that takes up to 90 times its size in memory.
 #[derive(Deserialize)]
 struct RunSize {
     #[serde(default)]

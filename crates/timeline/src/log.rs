@@ -26,16 +26,16 @@ pub trait ClusterLog: Any + Debug + Send + Sync {
     /// The deleted pods, by their uids. A pod that is lost in the reboot of its node is not among them.
     fn deletions(&self) -> &BTreeMap<u64, Deletion>;
 
-    /// What its node has reported about the end of a process.
+    /// What the node has reported about the exit of a process.
     fn end_of(&self, process: &Process) -> ProcessEnd;
 
     /// Each version of each Secret, or of each ConfigMap.
     fn config_versions(&self, kind: ObjectKind) -> Vec<ConfigVersion>;
 
-    /// The time at which the first Job without an owner failed, and a sentence about it. It may have been deleted at once.
+    /// When the first Job without an owner failed, and a sentence about that. The log has it even if the Job was deleted at once.
     fn failed_job(&self) -> Option<(u64, String)>;
 
-    /// Writes its files into the directory `data` of a run. Returns the numbers of the servers that have files there.
+    /// Writes the log into the directory `data` of a run. Returns the numbers of the servers whose files were written.
     fn write(&self, data: &Path) -> io::Result<Vec<u64>>;
 
     fn scheduler_facts(&self) -> &SchedulerFacts {

@@ -47,6 +47,12 @@ pub trait ObjectStore: Any + Debug + Send + Sync {
     /// Whether `rollout status` would end for a StatefulSet.
     fn is_set_rolled_out(&self, key: &Key) -> bool;
 
+    /// Whether a pod is deleted, and its node has yet to stop it. A finalizer may keep the pod after that.
+    fn is_pod_stopping(&self, key: &Key) -> bool;
+
+    /// Whether the control plane computes the object from others, as it does the Endpoints of a Service.
+    fn is_derived(&self, kind: ObjectKind, key: &Key) -> bool;
+
     fn why(&self, _kind: ObjectKind, _key: &Key) -> Option<Explanation> {
         None
     }
@@ -149,6 +155,16 @@ impl ObjectStore for ObjectList {
 
     fn typed(&self, kind: ObjectKind, key: &Key) -> Option<Object> {
         Some(self.find(kind, key)?.1.clone())
+    }
+
+    fn is_pod_stopping(&self, key: &Key) -> bool {
+        let Some((uid, Object::Pod(pod))) = self.find(ObjectKind::Pod, key) else { return false };
+        let pod = Pod::new(*uid, v1::Pod::clone(pod));
+        pod.is_terminating() && !matches!(pod.status.phase.as_str(), "Succeeded" | "Failed")
+    }
+
+    fn is_derived(&self, _: ObjectKind, _: &Key) -> bool {
+        false
     }
 
     fn is_set_rolled_out(&self, key: &Key) -> bool {

@@ -58,9 +58,9 @@ pub struct AbsentPod {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Absence {
-    /// It waits for the cluster: it has no node or no image, is held, is being deleted, or is being stopped for a restart.
+    /// The pod waits for the cluster: it has no node or no image, is held, is terminating, or is being stopped for a restart.
     Waiting,
-    /// Its startup probe has not succeeded yet, or it has only just begun.
+    /// The container has only just started, or its startup probe has not succeeded yet.
     Starting,
     BackingOff,
     #[default]

@@ -83,8 +83,7 @@ struct StateObjects {
 impl StateObjects {
     /// A written object hides a derived one of its name.
     fn record(&self, kind: ObjectKind, key: &Key) -> Option<Record> {
-        let resource = self.renderer.resource_of(&self.state, kind)?;
-        resource.row.store.find(&self.state, key).or_else(|| resource.derived?.find(&self.state, key))
+        self.renderer.resource_of(&self.state, kind)?.find_record(&self.state, key)
     }
 }
 
@@ -106,7 +105,9 @@ impl ObjectStore for StateObjects {
             let all = all.take_while(|record| namespace.is_none() || record.key.namespace == first.namespace);
             keys.extend(all.filter(|record| selector.selects(record.labels())).map(|record| record.key));
         }
-        keys.into_iter().collect()
+        keys.into_iter()
+            .filter(|key| resource.derived.is_none() || resource.find_record(&self.state, key).is_some())
+            .collect()
     }
 
     fn uid(&self, kind: ObjectKind, key: &Key) -> Option<u64> {
@@ -129,6 +130,15 @@ impl ObjectStore for StateObjects {
 
     fn is_set_rolled_out(&self, key: &Key) -> bool {
         self.state.sets.get(key).is_some_and(|set| rollout_of(&self.state, key, set).done)
+    }
+
+    fn is_pod_stopping(&self, key: &Key) -> bool {
+        self.state.pods.get(key).is_some_and(|pod| pod.deletion.is_some() && pod.end.is_none())
+    }
+
+    fn is_derived(&self, kind: ObjectKind, key: &Key) -> bool {
+        let resource = self.renderer.resource_of(&self.state, kind);
+        resource.is_some_and(|one| one.derived.is_some() && one.row.store.find(&self.state, key).is_none())
     }
 
     fn why(&self, kind: ObjectKind, key: &Key) -> Option<Explanation> {

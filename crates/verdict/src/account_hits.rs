@@ -4,7 +4,8 @@ use fault_hooks::AccountFault;
 use faults::{Fault, FaultKind};
 use timeline::facts::Facts;
 
-/// The arrival of the first request that a fault has hit, or the restart of an account that was down. `None` for other faults.
+/// When a fault of a service account took effect: at the first request that it hit or, for `down`, at its end.
+/// `None` for other faults.
 pub fn hit_ms(fault: &Fault, facts: &Facts) -> Option<u64> {
     match fault.kind {
         // The launcher refuses this fault if nothing runs.

@@ -9,13 +9,13 @@ use serde::{Serialize, Serializer};
 use super::evaluation::Finding;
 use super::judgement::{Conclusion, FailureKind, Judgement};
 
-/// The name of the case that says whether a run has got through its steps.
+/// The name of the case that says whether a run has executed all its steps.
 const STEPS: &str = "the steps are carried out";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
     Concluded(Conclusion),
-    /// It is wrong only in ways that the user accepts, and nothing in it is undecided.
+    /// The case fails only in ways that the user accepts, and nothing in it is undecided.
     Accepted,
     NotTried,
 }
@@ -53,7 +53,7 @@ pub struct Case {
     pub took: Duration,
     status: Status,
     kinds: BTreeSet<FailureKind>,
-    /// For each failure, the names of which any one accepts it.
+    /// For each failure, the names under which it can be accepted.
     failures: Vec<Vec<String>>,
     /// Why a part of a wrong run is undecided.
     doubt: Option<String>,
@@ -140,7 +140,7 @@ impl Case {
 pub struct Cases {
     all: Vec<Case>,
     accepted: BTreeSet<String>,
-    /// Whether it can pass with some undecided cases. A search draws many more than it needs.
+    /// Whether the list can pass with some undecided cases, as that of a search can.
     tolerates_undecided: bool,
     /// Why the list as a whole proves too little.
     doubt: Option<CliError>,

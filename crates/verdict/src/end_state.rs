@@ -9,7 +9,7 @@ use timeline::log::{Change, Transition};
 use timeline::spans::{object_name, short};
 use timeline::{Key, ObjectKind, Snapshot, Timeline};
 
-/// The value of each key and annotation of a Secret, and of [`DELETION`].
+/// The value that is shown for each key and annotation of a Secret, and for [`DELETION`].
 const PRESENT: &str = "present";
 pub const DELETION: &str = "metadata.deletionTimestamp";
 
@@ -34,15 +34,14 @@ pub struct Object {
     pub exists: bool,
     key: Key,
     uid: u64,
-    /// The objects after its last change.
+    /// The snapshot after the object's last change.
     snapshot: Snapshot,
 }
 
 impl Object {
     /// Whether this is a deleted pod whose containers are still stopping.
     pub fn is_stopping(&self) -> bool {
-        let pod = self.snapshot.pod(&self.key).filter(|_| self.exists && self.kind == ObjectKind::Pod);
-        pod.is_some_and(|pod| pod.is_terminating() && !matches!(pod.status.phase.as_str(), "Succeeded" | "Failed"))
+        self.exists && self.kind == ObjectKind::Pod && self.snapshot.is_pod_stopping(&self.key)
     }
 
     /// Its last version, even if it is gone.
@@ -73,7 +72,7 @@ impl EndState {
     fn note(&mut self, Change { kind, key, .. }: Change, at_ms: u64) {
         let name = object_name(kind, &key);
         let known = self.objects.get_mut(&name);
-        let Some(uid) = self.last.uid(kind, &key) else {
+        let Some(uid) = self.last.uid(kind, &key).filter(|_| !self.last.is_derived(kind, &key)) else {
             if let Some(known) = known {
                 known.exists = false;
             }

@@ -75,7 +75,7 @@ impl Finding {
         !self.is_met && !self.is_undecided
     }
 
-    /// Lets it pass if its period has not come. The search that has chosen the steps counts such periods.
+    /// Marks the finding as met if the run lacks its period. The search that chose the steps counts such cases.
     pub(crate) fn excuse_missing_period(&mut self) {
         if self.lacks_period {
             self.is_met = true;
@@ -86,7 +86,7 @@ impl Finding {
         }
     }
 
-    /// Withdraws the result for a run that was aborted, if the missing steps might have changed it.
+    /// Makes the finding undecided in an aborted run, if the missing steps might have changed it.
     pub(crate) fn withdraw_unless_final(&mut self) {
         if self.is_refuted || self.is_undecided || self.is_premise {
             return;
@@ -94,7 +94,7 @@ impl Finding {
         self.withdraw("the run was aborted");
     }
 
-    /// Makes it undecided.
+    /// Makes the finding undecided.
     pub(crate) fn withdraw(&mut self, reason: &str) {
         self.is_met = false;
         self.is_undecided = true;
@@ -120,7 +120,7 @@ impl Finding {
             .collect()
     }
 
-    /// The parts on which the run says nothing, if it is met.
+    /// The parts of a met expectation on which the run says nothing.
     pub(crate) fn parts_not_covered(&self) -> Vec<String> {
         let of_history = self.history.iter().flat_map(|judged| &judged.verdict.not_covered);
         of_history.chain(&self.not_covered).filter(|_| self.is_met).cloned().collect()
@@ -195,7 +195,7 @@ pub(crate) fn evaluate(scenario: &Scenario, timeline: &Timeline, checked: &Check
     expectations.iter().map(finding).collect()
 }
 
-/// The names of the failure if a claim is refuted.
+/// The kinds of failure that a refuted claim stands for.
 fn failures(claim: &Claim, history: Option<&Judged>) -> Vec<FailureKind> {
     match (claim, history) {
         (_, Some(Judged { verdict, .. })) => {
@@ -222,7 +222,7 @@ fn snapshots_for(expectations: &[Expectation], timeline: &Timeline) -> Vec<(u64,
     transitions.map(|one| (one.at_ms, one.after)).collect()
 }
 
-/// An expectation that was missed is not true, so what has happened comes first.
+/// The sentence of a finding. For an expectation that is not met, it begins with what happened.
 fn sentence(expectation: &Expectation, is_met: bool, seen: &str) -> String {
     match (&expectation.claim, is_met) {
         (Claim::History(load, _), _) => format!("{load}: {seen}"),
@@ -253,17 +253,17 @@ struct Evaluator<'a> {
     checked: &'a Checked,
 }
 
-/// From this time on, a claim is true or false, for this reason.
+/// A period in which a claim stays true or stays false. It lasts until the next phase.
 struct Phase {
     since_ms: u64,
     is_true: bool,
     reason: String,
-    /// Whether the reason says by itself what was true.
+    /// Whether the reason is a whole sentence.
     is_sentence: bool,
     cause: Cause,
 }
 
-/// Each phase within the windows, with its first moment there.
+/// The phases that overlap the windows, each with the start of the overlap.
 fn phases_within<'a>(windows: &[Span], phases: &'a [Phase]) -> Vec<(u64, &'a Phase)> {
     let mut within = Vec::new();
     for window in windows {
@@ -365,13 +365,13 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Whether an expectation that was missed would also be missed if the run had gone on.
+    /// Whether an unmet expectation would also be unmet if the run had continued.
     fn is_miss_final(&self, expectation: &Expectation) -> bool {
         let Some(origin_ms) = self.origin_ms(expectation) else { return false };
         let mode = expectation.mode;
         let mut windows = self.windows(expectation, origin_ms);
         let mut is_over = false;
-        // A fixed period presumes the steps and faults that were planned for it.
+        // A fixed period assumes that the steps planned for it were executed.
         if matches!(mode, Mode::By(_) | Mode::During(..) | Mode::FromFirstFault(_)) {
             let until_ms = self.as_planned_until_ms();
             is_over = windows.iter().all(|window| window.end <= until_ms);
@@ -431,7 +431,7 @@ impl Evaluator<'_> {
         }
     }
 
-    /// How many acknowledged changes of a load are in the log, and how many there are.
+    /// How many of a load's acknowledged changes are in the log, and how many were acknowledged.
     fn kept_of_done(&self, load: &str) -> (usize, usize) {
         let logged = self.timeline.log().committed_requests();
         let done: Vec<_> =
@@ -479,10 +479,10 @@ impl Evaluator<'_> {
     fn phases_of(&self, condition: &Condition, mode: Mode, origin_ms: u64) -> Vec<Phase> {
         let at_origin =
             self.snapshots.iter().rev().find(|(since_ms, _)| *since_ms < origin_ms).map(|(_, snapshot)| snapshot);
-        // The objects that have to be deleted are those of the beginning, if there were any: others may get their names.
+        // A deletion is awaited for the objects that existed at the start, if any did. New objects may take their names.
         let at_origin =
             at_origin.filter(|snapshot| matches!(condition, Condition::Gone(_)) && condition.has_object_in(snapshot));
-        // These modes ask whether a deletion happens, and none does before the first object is made.
+        // These modes ask whether a deletion happens, which it cannot before the first object exists.
         let is_about_deletion =
             matches!((condition, mode), (Condition::Gone(_), Mode::By(_) | Mode::Ever | Mode::Never));
         let is_early = |(_, snapshot): &(u64, Snapshot)| is_about_deletion && !condition.has_object_in(snapshot);
@@ -560,7 +560,7 @@ impl Evaluator<'_> {
         }
     }
 
-    /// The value, and the same for people. A change counts for the time at which it began.
+    /// The value of a measure, as a number and as text. A change belongs to the window in which it began.
     fn measure(&self, measure: &Measure, windows: &[Span]) -> Option<(u64, String)> {
         let facts = &self.timeline.facts;
         let is_within = |at_ms: u64| windows.iter().any(|window| window.contains(&at_ms));

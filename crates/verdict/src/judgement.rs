@@ -226,7 +226,7 @@ impl Judgement {
             .map(String::as_str)
     }
 
-    /// Whether it is undecided only because a step has not hit its pods.
+    /// Whether the run is undecided only because a step has not hit its pods.
     pub(crate) fn lacks_only_hit(&self) -> bool {
         self.conclusion == Conclusion::Undecided
             && self.failure.is_none()

@@ -10,8 +10,8 @@ pub const APART_MS_MAX: u64 = 1_000;
 /// A node is recorded as restarted only when it is up again.
 const RESTART_MS_MAX: u64 = 5_000;
 
-/// The processes that have ended during the run without a fault, each with its end. Only a container that was started again counts:
-/// others have done their work, or have ended with their pods.
+/// The processes that exited without a fault, each with its exit time. Only a container that was restarted counts; others
+/// finished, or went with their pods.
 pub(crate) fn own_ends(facts: &Facts) -> impl Iterator<Item = (&Process, u64)> {
     facts.processes.iter().filter(|process| is_of_user(&process.container)).filter_map(|process| {
         let at_ms = process.until_ms.filter(|at_ms| *at_ms >= facts.began_ms)?;
@@ -34,7 +34,8 @@ pub(crate) fn own_exits(facts: &Facts) -> impl Iterator<Item = &CommandExit> {
     })
 }
 
-/// Whether a process of an operator may end by itself. A leader that has lost its lease should, and a paused one fails its probes.
+/// Whether an operator's process may exit by itself. A leader that has lost its lease should exit, and a paused one fails its
+/// probes.
 pub(crate) fn is_excused_for_operator(facts: &Facts, process: &Process, at_ms: u64) -> bool {
     let has_met =
         |fault: &&Fault| at_ms >= fault.since_ms && fault.until_ms.is_none_or(|until_ms| process.since_ms <= until_ms);
@@ -60,7 +61,7 @@ pub fn has_killed(fault: &Fault, process: &Process, at_ms: u64) -> bool {
         FaultKind::Crash { target, container, .. } => {
             is_its_pod(target)
                 && container.as_ref().is_none_or(|name| *name == process.container)
-                // No process survives it, however late a busy agent records its end.
+                // No process survives a crash, however late a busy agent records its exit.
                 && process.since_ms <= until_ms && fault.since_ms <= at_ms + APART_MS_MAX
         }
         FaultKind::Memory { target, .. } | FaultKind::Volume { target, .. } => {

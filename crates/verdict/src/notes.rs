@@ -1,6 +1,6 @@
 //! The notes that limit the conclusion of a run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ::faults::DiskEffect;
 use console::print::some_names;
@@ -47,7 +47,7 @@ pub fn probe_kills(timeline: &Timeline) -> Vec<String> {
     timeline.facts.recovery.iter().flat_map(|recovery| &recovery.absent).filter_map(sentence).collect()
 }
 
-/// A sentence about the first container that has ended without a fault, with the words of its agent, which name a failed probe.
+/// A sentence about the first container that exited without a fault. It quotes the agent, which names a failed probe.
 pub(crate) fn first_own_end(timeline: &Timeline) -> Option<String> {
     let (process, at_ms) = own_ends(&timeline.facts).min_by_key(|(_, at_ms)| *at_ms)?;
     let (namespace, name) = process.pod.split_once('/')?;
@@ -58,8 +58,8 @@ pub(crate) fn first_own_end(timeline: &Timeline) -> Option<String> {
     Some(format!("container {container} of {pod} ended at {time} without a fault{}", reason.unwrap_or_default()))
 }
 
-/// The faults that did not take effect, the containers that have ended without one, and the pods that were not ready at the first
-/// step, or when the run gave up.
+/// The notes of a run: faults without an effect, containers that exited by themselves, and pods that were not ready at the start
+/// or at the end.
 pub(crate) fn of_run(timeline: &Timeline, scenario: &Scenario) -> Vec<String> {
     let refused = faults::of(scenario, timeline)
         .into_iter()
@@ -98,7 +98,11 @@ pub fn unsynced_rename(timeline: &Timeline) -> Option<String> {
 /// A sentence about the first failed Job or pod that has no owner. Such a pod may have failed before the run, because an
 /// installation does not wait for it.
 pub fn failed_job(timeline: &Timeline) -> Option<String> {
-    let pod = timeline.pod_versions().find_map(|(at_ms, pod)| Some((at_ms, failure_of_bare_pod(&pod)?)));
+    // Only the first failed version of a pod counts, because the pod of a Job may become an orphan later.
+    let mut failed = BTreeSet::new();
+    let mut failures =
+        timeline.pod_versions().filter(|(_, pod)| pod.status.phase == "Failed" && failed.insert(pod.uid));
+    let pod = failures.find_map(|(at_ms, pod)| Some((at_ms, failure_of_bare_pod(&pod)?)));
     pod.into_iter().chain(timeline.log().failed_job()).min_by_key(|(at_ms, _)| *at_ms).map(|(_, sentence)| sentence)
 }
 
@@ -107,4 +111,36 @@ pub fn failure_of_bare_pod(pod: &Pod) -> Option<String> {
     let has_failed = pod.has_finished() && pod.status.phase == "Failed" && !pod.is_terminating();
     (has_failed && pod.metadata.owner_references.is_empty())
         .then(|| format!("pod {} has failed: {}", pod.key.name, pod.status.message))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use api::v1;
+    use timeline::log::MemoryLog;
+    use timeline::{ObjectList, Snapshot};
+
+    use super::*;
+
+    #[test]
+    fn a_pod_counts_only_if_it_had_no_owner_when_it_failed() {
+        let snapshot = |(phase, is_owned): (&str, bool)| {
+            let owner_references = Vec::from_iter(is_owned.then(v1::OwnerReference::default));
+            let pod = v1::Pod {
+                metadata: Some(v1::ObjectMeta { name: "hook".into(), owner_references, ..Default::default() }),
+                spec: Some(v1::PodSpec { restart_policy: "Never".into(), ..Default::default() }),
+                status: Some(v1::PodStatus { phase: phase.into(), ..Default::default() }),
+                ..Default::default()
+            };
+            Arc::new(ObjectList(vec![(1, pod.into())])) as Snapshot
+        };
+        for (versions, counts) in
+            [([("Running", true), ("Failed", false)], true), ([("Failed", true), ("Failed", false)], false)]
+        {
+            let log = MemoryLog { snapshots: (0..).zip(versions.map(snapshot)).collect(), ..MemoryLog::default() };
+            let timeline = Timeline { log: Some(Arc::new(log)), ..Timeline::default() };
+            assert_eq!(failed_job(&timeline).is_some(), counts, "{versions:?}");
+        }
+    }
 }

@@ -6,8 +6,8 @@ use timeline::facts::seconds;
 use timeline::recovery::{Absence, AbsentPod, Recovery};
 use timeline::spans::short;
 
-/// A container keeps ending after so many failed starts, if they have also taken half of the patience. Some programs end until a
-/// lease of their former process has expired.
+/// A container counts as crash-looping after this many failed starts, if they took half of the patience. Some programs exit until
+/// their old lease has expired.
 const FAILED_STARTS_MIN: usize = 3;
 /// How many pods get their exit code and their log into a verdict.
 const PODS_SHOWN: usize = 3;
@@ -31,7 +31,7 @@ pub fn judge(recovery: &Recovery, patience_ms: u64) -> Verdict {
     let wrong = |fact: String| Verdict::new(Conclusion::Wrong, format!("it does not recover: {fact}"));
     let stuck = |fact: String| wrong(format!("{fact}, and nothing has changed for {}", seconds(patience_ms)));
     let no_write = format!("no write of {} succeeds", some_names(stalled_loads));
-    // One pod that is on its way may be all that the others wait for.
+    // The other pods may only be waiting for one that is still starting.
     let mut verdict = match (pods.iter().find(may_return), pods.first()) {
         (Some(pod), _) if pod.absence == Absence::Waiting => {
             Verdict::undecided(&format!("{} waits for the cluster ({})", short(&pod.pod), pod.status))

@@ -179,7 +179,7 @@ impl Cluster for LocalCluster {
     }
 
     fn record(&self, timeline: &mut Timeline, course: &Course) -> Result<(), CliError> {
-        block_in_place(|| recording::complete(&self.dir, timeline, course)).map(drop)
+        block_in_place(|| recording::complete(&self.dir, timeline, course))?.network
     }
 
     fn note_first_step(&self, at_ms: u64) {

@@ -184,7 +184,7 @@ impl Experiment<'_> {
             {
                 course.abort = Some(error);
             }
-            Ok(())
+            whole.network.clone()
         });
         (timeline, logs)
     }

@@ -24,6 +24,8 @@ pub(super) struct WholeLogs {
     /// The revision after which the run began.
     pub(super) began: Revision,
     pub(super) timeline: Timeline,
+    /// An error here aborts the run, but the logs are still checked for violations.
+    pub(super) network: Result<(), CliError>,
 }
 
 pub(super) fn complete(dir: &Path, timeline: &mut Timeline, course: &Course) -> Result<WholeLogs, CliError> {
@@ -48,11 +50,12 @@ pub(super) fn complete(dir: &Path, timeline: &mut Timeline, course: &Course) -> 
     facts.log_excerpts = log_excerpts::collect(facts);
     timeline.log = Some(ServerLogs::new(logs_after(&logs.servers, log.start.revision), facts));
     let hits = Layout::open(dir).and_then(|layout| local_cluster::record::hits(&layout, &facts.faults));
-    facts.hits = hits.context("reading the network of the cluster")?;
+    let network = hits.map(|hits| facts.hits = hits).context("reading the network of the cluster");
     Ok(WholeLogs {
         servers: logs.servers,
         began: known.map_or(log.start.revision, |known| known.revision),
         timeline: whole,
+        network: network.map_err(CliError::from),
     })
 }
 

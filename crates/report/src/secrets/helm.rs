@@ -16,7 +16,7 @@ use super::values::{flags, value_of_step};
 const PASSWORDS_KEY: &str = "helm-values";
 /// A chart value that is part of a Secret has this key, followed by its path.
 pub const PART_PREFIX: &str = "helm-values.";
-/// Helm keeps the whole chart, compressed, in Secrets with this in their names.
+/// Secrets with this in their names hold a whole Helm release, compressed.
 const RELEASE: &str = "sh.helm.release.";
 /// A shorter value counts as a part of a Secret only if it is a whole word there.
 const DISTINCT_BYTES_MIN: usize = 8;
@@ -45,14 +45,14 @@ pub fn settings(step: &Step, timeline: &Timeline) -> Vec<(String, String)> {
     settings
 }
 
-/// The passwords among the settings. If the step has failed, no Secret has them.
+/// The passwords among the values of a Helm step. If the step has failed, no Secret has them.
 pub(super) fn passwords(step: &Step, timeline: &Timeline) -> Vec<SecretValue> {
     let found = settings(step, timeline).into_iter().flat_map(|(path, value)| passwords_in_setting(&path, &value));
     found.map(|password| value_of_step(step, PASSWORDS_KEY, &password)).collect()
 }
 
-/// The passwords in the values files of a local chart. No Secret has a default that is overridden, or the values for another site.
-/// A plain word that also stands elsewhere stays, because a new value for `postgres` would also rename an image.
+/// The passwords in the values files of a local chart, since overridden or unused values reach no Secret. A plain word that also
+/// occurs elsewhere is skipped: replacing `postgres` would rename an image.
 pub(super) fn passwords_in_chart(step: &Step, timeline: &Timeline) -> Vec<SecretValue> {
     if step.words[0] != "helm" {
         return Vec::new();
@@ -87,7 +87,7 @@ pub(super) fn is_plain_word(text: &str) -> bool {
     letters().all(char::is_lowercase) || letters().all(char::is_uppercase) || letters().all(char::is_numeric)
 }
 
-/// The settings that a template has put into a value of a Secret. Among the defaults of a chart, only credentials count.
+/// The chart values that a template has put into a Secret. Of the chart's defaults, only credentials count.
 pub(super) fn parts_of_secrets(step: &Step, timeline: &Timeline, secrets: &BTreeSet<SecretValue>) -> Vec<SecretValue> {
     if step.words[0] != "helm" {
         return Vec::new();
@@ -124,7 +124,7 @@ fn parse_file(text: &str) -> Vec<(String, String)> {
     documents.iter().flat_map(|document| leaves("", document)).chain(numbers).collect()
 }
 
-/// The passwords that are found without parsing a text, as settings.
+/// Finds passwords in a text that cannot be parsed, and returns them as settings.
 fn salvage(text: &str) -> Vec<(String, String)> {
     passwords_in(text).into_iter().map(|password| ("password".to_owned(), password)).collect()
 }
@@ -149,7 +149,7 @@ fn parse_set(text: &str) -> Vec<(String, String)> {
         }
     }
     settings.push((path, word));
-    // Helm rejects a word without a path. It is the rest of a value whose comma was not escaped.
+    // An item without `PATH=` continues the previous value, whose comma was not escaped. Helm rejects such input.
     let mut last = String::new();
     let with_path = |(path, value): (Option<String>, String)| {
         if let Some(path) = path {

@@ -10,7 +10,7 @@ use timeline::{ObjectKind, SecretValue, Timeline};
 use super::helm::{self, PART_PREFIX};
 use super::passwords::{is_password_name, leaves};
 
-/// The key of a name ends so, in any case. Any other key may have a password, which a client's command repeats.
+/// A key with one of these endings, in any case, holds a name. Any other key may hold a password.
 const NAME_ENDINGS: [&str; 10] =
     ["user", "name", "port", "database", "db", "schema", "host", "namespace", "type", "provider"];
 /// Users that everybody would guess.
@@ -20,7 +20,7 @@ const CREDENTIAL_WORDS: [&str; 9] = ["pass", "pwd", "token", "secret", "key", "c
 /// Whether a key, or the last name of a path, says that its value is a credential.
 pub(super) fn is_credential_key(key: &str) -> bool {
     let name = key.rsplit('.').next().unwrap_or(key).to_ascii_lowercase();
-    // These programs have such a word in their names.
+    // The names of these programs contain `key`, which means no credential there.
     let name = ["valkey", "keydb", "keycloak"].iter().fold(name, |name, program| name.replace(program, ""));
     is_password_name(&name) || CREDENTIAL_WORDS.iter().any(|word| name.contains(word))
 }
@@ -38,7 +38,7 @@ fn as_word(value: &SecretValue) -> Option<&str> {
     (is_word && !is_credential_key(&value.key)).then_some(text)
 }
 
-/// The texts of a run outside of its Secrets. They are gathered when they are first needed.
+/// The texts of a run outside of its Secrets. They are gathered on first use.
 pub(super) struct OpenTexts<'a> {
     timeline: &'a Timeline,
     scenario: &'a Scenario,
@@ -52,7 +52,7 @@ impl<'a> OpenTexts<'a> {
         Self { timeline, scenario, manifests: OnceCell::new(), commands: OnceCell::new(), names: OnceCell::new() }
     }
 
-    /// Whether a value is a name that stands openly.
+    /// Whether a value is a name that also appears outside of Secrets.
     pub(super) fn have_name(&self, value: &SecretValue) -> bool {
         let Some(text) = as_word(value) else { return false };
         let is_in_manifests = || self.manifests.get_or_init(|| self.gather_manifests()).contains(text);
@@ -64,7 +64,7 @@ impl<'a> OpenTexts<'a> {
         value.key.starts_with(PART_PREFIX) && is_in_manifests()
     }
 
-    /// Whether a word is in the name of an object, an image or a field. A new value for it would rename those, too.
+    /// Whether a word occurs in the name of an object, an image or a field. Replacing it would rename those, too.
     pub(super) fn have_in_names(&self, word: &str) -> bool {
         let names = || {
             let is_name = |path: &str| [".name", ".image", ".mountPath"].iter().any(|end| path.ends_with(end));
@@ -93,7 +93,7 @@ impl<'a> OpenTexts<'a> {
         let fields = ["/metadata/name", "/metadata/namespace", "/metadata/labels", "/spec", "/data"];
         let parts = objects.iter().flat_map(|object| fields.into_iter().filter_map(|field| object.pointer(field)));
         let texts = parts.flat_map(|part| leaves("", part)).map(|(_, text)| text);
-        // A manifest without a namespace means this one.
+        // A manifest without a namespace is in `default`.
         texts.chain(["default".to_owned()]).collect::<Vec<_>>().join("\n")
     }
 

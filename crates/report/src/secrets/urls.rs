@@ -6,10 +6,10 @@ const SCHEMES: [&str; 3] = ["http://", "https://", "oci://"];
 /// These parameters choose a file. Any other may be a token or a signature.
 const HARMLESS_PARAMETERS: [&str; 12] =
     ["ref", "at", "branch", "tag", "version", "api-version", "path", "raw", "inline", "download", "format", "timeout"];
-/// A user of this length is a token, even if there is also a password.
+/// A user name of this length is a token, even if the URL also has a password.
 const TOKEN_CHARS_MIN: usize = 16;
 
-/// The tokens in the user and in the query of each URL in a list with commas. Passwords are those of any URL.
+/// The tokens in the user part and the query of each URL in a comma-separated list.
 pub(super) fn tokens_in_urls(list: &str) -> Vec<&str> {
     let mut found = Vec::new();
     for url in list.split(',').filter_map(|url| SCHEMES.iter().find_map(|scheme| url.strip_prefix(scheme))) {

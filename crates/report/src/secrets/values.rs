@@ -23,7 +23,7 @@ use super::private_keys::{PRIVATE_KEY, private_keys_in};
 use super::urls::tokens_in_urls;
 
 const LITERAL: &str = "--from-literal";
-/// For `--public`, the passwords of configuration files have this key.
+/// The key under which `--public` names the passwords of configuration files.
 const CONFIG_KEY: &str = "config-files";
 
 /// The values of all Secrets that a run has seen or was to make, and the passwords in its steps.
@@ -36,7 +36,7 @@ pub struct RunSecrets {
 
 impl RunSecrets {
     pub fn gather(timeline: &Timeline, scenario: &Scenario, public_keys: &[String]) -> Self {
-        // A template is no YAML yet. The log has its values.
+        // A template cannot be parsed as YAML. Its rendered values are in the log.
         let texts = timeline.inputs.files.iter().flat_map(|file| file.texts.values());
         let in_files: Vec<Value> =
             texts.flat_map(|text| api::manifest::parse_values("", text).unwrap_or_default()).collect();
@@ -60,7 +60,7 @@ impl RunSecrets {
 
         let open = OpenTexts::new(timeline, scenario);
         let mut of_files = secrets_in_files(timeline, &manifests, &open);
-        // One public key keeps a file that is in a Secret.
+        // So that a single `--public` key is enough for a file that is in a Secret.
         of_files.retain(|found| {
             let line = String::from_utf8_lossy(&found.bytes);
             let has_it = |value: &SecretValue| {
@@ -74,7 +74,7 @@ impl RunSecrets {
         for list in [&mut further, &mut of_charts] {
             readable.extend(list.extract_if(.., |value| open.have_name(value)));
         }
-        // A value counts under the key that its Secret has for it, so that one public key keeps it.
+        // List a value only under its Secret's key, so that a single `--public` key is enough for it.
         let mut known: BTreeSet<Vec<u8>> = values.iter().map(|value| value.bytes.clone()).collect();
         let is_new = |value: &SecretValue| {
             known.insert(value.bytes.clone())
@@ -142,8 +142,8 @@ fn secrets_in_files(timeline: &Timeline, documents: &[&Value], open: &OpenTexts<
     values
 }
 
-/// The passwords of containers, and those in the commands of loads. A plain word that is also a name stays, because a new value for
-/// `postgres` would also rename an image.
+/// The passwords of containers, and those in the commands of loads. A plain word that is also a name is skipped: replacing
+/// `postgres` would rename an image.
 fn passwords_of_programs(
     timeline: &Timeline,
     scenario: &Scenario,
@@ -190,7 +190,7 @@ pub fn values_in_log(timeline: &Timeline) -> BTreeSet<SecretValue> {
     values
 }
 
-/// The values of the Secrets, and the passwords of containers. It includes plain words, which may later turn out to be names.
+/// The values of all Secrets, and those passwords of containers that are not plain words. A plain word may also be a name.
 pub fn values_in_objects(objects: &Snapshot) -> Vec<SecretValue> {
     let mut values = containers::passwords_in_objects(objects);
     values.retain(|value| !helm::is_plain_word(&String::from_utf8_lossy(&value.bytes)));
@@ -221,7 +221,7 @@ pub fn values_in_manifest(document: &Value) -> Vec<SecretValue> {
 fn values_in_data(secret: &str, object: &Value) -> Vec<SecretValue> {
     let mut values = Vec::new();
     for field in ["data", "stringData"] {
-        // It must be a map, and the error quotes it.
+        // The field should be a map. If it is a string, the error will quote it.
         if let Some(text) = object[field].as_str() {
             values.push(SecretValue { secret: secret.to_owned(), key: field.to_owned(), bytes: text.into() });
         }
@@ -319,7 +319,7 @@ fn values_of_generators(files: &NamedFiles) -> Vec<SecretValue> {
     values
 }
 
-/// If a word of a step has the value of a flag such as `--docker-password`: the name of the flag, and the value.
+/// The name of the flag and its value, if this word of a step is the value of a flag such as `--docker-password`.
 fn password_of_flag(step: &Step, index: usize) -> Option<(&str, &str)> {
     let (before, word) = (&step.words[..index], step.words[index].as_str());
     let is_login = step.words.iter().take(3).eq(["helm", "registry", "login"].iter());
@@ -353,8 +353,8 @@ fn passwords_in_flags(step: &Step) -> Vec<SecretValue> {
     values
 }
 
-/// The passwords in the command that a step runs in a container. A plain word of the manifests stays, because a new value for
-/// `postgres` would also rename an image.
+/// The passwords in the command that a step runs in a container. A plain word that the manifests also have is skipped: replacing
+/// `postgres` would rename an image.
 fn passwords_for_container(step: &Step, manifests: &[&Value]) -> Vec<SecretValue> {
     let Some(start) = step.words.iter().position(|word| word == "--") else { return Vec::new() };
     let is_open = |word: &str| {
@@ -364,7 +364,8 @@ fn passwords_for_container(step: &Step, manifests: &[&Value]) -> Vec<SecretValue
     found.iter().filter(|word| !is_open(word)).map(|password| value_of_step(step, COMMAND_KEY, password)).collect()
 }
 
-/// Only the passwords of Redis: the word after `password` in a script could be any word of the scenario.
+/// The Redis passwords in ConfigMaps. Others are not searched for, because the word after `password` in a script could be any
+/// word.
 fn passwords_in_config_maps(timeline: &Timeline, manifests: &[&Value]) -> Vec<SecretValue> {
     let mut values = Vec::new();
     let mut add = |map: &str, key: &str, text: &str| {
@@ -407,7 +408,7 @@ pub fn config_values(timeline: &Timeline, scenario: &Scenario) -> Vec<Vec<u8>> {
         .collect()
 }
 
-/// If a word of a step has a password, or the content of a Secret or a ConfigMap: the part before the content, and the content.
+/// Splits a word of a step into its prefix and its content, if it holds a password or the content of a Secret or a ConfigMap.
 pub(super) fn assigned(step: &Step, index: usize) -> Option<(&str, &str)> {
     let word = &step.words[index];
     let former = index.checked_sub(1).map_or("", |index| &step.words[index]);

@@ -19,17 +19,17 @@ use crate::containers::{Command, Container, EnvChanges, Output, read_errors, rea
 
 /// How long a ready-made client may take to start.
 const START_WITHIN: Duration = Duration::from_secs(30);
-/// How long a lasting program may take to end after its input.
+/// How long a long-running program may take to exit after its input is closed.
 const END_WITHIN: Duration = Duration::from_millis(200);
-/// A user's program that has only failed for so long is started again, because it may cling to a dead connection.
+/// A user's program that has only failed for this long is restarted, because it may be stuck on a dead connection.
 const FAILING_MAX: Duration = Duration::from_secs(10);
 /// How much of an answer that cannot be understood is quoted.
 const QUOTED_CHARS_MAX: usize = 200;
 
-/// What a value that is not understood should have been.
+/// A description of the value that was expected in place of an invalid one.
 type Expected = &'static str;
 
-/// The way of one client into its container.
+/// Executes the operations of one client in its container.
 #[derive(Debug)]
 pub(super) struct Adapter<'a> {
     load: &'a ModelLoad,
@@ -39,23 +39,23 @@ pub(super) struct Adapter<'a> {
     env: &'a EnvChanges,
     pub(super) container: &'a Container,
     timeout: Duration,
-    /// It is kept only while it answers: a late answer would be taken for that of the next operation.
+    /// The running program. It is dropped after a timeout, because a late response would be taken for that of the next operation.
     program: Option<Program>,
-    /// A count that rises when connections are to be closed, and its value at the last request.
+    /// A counter that is incremented to close the connections, and its value at the last request.
     closings: (Arc<AtomicU64>, u64),
 }
 
 #[derive(Debug)]
 struct Program {
     command: Command,
-    /// What it has printed after its last answer.
+    /// The program's output since its last response.
     printed: Vec<u8>,
     errors: Vec<u8>,
-    /// When it was started, or last had an answer of its server.
+    /// When the program was started, or last got a response from its server.
     worked_at: Instant,
 }
 
-/// A line of a lasting program.
+/// One line of output from a long-running program.
 #[derive(Debug, Deserialize)]
 struct Reply {
     #[serde(rename = "type")]
@@ -87,7 +87,7 @@ impl<'a> Adapter<'a> {
         Self { load, settings, env, container, timeout, program: None, closings: Default::default() }
     }
 
-    /// Ends the lasting program, and so its connection, whenever the count has risen.
+    /// Makes the adapter end its program, and so close its connection, whenever the counter is incremented.
     pub(super) fn closing_at(self, count: &Arc<AtomicU64>) -> Self {
         Self { closings: (Arc::clone(count), count.load(Ordering::Relaxed)), ..self }
     }
@@ -112,8 +112,8 @@ impl<'a> Adapter<'a> {
         response
     }
 
-    /// Starts a ready-made client unless it runs. If that took the time of an operation, then on a busy machine each time-out would
-    /// cause the next one. After a failure, the operation tries again and records the reason.
+    /// Starts a ready-made client ahead of an operation. Otherwise the start would count towards the operation's timeout, and on
+    /// a busy machine each timeout would cause the next.
     pub(super) async fn warm_up(&mut self) {
         let (count, known) = &mut self.closings;
         if std::mem::replace(known, count.load(Ordering::Relaxed)) != *known {
@@ -124,17 +124,17 @@ impl<'a> Adapter<'a> {
         }
     }
 
-    /// Lets the lasting program end by itself. One that is killed keeps its container from ending, until the init process of the
-    /// machine has reaped it.
+    /// Lets the program exit by itself. A killed one keeps its container from ending until the machine's init process has reaped
+    /// it.
     pub(super) async fn close(self) {
         if let Some(Program { command: Command { mut process, stdin, stdout, stderr }, .. }) = self.program {
             drop((stdin, stdout, stderr));
-            // Otherwise it is killed after all.
+            // After the timeout, dropping the process kills it.
             let _ = tokio::time::timeout(END_WITHIN, process.wait()).await;
         }
     }
 
-    /// Calls a function of a ready-made client that is no operation of the history.
+    /// Calls a function of a ready-made client, without recording it in the history.
     pub(super) async fn call(&mut self, function: &str) -> Response {
         self.warm_up().await;
         Self::within(self.timeout, self.ask(json!({"f": function}).to_string(), |value| Ok(value.clone()))).await
@@ -162,7 +162,7 @@ impl<'a> Adapter<'a> {
         })
     }
 
-    /// Starts the lasting program of the load.
+    /// Starts the long-running program of the load.
     async fn start(&self) -> anyhow::Result<Program> {
         let command = match (&self.load.way, self.settings) {
             (Way::Program(words), _) => self.container.start(words, &self.load.variables, self.env, true).await?,
@@ -174,7 +174,7 @@ impl<'a> Adapter<'a> {
         Ok(Program { command, printed: Vec::new(), errors: Vec::new(), worked_at: Instant::now() })
     }
 
-    /// Sends a line to the lasting program. `read` takes the value of an acknowledgement.
+    /// Sends a request to the long-running program. `read` converts the value of an acknowledgement.
     async fn ask(&mut self, request: String, read: impl Fn(&Value) -> Result<Value, Expected>) -> io::Result<Response> {
         // A ready-made client is no process of the container, so a pause does not stop it.
         self.container.wait_while_paused().await;
@@ -195,7 +195,7 @@ impl<'a> Adapter<'a> {
         if self.settings.is_some() || response.answer.reason().is_none() || response.role.is_some() {
             program.worked_at = Instant::now();
         }
-        // After an unknown outcome the true one may follow, and would be taken for that of the next operation.
+        // After an unknown outcome, a late response may follow. It would be taken for that of the next operation.
         self.program = Some(program).filter(|program| {
             !matches!(response.answer, Answer::Unknown(_)) && program.worked_at.elapsed() < FAILING_MAX
         });
@@ -313,7 +313,8 @@ fn of_list(value: &Value) -> Result<Value, Expected> {
     value.as_array().ok_or("a list as `value`")?.iter().map(of_scalar).collect()
 }
 
-/// A read that is still null was not filled in. Taken for an empty list, it would be a false alarm.
+/// Validates the steps of a transaction. A read that is still null was not filled in; taking it for an empty list would raise a
+/// false alarm.
 fn of_steps(asked: &Value, answered: &Value) -> Result<Value, Expected> {
     const EXPECTED: Expected = "the steps of the request as `value`, with a list in each read";
     let both = asked.as_array().zip(answered.as_array());

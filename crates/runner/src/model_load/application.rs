@@ -69,7 +69,7 @@ pub(crate) async fn start_pod(
 }
 
 impl Probe {
-    /// Writes each value to an address, with a connection of its own, and finds it in the server of `primary`.
+    /// Writes each value to an address over a new connection, and checks that it arrives in `primary`.
     pub(crate) async fn try_entrance(
         &self,
         (application, primary): (&Container, &Container),
@@ -107,13 +107,13 @@ impl Shared {
         Ok(self.cluster.containers()?.into_iter().rfind(is_own))
     }
 
-    /// The way through the present address. `None` while the load has no entrance.
+    /// A probe that connects through the current address of the entrance. `None` while the load has none.
     pub(super) fn application_probe(&self, probe: &Probe) -> Option<Probe> {
         let entrance = &probe.model.entrance;
         Some(probe.through(&entrance[self.address_changes.load(Ordering::Relaxed).checked_rem(entrance.len())?]))
     }
 
-    /// Like a driver, it stays with an address until a write fails.
+    /// Runs the application's client. Like a database driver, it keeps an address until a write fails.
     pub(super) async fn work_as_application(
         self: Arc<Self>,
         mut must_stop: watch::Receiver<bool>,
@@ -130,7 +130,7 @@ impl Shared {
             while self.is_present(&shared) && container.is_alive() {
                 self.check_limit()?;
                 let request = lock(&self.recorder).choose(&mut caller);
-                // The program of a recipe may cling to its connection, so it is started again.
+                // The program of a recipe may be stuck on its connection, so it is restarted.
                 if self.perform(&mut caller, &mut adapter, request).await.is_none()
                     && (probe.settings.is_none() || shared.model.entrance.len() > 1)
                 {

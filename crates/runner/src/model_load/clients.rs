@@ -45,7 +45,7 @@ const LAST_READS_PAUSE: Duration = Duration::from_secs(1);
 const QUICK_READS_PAUSE: Duration = Duration::from_millis(200);
 /// The least time from an operation that was not acknowledged to the next one. A server that is down refuses very quickly.
 const FAILURE_PAUSE: Duration = Duration::from_millis(10);
-/// A Service that also leads to a replica takes some writes, but not all for so long.
+/// How long an entrance must accept all writes. A Service that also leads to a replica fails some within this time.
 const ENTRANCE_STEADY_MS: u64 = 4_000;
 /// A load with more clients at a time is refused.
 const CLIENTS_MAX: usize = 256;
@@ -84,9 +84,9 @@ pub(super) struct Shared {
     pub(super) cluster: Arc<dyn Cluster>,
     pub(super) recorder: Mutex<Recorder>,
     members: Mutex<Members>,
-    /// Only for a ready-made client.
+    /// `None` unless the load has a ready-made client.
     target: Option<Target>,
-    /// It has the present pods and entrance, and the password that its Secret had at the last look.
+    /// The probe with the current pods and entrance, and with the password that was last read from the Secret.
     probe: Mutex<Arc<Probe>>,
     servers: Mutex<Servers>,
     ended_faults: AtomicUsize,
@@ -94,15 +94,15 @@ pub(super) struct Shared {
     unsupported: OnceLock<String>,
     observations: Arc<Observations>,
     writes: Mutex<Writes>,
-    /// The pods with a further reader in this episode, and whether that has had an answer.
+    /// The pods with an extra reader in this episode, and whether that reader has had a response.
     episode_readers: Mutex<BTreeMap<String, bool>>,
     /// `NAMESPACE/NAME` of the application's pod.
     pub(super) application_pod: Option<String>,
     /// How often the application has turned to the next address of its entrance.
     pub(super) address_changes: AtomicUsize,
-    /// Whether replicas must follow, and the clients must not hold up a stop.
+    /// Whether replicas must catch up, and the clients must not delay a pod's shutdown.
     must_settle: bool,
-    /// The pods whose clients have closed their connections for that.
+    /// The pods whose clients have disconnected so as not to delay a shutdown.
     closed_connections: Mutex<BTreeSet<String>>,
 }
 
@@ -116,9 +116,9 @@ struct Epoch {
 
 #[derive(Debug, Default)]
 struct Members {
-    /// The pods that have had the labels. They stay, because the servers may be away.
+    /// Each pod that has ever had the load's labels. None is removed, because the API server may be unreachable.
     pods: BTreeMap<String, Member>,
-    /// The first copy of each.
+    /// The uid of the first pod with each name.
     first_uids: BTreeMap<String, u64>,
     /// The running containers of the whole cluster. Any of them may be a server.
     everybody: Vec<Container>,
@@ -241,10 +241,11 @@ impl ModelClients {
         &self.shared.load.name
     }
 
-    /// Waits up to `ready` until a write is acknowledged, and the clients in each pod have had an answer. The verdict names the rest.
+    /// Waits up to `ready` until a write is acknowledged, and the clients in each pod have had a response. The verdict names
+    /// those without one.
     pub(crate) async fn wait_for_answers(&mut self) -> Result<(), CliError> {
         let load = &self.shared.load;
-        // Otherwise only the first operation comes in time.
+        // A slow load has only its first operation within `ready`, so wait no longer than for that.
         let within_ms = if load.every_ms < self.ready_ms { self.ready_ms } else { load.timeout_ms.min(self.ready_ms) };
         let began = Instant::now();
         let mut is_announced = false;
@@ -283,14 +284,14 @@ impl ModelClients {
             && lock(&self.shared.recorder).written_ms.is_some_and(|at_ms| at_ms < since_ms)
     }
 
-    /// The application in words, if no write of it that began at this time or later was acknowledged.
+    /// Describes the application's client, if none of its writes since this time was acknowledged.
     pub(crate) fn stalled_application(&self, since_ms: u64) -> Option<String> {
         let entrance = self.shared.probe().model.entrance.first()?.place();
         let is_stalled = self.is_frequent() && lock(&self.shared.recorder).entered_ms < Some(since_ms);
         is_stalled.then(|| format!("the {APPLICATION} through {entrance}"))
     }
 
-    /// The entrance in words, if it has taken a write since this time, but has failed others shortly before its last one.
+    /// Describes the entrance, if it has accepted a write since this time, but failed others shortly before its last one.
     pub(crate) fn failing_entrance(&self, since_ms: u64) -> Option<String> {
         let entrance = self.shared.probe().model.entrance.first()?.place();
         let recorder = lock(&self.shared.recorder);
@@ -299,7 +300,7 @@ impl ModelClients {
         (entered_ms < refused_ms + ENTRANCE_STEADY_MS).then(|| format!("the entrance {entrance} (some writes fail)"))
     }
 
-    /// When the data of a pod last changed, if writes succeed, and it has none from this time on.
+    /// If writes succeed, and a pod has none from this time on: when its data last changed.
     pub(crate) fn behind_since(&self, pod: &str, since_ms: u64) -> Option<u64> {
         let has_clients = lock(&self.shared.members).pods.contains_key(pod);
         let must_follow = self.shared.must_settle && has_clients && self.is_frequent();
@@ -326,8 +327,8 @@ impl ModelClients {
     pub(crate) fn is_silent(&self, pod: &str, since_ms: u64) -> bool {
         let has_clients = lock(&self.shared.members).pods.contains_key(pod);
         let recorder = lock(&self.shared.recorder);
-        // If a pod did not answer before the faults, that may be what replicas do, and this one may have become one. A replica may
-        // also answer only reads.
+        // If some pod gave no response before the faults, replicas may never respond, and this pod may have become one. A replica
+        // may also respond only to reads.
         let expects_answers = has_clients && self.have_all_answered && self.is_frequent() && recorder.may_read();
         expects_answers && recorder.answered_ms.get(pod).is_none_or(|at_ms| *at_ms < since_ms)
     }
@@ -344,7 +345,7 @@ impl ModelClients {
         finished.map_err(|error| self.shared.in_load(&error))
     }
 
-    /// Ends the clients without final reads. Returns the way to their data, and what they have added to a set.
+    /// Stops the clients without final reads. Returns a probe for their database, and the values that they have added to a set.
     pub(crate) async fn halt(&mut self) -> Result<(Probe, Additions), CliError> {
         self.stop();
         let stopped = std::mem::take(&mut self.supervisor).join_all().await.into_iter().collect::<Result<(), _>>();
@@ -401,7 +402,7 @@ impl Shared {
         self.unsupported.get().map_or(Ok(()), |reason| Err(CliError::refused(format!("client: {reason}"))))
     }
 
-    /// What the steps still wait for, in words.
+    /// Describes the responses for which the first step still waits.
     fn missing_answers(&self) -> Option<String> {
         let mut silent: Vec<String> = lock(&self.members).pods.keys().cloned().collect();
         let recorder = lock(&self.recorder);
@@ -453,7 +454,7 @@ impl Shared {
         let server = response.server.as_deref().and_then(|name| self.pod_named(name));
         if outcome == WriteOutcome::Acknowledged {
             self.observations.add_write();
-            // A ready-made client that talks to its own pod names it.
+            // A ready-made client names its server. Any other client is assumed to be served by its own pod.
             let may_serve = self.target.is_none() && self.model.image.is_none();
             self.observations.set_holder(&self.load.name, pod, server.as_deref().or(may_serve.then_some(pod)));
         } else if outcome == WriteOutcome::Troubled || response.role.is_some() {
@@ -578,7 +579,7 @@ impl Shared {
             let ended = faults.iter().filter(|fault| fault.until_ms.is_some_and(|until_ms| until_ms <= now_ms()));
             let ended = ended.count();
             self.ended_faults.store(ended, Ordering::Relaxed);
-            // In a network partition, an old connection shows a split brain.
+            // Keep connections open during a fault: in a partition, an old connection can show a split brain.
             let may_close = self.must_settle && self.keeps_connections() && ended == faults.len();
             for (name, container) in self.running()? {
                 let key = container.id.clone();
@@ -627,7 +628,7 @@ impl Shared {
             if tokio::time::timeout(LOOK_EVERY, must_stop.changed()).await.is_ok() {
                 break;
             }
-            // A fault may have taken the servers away. New pods get their clients when they are back.
+            // A fault may make the API server unreachable. New pods get their clients once it is back.
             let probe = self.probe();
             if let Ok(Ok(pods)) = tokio::time::timeout(LIST_WITHIN, self.cluster.members(&probe.model.pods)).await
                 && self.is_present(&probe)
@@ -642,7 +643,8 @@ impl Shared {
         matches!(self.probe().model.way, Way::Client(_) | Way::Program(_))
     }
 
-    /// A write would hide that a register was lost. So a client reads each key first in each epoch, and if its container `is_new`.
+    /// Runs one client. A write would hide the loss of a register, so the client first reads each key, in each epoch and in a new
+    /// container.
     async fn work(
         self: Arc<Self>,
         name: String,
@@ -699,7 +701,7 @@ impl Shared {
         })
     }
 
-    /// The turn of a client that only reads.
+    /// One turn of a client that only reads.
     async fn read_once(&self, caller: &mut Caller, adapter: &mut Adapter<'_>, duty: Duty) {
         let request = lock(&self.recorder).choose_read(caller);
         if let Some(request) = request {
@@ -710,7 +712,7 @@ impl Shared {
         }
     }
 
-    /// When the history takes no more reads of a set, others show whether the pod follows.
+    /// Once the history is full, unrecorded reads check that the replica keeps up.
     async fn read_unrecorded(&self, caller: &mut Caller, adapter: &mut Adapter<'_>) {
         if self.must_settle && caller.is_read_due() && !lock(&self.recorder).may_read() {
             let read = lock(&self.recorder).all_reads(false).remove(0);
@@ -739,13 +741,13 @@ impl Shared {
         }
     }
 
-    /// `None` if the password is the same, and while the servers are away or the Secret is missing.
+    /// A probe with the Secret's current password. `None` if that is unchanged, or cannot be read.
     async fn with_present_password(&self, probe: &Probe) -> Option<Probe> {
         let reading = self.cluster.secret_value(&probe.model.pods.namespace, probe.secret.as_ref()?);
         probe.with_password(&tokio::time::timeout(LIST_WITHIN, reading).await.ok()?.ok()?)
     }
 
-    /// Returns the answer if it was acknowledged.
+    /// Executes and records an operation. Returns its result if it was acknowledged.
     pub(super) async fn perform(
         &self,
         caller: &mut Caller,
@@ -824,7 +826,7 @@ impl Shared {
         Ok(())
     }
 
-    /// `None` unless all reads are answered. Otherwise the values of a set or of all lists; a register has none.
+    /// Reads all data in a container. Returns the values of a set or of all lists, or `None` if any read fails.
     async fn read_all(&self, name: String, container: &Container, reads: &[Request]) -> Option<BTreeSet<String>> {
         let is_application = self.is_application(container);
         let name = if self.load.clients == 1 || is_application { name } else { format!("{name} #1") };

@@ -11,7 +11,7 @@ use crate::containers::Container;
 
 const VALUE_CHARS_MAX: usize = 200;
 
-/// `containers` are those of the clients, with their names.
+/// Reads the durability settings. `containers` are those of the load's clients, each with the clients' name.
 pub(super) async fn ask(probe: &Probe, containers: Vec<(String, Container)>, timeout: Duration) -> Option<Server> {
     let place = |container: &Container| Some((container.pod.clone(), container.name.clone()));
     let Some(client) = &probe.settings else {

@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use scenario::model_load::SETTLE_MS_DEFAULT;
 
-/// While an acknowledged value is missing, the reads go on until nothing has changed for so long.
+/// While an acknowledged value is missing, the reads continue until nothing has changed for this long.
 const QUIET: Duration = Duration::from_secs(10);
-/// The quiet time while the store looks slow: no read succeeds, the replicas differ, or the newest write is missing.
+/// The same time if the store looks slow: no read succeeds, the replicas differ, or the newest write is missing.
 const QUIET_IF_SLOW: Duration = Duration::from_millis(SETTLE_MS_DEFAULT);
-/// The quiet time while the replicas differ, where one may still be connected to a primary that has lost power. Redis, PostgreSQL and
-/// MySQL give up such a connection after a minute.
+/// The same time if the replicas differ, and one may still be connected to a primary without power. Redis, PostgreSQL and MySQL
+/// drop such a connection after a minute.
 const QUIET_AFTER_SILENCE: Duration = Duration::from_secs(90);
-/// The reads end after so many of these long quiet times, even if they still change.
+/// The reads end after this many times the long quiet time, even if they still change.
 const QUIET_TIMES_MAX: u32 = 10;
-/// They also end when they have brought so many values.
+/// The reads also end when they have returned this many values.
 const VALUES_MAX: usize = 10_000_000;
 
 /// The values that each container has answered with in one round. Those of a register are empty.
@@ -25,12 +25,12 @@ pub(super) type Round = BTreeMap<String, BTreeSet<String>>;
 pub(super) struct FinalReads {
     /// The acknowledged values of a set or of all lists, the newest last.
     acknowledged: Vec<String>,
-    /// Takes the place of all quiet times.
+    /// Overrides how long the reads must stay unchanged.
     settle: Option<Duration>,
     /// Whether a node without power leaves its connections open.
     has_silence: bool,
-    /// The hashes of all answers with their containers. A Service may lead to one of several servers that differ, so an answer that
-    /// comes again is no change.
+    /// A hash of each response so far, with its container. A Service may alternate between servers that differ, so a repeated
+    /// response is no change.
     answers: BTreeSet<u64>,
     changed_at: Duration,
     values: usize,
@@ -41,7 +41,7 @@ impl FinalReads {
         Self { acknowledged, settle, has_silence, answers: BTreeSet::new(), changed_at: Duration::ZERO, values: 0 }
     }
 
-    /// Takes a round that has ended so long after the first began. Returns whether it was the last.
+    /// Adds a round that ended `elapsed` after the first one began. Returns whether the reads are over.
     pub(super) fn is_last(&mut self, round: Round, elapsed: Duration) -> bool {
         let holders = |value: &String| round.values().filter(|set| set.contains(value)).count();
         if !round.is_empty() && self.acknowledged.iter().all(|value| holders(value) == round.len()) {

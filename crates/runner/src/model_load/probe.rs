@@ -23,17 +23,17 @@ use crate::{Cluster, now_ms};
 
 /// How long a program may take to start and to ask its server.
 pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(30);
-/// So much of a load's name is in that of its table. PostgreSQL cuts names off at 63 bytes.
+/// How many characters of a load's name go into its table's name. PostgreSQL truncates names at 63 bytes.
 const NAME_CHARS_MAX: usize = 30;
 static NO_CHANGES: EnvChanges = EnvChanges::new();
 
 #[derive(Clone, Debug)]
 pub struct Probe {
-    /// It has the commands of its recipe, if it names one.
+    /// The load, with the commands of its recipe filled in.
     pub(super) model: ModelLoad,
-    /// Where its password is.
+    /// The Secret with the password.
     pub(super) secret: Option<SecretKey>,
-    /// Only for a ready-made client.
+    /// `None` unless the load has a ready-made client.
     pub(super) settings: Option<Settings>,
     pub(super) recipe: Option<Recipe>,
 }
@@ -58,7 +58,7 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// One that another attempt may not meet.
+    /// A refusal that a retry may overcome.
     pub(crate) fn passing(reason: impl Into<String>) -> Self {
         Self { reason: reason.into(), is_final: false, is_of_client: false, is_of_replica: false }
     }
@@ -125,7 +125,7 @@ impl Probe {
         })
     }
 
-    /// The same with another password. `None` if it has this one.
+    /// A copy with another password. `None` if the password is the same.
     pub(super) fn with_password(&self, password: &str) -> Option<Self> {
         let mut probe = self.clone();
         if let Some(settings) = &mut probe.settings {
@@ -173,7 +173,7 @@ impl Probe {
         Ok(values.as_array().into_iter().flatten().filter(is_of_load).cloned().collect())
     }
 
-    /// The way to the same data for the load that takes over. It has no password yet.
+    /// A probe for the same data, as the load in `then` reaches it. It has no password yet.
     pub(super) fn handed_to(&self, load: &Load, next: &ModelLoad) -> Result<Self, CliError> {
         let mut probe = Self::new(&Load { model: Some(next.clone()), ..load.clone() }, None)?;
         if let Some((new, old)) = probe.settings.as_mut().zip(self.settings.as_ref()) {
@@ -182,7 +182,7 @@ impl Probe {
         Ok(probe)
     }
 
-    /// The way of an application to the same data.
+    /// A probe for the same data, through an address of the entrance.
     pub(super) fn through(&self, address: &Address) -> Self {
         let mut probe = self.clone();
         match (address, &mut probe.settings) {
@@ -276,7 +276,7 @@ fn settings(database: &Database, load: &Load, password: Option<String>) -> Setti
         localhost: Vec::new(),
         hosts: "/etc/hosts".into(),
         resolv_conf: "/etc/resolv.conf".into(),
-        // An operation without a connection has certainly failed, if the client can say so in time.
+        // Half of the timeout, so that the client can report a failed connection as a definite failure.
         connect_timeout_ms: load.timeout_ms / 2,
         reconnects: false,
     }

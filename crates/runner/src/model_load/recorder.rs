@@ -15,17 +15,17 @@ use tokio::time::Instant;
 use super::transactions::{self, Transactions};
 use crate::now_ms;
 
-/// When a load has so many operations, its clients stop.
+/// The clients stop when a load has this many operations.
 const OPERATIONS_MAX: usize = 1_000_000;
 /// The limit for transactions, which take more memory.
 const TRANSACTIONS_MAX: usize = 250_000;
 /// How often each client reads the whole set.
 const SET_READ_EVERY: Duration = Duration::from_secs(1);
 const BLOCKED_MAX: Duration = Duration::from_secs(3);
-/// When the reads of a set have brought so many values, only the last reads follow.
+/// Once the reads of a set have returned this many values, only the final reads are recorded.
 const READ_VALUES_MAX: usize = 2_000_000;
 
-/// An operation as a lasting program gets it.
+/// An operation, in the form that is sent to a long-running program.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Request {
     #[serde(rename = "f")]
@@ -56,7 +56,7 @@ impl Request {
 /// The outcome of an operation.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Answer {
-    /// With the value of a read, or the steps of a transaction.
+    /// It succeeded, with the value of a read or the steps of a transaction.
     Done(Value),
     Failed(String),
     Unknown(String),
@@ -64,15 +64,15 @@ pub(super) enum Answer {
     Silent(String),
 }
 
-/// An outcome, with what the program has said beside it.
+/// The outcome of an operation, with further information from the program.
 #[derive(Debug)]
 pub(super) struct Response {
     pub(super) answer: Answer,
     /// The name or the address of the server that has answered.
     pub(super) server: Option<String>,
-    /// The role because of which that has refused.
+    /// The role because of which the server refused, such as `replica`.
     pub(super) role: Option<String>,
-    /// The error that an acknowledged read has taken for an empty result.
+    /// The error that the program took for an empty result, in an acknowledged read.
     pub(super) error: Option<String>,
     /// Whether the server is one that the client cannot judge.
     pub(super) is_unsupported: bool,
@@ -112,17 +112,17 @@ pub(super) struct Caller {
     /// `NAMESPACE/NAME` of the pod in which it runs.
     pod: String,
     number: u32,
-    /// It changes after an unknown outcome, because that operation may never end.
+    /// The client's process number in the history. It changes after an unknown outcome, because that operation may never end.
     process: u64,
     read_at: Instant,
-    /// A client that is slower than its reads are due still writes between them.
+    /// Whether the client has written since its last read. A slow client must still write between its reads.
     has_written: bool,
     pub(super) has_had_answer: bool,
     /// Whether its last operation has failed, and not because of a role.
     pub(super) has_failed: bool,
     /// The keys of a register that it must read before it writes them, because another server may have taken over.
     unread_keys: BTreeSet<u64>,
-    /// Since when it has done nothing but fail to read.
+    /// Since when the client has done nothing but fail to read.
     blocked_at: Option<Instant>,
 }
 
@@ -136,7 +136,7 @@ impl Caller {
         self.has_written && !self.is_application() && SET_READ_EVERY <= self.read_at.elapsed()
     }
 
-    /// Whether it may try one write without a read before it. A server may refuse all reads, and yet answer writes.
+    /// Whether the client may write without reading first. A server may refuse all reads, and yet accept writes.
     pub(super) fn is_write_overdue(&self) -> bool {
         self.blocked_at.is_some_and(|at| at.elapsed() >= BLOCKED_MAX)
     }
@@ -163,20 +163,20 @@ pub(super) struct Recorder {
     read_values: usize,
     /// The value that was last acknowledged for each key of a register.
     latest: BTreeMap<String, u64>,
-    /// When the latest operation began that got an answer, by the pod of its client.
+    /// For each pod with clients, the start of the latest operation that got a response.
     pub(super) answered_ms: BTreeMap<String, u64>,
     /// When the latest acknowledged write began.
     pub(super) written_ms: Option<u64>,
     pub(super) server: Option<timeline::server::Server>,
     /// The last reason for which an operation was not acknowledged, by the pod of its client.
     pub(super) last_errors: BTreeMap<String, String>,
-    /// When the latest acknowledged write of the application began. The fields above leave that client out.
+    /// When the application's latest acknowledged write began. The fields above do not include the application.
     pub(super) entered_ms: Option<u64>,
-    /// When its latest other write began.
+    /// When the application's latest unacknowledged write began.
     pub(super) refused_ms: Option<u64>,
     /// When each value of a set was chosen.
     chosen_ms: Vec<u64>,
-    /// The highest value of the last read of a set in each pod, and since when it has been that.
+    /// For each pod, the highest value in its last read of the set, and since when that has been the highest.
     highest: BTreeMap<String, (u64, u64)>,
 }
 
@@ -256,7 +256,7 @@ impl Recorder {
                 let function = *self.chance.pick(&self.functions).expect("invariant: a register has operations");
                 let key = self.chance.between(1..=self.keys.into());
                 let function = match caller.is_write_overdue() {
-                    // The server may come back at this very moment. A plain write would then hide that it has lost the key.
+                    // The server may come back at this very moment, and a plain write would hide that it has lost the key.
                     true if self.functions.contains(&Function::Cas) => Function::Cas,
                     false if caller.unread_keys.contains(&key) => Function::Read,
                     _ => function,
@@ -298,7 +298,7 @@ impl Recorder {
         Some(Request::new(function, key, value))
     }
 
-    /// Notes how far the set in the pod of a client has got. The read need not be in the history.
+    /// Notes the highest value that a client's pod has returned. The read need not be in the history.
     pub(super) fn note_read(&mut self, caller: &mut Caller, answer: &Answer) {
         caller.read_at = Instant::now();
         let Answer::Done(Value::Array(values)) = answer else { return };
@@ -308,7 +308,7 @@ impl Recorder {
         }
     }
 
-    /// When the set in a pod last changed, if it has no value that was chosen at this time or later.
+    /// If the set in a pod has no value from `since_ms` on: when it last changed.
     pub(super) fn behind_since(&self, pod: &str, since_ms: u64) -> Option<u64> {
         let (highest, changed_ms) = *self.highest.get(pod)?;
         let earlier = self.chosen_ms.partition_point(|at_ms| *at_ms < since_ms);
@@ -348,7 +348,7 @@ impl Recorder {
         Additions { acknowledged: acknowledged.filter_map(with_time).collect(), highest: self.values }
     }
 
-    /// Returns the time of the beginning, for [`Self::end`].
+    /// Records the start of an operation, and returns its time for [`Self::end`].
     pub(super) fn begin(&mut self, caller: &Caller, request: &Request) -> Duration {
         self.push(caller, Kind::Invoke, request.clone(), Value::Null)
     }
@@ -380,7 +380,7 @@ impl Recorder {
                 (Kind::Ok, read_error.filter(|_| is_read).into())
             }
             Answer::Unknown(reason) | Answer::Silent(reason) if !is_read => (Kind::Info, reason.into()),
-            // A replica that hangs in the end may have what the others lack.
+            // A replica that hangs in a final read may have the values that the others lack.
             Answer::Silent(reason) if request.is_final => (Kind::Info, reason.into()),
             Answer::Failed(reason) | Answer::Unknown(reason) | Answer::Silent(reason) => (Kind::Fail, reason.into()),
         };

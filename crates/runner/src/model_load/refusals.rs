@@ -1,6 +1,6 @@
 //! Finds a role in the error of a user's command. A server that refuses because of its role works, unlike one that is down.
 
-/// Whole words, so that the name of a host such as `db-replica-0` is none.
+/// Words that mark the refusal of a replica. Only whole words match, so a host name such as `db-replica-0` does not.
 const WORDS_OF_REPLICAS: [&str; 13] = [
     "replica",
     "standby",

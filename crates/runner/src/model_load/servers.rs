@@ -23,8 +23,8 @@ pub(super) struct Servers {
     pub(super) primaries: roles::Record,
 }
 
-/// Asks as long as `goes_on`. `name_of` gives the name of the server at an address. `note_primary` gets the
-/// address of the primary after each question.
+/// Polls a server while `goes_on` returns true. `name_of` maps an address to a server's name, and `note_primary` gets the
+/// primary's address after each poll.
 pub(super) async fn watch(
     servers: &Mutex<Servers>,
     load: &str,

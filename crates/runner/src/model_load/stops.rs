@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use crate::Member;
 use crate::containers::Container;
 
-/// The connections are closed each time that a stop has lasted so much longer.
+/// While a pod is stopping, its clients close their connections at this interval.
 const CLOSE_AFTER_MS: u64 = 30_000;
 
-/// By the ID of each container that has clients.
+/// The shutdown of each container that has clients, by its ID.
 #[derive(Debug, Default)]
 pub(super) struct Stops(BTreeMap<String, Stop>);
 

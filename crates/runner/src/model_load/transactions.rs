@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use sim::chance::Chance;
 
 const STEPS_MAX: u64 = 4;
-/// A key is retired when so many appends to it were drawn.
+/// A key is retired after this many appends.
 const APPENDS_MAX: u32 = 32;
 /// One final read has at most so many keys.
 const FINAL_KEYS_MAX: usize = 100;

@@ -35,7 +35,7 @@ impl WriteOutcome {
     }
 }
 
-/// In the order of their beginnings. The limit on the operations of a load bounds them.
+/// The writes in the order of their start times. The load's limit on operations bounds the list.
 #[derive(Debug, Default)]
 pub(super) struct Writes(Vec<Write>);
 

@@ -49,7 +49,7 @@ impl Index {
         Ok(Self { registries: result.images.iter().filter_map(|one| registry_of(&one.image)).collect(), ..index })
     }
 
-    /// The archives of earlier releases have only a command line.
+    /// Reads the index from the README, because archives of earlier releases have only a command line there.
     fn of_readme(text: &str) -> anyhow::Result<Self> {
         let words = text.lines().find_map(|line| shlex::split(line.strip_prefix("    ")?)).unwrap_or_default();
         let words: Vec<&str> = words.iter().map(String::as_str).collect();

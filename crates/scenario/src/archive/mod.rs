@@ -28,7 +28,7 @@ const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// An unpacked archive of a shared run. Its files are removed when it is dropped.
 #[derive(Debug)]
 pub struct Archive {
-    /// As the user has named it.
+    /// The path of the archive, as the user gave it.
     path: PathBuf,
     pub source: Source,
     pub seed: u64,
@@ -36,7 +36,7 @@ pub struct Archive {
     pub confinement: Option<Confinement>,
     bounds: Bounds,
     registries: BTreeSet<String>,
-    /// The flags of the user that a repetition needs.
+    /// The user's flags that are needed to repeat the run.
     flags: String,
     temporary: TempDir,
 }
@@ -90,7 +90,7 @@ impl Archive {
             unpacking::unpack(File::open(path)?, &root).context("unpacking it")?;
             let Index { scenario, mut with, seed, registries } =
                 Index::read(&root).context("expected an archive of `holdfast experiment share`")?;
-            // The paths of steps get its directory in front, and `KEY=PATH` must not be split within that.
+            // This directory is put before the paths in steps, and a `KEY=PATH` argument must not be split inside of it.
             anyhow::ensure!(
                 !root.join(&scenario).with_file_name("").to_string_lossy().contains('='),
                 "the directory of its scenario has a `=`"

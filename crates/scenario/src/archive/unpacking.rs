@@ -12,11 +12,11 @@ use flate2::read::GzDecoder;
 
 const BYTES_MAX: u64 = 256 << 20;
 const ENTRIES_MAX: usize = 10_000;
-/// Also those that only occur in the paths of files.
+/// The most directories in an archive, including those that occur only in the paths of files.
 const DIRECTORIES_MAX: usize = 1_000;
 const PATH_BYTES_MAX: usize = 1_024;
 const DEPTH_MAX: usize = 32;
-/// All headers of one entry, which the library reads into memory.
+/// The limit for all headers of one entry, which the tar library reads into memory.
 const HEADER_BYTES_MAX: u64 = 8 << 10;
 
 /// Fails when more than `left` bytes are read.

@@ -27,7 +27,7 @@ const REGISTRIES_MAX: usize = 32;
 #[derive(Clone, Debug)]
 pub struct Bounds {
     pub root: PathBuf,
-    /// The directory of the scenario, from `root`.
+    /// The directory of the scenario, relative to `root`.
     dir: PathBuf,
 }
 
@@ -36,7 +36,8 @@ impl Bounds {
         Self { root, dir: dir.to_owned() }
     }
 
-    /// The place of a file, unless its path leads out. An unpacked archive has no links, and no confined step changes it.
+    /// Resolves a path, or returns `None` if it leaves the archive. An unpacked archive has no links, and no confined step can
+    /// add one.
     pub(super) fn find(&self, named: &Path) -> Option<PathBuf> {
         let path = without_dots(&self.dir.join(named));
         (path.is_relative() && !path.starts_with("..")).then(|| self.root.join(path))
@@ -54,7 +55,7 @@ pub struct Confinement {
 }
 
 impl Confinement {
-    /// The error has a line for each part of the scenario that needs more.
+    /// Confines a scenario. The error has a line for each part that cannot run confined.
     pub(super) fn new(
         scenario: &Scenario,
         bounds: Bounds,
@@ -100,7 +101,7 @@ impl Confinement {
         }
     }
 
-    /// Checks a command line again. The name of a picked pod can be any of its words.
+    /// Checks a command line again after the picks are filled in, because a pod's name can become any of its words.
     pub(super) fn check_command(&self, words: &[String]) -> Result<(), CliError> {
         self.check(|review| review.command("do", words))
     }

@@ -24,7 +24,7 @@ pub(super) struct Review<'a> {
     pub(super) outside: Vec<String>,
     /// A line for each other part that cannot be confined.
     unconfined: Vec<String>,
-    /// Each with its place.
+    /// The kustomizations to review, each with the position of the field that names it.
     kustomizations: Vec<(String, PathBuf)>,
     pub(super) tools: BTreeSet<String>,
     pub(super) mirrors: Vec<String>,
@@ -64,10 +64,10 @@ impl<'a> Review<'a> {
             operator,
             steps,
             actions,
-            // Their commands run in pods, or wait for objects of the run's cluster.
+            // The commands of picks run in pods, or wait for objects of the run's cluster.
             picks: _,
             expectations: _,
-            // These programs are only looked for.
+            // `needs` only checks that programs are installed. It runs none.
             needs: _,
             about: _,
             seed: _,
@@ -150,7 +150,7 @@ impl<'a> Review<'a> {
             settle_ms: _,
             entrance: _,
             application: _,
-            // It has the same commands.
+            // The load in `then` has the same commands as this one.
             then: _,
         }) = model
         else {

@@ -3,7 +3,7 @@
 
 use super::verbs::has;
 
-/// The part of a command line that is not allowed. It has no value that could be a password.
+/// The part of a command line that is not allowed. It omits values, which could be passwords.
 #[derive(Debug)]
 pub(super) struct Unlisted(pub(super) String);
 
@@ -17,7 +17,7 @@ pub(super) struct Named<'a> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Flag {
-    /// It takes a value only after `=`.
+    /// A flag that takes a value only after `=`.
     Switch,
     Text,
     /// `PATH,…`
@@ -71,7 +71,7 @@ const FOR_OBJECTS: &str = "kubectl annotate, kubectl cordon, kubectl delete, kub
     kubectl exec, kubectl expose, kubectl get, kubectl label, kubectl logs, kubectl patch, kubectl rollout, kubectl run, \
     kubectl scale, kubectl set, kubectl taint, kubectl uncordon, kubectl version, kubectl wait, helm get, helm history, \
     helm list, helm rollback, helm status, helm test, helm uninstall, helm version";
-/// For another word, `kubectl create` looks for a plugin.
+/// The kinds that `kubectl create` may name. For any other word, it would look for a plugin.
 const CREATED: &str = "clusterrole, clusterrolebinding, cm, configmap, deployment, job, namespace, ns, role, rolebinding, sa, \
     secret, serviceaccount";
 const OUTPUTS: &str = "json, yaml, name, wide, table, jsonpath, custom-columns, go-template";
@@ -120,7 +120,7 @@ fn flag(tool: &str, verb: Option<&str>, name: &str) -> Result<Flag, Unlisted> {
     }
 }
 
-/// Each method gives `None` for words that are not allowed.
+/// Each method returns `None` if its words are not allowed.
 impl<'a> Named<'a> {
     fn value(&mut self, flag: Flag, value: &'a str) -> Option<()> {
         match flag {
@@ -151,13 +151,13 @@ impl<'a> Named<'a> {
         }
     }
 
-    /// Other characters could make it a URL, a pattern or a quoted list. Helm trims spaces.
+    /// Other characters could turn the path into a URL, a pattern or a quoted list, and Helm trims spaces.
     fn file(&mut self, path: &'a str) -> Option<()> {
         let is_plain = path.chars().all(|char| char.is_alphanumeric() || "/._-+@ ".contains(char));
         (is_plain && !path.is_empty() && path.trim() == path).then(|| self.files.push(path))
     }
 
-    /// Helm first tries a URL as a path, so it must not lead upwards.
+    /// Helm first tries a URL as a local path, so the URL must not contain `..`.
     fn url(&mut self, url: &'a str) -> Option<()> {
         let (scheme, rest) = url.split_once("://")?;
         let host = rest.split('/').next()?;

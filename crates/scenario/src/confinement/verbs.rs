@@ -5,11 +5,11 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rule {
     Allowed,
-    /// With words that follow its name.
+    /// The verb is refused. The text follows its name in the error.
     Refused(&'static str),
 }
 
-/// The review looks at the values of `pull`, `runtime` and `network`.
+/// The options of `up` that are allowed. The review also checks the values of `pull`, `runtime` and `network`.
 const ALLOWED_OF_UP: &str = "servers, nodes, pull, registry-mirror, insecure-registry, pod-addresses, zones, client-node, runtime, network, history, storage-class, profile, lost-and-found";
 const REFUSED_OF_UP: &[(&str, &str)] = &[
     ("images, stand-in, host-programs", "chooses programs of this machine in place of images"),
@@ -86,7 +86,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("fault heal, fault resume, fault clear, fault list", "all, output"),
     ("experiment changes, experiment requests", "output, changes"),
 ];
-/// Each entry also stands for the verbs below it.
+/// The refused verbs. An entry also covers its subcommands.
 const REFUSED: &[(&str, &str)] = &[
     ("backup, kubeconfig, man, experiment share", "can write files of this machine"),
     ("clusters, __complete, experiment judge, experiment compare, experiment list", "can read files of this machine"),

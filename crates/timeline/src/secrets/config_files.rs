@@ -5,7 +5,7 @@ use super::passwords::{
 };
 
 const ENDINGS: [&str; 7] = [".cnf", ".conf", ".cfg", ".ini", ".env", ".properties", ".toml"];
-/// Galera has `USER:PASSWORD` there.
+/// The Galera setting whose value is `USER:PASSWORD`.
 const LOGIN_SETTING: &str = "wsrep_sst_auth";
 
 /// Finds the passwords in a configuration file. If `name` is not that of one, only sections such as `[client]` are searched,
@@ -29,12 +29,12 @@ pub fn passwords_in_config(name: &str, text: &str) -> Vec<String> {
             _ if line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).is_some_and(is_name) => {
                 is_in_config = true;
             }
-            // The next field of the YAML around it.
+            // This line is the next field of the enclosing YAML, so the embedded file ends here.
             None if line.contains(": ") || line.ends_with(':') => is_in_config = is_config,
             Some(_) | None => {}
         }
     }
-    // A new value for `password = root` would also rename the user.
+    // Skip a password that is also another setting's value: replacing `root` would rename the user, too.
     found.retain(|word| is_literal_word(word) && !others.contains(&word.as_str()));
     found
 }

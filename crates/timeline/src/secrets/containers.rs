@@ -57,7 +57,7 @@ fn passwords_in_variable(name: &str, value: &str) -> Vec<String> {
     if serde_json::from_str::<Value>(value).is_ok_and(|json| json.is_object()) {
         return passwords_in(value);
     }
-    // It may be a URL, a connection string, or further arguments.
+    // The value may be a URL, a connection string, or a list of arguments.
     passwords_in_script(value)
 }
 

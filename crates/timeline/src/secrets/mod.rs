@@ -22,7 +22,7 @@ use self::spelling::Plain;
 pub const VALUE_BYTES_MIN: usize = 4;
 /// A value with more bytes is searched for line by line, and in base64.
 pub const VALUE_BYTES_MAX: usize = 4_096;
-/// A shorter piece of base64 could be that of another value.
+/// A shorter piece of base64 could belong to another value.
 const PIECE_CHARS_MIN: usize = 6;
 /// The lengths of the lines of `base64` and of `openssl base64`.
 const BASE64_WIDTHS: [usize; 2] = [76, 64];
@@ -36,7 +36,7 @@ pub enum Found {
     Text(String),
     /// A value in base64.
     Base64(Vec<u8>),
-    /// A value within the base64 of a longer text, a line of its own base64, or what a cut has left of it.
+    /// A part of a value: inside the base64 of a longer text, one line of its own base64, or what is left after truncation.
     Piece,
 }
 
@@ -44,7 +44,7 @@ pub enum Found {
 pub struct Secrets {
     /// The values as they are, and as messages and command lines quote them.
     exact: Patterns,
-    /// Their [`Plain`] forms, which are the same in every other spelling.
+    /// The [`Plain`] form of each value, which is the same however the value is quoted.
     plain: Patterns,
     /// The values that are shown even where a step assigns them.
     pub readable: BTreeSet<Vec<u8>>,
@@ -158,7 +158,8 @@ pub fn core(value: &[u8]) -> Range<usize> {
     }
 }
 
-/// The characters that a value alone decides in the base64 of a longer text, for each of its three positions in a group of bytes.
+/// The base64 characters that depend only on the value when it is part of a longer text, for each of its three possible
+/// alignments.
 fn pieces_of_base64(value: &[u8]) -> Vec<String> {
     let mut pieces = Vec::new();
     for offset in 0..3_usize {
@@ -171,7 +172,7 @@ fn pieces_of_base64(value: &[u8]) -> Vec<String> {
     pieces
 }
 
-/// The lines of a long value in base64, also after `echo` has added a newline. A log has a time before each.
+/// The lines of a long value's base64, with and without a trailing newline. In a log, a timestamp separates them.
 fn lines_of_base64(value: &[u8]) -> Vec<String> {
     let mut lines = Vec::new();
     for encoded in [STANDARD.encode(value), STANDARD.encode([value, b"\n"].concat())] {

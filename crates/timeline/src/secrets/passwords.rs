@@ -6,15 +6,16 @@ use serde_json::Value;
 
 use super::{HIDDEN, KEYWORDS, Secrets, VALUE_BYTES_MIN};
 
-/// The name of a setting with a password ends so, in any case.
+/// A setting holds a password if its name has one of these endings, in any case.
 const PASSWORD_ENDINGS: [&str; 9] =
     ["pass", "password", "passwd", "passphrase", "pwd", "pw", "token", "masterauth", "primaryauth"];
-/// So does one with another credential, without its `_` and `-`. `secretKey` is not among them: it often names a key of a Secret.
+/// The endings of the names of other credentials, without `_` and `-`. `secretKey` is left out, because it often names a key of a
+/// Secret.
 const CREDENTIAL_ENDINGS: [&str; 4] = ["apikey", "clientsecret", "secretaccesskey", "cliauth"];
 /// These names say that there is no password.
 const NEGATIONS: [&str; 2] = ["nopass", "no-password"];
 const REDIS_SETTINGS: [&str; 4] = ["requirepass", "masterauth", "primaryauth", "sentinel-pass"];
-/// The short flags of clients that have a password in the next word, each with the beginnings of the clients' names.
+/// The short flags that are followed by a password, each with the prefixes of the clients that have it.
 const SHORT_FLAGS: [(&str, &[&str]); 2] = [("-a", &["redis-", "valkey-", "keydb-"]), ("-p", &["mongo", "cqlsh"])];
 /// These clients take `-pPASSWORD`.
 const MYSQL_CLIENTS: [&str; 2] = ["mysql", "mariadb"];
@@ -43,12 +44,12 @@ pub fn is_placeholder(text: &str) -> bool {
 /// Each string and number of a document, with the names of the fields above it, joined by dots.
 pub fn leaves(path: &str, document: &Value) -> Vec<(String, String)> {
     let of_field = |(name, field): (&String, &Value)| {
-        // A list of variables has their names beside their values.
+        // In a list of variables, the name is a sibling of the value.
         let name = if name == "value" { document["name"].as_str().unwrap_or(name) } else { name };
         leaves(format!("{path}.{name}").trim_start_matches('.'), field)
     };
     let of_item = |(index, item): (usize, &Value)| {
-        // A list of arguments has a flag before its value.
+        // In a list of arguments, the flag is the previous item.
         let flag = index.checked_sub(1).and_then(|before| document[before].as_str()?.strip_prefix("--"));
         match flag.filter(|flag| !flag.contains(['=', ' '])) {
             Some(flag) => leaves(&format!("{path}.{flag}"), item),
@@ -75,7 +76,7 @@ pub fn passwords_in_setting(name: &str, value: &str) -> Vec<String> {
     if is_password && !is_path && is_literal {
         return Vec::from_iter(is_searchable(value).then(|| value.to_owned()));
     }
-    // Docker's JSON has USER:PASSWORD there.
+    // In Docker's configuration, the field `auth` holds USER:PASSWORD.
     if name.to_ascii_lowercase().ends_with(".auth")
         && let Ok(pair) = STANDARD_NO_PAD.decode(value.replace(['\r', '\n', '='], ""))
         && let Some((_, password)) = str::from_utf8(&pair).unwrap_or_default().split_once(':')
@@ -241,7 +242,8 @@ fn offset(text: &str, slice: &str) -> usize {
     slice.as_ptr().addr() - text.as_ptr().addr()
 }
 
-/// The values after names of passwords. The format is not known, so a value without quotes is returned for each of its possible ends.
+/// The values that follow names of passwords in a line. The format is unknown, so an unquoted value is returned once for each
+/// possible end.
 fn after_names(line: &str) -> Vec<&str> {
     let is_between = |one: char| one.is_whitespace() || matches!(one, '=' | ':' | ',' | ';' | '"' | '\'');
     let mut found = Vec::new();
@@ -310,7 +312,7 @@ pub fn redis_passwords(line: &str) -> Vec<&str> {
         _ => acl_passwords(&all),
     };
     if found.is_empty() {
-        // A script has the rule in quotes.
+        // In a script, the rule is in quotes.
         found = all.iter().flat_map(|quoted| acl_passwords(&words(quoted))).collect();
     }
     found.retain(|word| !word.is_empty() && !is_placeholder(word));
@@ -322,7 +324,7 @@ fn acl_passwords<'a>(words: &[&'a str]) -> Vec<&'a str> {
     let is_start = |word: &&str| ["user", "--user", "setuser"].iter().any(|start| word.eq_ignore_ascii_case(start));
     let Some(start) = words.iter().position(is_start) else { return Vec::new() };
     let rules = words.get(start + 2..).unwrap_or_default();
-    // Within a command, the same characters redirect its output.
+    // In a shell command, `>` and `<` are redirections, and mark no passwords.
     let is_command = start > 0;
     let is_rule = |word: &&str| ["on", "off"].contains(word) || word.starts_with(['~', '+']);
     if is_command && !words[start].eq_ignore_ascii_case("setuser") && !rules.iter().any(is_rule) {

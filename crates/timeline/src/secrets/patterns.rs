@@ -8,17 +8,17 @@ use aho_corasick::{AhoCorasick, AhoCorasickKind};
 
 use super::{CUT, Found, VALUE_BYTES_MIN};
 
-/// The automaton has only so much of each value. The rest is compared where that matches.
+/// The automaton searches for this many bytes of each value. The rest is compared at each match.
 const PREFIX_BYTES_MAX: usize = 32;
 
 #[derive(Debug, Default)]
 pub(super) struct Patterns {
-    /// Sorted.
+    /// The values to search for, sorted.
     values: Vec<String>,
-    /// The meaning of each value.
+    /// What each of `values` stands for.
     found: Vec<Found>,
     prefixes: OnceLock<AhoCorasick>,
-    /// The values backwards, sorted.
+    /// Each value with its bytes reversed, in sorted order.
     reversed: OnceLock<Vec<Vec<u8>>>,
 }
 
@@ -51,7 +51,7 @@ impl Patterns {
         places
     }
 
-    /// The places of values that were cut: a beginning before a mark, an end after one, or a middle between two.
+    /// Finds truncated values: a prefix before the truncation mark, a suffix after it, or a middle part between two marks.
     pub(super) fn find_cut(&self, text: &str) -> Vec<Range<usize>> {
         let reversed = self.reversed.get_or_init(|| {
             let mut reversed: Vec<Vec<u8>> = self.values.iter().map(|value| value.bytes().rev().collect()).collect();
@@ -80,7 +80,7 @@ impl Patterns {
     }
 }
 
-/// The length of the longest end of a text with which one of the values begins.
+/// The length of the longest suffix of `text` that is a prefix of one of the values.
 fn overlap(text: &[u8], sorted: &[impl AsRef<[u8]>]) -> Option<usize> {
     (VALUE_BYTES_MIN..=text.len()).rev().find(|length| {
         let end = &text[text.len() - length..];

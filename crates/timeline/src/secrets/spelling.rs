@@ -5,12 +5,12 @@ use std::ops::Range;
 /// The letters that stand for a control character after a backslash.
 const CONTROL_LETTERS: &str = "0abefnrtv";
 
-/// A text without quotes and backslashes, with its escapes decoded, and with one space for each run of spaces and control
-/// characters. A plus counts as a space, as in a URL.
+/// A normalized text: without quotes and backslashes, with escapes decoded, and with each run of spaces and control characters as
+/// one space. A plus counts as a space, as in a URL.
 #[derive(Debug, Default)]
 pub(super) struct Plain {
     pub(super) text: String,
-    /// The positions of characters in `text`, each with its bytes in the original. The letters and digits between them are copies.
+    /// Maps positions in `text` to byte ranges in the original. Letters and digits between these positions are copied unchanged.
     origins: Vec<(usize, Range<usize>)>,
 }
 
@@ -36,7 +36,7 @@ impl Plain {
         plain
     }
 
-    /// The place in the original that spells a part of the text, which is not empty.
+    /// Maps a non-empty range of the normalized text to its range in the original.
     pub(super) fn original(&self, part: Range<usize>) -> Range<usize> {
         self.origin_of(part.start).start..self.origin_of(part.end - 1).end
     }
@@ -48,7 +48,8 @@ impl Plain {
     }
 }
 
-/// The first character that a text spells, and the rest. Each quoting doubles the backslashes, so their number does not count.
+/// Decodes the first character, and returns it with the rest. Any number of backslashes counts as one, because each level of
+/// quoting doubles them.
 fn next_character(text: &str) -> Option<(char, &str)> {
     if let Some(decoded) = percent_encoded(text) {
         return Some(decoded);
@@ -77,7 +78,7 @@ fn percent_encoded(mut text: &str) -> Option<(char, &str)> {
     None
 }
 
-/// The byte after a percent sign. Each further encoding has put `25` before it.
+/// Decodes the byte after a percent sign. Each further level of encoding adds a `25` before it.
 fn percent_byte(mut text: &str) -> Option<(u8, &str)> {
     let has_byte =
         |text: &&str| text.as_bytes().get(..2).is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit));

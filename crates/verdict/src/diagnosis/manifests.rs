@@ -11,7 +11,7 @@ const DIRECTORIES: [&str; 3] = ["dir", "data_directory", "datadir"];
 /// The kinds of volumes that outlast their pod.
 const LASTING: [&str; 4] = ["persistentVolumeClaim", "hostPath", "nfs", "csi"];
 
-/// A place of data that does not outlast its pod. Each has its subject in words.
+/// A location of data that does not outlive its pod. Each variant has a description of the location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Storage {
     NoVolume(String),
@@ -24,7 +24,7 @@ pub(super) struct Manifests {
     container: String,
     /// The directories in which the container's image covers a volume.
     covered: Vec<PathBuf>,
-    /// Those of its namespace.
+    /// The ConfigMaps in the pod's namespace.
     config_maps: Vec<Value>,
     custom: Vec<Value>,
 }
@@ -37,7 +37,7 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-/// Whether a line that is no comment has the name as a word. Options, files and variables spell it differently.
+/// Whether a line, other than a comment, names a setting. Flags, files and variables spell the name differently.
 fn mentions(text: &str, name: &str) -> bool {
     let plain = |text: &str| text.to_lowercase().replace('-', "_");
     let name = plain(name);
@@ -73,8 +73,8 @@ impl Manifests {
         all.find(|container| container["name"] == self.container).unwrap_or(&Value::Null)
     }
 
-    /// The place that names a setting, in words. An operator writes all other places, an argument may only pass on a variable, and
-    /// both win over a file.
+    /// Describes where a setting is made. A custom object comes first, since its operator writes all other places; then
+    /// variables, arguments and files.
     pub(super) fn place_of(&self, setting: &str) -> Option<String> {
         let name = |object: &Value| text(&object["metadata"]["name"]).to_owned();
         if let Some(object) =
@@ -104,8 +104,8 @@ impl Manifests {
         Some(format!("the key {key} of the ConfigMap {}", name(map)))
     }
 
-    /// `None` if the data is in a volume that lasts, or may be. `own_directories` are those of the cluster on this machine, which a
-    /// server without a sandbox sees in place of its mounts.
+    /// Where the server keeps its data, or `None` if that may be a persistent volume. A server without a sandbox sees
+    /// `own_directories` in place of its mounts.
     pub(super) fn storage(&self, server: &Server, own_directories: &[PathBuf]) -> Option<Storage> {
         let volume =
             |mount: &Value| items(&self.pod["spec"]["volumes"]).iter().find(|volume| volume["name"] == mount["name"]);

@@ -14,7 +14,7 @@ enum Rule {
     /// A setting of a server that has a ready-made client.
     Setting {
         name: &'static str,
-        /// Gets the value of the setting.
+        /// Whether the setting, with this value, explains the symptoms.
         explains: fn(&Symptoms, &str) -> bool,
         effect: &'static str,
         remedy: &'static str,
@@ -127,8 +127,8 @@ impl Symptoms {
         self.server.settings.get(setting).is_some_and(|given| given == value)
     }
 
-    /// Whether the lost writes were missing on the disk of their own server. After a failover, that disk is not read, unless all
-    /// servers have ended or the replicas have copied it.
+    /// Whether the lost writes were missing on the disk of the server that acknowledged them. After a failover, that disk is read
+    /// only if all servers have ended, or the replicas have copied it.
     const fn has_lost_own_data(&self) -> bool {
         self.has_lost_writes
             && !self.has_lost_claim
@@ -206,7 +206,7 @@ mod tests {
 
     use super::*;
 
-    /// `settings` has `NAME=VALUE` between spaces. Writes are lost unless `facts` has `kept`.
+    /// Builds symptoms from `NAME=VALUE` words in `settings`. Writes are lost unless `facts` contains `kept`.
     fn symptoms(settings: &str, facts: &str) -> Symptoms {
         let has = |word: &str| facts.split(' ').any(|fact| fact == word);
         let ends = [("stop", End::Stopped), ("kill", End::Killed), ("power", End::PowerLoss)];

@@ -16,20 +16,20 @@ use crate::FailureKind;
 use crate::evidence::faults::touched_pods;
 use crate::kills::{has_killed, own_ends};
 
-/// The servers that have acknowledged a write so shortly before the steps are the first primaries.
+/// A server that acknowledged a write within this time before the steps counts as an initial primary.
 const BEFORE_MS: u64 = 3_000;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Symptoms {
     pub(super) server: Server,
-    /// For each setting that the manifests have, where they have it.
+    /// For each setting that the manifests make, where they make it.
     pub(super) places: BTreeMap<String, String>,
     pub(super) has_lost_writes: bool,
-    /// Whether the oldest write is among them, so that a server has come back empty.
+    /// Whether even the oldest write is lost, which means that a server came back empty.
     pub(super) is_total_loss: bool,
     /// Whether a replica differs for good, or no longer follows.
     pub(super) has_broken_replica: bool,
-    /// The hardest end of a server whose writes are lost, or else of a first primary.
+    /// The most abrupt end of a server whose writes are lost, or else of an initial primary.
     pub(super) end: Option<End>,
     /// Whether the pod of such a server was deleted, and its emptyDir volumes with it.
     pub(super) is_replaced: bool,
@@ -41,7 +41,7 @@ pub(super) struct Symptoms {
     /// Whether no server has kept running.
     pub(super) have_all_ended: bool,
     pub(super) storage: Option<Storage>,
-    /// These three are in words.
+    /// This field and the next two are descriptions of what was seen.
     pub(super) two_primaries: Option<String>,
     pub(super) shared_volume: Option<String>,
     pub(super) kill: Option<(Killer, String)>,
@@ -149,7 +149,7 @@ impl Symptoms {
     }
 }
 
-/// In the order of their acknowledgements.
+/// The acknowledged writes, in the order of their acknowledgements.
 fn acknowledged<'a>(history: &'a LoadHistory, verdict: &Verdict) -> Vec<Write<'a>> {
     let mut open = BTreeMap::<String, (usize, &Entry)>::new();
     let mut writes = Vec::new();
@@ -190,7 +190,7 @@ fn end_of(timeline: &Timeline, process: &Process) -> Option<End> {
     Some(if was_stopped && !has_fault && !end.was_killed_in_stop { End::Stopped } else { End::Killed })
 }
 
-/// The only primary has taken a write that began after the `first` of its successor, and that went on afterwards.
+/// Describes a time with two primaries: the old one acknowledged a write that began after the `first` write of its successor.
 fn two_primaries(
     timeline: &Timeline,
     writes: &[Write<'_>],

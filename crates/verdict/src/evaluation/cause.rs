@@ -16,7 +16,7 @@ pub enum Cause {
     NoObject,
     /// A condition was false, for the reason that `why` gives.
     State(Option<&'static str>),
-    /// Objects are too few or too many, were created too often or too rarely, or differ in the fields with these paths.
+    /// The count of the objects or of their creations is wrong, or the fields with these paths differ.
     Object {
         count: Ordering,
         has_other_creations: bool,
@@ -31,14 +31,15 @@ pub enum Cause {
 }
 
 impl Cause {
-    /// A kept run stores only the sentence of an error. Its words with digits differ from run to run.
+    /// The cause for an error that a kept run stores only as a sentence. Words with digits are dropped, because they vary between
+    /// runs.
     fn of_stored_sentence(sentence: &str) -> Self {
         Self::Message(sentence.split(' ').filter(|word| !word.contains(char::is_numeric)).collect())
     }
 }
 
 impl Evaluator<'_> {
-    /// The cause of an expectation that was missed. `history` is its verdict, if it is about one.
+    /// Why an expectation is not met. `history` is the verdict on its load, if it has one.
     pub(super) fn cause(&self, expectation: &Expectation, history: Option<&Judged>) -> Cause {
         if let Some(judged) = history {
             return judged.verdict.anomalies.first().cloned().map_or(Cause::Claim, Cause::Anomaly);

@@ -73,7 +73,7 @@ impl Evaluator<'_> {
                 }
             }
             Claim::Measure { measure: Measure::Count { load, is_done }, .. } if is_met => {
-                // A client that waits all the time shows that nothing is done, but not that nothing fails.
+                // A client that waits all the time shows that no change succeeds, but not that none fails.
                 let is_waiting = |change: &Change| {
                     let lasts = |window: &Span| (change.at_ms..=change.at_ms + change.took_ms).contains(&window.start);
                     *is_done && change.load == *load && windows.iter().any(lasts)
@@ -119,7 +119,7 @@ impl Evaluator<'_> {
         Some(format!("{kind}/{} did not exist during the run", key.name))
     }
 
-    /// Each snapshot that has lasted into these periods, with the time that it has spent in them.
+    /// Each snapshot that overlaps these windows, with the length of the overlap.
     fn snapshots_within(&self, windows: &[Span]) -> impl Iterator<Item = (&Snapshot, u64)> {
         let ends = self.snapshots.iter().skip(1).map(|(at_ms, _)| *at_ms).chain([u64::MAX]);
         self.snapshots.iter().zip(ends).filter_map(move |((since_ms, snapshot), until_ms)| {
@@ -129,7 +129,7 @@ impl Evaluator<'_> {
         })
     }
 
-    /// A sentence about the time for which a condition was set for an earlier spec than its object had.
+    /// A sentence about how long a status condition was stale, that is, set for an earlier generation.
     fn stale_time(&self, condition: &Condition, windows: &[Span]) -> Option<String> {
         let Condition::Met { objects, wanted, .. } = condition else { return None };
         let is_stale = |(snapshot, _): &(&Snapshot, u64)| {
@@ -139,14 +139,14 @@ impl Evaluator<'_> {
         (total_ms > 0).then(|| format!("{}, in which the condition was of an earlier generation", seconds(total_ms)))
     }
 
-    /// A sentence about a condition that was awaited after a step, and was true before that could have an effect.
+    /// A sentence about a condition that was already true before its step could have an effect.
     fn early_truth(&self, condition: &Condition, mode: Mode, origin_ms: u64) -> Option<String> {
         let phases = self.phases_of(condition, mode, origin_ms);
         let before = phases.iter().rev().find(|phase| phase.since_ms < origin_ms)?;
         before.is_true.then(|| "the effect of its step, because the condition was true before it".to_owned())
     }
 
-    /// A sentence about an object that has met a condition alone, when it was expected that all of them never would.
+    /// A sentence about one object that met a condition, when the expectation only says that never all of them do.
     fn lone_object(&self, condition: &Condition, windows: &[Span]) -> Option<String> {
         let Condition::Met { objects, wanted, .. } = condition else { return None };
         let Target { kind, key, .. } = self.snapshots_within(windows).find_map(|(snapshot, _)| {
@@ -224,7 +224,7 @@ impl Evaluator<'_> {
         parts
     }
 
-    /// A sentence about a condition or a field that no object has ever had. Its name may have a mistake.
+    /// A sentence about a condition or a field that no object ever had. Its name may have a typo.
     fn absent_field(&self, condition: &Condition) -> Option<String> {
         let Condition::Met { objects, wanted, .. } = condition else { return None };
         let what = condition.awaited_field()?;

@@ -96,7 +96,7 @@ impl Evaluator<'_> {
     }
 }
 
-/// The way in which its objects are otherwise, if they are.
+/// How the objects differ from the claim, if they do.
 fn refutation(claim: &ObjectClaim, objects: &[&Object]) -> Option<(String, Cause)> {
     let present: Vec<_> = objects.iter().filter(|object| object.exists).collect();
     let creations: usize = objects.iter().map(|object| object.creations).sum();

@@ -35,7 +35,7 @@ impl Hits {
 }
 
 impl Evaluator<'_> {
-    /// What the run has observed, or the reason why that is too little.
+    /// What the run has observed for a requirement, or why that is too little.
     pub(super) fn observe(&self, requirement: &Requirement) -> Result<String, String> {
         match requirement {
             Requirement::RequestHit(line) => self.hit_of(*line),

@@ -17,7 +17,7 @@ const OPERATIONS_MIN: usize = 20;
 /// A piece of evidence that is missing.
 struct Gap {
     sentence: String,
-    /// Whether the rest proves nothing.
+    /// Whether the run is undecided without this evidence.
     is_decisive: bool,
 }
 

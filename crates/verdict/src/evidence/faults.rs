@@ -15,7 +15,7 @@ use timeline::spans::{Span, is_of_user, short};
 
 use crate::kills::{APART_MS_MAX, has_killed};
 
-/// A fault that takes no time is recorded when its processes have ended, which may be so much later.
+/// An instantaneous fault is recorded when its processes have exited, which may be up to this much later.
 const RECORDED_WITHIN_MS: u64 = 5_000;
 const ROLLOUT: &str = "rollout";
 
@@ -45,7 +45,7 @@ pub enum Effect {
     #[default]
     Refused,
     NoPod,
-    /// Its amount changes nothing, such as a delay of 0 ms.
+    /// The fault's amount changes nothing, such as a delay of 0 ms.
     NoAmount,
     /// Pods share a network, so a fault of links cannot reach them.
     NoNetwork,
@@ -56,7 +56,7 @@ pub enum Effect {
     NoWrite,
     NoRejection,
     NoSync,
-    /// The file operation for which it waited has not come.
+    /// The file operation for which the fault waited never came.
     NoOperation,
     /// A power loss with `--torn` has ended processes, and dropped no unsynced data.
     NothingTorn,
@@ -175,7 +175,7 @@ pub fn of(scenario: &Scenario, timeline: &Timeline) -> Vec<FaultEvidence> {
         let effect = effect_of(fault, facts);
         let evidence = match author.and_then(|(_, done)| of_steps.get_mut(&done.index)) {
             Some(evidence) => evidence,
-            // The end of a fault may be a restart.
+            // A restart may merely be the end of another fault.
             None if matches!(fault.kind, FaultKind::Restart { .. }) && !effect.is_possible() => continue,
             None => &mut other_faults,
         };
@@ -298,7 +298,7 @@ fn effect_of(fault: &Fault, facts: &Facts) -> Effect {
         | FaultKind::Ring { .. }
         | FaultKind::OfPort { .. } => counted(Effect::HitPacket, Effect::NoPacket),
         FaultKind::PodReset { .. } => counted(Effect::BrokeConnection, Effect::NoConnection),
-        // An agent that is away records the end only later.
+        // An agent that is down records the exit only later.
         FaultKind::Crash { .. }
         | FaultKind::Restart { .. }
         | FaultKind::Shutdown { .. }

@@ -42,7 +42,7 @@ pub struct Writes {
     pub during: usize,
     /// The writes that began after the end of the last fault.
     pub after: usize,
-    /// Those that got no answer in time, and so are in no other count.
+    /// The writes that timed out. They are in no other count.
     timed_out: usize,
 }
 

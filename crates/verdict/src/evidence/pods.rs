@@ -21,7 +21,8 @@ pub struct PodEvidence {
     pub is_back: Option<bool>,
     /// Whether the final reads got all data from the pod. It applies to the pods that should run, and may have data.
     pub is_read: Option<bool>,
-    /// Whether it ran at the last acknowledged write, and went down afterwards. It may then have values that no other pod has.
+    /// Whether the pod ran at the last acknowledged write, and went down afterwards. It may then have values that no other pod
+    /// has.
     pub(super) is_last_witness: bool,
 }
 
@@ -32,7 +33,7 @@ struct Answers<'a> {
     servers: BTreeSet<&'a str>,
     /// The pods whose clients were served by another pod.
     mere_clients: BTreeSet<&'a str>,
-    /// The first key of each final read, and of those that each pod has answered.
+    /// The first key of each final read. `answered_reads` has the same for the reads that each pod answered.
     final_reads: BTreeSet<Option<u64>>,
     answered_reads: BTreeMap<&'a str, BTreeSet<Option<u64>>>,
 }
@@ -82,10 +83,10 @@ fn remaining_pods(objects: &Snapshot) -> BTreeMap<String, Pod> {
     objects.pods().into_iter().filter(|pod| !pod.has_finished()).map(|pod| (pod.short_name(), pod)).collect()
 }
 
-/// The pods that no longer exist, so that nobody can hope for their data.
+/// The pods that no longer exist, and whose data is therefore gone for good.
 pub(crate) fn removed_servers(timeline: &Timeline) -> Vec<&str> {
     let remaining = remaining_pods(&timeline.last_objects());
-    // The pods of a set wait for their predecessors, and their claims wait for them.
+    // A pod of a StatefulSet may only be waiting for its predecessor. Its claim still has the data.
     let start = remaining_pods(&timeline.first_objects());
     let is_awaited = |name: &str| {
         let is_waiting = timeline
@@ -98,7 +99,8 @@ pub(crate) fn removed_servers(timeline: &Timeline) -> Vec<&str> {
     known_pods(timeline).into_iter().filter(|name| !remaining.contains_key(*name) && !is_awaited(name)).collect()
 }
 
-/// `first_ms` is the beginning of the first fault. A load `is_remote` if its clients are known to leave their pods.
+/// The evidence about each pod of a load. `first_ms` is the start of the first fault. `is_remote` says that the clients connect
+/// to other pods.
 pub(super) fn of(
     history: &LoadHistory,
     timeline: &Timeline,
@@ -111,7 +113,7 @@ pub(super) fn of(
     let clients: BTreeSet<&str> = history.pods.iter().map(|pod| short(pod)).collect();
 
     let has_state = |name: &str| remaining.get(name).is_some_and(Pod::is_stateful);
-    // Commands in pods without state are taken to call the pods that have some.
+    // Assume that commands in stateless pods are clients of the stateful ones.
     let is_of_tools = !clients.is_empty()
         && !clients.iter().any(|name| has_state(name))
         && remaining.values().any(Pod::is_stateful)

@@ -20,7 +20,7 @@ pub(crate) fn is_total_loss(recorded: &LoadHistory, history: &History, verdict: 
     is_prefix_lost(&writes.collect::<Vec<_>>(), period.start)
 }
 
-/// Each write is its time, and whether it is lost.
+/// Whether exactly the writes before the fault are lost. Each write is given as its time, and whether it is lost.
 fn is_prefix_lost(writes: &[(u64, bool)], fault_ms: u64) -> bool {
     let times = |is_lost: bool| writes.iter().filter(move |write| write.1 == is_lost).map(|write| write.0);
     let first_kept_ms = times(false).min().unwrap_or(u64::MAX);

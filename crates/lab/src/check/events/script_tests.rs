@@ -81,8 +81,8 @@ fn hit_pods(row: &Row) -> String {
 #[tokio::test(start_paused = true)]
 async fn a_sound_database_passes_each_event() {
     for event in scripted() {
-        let row =
-            try_event(Release { has_operator: event.hits_operator(), ..Release::default() }, event).await.unwrap();
+        let release = Release { has_operator: event.hits_operator(), ..Release::default() };
+        let row = try_event(release, event).await.unwrap_or_else(|| panic!("{event} needs another release"));
         assert_eq!(row.status(), Status::PASSED, "{event}: {:?}", row.case);
         assert!(!row.hit_pods.is_empty(), "{event}");
     }

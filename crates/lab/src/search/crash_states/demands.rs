@@ -66,7 +66,9 @@ impl Demand {
         let added = Vec::from_iter(&self.acknowledged | &read.collect());
         let outcome = |value| if self.acknowledged.contains(&value) { Kind::Ok } else { Kind::Info };
         let adds = added.iter().map(|&value| (value, Function::Add, outcome(value), Value::from(value)));
-        let operations = adds.chain([(0, Function::Read, Kind::Ok, values.into())]);
+        // A history takes no large fraction, and no fraction was written.
+        let returned = values.iter().map(|value| if value.is_f64() { value.to_string().into() } else { value.clone() });
+        let operations = adds.chain([(0, Function::Read, Kind::Ok, returned.collect())]);
         let entries = operations.flat_map(|(process, function, outcome, value)| {
             [Kind::Invoke, outcome].map(|kind| Entry::new(process.into(), kind, function, value.clone()))
         });
@@ -167,6 +169,7 @@ mod tests {
             (203, json!([1, 2, 5]), Some((FailureKind::WrongData, vec![]))),
             (203, json!([1, 2, 1]), Some((FailureKind::WrongData, vec![]))),
             (0, json!([]), None),
+            (0, json!([1e30]), Some((FailureKind::WrongData, vec![]))),
             (0, json!(["x"]), Some((FailureKind::WrongData, vec![]))),
         ] {
             let failure = Demand::at(at_ms, &additions()).judge_values(values.as_array().unwrap()).unwrap();

@@ -116,9 +116,9 @@ enum Switch {
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Clients {
     InPod,
-    /// They talk to the primary, and name it.
+    /// The clients talk to the primary, and name it.
     InOtherPod,
-    /// They meet the primary if it runs, and cannot name their server.
+    /// The clients reach the primary if it runs, and cannot name their server.
     BehindService,
 }
 
