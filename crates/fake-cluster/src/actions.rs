@@ -8,8 +8,8 @@ use cli::commands::fault::cluster_view::sample;
 use cli::commands::rollout::Rollout;
 use cli::verb::Verb;
 use console::error::CliError;
-use faults::{ClusterView, Effect, Endpoint, Fault, FaultKind, ProcessName, Selector};
-use runner::{FaultRequest, now_ms};
+use faults::{ClusterView, Effect, Endpoint, FaultKind, ProcessName, Selector};
+use runner::FaultRequest;
 use scenario::action::Action;
 use timeline::ObjectKind;
 
@@ -158,14 +158,7 @@ impl World {
             | FaultKind::OfAccount { fault: fault_hooks::AccountFault::Crash { .. }, .. } => {}
             other => return Err(unsupported(&format!("fault `{other}`"))),
         }
-        let until_ms = if kind.is_momentary() { Some(now_ms()) } else { for_ms.map(|ms| now_ms() + ms) };
-        self.faults.push(Fault {
-            id: self.faults.len() as u64 + 1,
-            kind,
-            since_ms: now_ms(),
-            until_ms,
-            by: by.to_owned(),
-        });
+        self.record(kind, for_ms, by.to_owned());
         Ok(())
     }
 }

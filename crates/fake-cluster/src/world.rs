@@ -100,6 +100,12 @@ impl World {
         self.faults.iter().filter(|fault| fault.until_ms.is_none_or(|until_ms| now_ms() < until_ms))
     }
 
+    /// Adds a fault that begins now.
+    pub(crate) fn record(&mut self, kind: FaultKind, for_ms: Option<u64>, by: String) {
+        let until_ms = if kind.is_momentary() { Some(now_ms()) } else { for_ms.map(|ms| now_ms() + ms) };
+        self.faults.push(Fault { id: self.faults.len() as u64 + 1, kind, since_ms: now_ms(), until_ms, by });
+    }
+
     /// Ends the active faults that `is_meant` accepts.
     pub(crate) fn end_faults(&mut self, is_meant: impl Fn(&Fault) -> bool) {
         for fault in self.faults.iter_mut().filter(|fault| is_meant(fault)) {
@@ -228,7 +234,7 @@ impl World {
 
     /// With an operator, only that elects a primary. It then labels a pod, and a fault may kill it at that write.
     fn advance_database(&mut self) {
-        let mut running = self.pods_where(|pod| pod.set == DATABASE && pod.process.is_some());
+        let mut running = self.pods_where(|pod| pod.set == DATABASE && pod.is_ready);
         running.retain(|pod| !self.is_paused(pod));
         let peers = |pod: &String| running.iter().filter(|other| !self.is_cut(pod, other)).cloned().collect();
         self.database.peers = running.iter().map(|pod| (pod.clone(), peers(pod))).collect();
@@ -240,11 +246,17 @@ impl World {
         {
             let is_crash =
                 |fault: &&Fault| matches!(fault.kind, FaultKind::OfAccount { fault: AccountFault::Crash { .. }, .. });
-            let crash = self.active_faults().find(is_crash).map(|fault| fault.id);
-            self.requests.push(ApiRequest { fault: crash, ..request("patch", "pods", &running[0]) });
-            if let Some(id) = crash {
+            let crash = self.active_faults().find(is_crash).cloned();
+            let fault = crash.as_ref().map(|crash| crash.id);
+            self.requests.push(ApiRequest { fault, ..request("patch", "pods", &running[0]) });
+            if let Some(Fault { id, by, .. }) = crash {
                 self.end_faults(|fault| fault.id == id);
                 self.kill(&operator, false);
+                self.record(
+                    FaultKind::Crash { target: endpoint(&operator), container: None, no_backoff: false },
+                    None,
+                    by,
+                );
             }
         }
     }

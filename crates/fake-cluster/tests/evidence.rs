@@ -24,7 +24,7 @@ async fn run(release: Release, steps: &[&str]) -> (Conclusion, Evidence) {
     let cluster = FakeCluster::start(release).await.unwrap();
     let (mut prepared, mut course) = (Prepared::new(Arc::new(cluster.clone()), &plan, options.clone()), Course::new());
     let mut stage = Stage::open(&mut prepared, &mut course).unwrap();
-    print::silently(Box::pin(stage.run(&mut course))).await.unwrap().unwrap();
+    print::recording(Box::pin(stage.run(&mut course)), 0, false).await.0.unwrap().unwrap();
     stage.close(&mut course.facts).await.unwrap();
     prepared.finish(&mut course.facts).await.unwrap();
     let timeline = course.record(&options, |timeline, course| cluster.record(timeline, course));
@@ -44,7 +44,6 @@ async fn each_fault_has_its_effect_and_its_pods() {
         ("fault pause pod/db-0 --for 4s", Effect::RanProcess, "db-0"),
         ("fault partition pod/db-0 --for 4s", Effect::HitPacket, "db-0"),
         ("fault partition pod/operator-0 --for 4s", Effect::NoPacket, ""),
-        ("fault crash account/default --after 'patch pods'", Effect::NoRequest, ""),
         ("delete pod db-0", Effect::EndedProcess, "db-0"),
         ("delete pod nobody", Effect::NoEnd, ""),
         ("drain n2", Effect::EndedProcess, "db-1"),
@@ -69,24 +68,35 @@ async fn a_passed_run_has_writes_around_its_fault_and_a_final_read_of_each_pod()
 
 #[tokio::test(start_paused = true)]
 async fn a_run_whose_only_fault_was_refused_is_undecided() {
-    let refused = "fault crash pods -l app=nobody, may-fail: true";
+    let refused = "fault crash pods with app=nobody, mayFail: true";
     let (conclusion, evidence) = run(Release::default(), &[refused]).await;
     assert_eq!((conclusion, evidence.faults[0].effect), (Undecided, Effect::Refused));
     assert_eq!(run(Release::default(), &[refused, "fault crash pod/db-0"]).await.0, Passed);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_without_a_write_after_its_fault_is_undecided() {
+async fn a_fault_of_an_operator_must_hit_a_request() {
     let release = Release { has_operator: true, ..Release::default() };
-    let (conclusion, evidence) = run(release, &["scale sts/operator --replicas=0", "fault crash pod/db-0"]).await;
+    let crash = "fault crash account/default --after 'patch pods'";
+    for (victim, expected) in [("db-1", (Undecided, Effect::NoRequest)), ("db-0", (Passed, Effect::HitRequest))] {
+        let (conclusion, evidence) = run(release, &[crash, &format!("fault pause pod/{victim} --for 4s")]).await;
+        assert_eq!((conclusion, evidence.faults[0].effect), expected, "{victim}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_without_a_write_after_its_fault_is_undecided() {
+    // One pod of two is no majority.
+    let release = Release { replicas: 2, ..flawed(Flaw::StaysUnreadyAfterCrash) };
+    let (conclusion, evidence) = run(release, &["fault crash pod/db-1"]).await;
     assert_eq!((conclusion, evidence.writes.during + evidence.writes.after), (Undecided, 0));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_loss_is_wrong_only_after_the_fault_that_causes_it() {
     for (flaw, harmless, harmful) in [
-        (Flaw::KeepsDataInMemory, "fault crash pod/db-0", "fault crash pods -l app=db"),
-        (Flaw::SkipsSync, "fault crash pods -l app=db", "fault power-loss n1 n2 n3"),
+        (Flaw::KeepsDataInMemory, "fault crash pod/db-0", "fault crash pods with app=db"),
+        (Flaw::SkipsSync, "fault crash pods with app=db", "fault power-loss n1 n2 n3"),
         (Flaw::WritesWithoutQuorum, "fault pause pod/db-0 --for 4s", "fault partition pod/db-0 --for 4s"),
     ] {
         let conclusions = [run(flawed(flaw), &[harmless]).await.0, run(flawed(flaw), &[harmful]).await.0];

@@ -80,6 +80,7 @@ const PRINTED_BY: &[(&str, &str, &[&str])] = &[
     ("scenario/src/source.rs", "--with", &["experiment run", "experiment search", "experiment simulate"]),
     ("scenario/src/source.rs", "archive", &["experiment run"]),
     ("scenario/src/step.rs", "do: ", &["fault"]),
+    ("scenario/src/testing.rs", "", UNCHECKED),
     ("scenario/src/", "-l LABELS", UNCHECKED),
     ("lab/src/search/account/plans.rs", "", &["fault"]),
     ("lab/src/search/account/", "", &["experiment search"]),

@@ -273,7 +273,7 @@ pub(crate) mod tests {
         let mut most = (0, 0);
         for seed in 0..20 {
             let text = example(seed, at_most, beyond_quorum);
-            let steps = Scenario::from_text(&text).unwrap().steps;
+            let steps = scenario::Scenario::from_text(&text).unwrap().steps;
             for round in steps.chunk_by(|_, next| next.after_ms == 0) {
                 let servers = round.iter().filter(|step| step.words[2].starts_with('s')).count();
                 most = (most.0.max(round.len()), most.1.max(servers));
