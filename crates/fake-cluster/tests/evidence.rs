@@ -78,7 +78,7 @@ async fn a_run_whose_only_fault_was_refused_is_undecided() {
 async fn a_fault_of_an_operator_must_hit_a_request() {
     let release = Release { has_operator: true, ..Release::default() };
     let crash = "fault crash account/default --after 'patch pods'";
-    for (victim, expected) in [("db-1", (Undecided, Effect::NoRequest)), ("db-0", (Passed, Effect::HitRequest))] {
+    for (victim, expected) in [("db-1", (Undecided, Effect::NoRequest)), ("db-0", (Passed, Effect::EndedProcess))] {
         let (conclusion, evidence) = run(release, &[crash, &format!("fault pause pod/{victim} --for 4s")]).await;
         assert_eq!((conclusion, evidence.faults[0].effect), expected, "{victim}");
     }
