@@ -69,7 +69,7 @@ impl<'a> Differences<'a> {
                         Vec::new()
                     };
                     let values = self.view.secret_values.as_ref().unwrap_or(&present).iter();
-                    Secrets::of(values.map(Vec::as_slice).filter(|value| value.len() <= VALUE_BYTES_MAX))
+                    Secrets::new(values.map(Vec::as_slice).filter(|value| value.len() <= VALUE_BYTES_MAX))
                 }
             };
             for difference in page {
@@ -116,7 +116,7 @@ impl Difference {
             }
         }
         let in_containers: Vec<_> = [&before, &after].into_iter().flat_map(containers::passwords_in_document).collect();
-        let of_containers = Secrets::of(in_containers.iter().map(|value| value.bytes.as_slice()));
+        let of_containers = Secrets::new(in_containers.iter().map(|value| value.bytes.as_slice()));
         let field = |change: timeline::fields::FieldChange| {
             let hide = |text: &str| match is_secret && change.path.starts_with("data.") {
                 true => HIDDEN.to_owned(),
@@ -206,7 +206,7 @@ fn without_passwords(path: &str, text: &str) -> String {
     let mut found = passwords_in_setting(name, text);
     found.extend(config_files::passwords_in_config(name, text));
     found.extend(private_keys::private_keys_in(text).into_iter().map(str::to_owned));
-    Secrets::of(found.iter().map(String::as_bytes)).hide(&hide_passwords(text))
+    Secrets::new(found.iter().map(String::as_bytes)).hide(&hide_passwords(text))
 }
 
 #[cfg(test)]
@@ -217,7 +217,7 @@ mod tests {
         let [before, after] = [before, after].map(|yaml| api::manifest::parse_value("", yaml).unwrap().to_string());
         let secret_keys = secret_keys.iter().map(ToString::to_string).collect();
         let sent = v1::Difference { before, after, secret_keys, ..v1::Difference::default() };
-        Difference::new(sent, &Secrets::of([b"of-a-secret-7".as_slice()]), true).unwrap()
+        Difference::new(sent, &Secrets::new([b"of-a-secret-7".as_slice()]), true).unwrap()
     }
 
     fn set(container: &str) -> String {

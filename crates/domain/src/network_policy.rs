@@ -193,13 +193,9 @@ impl Rule {
         self.peers.is_empty() || self.peers.iter().any(|peer| peer.means(own, pod))
     }
 
-    /// Whether it covers a TCP port of a pod.
+    /// Whether it covers a port of a pod. `is_its_name` says whether the pod declares that port under a name.
     #[must_use]
-    pub fn has_port_of(&self, pod: &Template, number: u32) -> bool {
-        self.has_port("TCP", number, |name| named_port(pod, name, "TCP") == Some(number))
-    }
-
-    fn has_port(&self, protocol: &str, number: u32, is_its_name: impl Fn(&str) -> bool) -> bool {
+    pub fn has_port(&self, protocol: &str, number: u32, is_its_name: impl Fn(&str) -> bool) -> bool {
         let covers = |port: &Value| port["port"].as_str().map_or_else(|| numbers(port).contains(number), &is_its_name);
         self.ports.is_empty() || self.ports.iter().any(|port| port["protocol"] == protocol && covers(port))
     }

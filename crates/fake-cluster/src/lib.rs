@@ -23,10 +23,10 @@ use fault_hooks::ApiRequest;
 use faults::{ClusterView, Endpoint, Fault, FaultKind, Selector};
 use futures_util::future::LocalBoxFuture;
 use runner::containers::Container;
-use runner::{ClientPods, Cluster, Course, FaultRequest, PlainClient};
+use runner::objects::CustomObject;
+use runner::{ClientPods, Cluster, FaultRequest, PlainClient, RunState};
 use scenario::Load;
 use scenario::action::Action;
-use serde_json::Value;
 use timeline::log::ClusterLog as _;
 use timeline::{ObjectKind, Snapshot, Timeline};
 
@@ -178,13 +178,16 @@ impl Cluster for FakeCluster {
         Box::pin(async { Err(unsupported("loads without a model")) })
     }
 
-    fn custom_kind<'a>(&'a self, _: &'a Value) -> LocalBoxFuture<'a, Result<(String, Option<String>), CliError>> {
+    fn custom_kind<'a>(
+        &'a self,
+        _: &'a CustomObject,
+    ) -> LocalBoxFuture<'a, Result<(String, Option<String>), CliError>> {
         Box::pin(async { Err(unsupported("custom kinds")) })
     }
 
-    fn record(&self, timeline: &mut Timeline, course: &Course) -> Result<(), CliError> {
+    fn record(&self, timeline: &mut Timeline, run_state: &RunState) -> Result<(), CliError> {
         let (world, facts) = (self.world(), &mut timeline.facts);
-        let is_kept = |until_ms: Option<u64>| until_ms.is_none_or(|until_ms| until_ms >= course.since_ms);
+        let is_kept = |until_ms: Option<u64>| until_ms.is_none_or(|until_ms| until_ms >= run_state.since_ms);
         facts.faults = world.faults.iter().filter(|fault| is_kept(fault.until_ms)).cloned().collect();
         facts.processes = world.processes.iter().filter(|process| is_kept(process.until_ms)).cloned().collect();
         facts.requests.clone_from(&world.requests);

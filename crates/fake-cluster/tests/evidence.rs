@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use console::print;
 use fake_cluster::{FakeCluster, Flaw, Release};
-use runner::{Cluster as _, Course, Prepared, RunOptions, Stage};
+use runner::{Cluster as _, RunOptions, RunState, Session, Stage};
 use scenario::Scenario;
 use timeline::log::Checks;
 use timeline::source::Source;
@@ -22,14 +22,15 @@ async fn run(release: Release, steps: &[&str]) -> (Conclusion, Evidence) {
     let options = RunOptions { source: Source { text, ..Source::default() }, ..RunOptions::default() };
     let plan = Scenario::parse(&options.source, &BTreeMap::new()).unwrap();
     let cluster = FakeCluster::start(release).await.unwrap();
-    let (mut prepared, mut course) = (Prepared::new(Arc::new(cluster.clone()), &plan, options.clone()), Course::new());
-    let mut stage = Stage::open(&mut prepared, &mut course).unwrap();
-    print::recording(Box::pin(stage.run(&mut course)), 0, false).await.0.unwrap().unwrap();
-    stage.close(&mut course.facts).await.unwrap();
-    prepared.finish(&mut course.facts).await.unwrap();
-    let timeline = course.record(&options, |timeline, course| cluster.record(timeline, course));
+    let (mut session, mut run_state) =
+        (Session::new(Arc::new(cluster.clone()), &plan, options.clone()), RunState::new());
+    let mut stage = Stage::open(&mut session, &mut run_state).unwrap();
+    print::recording(Box::pin(stage.run(&mut run_state)), 0, false).await.0.unwrap().unwrap();
+    stage.close(&mut run_state.facts).await.unwrap();
+    session.finish(&mut run_state.facts).await.unwrap();
+    let timeline = run_state.record(&options, |timeline, run_state| cluster.record(timeline, run_state));
     let conclusion = verdict::judge(&plan, &timeline, &Ok(Checks::default())).conclusion();
-    (conclusion, Evidence::of(&timeline.facts.histories[0], &plan, &timeline))
+    (conclusion, Evidence::collect(&timeline.facts.histories[0], &plan, &timeline))
 }
 
 fn flawed(flaw: Flaw) -> Release {

@@ -35,7 +35,7 @@ pub(crate) enum Outcome {
 }
 
 /// The operations of all clients, in the order of their start times.
-pub(crate) fn of(timeline: &Timeline, findings: &[Finding]) -> Vec<Change> {
+pub(crate) fn collect(timeline: &Timeline, findings: &[Finding]) -> Vec<Change> {
     let facts = &timeline.facts;
     let change = |change: &facts::Change| Change {
         load: change.load.clone(),

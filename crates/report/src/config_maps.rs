@@ -1,4 +1,4 @@
-//! The ConfigMaps that pods mount. The cause of a finding is often there, and so may be a password that no Secret has.
+//! Shows the ConfigMaps that pods mount. They often explain a failure, but may also contain passwords.
 
 use std::collections::BTreeMap;
 

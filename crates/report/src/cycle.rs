@@ -1,5 +1,5 @@
-//! Draws a cycle of transactions: a column of boxes with an arrow from each to the next, and one from the last back to the first.
-//! The name of each links to its mark in the time line, and that mark links back.
+//! Draws a dependency cycle of transactions as a column of boxes with arrows. Each box links to its transaction in the timeline,
+//! and back.
 
 use consistency::CycleStep;
 

@@ -21,7 +21,7 @@ pub(crate) struct Ending {
     pub(crate) reason: String,
 }
 
-pub(crate) fn of(timeline: &Timeline, secrets: &Secrets) -> Vec<Ending> {
+pub(crate) fn collect(timeline: &Timeline, secrets: &Secrets) -> Vec<Ending> {
     let ending = |process: &Process| {
         let at_ms =
             process.until_ms.filter(|at_ms| *at_ms <= timeline.facts.ended_ms && is_of_user(&process.container))?;

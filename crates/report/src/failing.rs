@@ -1,4 +1,4 @@
-//! The periods in which the operations of the clients in a pod failed, although the pod may have run and been ready.
+//! Finds the periods in which the clients in a pod got errors, even if the pod was running and ready.
 
 use std::collections::BTreeMap;
 
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failed_writes_count_beside_good_reads_unless_a_replica_refuses_them() {
+    fn failed_writes_count_except_on_replicas() {
         for (role, expected) in [(None, vec![("default/db-0", 1_000..3_510)]), (Some("replica"), vec![])] {
             let operation = |function, at_ms: u64, kind| {
                 [("invoke", at_ms), (kind, at_ms + 10)].map(|(kind, at_ms)| {

@@ -36,7 +36,7 @@ pub(crate) struct Counts {
     pub(crate) reads: usize,
 }
 
-pub(crate) fn of(timeline: &Timeline, changes: &[Change]) -> Vec<FaultEffect> {
+pub(crate) fn collect(timeline: &Timeline, changes: &[Change]) -> Vec<FaultEffect> {
     let mut answers = BTreeMap::<&str, [Vec<i64>; 2]>::new();
     for change in changes {
         let times = &mut answers.entry(&change.load).or_default()[usize::from(change.is_read)];

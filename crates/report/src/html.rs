@@ -1,4 +1,4 @@
-//! The report as one page, without scripts and without anything from elsewhere. Every text passes [`escape`].
+//! Renders the report as one self-contained HTML page without scripts. All text goes through [`escape`].
 
 mod disks;
 mod evidence;

@@ -1,4 +1,4 @@
-//! What ran for each image of a run. A verdict on a program of the machine says little about the image.
+//! Lists what really ran for each image. If a host program stood in for an image, the verdict says little about that image.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ pub(crate) struct ImageUse {
     on_machine: bool,
 }
 
-pub(crate) fn of(timeline: &Timeline, narrative: &Narrative) -> Vec<ImageUse> {
+pub(crate) fn collect(timeline: &Timeline, narrative: &Narrative) -> Vec<ImageUse> {
     let mut uses = BTreeSet::new();
     for (_, pod) in timeline.pod_versions() {
         for (container, runs) in pod.started_containers() {

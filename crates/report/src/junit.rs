@@ -1,4 +1,4 @@
-//! Renders lists of cases as JUnit XML. A file has a failure or an error exactly if its command does not end with 0.
+//! Renders results as JUnit XML. The file contains a failure or an error if and only if the command's exit code is not 0.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -1,5 +1,4 @@
-//! The lanes of the time line: faults, leaders, nodes, the processes of pods as they truly ran, picked pods, the endpoints of Services,
-//! and what operators did.
+//! The rows of the timeline chart: faults, leaders, nodes, pod processes, picked pods, Service endpoints, and operator activity.
 
 use std::collections::BTreeMap;
 
@@ -59,7 +58,7 @@ pub(crate) enum Kind {
 }
 
 /// The lanes of a run. A bar that began before `first_ms` is cut off there.
-pub(crate) fn of(timeline: &Timeline, narrative: &Narrative, activity: &Activity, first_ms: i64) -> Vec<Lane> {
+pub(crate) fn collect(timeline: &Timeline, narrative: &Narrative, activity: &Activity, first_ms: i64) -> Vec<Lane> {
     let (facts, end_ms) = (&timeline.facts, timeline.facts.ended_ms);
     let bar = |kind, text: String, span: Span| Bar {
         kind,
@@ -241,7 +240,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_role_lasts_until_the_event_that_follows_its_last_answer() {
+    fn role_ends_at_first_event_after_last_response() {
         for (answered_ms, process_end_ms, expected_ms) in
             [(19_000, None, 50_000), (9_000, Some(10_000), 10_000), (9_000, None, 9_000), (9_000, Some(15_000), 9_000)]
         {

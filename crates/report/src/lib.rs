@@ -153,14 +153,14 @@ fn relative(timeline: &Timeline, at_ms: u64) -> i64 {
 
 impl Outcome {
     /// The outcome of a run. `cluster` is the flag that selects its cluster, or empty.
-    pub fn of(timeline: &Timeline, scenario: &Scenario, checked: &Checked, cluster: &str) -> Self {
+    pub fn new(timeline: &Timeline, scenario: &Scenario, checked: &Checked, cluster: &str) -> Self {
         Self::hiding(RunSecrets::gather(timeline, scenario, &[]), timeline, scenario, checked, cluster)
     }
 
     /// The outcome of a kept run.
     pub fn from_kept(timeline: &Timeline) -> Result<Self, CliError> {
         let (scenario, checked) = check_run(timeline)?;
-        Ok(Self::of(timeline, &scenario, &checked, ""))
+        Ok(Self::new(timeline, &scenario, &checked, ""))
     }
 
     /// The outcome of a run, in which the given values are hidden.
@@ -174,16 +174,16 @@ impl Outcome {
         output::learn_run(&values);
         let facts = &timeline.facts;
         let narrative = timeline.log().narrative();
-        let of_secrets = Secrets::of(values.hidden.iter().map(|value| value.bytes.as_slice()));
+        let of_secrets = Secrets::new(values.hidden.iter().map(|value| value.bytes.as_slice()));
         let secrets = secrets::with_config_values(&values, &secrets::config_values(timeline, scenario));
         let mut judgement = judge(scenario, timeline, checked)
             .map_texts(|one| secrets::hide_in(&secrets, one), |text| secrets.hide(text));
         let steps = steps(timeline, scenario, &secrets);
-        let activity = writes::of(timeline, &of_secrets);
-        let endings = endings::of(timeline, &secrets);
-        let changes = changes::of(timeline, &judgement.expectations);
+        let activity = writes::collect(timeline, &of_secrets);
+        let endings = endings::collect(timeline, &secrets);
+        let changes = changes::collect(timeline, &judgement.expectations);
         let story = story::tell(timeline, &narrative, &steps, &activity.writes, &endings, &changes);
-        let images = if timeline.is_simulated { Vec::new() } else { images::of(timeline, &narrative) };
+        let images = if timeline.is_simulated { Vec::new() } else { images::collect(timeline, &narrative) };
         let run_note_count = judgement.notes.len();
         judgement.notes.extend(narrative.image_note.clone().filter(|_| !timeline.is_simulated));
         let has_program = scenario.loads.iter().any(|load| load.model.is_some())
@@ -197,11 +197,11 @@ impl Outcome {
         let since_ms = facts.changes.first().map_or(0, |change| time(change.at_ms)).min(-until_ms / 25);
         Self {
             name: timeline.source.name(),
-            title: title::of(&judgement, scenario, timeline).unwrap_or_else(|| timeline.source.name()),
+            title: title::compose(&judgement, scenario, timeline).unwrap_or_else(|| timeline.source.name()),
             about: secrets.hide(&scenario.about),
             verdict: judgement.conclusion().verdict(),
             is_about_holdfast: !has_program || checked.is_err(),
-            faults: faults::of(timeline, &changes),
+            faults: faults::collect(timeline, &changes),
             changes,
             judgement,
             run_note_count,
@@ -209,12 +209,12 @@ impl Outcome {
             since_ms,
             until_ms,
             story,
-            lanes: lanes::of(timeline, &narrative, &activity, since_ms),
+            lanes: lanes::collect(timeline, &narrative, &activity, since_ms),
             disks: disks::from_trace(timeline, &of_secrets),
-            around_faults: requests::of(timeline, &secrets),
+            around_faults: requests::collect(timeline, &secrets),
             writes: activity.writes,
             endings,
-            subject: subject::of(timeline, scenario, &of_secrets),
+            subject: subject::collect(timeline, scenario, &of_secrets),
             config_maps: Vec::new(),
             logs: logs(timeline),
             steps,
@@ -237,7 +237,7 @@ impl Outcome {
     /// Adds the ConfigMaps of the run, if `--show-config` is given.
     pub fn with_config(mut self, timeline: &Timeline, flag: ShowConfig) -> Self {
         if flag.show_config {
-            let secrets = Secrets::of(self.secret_values.iter().map(|value| value.bytes.as_slice()));
+            let secrets = Secrets::new(self.secret_values.iter().map(|value| value.bytes.as_slice()));
             self.config_maps = config_maps::mounted(timeline, &secrets);
         }
         self

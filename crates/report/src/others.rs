@@ -1,7 +1,7 @@
-//! Works out from the recorded silences of nodes when other schedulers would have started a second copy of a pod. It compares
-//! times, and nothing else.
+//! Calculates when other schedulers would have started a second copy of a pod, from their timeouts and the recorded node outages.
 
 use console::duration;
+use scenario::{At as _, Error};
 use serde::{Deserialize, Serialize};
 use timeline::Timeline;
 use timeline::facts::seconds;
@@ -22,7 +22,7 @@ pub const COLUMNS: [&str; 5] = ["Rule", "Replaces after", "Second copy", "Two at
 #[derive(Clone, Debug)]
 pub struct Rule {
     pub name: String,
-    /// The silence after which it starts a second copy; `None` if it never does.
+    /// How long a node must be silent before the scheduler replaces its pods. `None` if it never does.
     pub replaces_after_ms: Option<u64>,
     pub source: String,
 }
@@ -37,15 +37,14 @@ struct FileRule {
 }
 
 /// Reads a file of rules.
-pub fn parse(text: &str) -> Result<Vec<Rule>, String> {
+pub fn parse(text: &str) -> Result<Vec<Rule>, Error> {
     let examples = [("", "[{name: Mine, lostAfter: 30s, replace: true, source: my notes}]")];
     let rules: Vec<FileRule> = api::manifest::settings::parse_with_examples(text, &examples)?;
     if RULES_MAX < rules.len() {
-        return Err(format!("a file has at most {RULES_MAX} rules"));
+        return Err(format!("a file has at most {RULES_MAX} rules").into());
     }
     let rule = |(index, rule): (usize, FileRule)| {
-        let lost_after_ms =
-            duration::parse_ms(&rule.lost_after).map_err(|error| format!("[{index}]: lostAfter: {error}"))?;
+        let lost_after_ms = duration::parse_ms(&rule.lost_after).at(format_args!("[{index}]: lostAfter"))?;
         Ok(Rule { name: rule.name, replaces_after_ms: rule.replace.then_some(lost_after_ms), source: rule.source })
     };
     rules.into_iter().enumerate().map(rule).collect()
@@ -198,6 +197,6 @@ mod tests {
             assert_eq!((decision.second_copy_ms, decision.two_at_once_ms, decision.away_ms), expected, "{name}");
         }
         assert!(rules.iter().all(|rule| rule.source.starts_with("https://")));
-        assert!(parse("[{name: a, lostAfter: 5s, replace: true}]").unwrap_err().contains("source"));
+        assert!(parse("[{name: a, lostAfter: 5s, replace: true}]").unwrap_err().to_string().contains("source"));
     }
 }

@@ -1,8 +1,7 @@
-//! The one way out for results: the terminal, and every file that a user may publish.
+//! All results are written through this module: to the terminal, and to every file that a user may publish.
 //!
-//! The process remembers each secret that any of its runs has had, and hides it here. So a new message or a new file needs no code of
-//! its own for that. A test rejects other ways to write. The values of ConfigMaps are not secrets in this sense: reports hide them
-//! where they quote steps and errors.
+//! It remembers the secrets of all runs in this process and redacts them, so callers need not. A test checks that no other module
+//! writes results. ConfigMap values are not redacted here; reports hide them only in quoted steps and errors.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -109,7 +108,7 @@ pub fn learn_run(secrets: &RunSecrets) {
 fn hide(text: &str) -> String {
     let secrets = {
         let Known { values, secrets } = &mut *known();
-        let of_values = || Arc::new(Secrets::of(values.iter().map(|(_, bytes)| bytes.as_slice())));
+        let of_values = || Arc::new(Secrets::new(values.iter().map(|(_, bytes)| bytes.as_slice())));
         Arc::clone(secrets.get_or_insert_with(of_values))
     };
     secrets.hide_outside_of_names(text)

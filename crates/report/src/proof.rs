@@ -1,4 +1,4 @@
-//! Draws the operations that prove a register wrong. Only their order counts, so equal distances stand for unequal times.
+//! Draws the operations that prove a register history invalid. They are spaced evenly in their order, and not to scale.
 
 use consistency::{Function, ProofStep};
 

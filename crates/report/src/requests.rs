@@ -101,7 +101,7 @@ const fn explanation(fault: &AccountFault) -> &'static str {
     }
 }
 
-pub(crate) fn of(timeline: &Timeline, secrets: &Secrets) -> Vec<Around> {
+pub(crate) fn collect(timeline: &Timeline, secrets: &Secrets) -> Vec<Around> {
     let line = |request: &ApiRequest| Line {
         at_ms: relative(timeline, request.at_ms),
         verb: request.verb.clone(),

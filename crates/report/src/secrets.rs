@@ -30,8 +30,9 @@ pub(crate) fn with_config_values(secrets: &RunSecrets, config_values: &[Vec<u8>]
     let hidden = || secrets.hidden.iter().map(|value| &value.bytes);
     let readable = secrets.readable.iter().map(|value| value.bytes.clone());
     let readable: BTreeSet<Vec<u8>> = readable.filter(|bytes| hidden().all(|other| other != bytes)).collect();
-    let mut all =
-        Secrets::of(config_values.iter().filter(|bytes| !readable.contains(*bytes)).chain(hidden()).map(Vec::as_slice));
+    let mut all = Secrets::new(
+        config_values.iter().filter(|bytes| !readable.contains(*bytes)).chain(hidden()).map(Vec::as_slice),
+    );
     all.readable = readable;
     all
 }
@@ -77,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_way_of_writing_a_value_in_a_step_shows_it() {
+    fn redacts_values_in_steps() {
         let text = r#"
 steps:
 - {do: "create secret generic a --from-literal=pin=42 --from-literal \"word=it's long\""}
@@ -88,7 +89,7 @@ steps:
 "#;
         let scenario = Scenario::from_text(text).unwrap();
         let values = config_values(&timeline::Timeline::default(), &scenario);
-        let secrets = Secrets::of(values.iter().map(Vec::as_slice));
+        let secrets = Secrets::new(values.iter().map(Vec::as_slice));
         let shown: Vec<String> =
             scenario.steps.iter().map(|step| command_line(&secrets, step).replace(HIDDEN, "…")).collect();
         let expected = [

@@ -1,4 +1,4 @@
-//! The course of a run in sentences, for readers who do not know Holdfast.
+//! Narrates a run in plain sentences, for readers who do not know Holdfast.
 
 use console::print::capitalised;
 use serde::Serialize;

@@ -1,4 +1,4 @@
-//! What a run was about: the clients, the picks, the containers with their commands, and the manifests.
+//! Describes what a run tested: its clients, picks, containers and manifests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -43,7 +43,7 @@ pub(crate) struct Load {
 pub(crate) struct Pick {
     pub(crate) name: String,
     pub(crate) value: String,
-    /// How a pod is picked.
+    /// The selector and the test command of a pod's pick, as a phrase.
     pub(crate) about: String,
 }
 
@@ -70,7 +70,7 @@ pub(crate) struct Manifest {
 
 /// What a run has tested. `secrets` has only the values of Secrets, because those of ConfigMaps are often ordinary words of a
 /// manifest.
-pub(crate) fn of(timeline: &Timeline, scenario: &Scenario, secrets: &Secrets) -> Subject {
+pub(crate) fn collect(timeline: &Timeline, scenario: &Scenario, secrets: &Secrets) -> Subject {
     let load = |load: &scenario::Load| {
         let mut commands: Vec<_> = load.commands().into_iter().map(|(field, line)| (field.to_owned(), line)).collect();
         commands.extend(named_files(commands.iter().map(|(_, line)| line), &timeline.inputs.manifests));

@@ -16,7 +16,7 @@ const FAULTS_NAMED_MAX: usize = 2;
 pub(crate) const ROLE_SEEN_WITHIN_MS: u64 = 3_500;
 
 /// The title of a run. `None` if it would say no more than the scenario's name.
-pub(crate) fn of(judgement: &Judgement, scenario: &Scenario, timeline: &Timeline) -> Option<String> {
+pub(crate) fn compose(judgement: &Judgement, scenario: &Scenario, timeline: &Timeline) -> Option<String> {
     let findings = &judgement.expectations;
     let is_wrong = |one: &&Finding| one.is_wrong();
     let histories = || findings.iter().filter(|one| one.history.is_some());
@@ -74,7 +74,7 @@ fn subject(judged: &Judged, with_data: &BTreeSet<&str>, timeline: &Timeline) -> 
 
 /// Such as ` after a crash of its primary`.
 fn causes(scenario: &Scenario, timeline: &Timeline, with_data: &BTreeSet<&str>, preposition: &str) -> String {
-    let mut all = faults::of(scenario, timeline);
+    let mut all = faults::collect(scenario, timeline);
     all.retain(|fault| fault.period.is_some());
     let upgrades = scenario
         .steps

@@ -1,4 +1,4 @@
-//! What operators have done, from the log: the writes of service accounts, the holders of leases, and the changes of custom objects.
+//! Summarizes the activity of operators: writes by service accounts, lease holders, and changes of custom resources.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -88,7 +88,7 @@ fn is_custom(kind: ObjectKind) -> bool {
     matches!(kind, ObjectKind::Stored(StoredKind::Custom(kind)) if kind.parts().1 != "holdfast.dev")
 }
 
-pub(crate) fn of(timeline: &Timeline, secrets: &Secrets) -> Activity {
+pub(crate) fn collect(timeline: &Timeline, secrets: &Secrets) -> Activity {
     let mut activity = Activity::default();
     let mut transitions = timeline.transitions(is_followed);
     for Transition { after, changes, .. } in transitions.by_ref().take(1) {
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_is_told_in_a_few_words() {
+    fn summarizes_status_briefly() {
         let conditions = json!([{"type": "Ready", "status": "False"}, {"type": "Paused", "status": "False"}, {"type": "Healing", "status": "True"}]);
         for (status, words) in [
             (json!({"state": "ready", "conditions": conditions}), "ready"),

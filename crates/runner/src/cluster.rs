@@ -1,4 +1,4 @@
-//! The only way in which a run acts on a cluster, and looks at it.
+//! The trait through which a run changes and observes a cluster.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -21,13 +21,13 @@ use scenario::database::SecretKey;
 use scenario::entrance::ApplicationPod;
 use scenario::pods::Pods;
 use scenario::words::Words;
-use serde_json::Value;
 use timeline::facts::{CommandExit, StepDone};
 use timeline::pod::GRACE_S_DEFAULT;
 use timeline::{Snapshot, Timeline};
 
-use crate::Course;
+use crate::RunState;
 use crate::containers::Container;
+use crate::objects::CustomObject;
 
 /// A cluster that runs pods, and takes faults.
 ///
@@ -79,10 +79,13 @@ pub trait Cluster: Any + Debug + Send + Sync {
     ) -> LocalBoxFuture<'a, Result<Vec<Box<dyn PlainClient>>, CliError>>;
 
     /// The kind of a custom object as `KIND.GROUP`, and the JSON pointer to its replicas if it can be scaled.
-    fn custom_kind<'a>(&'a self, object: &'a Value) -> LocalBoxFuture<'a, Result<(String, Option<String>), CliError>>;
+    fn custom_kind<'a>(
+        &'a self,
+        object: &'a CustomObject,
+    ) -> LocalBoxFuture<'a, Result<(String, Option<String>), CliError>>;
 
-    /// Completes a timeline with its log, its faults and its processes, from `course.since_ms` on.
-    fn record(&self, timeline: &mut Timeline, course: &Course) -> Result<(), CliError>;
+    /// Completes a timeline with its log, its faults and its processes, from `run_state.since_ms` on.
+    fn record(&self, timeline: &mut Timeline, run_state: &RunState) -> Result<(), CliError>;
 
     /// Notes that the first step of a run or of an episode is due now.
     fn note_first_step(&self, _at_ms: u64) {}

@@ -1,4 +1,4 @@
-//! Collects the logs of containers while a scenario runs, because their files go with their pods.
+//! Collects container logs during the run, because the log files are deleted with their pods.
 
 use std::collections::BTreeMap;
 use std::io;

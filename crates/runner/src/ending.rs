@@ -6,7 +6,7 @@ use std::time::Duration;
 use consistency::Conclusion;
 use console::error::CliError;
 use console::print;
-use scenario::condition::{Asked, TIMEOUT_MS_DEFAULT};
+use scenario::condition::{ConditionLine, TIMEOUT_MS_DEFAULT};
 use scenario::expectation::{Expectation, Mode};
 use scenario::{Scenario, WARM_UP_MS};
 use timeline::facts::Facts;
@@ -16,24 +16,24 @@ use verdict::recovery::judge;
 
 use crate::model_load::Pace;
 use crate::stage::Live;
-use crate::{Cluster, Prepared, now_ms};
+use crate::{Cluster, Session, now_ms};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Ends the faults, waits for the recovery and for the operator, and makes the final reads. After a failed step, `rest_ms` is
 /// `None`, and nothing is waited for. The inner error comes from a load.
 pub(crate) async fn end(
-    prepared: &Prepared,
+    session: &Session,
     live: &mut Live,
     rest_ms: Option<u64>,
     pace: Pace,
     facts: &mut Facts,
 ) -> Result<Result<(), CliError>, CliError> {
-    let steps = &prepared.steps;
+    let steps = &session.steps;
     steps.end_faults().await?;
     if let Some(rest_ms) = rest_ms {
         let scenario = &live.scenario;
-        let watcher = live.watcher(&*steps.cluster, &prepared.logs);
+        let watcher = live.watcher(&*steps.cluster, &session.logs);
         tokio::time::sleep(Duration::from_millis(rest_ms)).await;
         let were_met = wait_for_end_conditions(&*steps.cluster, scenario).await;
         if let Some(watcher) = watcher {
@@ -72,7 +72,11 @@ async fn wait_for_end_conditions(cluster: &dyn Cluster, scenario: &Scenario) -> 
 }
 
 /// Waits until a condition is true. Errors are no reason to give up, because objects may be missing and servers silent for a while.
-pub(crate) async fn wait_for_condition(cluster: &dyn Cluster, asked: &Asked, until: Instant) -> Result<(), CliError> {
+pub(crate) async fn wait_for_condition(
+    cluster: &dyn Cluster,
+    asked: &ConditionLine,
+    until: Instant,
+) -> Result<(), CliError> {
     let mut reason = String::new();
     let waiting = async {
         while let Err(error) = cluster.wait(&asked.action).await {

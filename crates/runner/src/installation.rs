@@ -1,4 +1,4 @@
-//! Waits until all that has been installed is settled, and says why if it is not.
+//! Waits until an installed release has settled, and explains why if it does not.
 
 use std::time::Duration;
 
@@ -7,12 +7,11 @@ use console::error::CliError;
 use console::print::{self, some_names};
 use report::output;
 use report::secrets::{credentials_among, values_in_objects};
-use serde_json::Value;
-use timeline::{Key, ObjectKind, StoredKind};
+use timeline::{Key, ObjectKind, Pod, StoredKind};
 use tokio::time::Instant;
 
-use crate::objects::{Objects, items, name, namespace};
-use crate::settling::{OPERATOR_CALM, Settling, failed_jobs};
+use crate::objects::Objects;
+use crate::settling::{OPERATOR_CALM, SettleTracker, failed_jobs};
 use crate::{Cluster, now_ms};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -21,7 +20,7 @@ const REPORT_EVERY: Duration = Duration::from_secs(10);
 /// A pod counts as refused if two looks this far apart have both found the refusal.
 const REFUSAL_LASTS: Duration = Duration::from_secs(3);
 /// A container that is restarted this often during the installation is taken as unable to start.
-const RESTARTS_MAX: u64 = 4;
+const RESTARTS_MAX: i32 = 4;
 
 /// Waits until the objects are settled. Image pulls do not count towards `within_ms`. From now on, the cluster's Secrets are
 /// hidden in all output.
@@ -56,14 +55,14 @@ pub async fn unless_refused(
 async fn until_settled(cluster: &dyn Cluster, within_ms: u64) -> Result<(), CliError> {
     let mut deadline = Instant::now().checked_add(Duration::from_millis(within_ms));
     let mut reported = Instant::now();
-    let mut settling = Settling::default();
+    let mut settling = SettleTracker::default();
     loop {
         let pulling_since = Instant::now();
         cluster.wait_for_pulls().await?;
         deadline = deadline.and_then(|at| at.checked_add(pulling_since.elapsed()));
         let snapshot = cluster.objects()?;
         output::learn(credentials_among(values_in_objects(&snapshot)));
-        let objects = Objects::new(&snapshot);
+        let objects = Objects::new(&snapshot)?;
         let awaited: Vec<String> = settling.look(&objects, now_ms()).into_iter().map(|one| one.sentence).collect();
         if awaited.is_empty() {
             return Ok(());
@@ -72,11 +71,11 @@ async fn until_settled(cluster: &dyn Cluster, within_ms: u64) -> Result<(), CliE
             details: [snapshot.why_waiting(), snapshot.rules_against_pods()].concat(),
             ..CliError::refused(reason)
         };
-        if let Some(pod) = objects.lasting_pods().find(|pod| restarts(pod) >= RESTARTS_MAX) {
-            return Err(refusal(format!("the installation fails: {} keeps exiting", name(pod))));
+        if let Some(pod) = objects.long_running_pods().find(|pod| restarts(pod) >= RESTARTS_MAX) {
+            return Err(refusal(format!("the installation fails: {} keeps exiting", pod.name())));
         }
         if let Some(job) = failed_jobs(&objects).next() {
-            let key = Key::new(namespace(job), name(job));
+            let key = Key::new(&job.metadata.namespace, &job.metadata.name);
             let why = snapshot.why(ObjectKind::Job, &key).map(|why| why.sentence).unwrap_or_default();
             return Err(refusal(format!("the installation fails: {why}")));
         }
@@ -95,8 +94,6 @@ async fn until_settled(cluster: &dyn Cluster, within_ms: u64) -> Result<(), CliE
     }
 }
 
-fn restarts(pod: &Value) -> u64 {
-    let statuses =
-        ["initContainerStatuses", "containerStatuses"].into_iter().flat_map(|field| items(&pod["status"][field]));
-    statuses.filter(|one| one["ready"] != true).filter_map(|one| one["restartCount"].as_u64()).max().unwrap_or(0)
+fn restarts(pod: &Pod) -> i32 {
+    pod.container_statuses().filter(|one| !one.ready).map(|one| one.restart_count).max().unwrap_or(0)
 }

@@ -1,4 +1,4 @@
-//! The cluster of a stage after its setup, and before its loads. A caller looks at it to complete the scenario.
+//! A cluster after its setup and before its loads. `check` inspects it to find the database, and then completes the scenario.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::containers::Container;
 use crate::model_load::application;
 use crate::picking::COMMAND_WITHIN;
 use crate::steps::Steps;
-use crate::{Cluster, Course, installation, now_ms};
+use crate::{Cluster, RunState, installation, now_ms};
 
 #[derive(Debug)]
 pub struct Installed<'a> {
@@ -72,7 +72,7 @@ impl Installed<'_> {
     pub fn timeline(&self) -> Result<Timeline, CliError> {
         let mut timeline = Timeline::default();
         timeline.facts.ended_ms = now_ms();
-        self.cluster().record(&mut timeline, &Course::default())?;
+        self.cluster().record(&mut timeline, &RunState::default())?;
         Ok(timeline)
     }
 
@@ -84,7 +84,7 @@ impl Installed<'_> {
     pub async fn execute(&self, step: &PlannedStep) -> Result<(), CliError> {
         let place = Place { field: SETUP, index: self.scenario.setup.len(), line: 0 };
         let step = self.scenario.read_step(step, place, &self.steps.picked);
-        Box::pin(self.steps.run(vec![step.map_err(CliError::refused)?], None)).await
+        Box::pin(self.steps.run(vec![step?], None)).await
     }
 
     /// Logs in at the server in a container of the pod `NAMESPACE/NAME`.

@@ -1,6 +1,6 @@
 //! Executes the steps and the loads of a scenario on a [`Cluster`], which is its only way to act.
 //!
-//! [`Prepared`] has the parts of a run that exist during its setup. A [`Stage`] adds the loads, and then executes either all steps of
+//! [`Session`] has the parts of a run that exist during its setup. A [`Stage`] adds the loads, and then executes either all steps of
 //! the scenario, or many short episodes. Each becomes a timeline.
 
 mod cluster;
@@ -18,16 +18,16 @@ pub mod objects;
 pub mod observations;
 pub mod operator;
 mod picking;
-mod prepared;
 mod recovery;
 mod roles;
 mod rollouts;
+mod session;
 pub mod settling;
 mod stage;
 mod steps;
 
 pub use self::cluster::{ClientPods, Cluster, FaultRequest, Member, PlainClient};
-pub use self::prepared::{Course, Prepared, RunOptions};
+pub use self::session::{RunOptions, RunState, Session};
 pub use self::stage::Stage;
 
 /// Milliseconds since 1970, measured on the monotonic clock of tokio, so that tests can pause time.

@@ -1,4 +1,4 @@
-//! Tells a log that shows progress from one that repeats itself.
+//! Decides whether new log lines show progress, or only repeat earlier ones.
 
 use std::collections::{HashSet, VecDeque};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn other_words_and_counts_are_news_but_other_times_are_not() {
+    fn changed_timestamp_alone_is_not_progress() {
         for (first, second, is_news) in [
             ("loading the index", "loading the data", true),
             ("replayed 10%", "replayed 11%", true),

@@ -1,4 +1,4 @@
-//! The events that a run has seen so far: log lines, starts of containers, and changes of roles.
+//! The events observed so far in a run: log lines, container starts, and role changes.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};

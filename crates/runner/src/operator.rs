@@ -1,6 +1,6 @@
-//! Waits for the operator of a scenario to come to rest, which its recorded requests show.
+//! Waits until the operator of a scenario is idle, judging by its recorded API requests.
 //!
-//! A step or a condition that has failed while the operator was unavailable is tried once more.
+//! A step or a condition that failed while the operator was unavailable is retried once.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,10 +12,9 @@ use console::{duration, print};
 use fault_hooks::{AccountFault, ApiRequest, FailedResponse, RequestPattern};
 use faults::{Endpoint, Fault, FaultKind};
 use scenario::operator::{BACKOFF_MS_DEFAULT, Operator, QUIET_MS_DEFAULT};
-use serde_json::Value;
-use timeline::ObjectKind;
+use timeline::Pod;
 
-use crate::{Cluster, now_ms, objects};
+use crate::{Cluster, now_ms};
 
 const WITHIN_MS_DEFAULT: u64 = 60_000;
 /// How long an operator may take to resume after a crash. The longest lease in common use lasts 137 s.
@@ -250,11 +249,8 @@ impl Waiter {
     }
 
     fn has_pod(&self) -> Result<bool, CliError> {
-        let has_account = |pod: &Value| {
-            let account = pod["spec"]["serviceAccountName"].as_str().unwrap_or("default");
-            self.operator.account == format!("{}/{account}", objects::namespace(pod))
-        };
-        Ok(self.cluster.objects()?.all_json(|kind| kind == ObjectKind::Pod).iter().any(has_account))
+        let has_account = |pod: &Pod| self.operator.account == format!("{}/{}", pod.namespace(), pod.service_account());
+        Ok(self.cluster.objects()?.pods().iter().any(has_account))
     }
 
     /// If a fault has disturbed the operator since the last wait, waits until it is at rest. Returns whether it has waited.

@@ -21,7 +21,7 @@ use crate::containers::Container;
 use crate::load::Clients;
 use crate::objects::Objects;
 use crate::rollouts::outdated_pods;
-use crate::settling::Settling;
+use crate::settling::SettleTracker;
 use crate::{Cluster, now_ms};
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -48,7 +48,7 @@ pub(crate) struct Baseline {
     ready: BTreeMap<String, String>,
     unready: BTreeMap<String, String>,
     /// `None` unless the programs must settle.
-    pub(crate) settling: Option<Settling>,
+    pub(crate) settling: Option<SettleTracker>,
 }
 
 impl Baseline {
@@ -118,7 +118,7 @@ struct Memory {
     /// The latest end of each grace period, by the uid of a deleted pod or the ID of a restarting container.
     grace_ends_ms: BTreeMap<String, u64>,
     longest_grace_ms: u64,
-    settling: Option<Settling>,
+    settling: Option<SettleTracker>,
 }
 
 impl Memory {
@@ -276,7 +276,7 @@ impl Watcher<'_> {
         let mut unsettled = Vec::new();
         match &mut memory.settling {
             Some(settling) if absent.is_empty() => {
-                unsettled = settling.look(&Objects::new(&self.cluster.objects()?), now_ms)
+                unsettled = settling.look(&Objects::new(&self.cluster.objects()?)?, now_ms)
             }
             Some(settling) if absent.iter().any(|pod| !matches!(pod.absence, Absence::Silent | Absence::Behind)) => {
                 settling.disturb(now_ms)

@@ -1,4 +1,4 @@
-//! Asks again and again which pods fit the picks of a scenario, so that the report can show how a role has moved.
+//! Polls which pods match each pick of a scenario, so that the report can show when a role moved.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};

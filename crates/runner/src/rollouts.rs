@@ -1,4 +1,5 @@
-//! Finds the pods that a rollout has yet to replace. With `minReadySeconds`, all pods are ready between two of its steps.
+//! Finds the pods that a rollout has not replaced yet. Readiness is not enough to tell, because with `minReadySeconds` all pods
+//! are ready between two replacements.
 
 use std::collections::BTreeMap;
 

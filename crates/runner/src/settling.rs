@@ -1,17 +1,17 @@
-//! Decides whether the objects of a cluster are settled. An installation, a recovery and an upgrade all wait for that.
+//! Decides whether the objects of a cluster have settled. Installations, recoveries and upgrades wait for that.
 //!
-//! With custom objects, no pod, workload or Job may come or go for a while, no such object may get another spec, nor a Lease
-//! another holder. Each Lease that was in use must have been renewed again, or have run out twice.
+//! If there are custom resources, the cluster must also stay quiet for a while: no pod, workload or Job is created or deleted, no
+//! custom resource gets a new spec, and no Lease changes its holder. Each active Lease must be renewed, or have been expired for
+//! a whole further term.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::Value;
+use timeline::Pod;
 use timeline::recovery::Unsettled;
 
-use crate::objects::{
-    DEPLOYMENT, JOB, LEASE, Objects, POD, condition, has_old_revision, is_ready, items, name, text, workload_name,
-};
+use crate::objects::{Job, Objects, Workload};
 
 /// An operator creates its pods one after another, so everything must stay settled for this long.
 pub(crate) const OPERATOR_CALM: Duration = Duration::from_secs(20);
@@ -19,7 +19,7 @@ pub(crate) const OPERATOR_CALM: Duration = Duration::from_secs(20);
 pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
 #[derive(Clone, Debug, Default)]
-pub struct Settling {
+pub struct SettleTracker {
     /// The custom objects before the faults, by their uids.
     owners: BTreeMap<String, Owner>,
     /// A fingerprint of the last look: the pods, workloads and Jobs, the generations of custom objects, and the holders of
@@ -45,16 +45,16 @@ struct Owner {
 
 #[derive(Clone, Debug)]
 struct Lease {
-    renewal: Value,
+    renewal: String,
     /// How many renewals were seen. The first may be older than the faults.
     renewals: u32,
     first_seen_ms: u64,
 }
 
-impl Settling {
+impl SettleTracker {
     /// Begins with objects that are settled.
     pub(crate) fn after(objects: &Objects) -> Self {
-        let outdated = Some(outdated_pods(objects).map(uid).collect());
+        let outdated = Some(outdated_pods(objects).map(|pod| pod.metadata.uid.clone()).collect());
         let mut settling = Self { owners: owners(objects), members: members(objects), outdated, ..Self::default() };
         settling.unrenewed_leases(objects, 0);
         settling
@@ -68,20 +68,20 @@ impl Settling {
     /// Returns the reasons why the objects are not settled yet.
     pub fn look(&mut self, objects: &Objects, now_ms: u64) -> Vec<Unsettled> {
         let reason = |is_progress| move |sentence| Unsettled { sentence, is_progress };
-        self.failed_jobs.extend(failed_jobs(objects).map(|job| format!("job/{} (failed)", name(job))));
+        self.failed_jobs.extend(failed_jobs(objects).map(|job| format!("job/{} (failed)", job.metadata.name)));
         let missing = missing_pods(objects)
             .chain(self.unready_owners(objects))
             .chain(self.failed_jobs.clone())
             .map(reason(false));
         let mut all: Vec<Unsettled> = missing.chain(work(objects).map(reason(true))).collect();
         if all.is_empty() {
-            all.extend(objects.all(DEPLOYMENT).filter_map(unfinished_rollout));
+            all.extend(objects.workloads.iter().filter(|one| !one.is_stateful_set()).filter_map(unfinished_rollout));
         }
-        let is_due = |pod: &&Value| self.outdated.as_ref().is_some_and(|before| !before.contains(&uid(pod)));
+        let is_due = |pod: &&Pod| self.outdated.as_ref().is_some_and(|before| !before.contains(&pod.metadata.uid));
         all.extend(
             outdated_pods(objects)
                 .filter(is_due)
-                .map(|pod| reason(true)(format!("pod/{} (not updated yet)", name(pod)))),
+                .map(|pod| reason(true)(format!("pod/{} (not updated yet)", pod.name()))),
         );
         let former = std::mem::replace(&mut self.members, members(objects));
         if !all.is_empty() || former != self.members {
@@ -105,16 +105,16 @@ impl Settling {
     /// lease has expired.
     fn unrenewed_leases(&mut self, objects: &Objects, now_ms: u64) -> Vec<String> {
         let mut unrenewed = Vec::new();
-        for object in objects.all(LEASE).filter(|lease| !text(&lease["spec"]["holderIdentity"]).is_empty()) {
-            let renewal = &object["spec"]["renewTime"];
+        for object in objects.leases.iter().filter(|lease| !lease.spec.holder_identity.is_empty()) {
+            let renewal = &object.spec.renew_time;
             let new = || Lease { renewal: renewal.clone(), renewals: 0, first_seen_ms: 0 };
-            let lease = self.leases.entry(uid(object)).or_insert_with(new);
+            let lease = self.leases.entry(object.metadata.uid.clone()).or_insert_with(new);
             if std::mem::replace(&mut lease.renewal, renewal.clone()) != *renewal {
                 (lease.renewals, lease.first_seen_ms) = (lease.renewals.saturating_add(1), now_ms);
             }
-            let length_ms = object["spec"]["leaseDurationSeconds"].as_u64().unwrap_or(0).saturating_mul(1_000);
+            let length_ms = object.spec.lease_duration_seconds.saturating_mul(1_000);
             if lease.renewals == 1 && now_ms.saturating_sub(lease.first_seen_ms) < length_ms.saturating_mul(2) {
-                unrenewed.push(format!("lease/{} (not renewed)", name(object)));
+                unrenewed.push(format!("lease/{} (not renewed)", object.metadata.name));
             }
         }
         unrenewed
@@ -126,99 +126,82 @@ impl Settling {
         let unready = now.values().filter(|owner| owner.is_ready == Some(false));
         let shrunk = self.owners.iter().filter_map(|(uid, before)| {
             let pods = now.get(uid).map_or(0, |owner| owner.pods);
-            let has_same_spec = objects.with_uid(uid)?["spec"] == before.spec;
+            let has_same_spec = objects.custom.iter().find(|one| one.metadata.uid == *uid)?.spec == before.spec;
             (has_same_spec && pods < before.pods).then(|| format!("{} ({pods} of {} pods)", before.name, before.pods))
         });
         unready.map(|owner| format!("{} (not Ready)", owner.name)).chain(shrunk).collect()
     }
 }
 
-fn uid(object: &Value) -> String {
-    text(&object["metadata"]["uid"]).to_owned()
-}
-
 fn members(objects: &Objects) -> BTreeSet<String> {
-    let wish = |object: &Value| {
-        let metadata = &object["metadata"];
-        format!("{} {} {}", uid(object), metadata["generation"], metadata["annotations"][RESTARTED_AT])
-    };
-    let holders = objects.all(LEASE).map(|lease| format!("{} {}", uid(lease), lease["spec"]["holderIdentity"]));
-    let own = objects.lasting_pods().chain(objects.workloads()).chain(own_jobs(objects)).map(uid);
-    own.chain(objects.custom().map(wish)).chain(holders).collect()
+    let custom = objects.custom.iter().map(|one| &one.metadata);
+    let generations =
+        custom.map(|one| format!("{} {} {:?}", one.uid, one.generation, one.annotations.get(RESTARTED_AT)));
+    let holders = objects.leases.iter().map(|lease| format!("{} {}", lease.metadata.uid, lease.spec.holder_identity));
+    let pods = objects.long_running_pods().map(|pod| &pod.metadata);
+    let workloads = objects.workloads.iter().map(|workload| &workload.metadata);
+    let own = pods.chain(workloads).chain(own_jobs(objects).map(|job| &job.metadata));
+    own.map(|one| one.uid.clone()).chain(generations).chain(holders).collect()
 }
 
 /// The pods that an operator has yet to replace, after it has changed their set.
-fn outdated_pods(objects: &Objects) -> impl Iterator<Item = &Value> {
-    objects.lasting_pods().filter(|pod| {
-        objects.top_owner(pod).is_some() && objects.workload_of(pod).is_some_and(|set| has_old_revision(pod, set))
+fn outdated_pods(objects: &Objects) -> impl Iterator<Item = &Pod> {
+    objects.long_running_pods().filter(|pod| {
+        objects.top_owner(pod).is_some() && objects.workload_of(pod).is_some_and(|set| set.is_newer_than(pod))
     })
 }
 
 fn owners(objects: &Objects) -> BTreeMap<String, Owner> {
     let mut all = BTreeMap::new();
-    for owner in objects.lasting_pods().filter_map(|pod| objects.top_owner(pod)) {
-        let new = || Owner {
-            name: format!("{}/{}", text(&owner["kind"]).to_lowercase(), name(owner)),
-            spec: owner["spec"].clone(),
-            is_ready: condition(owner, "Ready"),
-            pods: 0,
-        };
-        all.entry(uid(owner)).or_insert_with(new).pods += 1;
+    for owner in objects.long_running_pods().filter_map(|pod| objects.top_owner(pod)) {
+        let new = || Owner { name: owner.reference(), spec: owner.spec.clone(), is_ready: owner.is_ready(), pods: 0 };
+        all.entry(owner.metadata.uid.clone()).or_insert_with(new).pods += 1;
     }
     all
 }
 
 /// The workloads that lack ready pods, and the other pods that are not ready.
 fn missing_pods(objects: &Objects) -> impl Iterator<Item = String> {
-    let of_workload = |workload: &Value| {
-        let wanted = workload["spec"]["replicas"].as_u64().unwrap_or(1);
-        let ready = workload["status"]["readyReplicas"].as_u64().unwrap_or(0);
-        (ready < wanted).then(|| format!("{} ({ready} of {wanted} pods)", workload_name(workload)))
+    let shortfall = |workload: &Workload| {
+        let (ready, wanted) = (workload.status.ready_replicas, workload.desired_replicas());
+        (ready < wanted).then(|| format!("{} ({ready} of {wanted} pods)", workload.reference()))
     };
-    let is_retrying = |pod: &&Value| {
-        pod["spec"]["restartPolicy"] == "OnFailure"
-            && items(&pod["metadata"]["ownerReferences"]).is_empty()
-            && pod["status"]["phase"] != "Succeeded"
+    let is_retrying = |pod: &&Pod| {
+        pod.spec.restart_policy == "OnFailure"
+            && pod.metadata.owner_references.is_empty()
+            && pod.status.phase != "Succeeded"
     };
-    let others = objects.lasting_pods().chain(objects.all(POD).filter(is_retrying));
-    let others = others.filter(|pod| objects.workload_of(pod).is_none() && !is_ready(pod));
-    objects.workloads().filter_map(of_workload).chain(others.map(|pod| format!("pod/{}", name(pod))))
+    let others = objects.long_running_pods().chain(objects.pods.iter().filter(is_retrying));
+    let others = others.filter(|pod| objects.workload_of(pod).is_none() && !pod.is_ready());
+    objects.workloads.iter().filter_map(shortfall).chain(others.map(|pod| format!("pod/{}", pod.name())))
 }
 
 /// Reports a Deployment with old pods, which stay ready while a new one is refused. With `minReadySeconds`, the rollout may only
 /// be waiting.
-fn unfinished_rollout(deployment: &Value) -> Option<Unsettled> {
-    let spec = &deployment["spec"];
-    let [all, updated] = ["replicas", "updatedReplicas"].map(|field| deployment["status"][field].as_u64().unwrap_or(0));
-    (updated < all && spec["paused"] != true).then(|| Unsettled {
-        sentence: format!("{} ({updated} of {all} pods updated)", workload_name(deployment)),
-        is_progress: spec["minReadySeconds"].as_u64().is_some_and(|seconds| seconds > 0),
+fn unfinished_rollout(deployment: &Workload) -> Option<Unsettled> {
+    let (all, updated) = (deployment.status.replicas, deployment.status.updated_replicas);
+    (updated < all && !deployment.spec.paused).then(|| Unsettled {
+        sentence: format!("{} ({updated} of {all} pods updated)", deployment.reference()),
+        is_progress: deployment.spec.min_ready_seconds > 0,
     })
 }
 
 /// The Jobs, except those of CronJobs, which keep coming.
-fn own_jobs(objects: &Objects) -> impl Iterator<Item = &Value> {
-    objects.all(JOB).filter(|job| items(&job["metadata"]["ownerReferences"]).iter().all(|one| one["kind"] != "CronJob"))
+fn own_jobs(objects: &Objects) -> impl Iterator<Item = &Job> {
+    objects.jobs.iter().filter(|job| job.metadata.owner_references.iter().all(|owner| owner.kind != "CronJob"))
 }
 
 /// The failed Jobs without an owner. An operator may retry its own.
-pub(crate) fn failed_jobs(objects: &Objects) -> impl Iterator<Item = &Value> {
-    objects
-        .all(JOB)
-        .filter(|job| condition(job, "Failed") == Some(true) && items(&job["metadata"]["ownerReferences"]).is_empty())
+pub(crate) fn failed_jobs(objects: &Objects) -> impl Iterator<Item = &Job> {
+    objects.jobs.iter().filter(|job| job.has_failed() && job.metadata.owner_references.is_empty())
 }
 
 /// The unfinished Jobs, and the terminating pods.
 fn work(objects: &Objects) -> impl Iterator<Item = String> {
-    let runs = |job: &&Value| {
-        job["spec"]["suspend"] != true && ["Complete", "Failed"].iter().all(|end| condition(job, end) != Some(true))
-    };
-    let is_terminating = |pod: &&Value| {
-        pod["metadata"]["deletionTimestamp"].is_string()
-            && !matches!(text(&pod["status"]["phase"]), "Succeeded" | "Failed")
-    };
-    let jobs = own_jobs(objects).filter(runs).map(|job| format!("job/{} (unfinished)", name(job)));
-    jobs.chain(objects.all(POD).filter(is_terminating).map(|pod| format!("pod/{} (terminating)", name(pod))))
+    let jobs = own_jobs(objects).filter(|job| !job.spec.suspend && !job.has_finished());
+    let pods = objects.pods.iter().filter(|pod| pod.is_terminating() && !pod.has_terminal_phase());
+    let jobs = jobs.map(|job| format!("job/{} (unfinished)", job.metadata.name));
+    jobs.chain(pods.map(|pod| format!("pod/{} (terminating)", pod.name())))
 }
 
 #[cfg(test)]
@@ -240,13 +223,13 @@ mod tests {
         )
     }
 
-    fn sentences(settling: &mut Settling, objects: &[String], now_ms: u64) -> String {
-        let all = settling.look(&Objects::of_yaml(&objects.concat()), now_ms);
+    fn sentences(settling: &mut SettleTracker, objects: &[String], now_ms: u64) -> String {
+        let all = settling.look(&Objects::from_yaml(&objects.concat()), now_ms);
         all.into_iter().map(|one| one.sentence).collect::<Vec<_>>().join(", ")
     }
 
     #[test]
-    fn each_part_of_the_definition_keeps_a_cluster_unsettled() {
+    fn lists_each_reason_for_being_unsettled() {
         let before = [store(1, "True"), pod("a"), pod("b")];
         let with = |object: &str| [before.concat(), format!("- {object}\n")].to_vec();
         for (objects, expected) in [
@@ -276,21 +259,21 @@ mod tests {
             ),
             (vec![pod("a").replace("uid: a", "uid: a, deletionTimestamp: now")], "pod/a (terminating)"),
         ] {
-            let mut settling = Settling::after(&Objects::of_yaml(&before.concat()));
+            let mut settling = SettleTracker::after(&Objects::from_yaml(&before.concat()));
             assert_eq!(sentences(&mut settling, &objects, 0), expected, "{objects:?}");
         }
     }
 
     #[test]
-    fn an_operator_that_has_crashed_gets_its_time_after_it_has_taken_the_lease_again() {
+    fn quiet_period_restarts_after_lease_takeover() {
         let objects = |holder: &str, renewal: u64| {
             let lease = format!(
                 "- {{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {{name: l, uid: l}},
-                     spec: {{holderIdentity: {holder}, renewTime: {renewal}, leaseDurationSeconds: 60}}}}\n"
+                     spec: {{holderIdentity: {holder}, renewTime: '{renewal}', leaseDurationSeconds: 60}}}}\n"
             );
             [store(1, "True"), lease]
         };
-        let mut settling = Settling::after(&Objects::of_yaml(&objects("a", 0).concat()));
+        let mut settling = SettleTracker::after(&Objects::from_yaml(&objects("a", 0).concat()));
         for (holder, renewal, second, expected) in [
             ("a", 5, 10, "lease/l (not renewed)"),
             ("a", 5, 60, "lease/l (not renewed)"),
@@ -302,8 +285,8 @@ mod tests {
     }
 
     #[test]
-    fn an_operator_must_have_left_its_pods_alone_for_a_while() {
-        let mut settling = Settling::default();
+    fn settles_only_after_operator_is_quiet() {
+        let mut settling = SettleTracker::default();
         for (pods, second, expected) in [("a", 0, false), ("a", 19, false), ("b", 20, false), ("b", 40, true)] {
             let is_settled = sentences(&mut settling, &[store(1, "True"), pod(pods)], second * 1_000).is_empty();
             assert_eq!(is_settled, expected, "{second}");

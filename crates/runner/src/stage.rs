@@ -1,4 +1,4 @@
-//! A cluster with the loads of a scenario. It executes all steps of that as one run, or serves many short episodes.
+//! A cluster with the loads of a scenario running. It executes either the whole scenario as one run, or many short episodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,9 +30,9 @@ use crate::observations::Observation;
 use crate::operator::Waiter;
 use crate::recovery::{Baseline, Watcher};
 use crate::roles::RoleWatcher;
-use crate::settling::Settling;
+use crate::settling::SettleTracker;
 use crate::steps::Steps;
-use crate::{Cluster, Course, Prepared, ending, now_ms};
+use crate::{Cluster, RunState, Session, ending, now_ms};
 
 /// An episode begins after this time even if some clients have had no answer.
 const ANSWERS_MS_MAX: u64 = 5_000;
@@ -41,13 +41,13 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// A cluster with running loads. Pods are named `NAMESPACE/NAME`, and times are those of [`now_ms`].
 #[derive(Debug)]
 pub struct Stage<'a> {
-    prepared: &'a mut Prepared,
+    session: &'a mut Session,
     live: Live,
     /// The first values of the picks, which loads and expectations keep.
     picked: BTreeMap<String, String>,
     /// When the loads with a model were last started.
     resumed_ms: u64,
-    episode: Course,
+    episode: RunState,
     step_count: usize,
     repetitions: JoinSet<Result<(), CliError>>,
 }
@@ -76,47 +76,47 @@ const fn provisional_place(index: usize) -> Place {
 }
 
 impl<'a> Stage<'a> {
-    /// Fills in the picks of a course, and begins to watch their roles. [`Self::close`] must follow.
-    pub fn open(prepared: &'a mut Prepared, course: &mut Course) -> Result<Self, CliError> {
-        let steps = &mut prepared.steps;
-        steps.picked.clone_from(&course.picked);
-        let scenario = Box::new(steps.parse(&course.picked)?);
+    /// Fills in the picks of a run state, and begins to watch their roles. [`Self::close`] must follow.
+    pub fn open(session: &'a mut Session, run_state: &mut RunState) -> Result<Self, CliError> {
+        let steps = &mut session.steps;
+        steps.picked.clone_from(&run_state.picked);
+        let scenario = Box::new(steps.parse(&run_state.picked)?);
         steps.operator =
             scenario.operator.clone().map(|operator| Arc::new(Waiter::new(operator, Arc::clone(&steps.cluster))));
-        course.first_objects = Some(steps.cluster.objects()?);
-        let observations = prepared.has_events.then_some(&steps.observations);
+        run_state.first_objects = Some(steps.cluster.objects()?);
+        let observations = session.has_events.then_some(&steps.observations);
         let live = Live {
             roles: RoleWatcher::start(&scenario, &steps.cluster, observations),
             clients: Clients::new(Arc::clone(&steps.observations), scenario.must_settle),
             scenario,
             baseline: None,
         };
-        let picked = course.picked.clone();
+        let picked = run_state.picked.clone();
         Ok(Self {
-            prepared,
+            session,
             live,
             picked,
             resumed_ms: 0,
-            episode: Course::new(),
+            episode: RunState::new(),
             step_count: 0,
             repetitions: JoinSet::new(),
         })
     }
 
     /// Does the work between the setup and the first step. The inner error means that the cluster is not steady.
-    pub async fn start(&mut self, course: &mut Course) -> Result<Result<(), CliError>, CliError> {
-        if let Some(operator) = &self.prepared.steps.operator {
-            let starting = operator.start(course.setup_ms, self.live.scenario.ready_ms);
-            starting.await.map_err(|error| self.prepared.in_file(error))?;
+    pub async fn start(&mut self, run_state: &mut RunState) -> Result<Result<(), CliError>, CliError> {
+        if let Some(operator) = &self.session.steps.operator {
+            let starting = operator.start(run_state.setup_ms, self.live.scenario.ready_ms);
+            starting.await.map_err(|error| self.session.in_file(error))?;
         }
         self.resumed_ms = now_ms();
         let steady = Box::pin(self.start_loads()).await?;
-        let (cluster, live) = (&*self.prepared.steps.cluster, &mut self.live);
+        let (cluster, live) = (&*self.session.steps.cluster, &mut self.live);
         let scenario = &live.scenario;
-        if self.prepared.has_events {
+        if self.session.has_events {
             live.roles.wait_for_answers().await;
         }
-        let awaits_recovery = self.prepared.options.has_episodes
+        let awaits_recovery = self.session.options.has_episodes
             || scenario.expects_recovery()
             || scenario.steps.iter().any(Step::awaits_recovery)
             || scenario.loads.iter().any(|load| load.model.is_some());
@@ -124,19 +124,19 @@ impl<'a> Stage<'a> {
             let within_ms = if scenario.expects_recovery() { scenario.patience_ms() } else { 0 };
             let mut baseline = Baseline::take(cluster, within_ms).await?;
             if scenario.must_settle {
-                baseline.settling = Some(Settling::after(&Objects::new(&cluster.objects()?)));
+                baseline.settling = Some(SettleTracker::after(&Objects::new(&cluster.objects()?)?));
             }
             live.baseline = Some(baseline);
         }
-        course.objects_before_steps = Some(cluster.objects()?);
-        course.since_ms = self.resumed_ms;
-        course.facts.began_ms = self.begin_steps();
+        run_state.objects_before_steps = Some(cluster.objects()?);
+        run_state.since_ms = self.resumed_ms;
+        run_state.facts.began_ms = self.begin_steps();
         Ok(steady)
     }
 
     /// Waits for the steady state, and starts the loads. The inner error means that the cluster is not steady.
     async fn start_loads(&mut self) -> Result<Result<(), CliError>, CliError> {
-        let Steps { cluster, source, seed, .. } = &self.prepared.steps;
+        let Steps { cluster, source, seed, .. } = &self.session.steps;
         let Live { scenario, clients, .. } = &mut self.live;
         if let Err(error) = ending::wait_for(&**cluster, scenario, &[Mode::SteadyBefore], scenario.ready_ms).await {
             return Ok(Err(CliError::refused(format!("the cluster is not steady, so no step was executed: {error}"))));
@@ -147,13 +147,13 @@ impl<'a> Stage<'a> {
         }
         // Without a pause, the last change of the setup could have the same time as the first step.
         tokio::time::sleep(Duration::from_millis(if scenario.loads.is_empty() { 2 } else { WARM_UP_MS })).await;
-        clients.wait_for_answers().await.map_err(|error| self.prepared.in_file(error))?;
+        clients.wait_for_answers().await.map_err(|error| self.session.in_file(error))?;
         Ok(Ok(()))
     }
 
     /// Lets the times and the events of the steps count from now, and returns that time.
     fn begin_steps(&mut self) -> u64 {
-        let (steps, at_ms) = (&mut self.prepared.steps, now_ms());
+        let (steps, at_ms) = (&mut self.session.steps, now_ms());
         steps.began = Instant::now();
         steps.previous_ms = at_ms;
         steps.cluster.note_first_step(at_ms);
@@ -161,11 +161,11 @@ impl<'a> Stage<'a> {
     }
 
     /// Starts the loads, executes all steps of the scenario, and ends the run. The inner error is that of a step or a load.
-    pub async fn run(&mut self, course: &mut Course) -> Result<Result<(), CliError>, CliError> {
-        let mut done = Box::pin(self.start(course)).await?;
-        let Prepared { steps, logs, .. } = &*self.prepared;
+    pub async fn run(&mut self, run_state: &mut RunState) -> Result<Result<(), CliError>, CliError> {
+        let mut done = Box::pin(self.start(run_state)).await?;
+        let Session { steps, logs, .. } = &*self.session;
         if done.is_ok() {
-            done = steps.run(steps.parse(&course.picked)?.steps, self.live.watcher(&*steps.cluster, logs)).await;
+            done = steps.run(steps.parse(&run_state.picked)?.steps, self.live.watcher(&*steps.cluster, logs)).await;
         }
         let rest_ms = done.is_ok().then_some(self.live.scenario.rest_ms);
         if let Some(rest) = rest_ms.map(duration::format_ms) {
@@ -174,7 +174,8 @@ impl<'a> Stage<'a> {
             steps.let_operator_rest().await?;
             print::note(format!("the faults of the scenario are ended; waiting {rest} before the check"));
         }
-        let read = Box::pin(ending::end(self.prepared, &mut self.live, rest_ms, Pace::Calm, &mut course.facts)).await?;
+        let read =
+            Box::pin(ending::end(self.session, &mut self.live, rest_ms, Pace::Calm, &mut run_state.facts)).await?;
         Ok(done.and(read))
     }
 
@@ -187,7 +188,7 @@ impl<'a> Stage<'a> {
     /// has added.
     pub async fn halt(&mut self) -> Result<(Probe, Additions), CliError> {
         let halted = self.live.clients.halt().await?;
-        self.prepared.logs.stop();
+        self.session.logs.stop();
         Ok(halted)
     }
 
@@ -197,14 +198,14 @@ impl<'a> Stage<'a> {
         let failure;
         (facts.changes, facts.histories, failure) = self.live.clients.stop().await;
         facts.roles.extend(self.live.roles.finish().await);
-        if !self.prepared.options.has_episodes {
-            facts.steps = self.prepared.steps.take_done();
+        if !self.session.options.has_episodes {
+            facts.steps = self.session.steps.take_done();
         }
         failure.map_or(Ok(()), Err)
     }
 
     pub fn cluster(&self) -> &Arc<dyn Cluster> {
-        &self.prepared.steps.cluster
+        &self.session.steps.cluster
     }
 
     pub fn scenario(&self) -> &Scenario {
@@ -213,7 +214,7 @@ impl<'a> Stage<'a> {
 
     /// Begins an episode, once the loads have warmed up. Each load with clients in one of these pods gets a further reader there.
     pub async fn begin(&mut self, reader_pods: &[String]) -> Result<(), CliError> {
-        let mut episode = Course::new();
+        let mut episode = RunState::new();
         episode.picked.clone_from(&self.picked);
         self.live.clients.add_readers(reader_pods);
         episode.first_objects = Some(self.cluster().objects()?);
@@ -233,7 +234,7 @@ impl<'a> Stage<'a> {
         if let Some(baseline) = &mut self.live.baseline {
             baseline.at_ms = episode.facts.began_ms;
         }
-        self.prepared.steps.take_done();
+        self.session.steps.take_done();
         self.step_count = 0;
         self.episode = episode;
         Ok(())
@@ -241,10 +242,10 @@ impl<'a> Stage<'a> {
 
     /// Executes the next step of the episode, without regard to its `at` and `after`. Returns whether it has succeeded.
     pub async fn execute(&mut self, step: &PlannedStep) -> Result<bool, CliError> {
-        let Prepared { steps, logs, .. } = &mut *self.prepared;
+        let Session { steps, logs, .. } = &mut *self.session;
         let place = provisional_place(self.step_count);
         let read = self.live.scenario.read_step(step, place, &steps.picked);
-        let mut step = read.map_err(CliError::refused)?;
+        let mut step = read?;
         step.may_fail = true;
         self.step_count += 1;
         let cluster = Arc::clone(&steps.cluster);
@@ -254,14 +255,14 @@ impl<'a> Stage<'a> {
 
     /// The error of the last step, if that has failed.
     pub fn last_error(&self) -> Option<String> {
-        self.prepared.steps.last_done(|_| true)?.error
+        self.session.steps.last_done(|_| true)?.error
     }
 
     /// Waits between two steps until the recovery is decided, and returns whether the programs have recovered. If they have not, that
     /// is the result of the episode, and no step may follow.
     pub async fn wait_for_recovery(&mut self) -> Result<bool, CliError> {
         let watcher =
-            self.live.watcher(&**self.cluster(), &self.prepared.logs).expect("invariant: a stage has a baseline");
+            self.live.watcher(&**self.cluster(), &self.session.logs).expect("invariant: a stage has a baseline");
         let seen = Box::pin(watcher.wait()).await?;
         let patience_ms = self.live.scenario.patience_ms();
         let has_recovered = seen.as_ref().is_some_and(|seen| judge(seen, patience_ms).conclusion == Conclusion::Right);
@@ -276,7 +277,7 @@ impl<'a> Stage<'a> {
     }
 
     pub fn objects(&self) -> Result<Objects, CliError> {
-        Ok(Objects::new(&self.cluster().objects()?))
+        Ok(Objects::new(&self.cluster().objects()?)?)
     }
 
     /// Whether each application has had a write acknowledged that began at this time or later.
@@ -286,13 +287,13 @@ impl<'a> Stage<'a> {
 
     /// The present value of a pick.
     pub fn picked(&self, name: &str) -> Option<&str> {
-        self.prepared.steps.picked.get(name).map(String::as_str)
+        self.session.steps.picked.get(name).map(String::as_str)
     }
 
     /// Ends all faults, and their repetitions.
     pub async fn end_faults(&mut self) -> Result<(), CliError> {
         self.repetitions.shutdown().await;
-        self.prepared.steps.end_faults().await
+        self.session.steps.end_faults().await
     }
 
     /// Ends the episode, and returns it as a run of `source`, which must list the executed steps. Its histories reach back to the
@@ -300,16 +301,16 @@ impl<'a> Stage<'a> {
     pub async fn finish(&mut self, source: Source, rest_ms: u64) -> Result<Timeline, CliError> {
         self.repetitions.shutdown().await;
         let mut episode = std::mem::take(&mut self.episode);
-        let read = Box::pin(ending::end(self.prepared, &mut self.live, Some(rest_ms), Pace::Quick, &mut episode.facts))
-            .await?;
+        let read =
+            Box::pin(ending::end(self.session, &mut self.live, Some(rest_ms), Pace::Quick, &mut episode.facts)).await?;
         episode.failure = self.live.clients.end_episode(&mut episode.facts, episode.since_ms).and(read).err();
         episode.facts.roles.extend(self.live.roles.since(episode.since_ms));
-        episode.facts.steps = self.prepared.steps.take_done();
+        episode.facts.steps = self.session.steps.take_done();
         self.resumed_ms = now_ms();
         episode.facts.ended_ms = self.resumed_ms;
         // The loads warm up while this episode is recorded and judged.
         self.live.clients.resume();
-        let run = self.prepared.record(&mut episode);
+        let run = self.session.record(&mut episode);
         match episode.abort {
             Some(error) => Err(error),
             None => self.with_source(run, source),
@@ -318,10 +319,10 @@ impl<'a> Stage<'a> {
 
     /// Sets the scenario of an episode's run, and attributes each fault to the line of its step there.
     fn with_source(&self, mut run: Timeline, source: Source) -> Result<Timeline, CliError> {
-        let in_file = |error: String| CliError::in_file(&source.path, error);
+        let in_file = |error: scenario::Error| CliError::in_file(&source.path, error);
         let steps = Scenario::parse(&source, &run.picked).map_err(in_file)?.steps;
         if steps.len() != self.step_count {
-            return Err(in_file(format!("steps: the episode had {}, not {}", self.step_count, steps.len())));
+            return Err(in_file(format!("steps: the episode had {}, not {}", self.step_count, steps.len()).into()));
         }
         for fault in &mut run.facts.faults {
             let author =
@@ -348,12 +349,12 @@ impl<'a> Stage<'a> {
 
     /// The events that were seen at this time or later, in order.
     pub fn observations_since(&self, at_ms: u64) -> Vec<Observation> {
-        self.prepared.steps.observations.seen_since(at_ms)
+        self.session.steps.observations.seen_since(at_ms)
     }
 
     /// The pods that hold each role. While nobody holds a role, its last holders are listed.
     pub fn holders(&self) -> BTreeMap<String, BTreeSet<String>> {
-        self.prepared.steps.observations.holders()
+        self.session.steps.observations.holders()
     }
 
     /// The writes of all loads with a model that began at this time or later, in order.

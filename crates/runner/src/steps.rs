@@ -113,13 +113,13 @@ impl Steps {
             return Ok(None);
         }
         if self.has_picked_again {
-            step = step.refill(&self.picked).map_err(CliError::refused)?;
+            step = step.refill(&self.picked)?;
         }
         if !self.wait_for_all(&step, watcher).await? || (picks_late && !self.pick_again(&step).await?) {
             return Ok(None);
         }
         if picks_late || self.event_pod.is_some() {
-            step = step.refill_command(&self.values()).map_err(CliError::refused)?;
+            step = step.refill_command(&self.values())?;
         }
         // Do not wait before a step that reads a transient state, or that is timed by an event.
         if !step.has_verb("wait") && !step.has_verb("get") && self.event_pod.is_none() {
@@ -176,7 +176,7 @@ impl Steps {
         seed: u64,
         within_ms: Option<u64>,
     ) -> Result<BTreeMap<String, String>, CliError> {
-        let parse = |picked: &_| self.confine(Scenario::parse(&self.source, picked).map_err(CliError::refused)?);
+        let parse = |picked: &_| self.confine(Scenario::parse(&self.source, picked)?);
         for (name, pick) in parse(&picked)?.picks.only(names).pods {
             let refusal = |error: CliError| CliError { message: format!("pick: {name}: {}", error.message), ..error };
             let pod = picking::resolve(&pick, &*self.cluster, &picked, seed, within_ms).await.map_err(refusal)?;
@@ -185,7 +185,7 @@ impl Steps {
         // A selector may name a picked pod.
         let picks = parse(&picked)?.picks.only(names);
         let mut view = self.cluster.view(&picks.selectors(), seed).await?;
-        picked.extend(picks.resolve(&mut view).map_err(CliError::refused)?);
+        picked.extend(picks.resolve(&mut view)?);
         for (name, value) in picked.iter().filter(|(name, _)| names.contains(name)) {
             print::note(format!("{name} is {value}"));
         }
@@ -326,7 +326,7 @@ impl Steps {
                 began = Instant::now();
                 if is_deletion && !step.words.iter().any(|word| word.starts_with(IGNORE_NOT_FOUND)) {
                     step.words.push(IGNORE_NOT_FOUND.to_owned());
-                    step.action = Action::parse_words(&step.words).map_err(CliError::refused)?;
+                    step.action = Action::parse_words(&step.words)?;
                 }
             } else if outcome.is_ok() || Duration::from_millis(step.retry_ms.unwrap_or(0)) <= began.elapsed() {
                 step.retry_ms.iter().for_each(|_| print::data(output.as_bytes()));

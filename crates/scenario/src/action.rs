@@ -23,6 +23,7 @@ use client::Resource;
 use faults::{Injection, join_words};
 
 use super::former_names;
+use crate::Error;
 
 /// The parser is built only once. Building it is most of the work of parsing, and a step may have to follow an event at once.
 static PARSER: LazyLock<Mutex<clap::Command>> = LazyLock::new(|| Mutex::new(Action::command()));
@@ -121,10 +122,10 @@ impl Action {
     }
 
     /// Parses the words of a step, and also returns the verbs and flags that it uses.
-    pub(crate) fn with_usage(words: &[String]) -> Result<(Self, Usage), String> {
+    pub(crate) fn with_usage(words: &[String]) -> Result<(Self, Usage), Error> {
         let mut parser = PARSER.lock().unwrap_or_else(PoisonError::into_inner);
         let all = ["holdfast".to_owned()].into_iter().chain(own_words(words));
-        let matches = parser.try_get_matches_from_mut(all).map_err(|error| reason(&error))?;
+        let matches = parser.try_get_matches_from_mut(all)?;
         let mut usage = Usage::default();
         let mut level = Some((&*parser, &matches));
         while let Some((command, found)) = level {
@@ -135,25 +136,25 @@ impl Action {
             usage.verbs.extend(found.subcommand_name().map(str::to_owned));
             level = found.subcommand().and_then(|(name, found)| Some((command.find_subcommand(name)?, found)));
         }
-        Ok((Self::from_arg_matches(&matches).map_err(|error| reason(&error))?, usage))
+        Ok((Self::from_arg_matches(&matches)?, usage))
     }
 
     /// Parses the words of a step.
-    pub fn parse_words(words: &[String]) -> Result<Self, String> {
+    pub fn parse_words(words: &[String]) -> Result<Self, Error> {
         // An empty `--cluster` overrides HOLDFAST_CLUSTER.
         Self::parse_for(words, "")
     }
 
     /// Parses the words of a step, and adds this value of `--cluster`.
-    pub fn parse_for(words: &[String], cluster: &str) -> Result<Self, String> {
+    pub fn parse_for(words: &[String], cluster: &str) -> Result<Self, Error> {
         if words.first().is_some_and(|first| first == "holdfast") {
-            return Err("expected the command without `holdfast`, such as `get pods`".to_owned());
+            return Err("expected the command without `holdfast`, such as `get pods`".into());
         }
         let own = own_words(words);
         let all = ["holdfast", "--cluster", cluster].into_iter().chain(own.iter().map(String::as_str));
         let found = PARSER.lock().unwrap_or_else(PoisonError::into_inner).try_get_matches_from_mut(all);
         let command = found.and_then(|mut found| Self::from_arg_matches_mut(&mut found));
-        let command = command.map_err(|error| reason(&error))?;
+        let command = command?;
         command.injection().into_iter().for_each(warn_of_missing_unit);
         Ok(Self { words: words.to_vec(), ..command })
     }

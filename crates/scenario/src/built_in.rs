@@ -1,5 +1,5 @@
-//! The scenarios of `cluster-config/scenarios` that make their own cluster. They are part of the program, so that an installed
-//! program needs no copy of the repository.
+//! The scenarios in `cluster-config/scenarios` that start their own cluster. They are compiled into the binary, so they work
+//! without a checkout.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -85,7 +85,7 @@ pub fn run(args: &Scenarios) -> Result<(), CliError> {
     let mut table = Table::new(["NAME", "ABOUT"]);
     for (name, text) in ALL.iter().chain(WITH_PROGRAMS) {
         let source = Source { text: (*text).to_owned(), ..Source::default() };
-        let Scenario { about, needs, .. } = Scenario::parse(&source, &BTreeMap::new()).map_err(CliError::refused)?;
+        let Scenario { about, needs, .. } = Scenario::parse(&source, &BTreeMap::new())?;
         let mut about = about.split_inclusive('.').next().unwrap_or_default().to_owned();
         if !needs.is_empty() {
             about += &format!(" Needs {}.", needs.into_values().collect::<Vec<_>>().join(", "));

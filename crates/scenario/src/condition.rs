@@ -9,6 +9,7 @@ use timeline::{Key, ObjectKind, Snapshot};
 
 use super::action::Action;
 pub use super::objects::Objects;
+use crate::Error;
 
 /// The timeout of a condition in `steady` or `end` that names none.
 pub const TIMEOUT_MS_DEFAULT: u64 = 30_000;
@@ -38,27 +39,27 @@ pub(crate) const EXPECTED: &str = "expected `wait --for=…` or `rollout status`
 
 /// A command line that a scenario uses as a condition.
 #[derive(Debug)]
-pub struct Asked {
+pub struct ConditionLine {
     pub text: String,
     pub action: Action,
     pub awaited: Awaited,
 }
 
-impl Asked {
-    pub fn new(text: String, action: Action) -> Result<Self, String> {
-        let awaited = Awaited::of(&action)?.ok_or(EXPECTED)?;
+impl ConditionLine {
+    pub fn new(text: String, action: Action) -> Result<Self, Error> {
+        let awaited = Awaited::from_action(&action)?.ok_or(EXPECTED)?;
         Ok(Self { text, action, awaited })
     }
 }
 
 impl Awaited {
     /// The condition that a command waits for, if it does nothing else.
-    pub fn of(action: &Action) -> Result<Option<Self>, String> {
+    pub fn from_action(action: &Action) -> Result<Option<Self>, Error> {
         let namespace = action.globals.namespace().to_owned();
         Ok(match action.cluster_verb() {
             Some(Verb::Wait(args)) => {
                 let objects = Objects::parse(&args.targets, &args.selection, &namespace)?;
-                let condition = match WaitFor::parse(&args.wanted).map_err(|error| error.to_string())? {
+                let condition = match WaitFor::parse(&args.wanted)? {
                     WaitFor::Deletion => Condition::Gone(objects),
                     wanted => Condition::Met { objects, wanted, text: args.wanted.clone() },
                 };
@@ -73,18 +74,18 @@ impl Awaited {
 }
 
 impl Condition {
-    fn of_rollout(words: &[String], namespace: &str) -> Result<Self, String> {
-        let (kind, name) = match Targets::parse_words(words).map_err(|error| error.to_string())? {
+    fn of_rollout(words: &[String], namespace: &str) -> Result<Self, Error> {
+        let (kind, name) = match Targets::parse_words(words)? {
             Targets::Objects(mut objects) if objects.len() == 1 => objects.remove(0),
-            _ => return Err("expected one object: KIND NAME or KIND/NAME".to_owned()),
+            _ => return Err("expected one object: KIND NAME or KIND/NAME".into()),
         };
         if let Some(resource) = Resource::of_word(&kind) {
-            let set = name_of_set((resource, name)).map_err(|error| error.to_string())?;
+            let set = name_of_set((resource, name))?;
             return Ok(Self::RolledOut(Key::new(namespace, &set)));
         }
         let row = cli::kinds::built_in_rows().find(|row| row.names().contains(&kind));
         if !row.is_some_and(|row| ["DaemonSet", "Deployment"].contains(&&*row.kind)) {
-            return Err(format!("expected a statefulset, a deployment or a daemonset, not {kind:?}"));
+            return Err(format!("expected a statefulset, a deployment or a daemonset, not {kind:?}").into());
         }
         Objects::parse(words, &Selection::default(), namespace).map(Self::WorkloadRolledOut)
     }

@@ -6,6 +6,7 @@ use serde::Deserialize;
 
 use super::file::Reader;
 use super::load::FileLoad;
+use crate::{At as _, Error};
 
 /// The keys of a certificate chain and of its private key in a Secret.
 pub const CERTIFICATE_KEYS: [&str; 2] = ["tls.crt", "tls.key"];
@@ -20,7 +21,7 @@ pub struct SecretKey {
 
 impl SecretKey {
     /// The field `password` of a load.
-    pub(crate) fn read(given: &FileLoad, reader: &Reader) -> Result<Option<Self>, String> {
+    pub(crate) fn read(given: &FileLoad, reader: &Reader) -> Result<Option<Self>, Error> {
         // The parser's own message would quote a password.
         let key = given.password.as_ref().map(Self::deserialize).transpose();
         let key = key.map_err(|_| "password: expected the key of a Secret, as in {secret: NAME, key: KEY}")?;
@@ -41,12 +42,12 @@ pub struct Database {
 
 impl Database {
     /// `url` is the value of `client`.
-    pub(crate) fn read(url: &str, model: Model, given: &FileLoad, reader: &Reader) -> Result<Self, String> {
-        let target: Target = reader.fill(url).parse().map_err(|error| format!("client: {error}"))?;
+    pub(crate) fn read(url: &str, model: Model, given: &FileLoad, reader: &Reader) -> Result<Self, Error> {
+        let target: Target = reader.fill(url).parse().at("client")?;
         let isolation = given.isolation.as_ref().map(|text| reader.fill(text).parse()).transpose();
-        let isolation = isolation.map_err(|error| format!("isolation: {error}"))?;
+        let isolation = isolation.at("isolation")?;
         if isolation.is_some() && matches!(target.protocol(), Protocol::Resp) {
-            return Err("isolation: RESP has no levels to choose from".to_owned());
+            return Err("isolation: RESP has no levels to choose from".into());
         }
         let before = given.before.as_ref().map(Vec::<String>::deserialize).transpose();
         let before = before.map_err(|_| "before: expected a list of statements, as in ['set a = 1']")?;

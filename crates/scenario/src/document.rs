@@ -1,10 +1,11 @@
-//! Edits the user's scenario. The fields and the steps that do not change keep their lines, comments included.
+//! Edits a scenario file. Unchanged fields and steps keep their formatting and their comments.
 
 use timeline::source::Source;
 
 use super::planned::PlannedStep;
 use super::yaml::{Fields, Yaml, comment_lines};
 use super::{Scenario, writing};
+use crate::Error;
 
 #[derive(Clone, Debug)]
 pub struct Document {
@@ -17,7 +18,7 @@ pub struct Document {
 
 impl Document {
     /// Prepares the file of a parsed scenario for a single run: it fills in the values of `--with`, and removes `repeat`.
-    pub fn of(source: &Source, scenario: &Scenario) -> Result<Self, String> {
+    pub fn new(source: &Source, scenario: &Scenario) -> Result<Self, Error> {
         let fields = Yaml::parse(&source.text)?.into_fields();
         let mut document = Self { text: source.text.clone(), fields, steps: Vec::new(), actions: Vec::new() };
         let read = |step: &Yaml| PlannedStep::read(step, &scenario.parameters, &scenario.values);
@@ -146,14 +147,14 @@ mod tests {
     }
 
     #[test]
-    fn a_scenario_that_is_written_anew_keeps_the_spelling_of_each_value() {
+    fn rewritten_scenario_keeps_quoting() {
         for word in
             ["0644", "1.10", "1e3", "12e4567", "0x1F", "1_000", "+1", "no", "True", "\"7\"", "99999999999999999999"]
         {
             let step = format!("do: [exec, a-0, \"--\", echo, {word}], prints: {word}}}");
             let text = format!("{{with: {{a: {word}, b: c}}, steps: [{{{step}]}}");
             let source = Source { text, with: [("b".to_owned(), "1.50".to_owned())].into(), ..Source::default() };
-            let document = Document::of(&source, &Scenario::parse(&source, &[].into()).unwrap()).unwrap();
+            let document = Document::new(&source, &Scenario::parse(&source, &[].into()).unwrap()).unwrap();
             let saved = document.text_with(&[document.steps[0].clone().at_ms(0)], 1, &Fields::new());
             assert_eq!(saved, format!("with: {{a: {word}, b: \"1.50\"}}\nsteps:\n- {{at: 0s, {step}\nseed: 1\n"));
             let read = Scenario::from_text(&saved).unwrap().steps.remove(0);
@@ -166,7 +167,7 @@ mod tests {
         let text =
             "{steps: [], with: {a: b}, pick: {p: {pod: {}}}, actions: [{name: c, do: 'exec {p} -- {a}', retry: 1s}]}";
         let scenario = Scenario::from_text(text).unwrap();
-        let document = Document::of(&Source { text: text.to_owned(), ..Source::default() }, &scenario).unwrap();
+        let document = Document::new(&Source { text: text.to_owned(), ..Source::default() }, &scenario).unwrap();
         let picked = [("p".to_owned(), "db-1".to_owned())].into();
         let step = scenario.read_step(&document.actions[0], scenario.actions[0].place, &picked).unwrap();
         assert_eq!(step.words, ["exec", "db-1", "--", "b"]);
@@ -177,7 +178,7 @@ mod tests {
     fn a_changed_step_keeps_its_comments() {
         let source =
             Source { text: "steps:\n# why\n- at: 9s # late\n  do: get pods\n".to_owned(), ..Source::default() };
-        let document = Document::of(&source, &Scenario::from_text(&source.text).unwrap()).unwrap();
+        let document = Document::new(&source, &Scenario::from_text(&source.text).unwrap()).unwrap();
         let saved = document.text_with(&[document.steps[0].clone().at_ms(2_000)], 1, &Fields::new());
         assert_eq!(saved, "steps:\n# why\n# late\n- {at: 2s, do: get pods}\nseed: 1\n");
     }

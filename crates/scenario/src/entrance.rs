@@ -12,8 +12,9 @@ use db_clients::Target;
 use serde::{Deserialize, Serialize};
 
 use super::file::Reader;
-use super::model_load::Way;
+use super::model_load::ClientKind;
 use super::words::Words;
+use crate::Error;
 
 const ADDRESSES_MAX: usize = 64;
 
@@ -52,32 +53,32 @@ impl ApplicationPod {
 }
 
 impl Address {
-    fn parse(text: &str, way: &Way) -> Result<Self, String> {
+    fn parse(text: &str, way: &ClientKind) -> Result<Self, Error> {
         match way {
-            Way::Client(database) => {
+            ClientKind::Client(database) => {
                 let target: Target = text.parse()?;
                 if target.protocol() != database.target.protocol() || target.is_localhost() {
-                    return Err("expected the protocol of `client`, and the name of a Service or a pod".to_owned());
+                    return Err("expected the protocol of `client`, and the name of a Service or a pod".into());
                 }
                 Ok(Self::Url(target))
             }
-            Way::Recipe(_) => {
+            ClientKind::Recipe(_) => {
                 let is_name = |name: &str| {
                     !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c))
                 };
                 let parts = text.rsplit_once(':').filter(|(name, _)| is_name(name));
                 let address =
                     parts.and_then(|(name, port)| Some(Self::Host { name: name.to_owned(), port: port.parse().ok()? }));
-                address.ok_or_else(|| "expected HOST:PORT for a recipe".to_owned())
+                address.ok_or_else(|| "expected HOST:PORT for a recipe".into())
             }
-            Way::Commands { .. } | Way::Program(_) => Err("it needs `client` or `recipe`".to_owned()),
+            ClientKind::Commands { .. } | ClientKind::Program(_) => Err("it needs `client` or `recipe`".into()),
         }
     }
 
     /// Reads the field `entrance` of a load.
-    pub(crate) fn read_all(given: &Words, way: &Way, reader: &Reader) -> Result<Vec<Self>, String> {
+    pub(crate) fn read_all(given: &Words, way: &ClientKind, reader: &Reader) -> Result<Vec<Self>, Error> {
         if !(1..=ADDRESSES_MAX).contains(&given.texts().len()) {
-            return Err(format!("expected 1 to {ADDRESSES_MAX} addresses"));
+            return Err(format!("expected 1 to {ADDRESSES_MAX} addresses").into());
         }
         given.texts().iter().map(|text| Self::parse(&reader.fill(text), way)).collect()
     }

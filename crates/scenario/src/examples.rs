@@ -1,4 +1,4 @@
-//! A valid value for each field of a scenario. An error about the form of a field shows it.
+//! An example value for each field of a scenario. Error messages quote these.
 
 use api::manifest::settings::Examples;
 

@@ -1,4 +1,5 @@
-//! The expectations of a scenario: what is claimed, and of which time. `evaluation.rs` decides them.
+//! The expectations of a scenario. Each has a claim, and a time window in which the claim must be true. The crate `verdict`
+//! evaluates them.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +10,13 @@ use serde::Deserialize;
 use serde_json::Value;
 use timeline::facts::seconds;
 
-use super::condition::Asked;
+use super::condition::ConditionLine;
 use super::database::SecretKey;
 use super::file::Reader;
 use super::object_claim::{ObjectClaim, text_of};
 use super::pods::Pods;
 use super::{Load, Step};
+use crate::{At as _, Error};
 
 const TWO_AT_ONCE: &str = "two-at-once";
 pub const RECOVERS: &str = "recovers";
@@ -50,7 +52,7 @@ pub struct Expectation {
 #[derive(Debug)]
 pub enum Claim {
     /// The condition of a `wait` or a `rollout status` is true.
-    State(Box<Asked>),
+    State(Box<ConditionLine>),
     /// Two copies of one pod run at the same time.
     TwoAtOnce,
     Measure {
@@ -77,7 +79,7 @@ pub enum Claim {
     Observed(Requirement),
     /// No step has made a change that Holdfast allows and Kubernetes rejects.
     KubernetesAccepts,
-    /// No Job or pod without an owner fails.
+    /// No standalone Job or pod fails, such as a migration or a Helm hook.
     NoJobFails,
     /// A checker finds no violation, or is turned off.
     Checker {
@@ -193,7 +195,7 @@ pub(crate) struct FileExpectation {
 
 impl Expectation {
     /// The two expectations for a line of the steady state.
-    pub(crate) fn steady(place: &str, line: &str, reader: &mut Reader, loads: &[Load]) -> Result<Vec<Self>, String> {
+    pub(crate) fn steady(place: &str, line: &str, reader: &mut Reader, loads: &[Load]) -> Result<Vec<Self>, Error> {
         let mut read = |(mode, when)| {
             let (text, claim) = (format!("steady {when}: {}", reader.fill(line)), Claim::read(line, reader, loads)?);
             Ok(Self { place: place.to_owned(), text, claim, mode, after: None })
@@ -203,7 +205,7 @@ impl Expectation {
 
     /// Adds an expectation for each load with a model that has none. Transactions need an explicit one, because only the user
     /// knows the promised level.
-    pub(crate) fn add_for_models(all: &mut Vec<Self>, loads: &[Load]) -> Result<(), String> {
+    pub(crate) fn add_for_models(all: &mut Vec<Self>, loads: &[Load]) -> Result<(), Error> {
         for (Load { place, name, .. }, model) in
             loads.iter().filter_map(|load| Some((load, load.model.as_ref()?.model)))
         {
@@ -213,7 +215,7 @@ impl Expectation {
             if model == Model::Append {
                 return Err(format!(
                     "{place}: `model: append` needs an expectation with a level, such as {{always: {name}, is: serializable}}"
-                ));
+                ).into());
             }
             let text = text_of_history(name, model, Level::StrictSerializable);
             let claim = Claim::History(name.clone(), Level::StrictSerializable);
@@ -245,7 +247,7 @@ impl Expectation {
     }
 
     /// The condition that a run waits for, if the expectation has one of these modes.
-    pub fn awaited_in(&self, modes: &[Mode]) -> Option<&Asked> {
+    pub fn awaited_in(&self, modes: &[Mode]) -> Option<&ConditionLine> {
         match &self.claim {
             Claim::State(asked) if modes.contains(&self.mode) => Some(asked),
             _ => None,
@@ -277,7 +279,7 @@ impl FileExpectation {
         reader: &mut Reader,
         loads: &[Load],
         steps: &[Step],
-    ) -> Result<Expectation, String> {
+    ) -> Result<Expectation, Error> {
         if let Some(claim) = self.object_claim(reader)? {
             let text = self.about.map_or_else(|| claim.text(), |about| reader.fill(&about));
             return Ok(Expectation {
@@ -296,9 +298,8 @@ impl FileExpectation {
         let is = self.is.as_ref().map(|is| reader.fill(is));
         let level = is.as_ref().and_then(|is| is.parse::<Level>().ok());
         let field = self.claim_field();
-        let in_field = |error: String| format!("{field}: {error}");
         let claim = match (is.as_deref(), reader.fill(&line)) {
-            (Some(_), _) if mode != Mode::Always => return Err("`is` needs `always`".to_owned()),
+            (Some(_), _) if mode != Mode::Always => return Err("`is` needs `always`".into()),
             (None, name) if self.succeeds.is_some() => {
                 text = format!("the step {name:?} succeeds");
                 Claim::Succeeded(find(&name).ok_or_else(|| format!("succeeds: no step is called {name:?}"))?)
@@ -308,7 +309,7 @@ impl FileExpectation {
                 Claim::Recovers
             }
             (is, word) if is == Some(RECOVERS) || is.is_none() && word == RECOVERS => {
-                return Err("`recovers` is about the end of a run: expected {end: recovers}".to_owned());
+                return Err("`recovers` is about the end of a run: expected {end: recovers}".into());
             }
             (Some(is), name)
                 if matches!(
@@ -319,7 +320,7 @@ impl FileExpectation {
                 ) =>
             {
                 if self.after.is_some() {
-                    return Err("after: a history is judged as a whole".to_owned());
+                    return Err("after: a history is judged as a whole".into());
                 }
                 let level = level.unwrap_or(Level::StrictSerializable);
                 text = model.map(|model| text_of_history(&name, model, level)).unwrap_or_default();
@@ -331,35 +332,39 @@ impl FileExpectation {
                 Claim::Observed(requirement)
             }
             (None, filled) if mode == Mode::End && filled.split(' ').next() == Some(UPDATED) => {
-                Claim::updated(&line, reader, &mut text).map_err(in_field)?
+                Claim::updated(&line, reader, &mut text).at(field)?
             }
             (None, word) if mode == Mode::Always && OF_RUN.contains(&word.as_str()) => Claim::of_run(&word, &mut text),
             (Some(other), _) if model == Some(Model::Append) => {
-                return Err(format!("is: expected one of {}, not {other:?}", Level::ALL.map(Level::as_str).join(", ")));
+                return Err(
+                    format!("is: expected one of {}, not {other:?}", Level::ALL.map(Level::as_str).join(", ")).into()
+                );
             }
-            (Some(_), name) if level.is_some() => return Err(format!("{name:?} is no load with `model: append`")),
-            (Some("linearizable"), name) => return Err(format!("{name:?} is no load with `model: register`")),
+            (Some(_), name) if level.is_some() => {
+                return Err(format!("{name:?} is no load with `model: append`").into());
+            }
+            (Some("linearizable"), name) => return Err(format!("{name:?} is no load with `model: register`").into()),
             (Some("never"), line_filled) => {
                 (mode, text) = (Mode::Never, format!("never: {line_filled}"));
-                Claim::read(&line, reader, loads).map_err(in_field)?
+                Claim::read(&line, reader, loads).at(field)?
             }
             (Some("acknowledged-kept"), name) if loads.iter().any(|load| load.name == name && load.is_built_in()) => {
                 text = format!("every acknowledged change of {name:?} is in the log");
                 Claim::Kept(name)
             }
             (Some("acknowledged-kept"), name) => {
-                return Err(format!("{name:?} is no built-in load, and none with `model: set`"));
+                return Err(format!("{name:?} is no built-in load, and none with `model: set`").into());
             }
-            (Some(is @ ("kept" | "excused")), name) => Claim::checker(name, is == "excused").map_err(in_field)?,
+            (Some(is @ ("kept" | "excused")), name) => Claim::checker(name, is == "excused").at(field)?,
             (Some(other), _) => {
                 return Err(format!(
                     "is: expected never, kept, excused, acknowledged-kept, linearizable, answered or login-kept, not {other:?}"
-                ));
+                ).into());
             }
             (None, name) if mode == Mode::Always && !name.contains(' ') && name != TWO_AT_ONCE => {
-                Claim::checker(name, false).map_err(in_field)?
+                Claim::checker(name, false).at(field)?
             }
-            (None, _) => Claim::read(&line, reader, loads).map_err(in_field)?,
+            (None, _) => Claim::read(&line, reader, loads).at(field)?,
         };
         let after = self
             .after
@@ -376,7 +381,7 @@ impl FileExpectation {
         })
     }
 
-    fn object_claim(&self, reader: &Reader) -> Result<Option<ObjectClaim>, String> {
+    fn object_claim(&self, reader: &Reader) -> Result<Option<ObjectClaim>, Error> {
         let field =
             |(path, value): (&String, &Value)| (path.clone(), (!value.is_null()).then(|| reader.fill(&text_of(value))));
         let claim = ObjectClaim {
@@ -389,13 +394,13 @@ impl FileExpectation {
         let Self { after, by, during, that, always, never, ever, end, succeeds, is, .. } = self;
         match self.object {
             None if claim.is_empty() => Ok(None),
-            None => Err("`count`, `minCreations`, `maxCreations` and `fields` need `object`".to_owned()),
+            None => Err("`count`, `minCreations`, `maxCreations` and `fields` need `object`".into()),
             Some(_)
                 if [after, by, during, that, always, never, ever, end, succeeds, is]
                     .iter()
                     .any(|one| one.is_some()) =>
             {
-                Err("`object` is about the whole run, and takes no time and no other claim".to_owned())
+                Err("`object` is about the whole run, and takes no time and no other claim".into())
             }
             Some(_) => claim.check().map(|()| Some(claim)),
         }
@@ -408,7 +413,7 @@ impl FileExpectation {
     }
 
     /// The mode, its words, and the text of the claim.
-    fn mode(&self, reader: &Reader) -> Result<(Mode, String, &String), String> {
+    fn mode(&self, reader: &Reader) -> Result<(Mode, String, &String), Error> {
         let that = || self.that.as_ref().ok_or("`by` and `during` need `that`");
         let mut found = Vec::new();
         if let Some(by_ms) = reader.time("by", self.by.as_ref())? {
@@ -422,7 +427,7 @@ impl FileExpectation {
                 None if text == "faults" => (Mode::DuringFaults, "during the faults".to_owned()),
                 None => (Mode::FromFirstFault(time(&text)?), format!("for {text} from the first fault on")),
                 Some((from, to)) if time(to)? <= time(from)? => {
-                    return Err("during: the range ends before it begins".to_owned());
+                    return Err("during: the range ends before it begins".into());
                 }
                 Some((from, to)) => (Mode::During(time(from)?, time(to)?), format!("from {from} to {to}")),
             };
@@ -440,15 +445,14 @@ impl FileExpectation {
         }
         match found.pop() {
             Some(one) if found.is_empty() && !has_unused_that => Ok(one),
-            _ => Err("expected one of `by` or `during` with `that`, `always`, `never`, `ever`, `end`, `succeeds` or `object`"
-                .to_owned()),
+            _ => Err("expected one of `by` or `during` with `that`, `always`, `never`, `ever`, `end`, `succeeds` or `object`".into()),
         }
     }
 }
 
 impl Requirement {
     /// Reads `is: answered` or `is: login-kept`, and returns its text, too.
-    fn of_load(is: &str, name: &str, loads: &[Load]) -> Result<(Self, String), String> {
+    fn of_load(is: &str, name: &str, loads: &[Load]) -> Result<(Self, String), Error> {
         let model = loads.iter().find(|load| load.name == name).and_then(|load| load.model.as_ref());
         let model = model.ok_or_else(|| format!("{name:?} is no load with a model"))?;
         if is == ANSWERED {
@@ -475,21 +479,23 @@ impl Claim {
     }
 
     /// Reads `updated pods -l LABELS`, and sets its text.
-    fn updated(line: &str, reader: &Reader, text: &mut String) -> Result<Self, String> {
+    fn updated(line: &str, reader: &Reader, text: &mut String) -> Result<Self, Error> {
         let pods = Pods::parse_hits(reader.words(line)?.split_off(1))?;
         *text = format!("each {pods} is updated");
         Ok(Self::Observed(Requirement::Updated(pods)))
     }
 
-    fn checker(name: String, is_excused: bool) -> Result<Self, String> {
+    fn checker(name: String, is_excused: bool) -> Result<Self, Error> {
         let is_known = sim::checker::all().iter().any(|checker| checker.name() == name);
         if !is_known && (is_excused || name != sim::judge::ONE_HISTORY) {
-            return Err(format!("{name:?} is no checker that can be named: docs/internals/checkers.md lists them"));
+            return Err(
+                format!("{name:?} is no checker that can be named: docs/internals/checkers.md lists them").into()
+            );
         }
         Ok(Self::Checker { name, is_excused })
     }
 
-    fn read(line: &str, reader: &mut Reader, loads: &[Load]) -> Result<Self, String> {
+    fn read(line: &str, reader: &mut Reader, loads: &[Load]) -> Result<Self, Error> {
         let filled = reader.fill(line);
         let words: Vec<&str> = filled.split_whitespace().collect();
         let sign = |word: &str| match word {
@@ -513,7 +519,7 @@ impl Claim {
             ["starts"] => Measure::Starts,
             [TWO_AT_ONCE] => Measure::TwoAtOnce,
             [load, _] if loads.iter().all(|known| known.name != load) => {
-                return Err(format!("{load:?} is no load of this scenario"));
+                return Err(format!("{load:?} is no load of this scenario").into());
             }
             [load, count @ ("done" | "failed")] => Measure::Count { load: load.to_owned(), is_done: count == "done" },
             [load, "p50"] => Measure::Quantile { load: load.to_owned(), permille: 500 },
@@ -522,7 +528,7 @@ impl Claim {
             _ => {
                 return Err(
                     "expected elections, holds, starts, two-at-once, or a load with p50, p99, max, done or failed"
-                        .to_owned(),
+                        .into(),
                 );
             }
         };

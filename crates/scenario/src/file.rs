@@ -11,12 +11,12 @@ use serde_saphyr::Spanned;
 use timeline::source::Source;
 
 use super::action::Action;
-use super::condition::{self, Asked};
+use super::cluster_options::ClusterOptions;
+use super::condition::{self, ConditionLine};
 use super::expectation::{Claim, Expectation, FileExpectation, SETTLED};
 use super::load::{FileLoad, LOADS_MAX, Load};
 use super::model_load::{READY_MS_DEFAULT, SETTLE_MS_DEFAULT};
 use super::operator::{FileOperator, Operator};
-use super::own_options::OwnOptions;
 use super::picks::{FilePick, Picks};
 use super::planned::PlannedStep;
 use super::source::{FILE_BYTES_MAX, Values};
@@ -24,6 +24,7 @@ use super::step::{ACTIONS, FileStep, Place, SETUP, STEPS, Step, read_steps};
 use super::when::{EVENT_POD, Event, WRITES};
 use super::{examples, writing};
 use crate::rate::Rate;
+use crate::{At as _, Error};
 
 const SERVERS_DEFAULT: u64 = 3;
 const NODES_DEFAULT: u64 = 3;
@@ -46,7 +47,7 @@ pub struct Scenario {
     pub servers: u64,
     pub nodes: u64,
     /// The cluster that is made for the run, unless the user names one.
-    pub own_cluster: Option<OwnOptions>,
+    pub own_cluster: Option<ClusterOptions>,
     /// Programs that the machine must have, each with its package.
     pub needs: BTreeMap<String, String>,
     /// The sets that are there at the beginning, and how many pods each has in the simulator.
@@ -147,12 +148,12 @@ impl Reader {
     }
 
     /// The length of time in a field, if it is given.
-    pub(crate) fn time(&self, field: &str, text: Option<&String>) -> Result<Option<u64>, String> {
-        text.map(|text| duration::parse_ms(&self.fill(text))).transpose().map_err(|error| format!("{field}: {error}"))
+    pub(crate) fn time(&self, field: &str, text: Option<&String>) -> Result<Option<u64>, Error> {
+        text.map(|text| duration::parse_ms(&self.fill(text))).transpose().at(field)
     }
 
-    pub(crate) fn words(&self, text: &str) -> Result<Vec<String>, String> {
-        shlex::split(&self.fill(text)).ok_or_else(|| format!("a quote or a backslash is left open in {text:?}"))
+    pub(crate) fn words(&self, text: &str) -> Result<Vec<String>, Error> {
+        shlex::split(&self.fill(text)).ok_or_else(|| format!("a quote or a backslash is left open in {text:?}").into())
     }
 
     /// Fills in the parameters in each text of a value.
@@ -165,18 +166,18 @@ impl Reader {
         }
     }
 
-    pub(crate) fn condition(&mut self, text: &str) -> Result<Asked, String> {
+    pub(crate) fn condition(&mut self, text: &str) -> Result<ConditionLine, Error> {
         let words = self.words(text)?;
         if words.first().is_none_or(|verb| !Action::is_verb(verb) && !verb.starts_with('-')) {
-            return Err(format!("{}, not {:?}", condition::EXPECTED, self.fill(text)));
+            return Err(format!("{}, not {:?}", condition::EXPECTED, self.fill(text)).into());
         }
-        Asked::new(self.fill(text), Action::parse_words(&words)?)
+        ConditionLine::new(self.fill(text), Action::parse_words(&words)?)
     }
 }
 
 impl Scenario {
     /// Parses a scenario that has no file, no parameters and no picks.
-    pub fn from_text(text: &str) -> Result<Self, String> {
+    pub fn from_text(text: &str) -> Result<Self, Error> {
         Self::parse(&Source { text: text.to_owned(), ..Source::default() }, &BTreeMap::new())
     }
 
@@ -202,27 +203,28 @@ impl Scenario {
     }
 
     /// Parses the scenario, and each command line in it. A pick that is missing in `picked` stands for the first server or node.
-    pub fn parse(source: &Source, picked: &BTreeMap<String, String>) -> Result<Self, String> {
+    pub fn parse(source: &Source, picked: &BTreeMap<String, String>) -> Result<Self, Error> {
         let scenario = Self::parse_draft(source, picked)?;
         if !scenario.has_field_steps {
             let file = console::shell_word(&source.path);
             return Err(format!(
                 "missing field `steps`: write them, or let a search draw them: holdfast experiment search {file}"
-            ));
+            )
+            .into());
         }
         Ok(scenario)
     }
 
     /// Parses a scenario that may lack `steps`.
-    pub fn parse_draft(source: &Source, picked: &BTreeMap<String, String>) -> Result<Self, String> {
-        Self::parse_all(source, picked).map_err(|error| match error.char_indices().nth(ERROR_CHARS_MAX) {
-            Some((end, _)) => format!("{}…", &error[..end]),
-            None => error,
+    pub fn parse_draft(source: &Source, picked: &BTreeMap<String, String>) -> Result<Self, Error> {
+        Self::parse_all(source, picked).map_err(|error| {
+            let text = error.to_string();
+            text.char_indices().nth(ERROR_CHARS_MAX).map_or(error, |(end, _)| format!("{}…", &text[..end]).into())
         })
     }
 
     /// The conditions of its steps and expectations, each with its place.
-    pub fn conditions(&self) -> impl Iterator<Item = (String, &Asked)> {
+    pub fn conditions(&self) -> impl Iterator<Item = (String, &ConditionLine)> {
         let steps = self.setup.iter().chain(&self.steps);
         let of_steps = steps.flat_map(|step| step.conditions().map(|asked| (format!("{}: when", step.place), asked)));
         of_steps
@@ -235,16 +237,16 @@ impl Scenario {
         planned: &PlannedStep,
         place: Place,
         picked: &BTreeMap<String, String>,
-    ) -> Result<Step, String> {
+    ) -> Result<Step, Error> {
         let given: FileStep = api::manifest::settings::parse_as(&writing::step_text(planned))?;
         let step = given.read(place, &mut Reader::new(self.parameters.clone(), picked))?;
         check_names(std::slice::from_ref(&step), &self.picks, &self.loads)?;
         Ok(step)
     }
 
-    fn parse_all(source: &Source, picked: &BTreeMap<String, String>) -> Result<Self, String> {
+    fn parse_all(source: &Source, picked: &BTreeMap<String, String>) -> Result<Self, Error> {
         if source.text.len() as u64 > FILE_BYTES_MAX {
-            return Err(format!("a scenario has at most {} KiB", FILE_BYTES_MAX / 1024));
+            return Err(format!("a scenario has at most {} KiB", FILE_BYTES_MAX / 1024).into());
         }
         let file: File = api::manifest::settings::parse_with_examples(&source.text, examples::SCENARIO)?;
         file.check_counts()?;
@@ -253,8 +255,8 @@ impl Scenario {
         reader.values.check_expansion(&whole)?;
         // These fields are read before the picks, and so cannot use them.
         let own_cluster =
-            file.cluster.map(|given| OwnOptions::read(given, |value| reader.fill_all(value), source.dir()));
-        let own_cluster = own_cluster.transpose().map_err(|error| format!("cluster: {error}"))?;
+            file.cluster.map(|given| ClusterOptions::read(given, |value| reader.fill_all(value), source.dir()));
+        let own_cluster = own_cluster.transpose().at("cluster")?;
         let apply =
             whole["apply"].as_array().into_iter().flatten().map(|entry| reader.fill_all(entry.clone())).collect();
         let parameters = reader.values.clone();
@@ -266,7 +268,7 @@ impl Scenario {
         for (index, load) in file.load.into_iter().enumerate() {
             let place = placed("load", index, load.referenced.line());
             let load = load.value.read(&place, &reader, &loads, source.dir());
-            loads.push(load.map_err(|error| format!("{place}: {error}"))?);
+            loads.push(load.at(place)?);
         }
         picks.link(&loads)?;
         let has_field_steps = file.steps.is_some();
@@ -280,35 +282,30 @@ impl Scenario {
         for load in &loads {
             let after = load.model.as_ref().and_then(|model| model.then.as_ref()).map(|(name, _)| name);
             if let Some(name) = after.filter(|_| steps.iter().all(|step| step.name.as_ref() != after)) {
-                return Err(format!("{}: then: after: no step is called {name:?}", load.place));
+                return Err(format!("{}: then: after: no step is called {name:?}", load.place).into());
             }
         }
         let must_settle = match file.recovery.as_ref().map(|text| reader.fill(text)).as_deref() {
             None | Some("ready") => false,
             Some(SETTLED) => true,
-            Some(other) => return Err(format!("recovery: expected ready or {SETTLED}, not {other:?}")),
+            Some(other) => return Err(format!("recovery: expected ready or {SETTLED}, not {other:?}").into()),
         };
         let mut expectations = Vec::new();
         for (index, line) in file.steady.into_iter().enumerate() {
             let place = placed("steady", index, line.referenced.line());
-            expectations.extend(
-                Expectation::steady(&place, &line.value, &mut reader, &loads)
-                    .map_err(|error| format!("{place}: {error}"))?,
-            );
+            expectations.extend(Expectation::steady(&place, &line.value, &mut reader, &loads).at(place)?);
         }
         for (index, given) in file.expect.into_iter().enumerate() {
             let place = placed("expect", index, given.referenced.line());
-            expectations.push(
-                given.value.read(&place, &mut reader, &loads, &steps).map_err(|error| format!("{place}: {error}"))?,
-            );
+            expectations.push(given.value.read(&place, &mut reader, &loads, &steps).at(place)?);
         }
         Expectation::add_for_models(&mut expectations, &loads)?;
         let operator = file.operator.map(|given| given.read(&reader));
-        let operator = operator.transpose().map_err(|error| format!("operator: {error}"))?;
+        let operator = operator.transpose().at("operator")?;
         Expectation::add_implied(&mut expectations, operator.is_some(), &steps);
         let rate = file.repeat.failed.map(|text| reader.fill(&text).parse::<Rate>()).transpose();
-        let rate = rate.map_err(|error| format!("repeat: failed: {error}"))?;
-        let size = own_cluster.as_ref().map_or((file.servers, file.nodes), OwnOptions::size);
+        let rate = rate.at("repeat: failed")?;
+        let size = own_cluster.as_ref().map_or((file.servers, file.nodes), ClusterOptions::size);
         Ok(Self {
             about: reader.fill(file.about.trim()),
             seed: file.seed,
@@ -339,7 +336,7 @@ impl Scenario {
 }
 
 impl File {
-    fn check_counts(&self) -> Result<(), String> {
+    fn check_counts(&self) -> Result<(), Error> {
         for (field, what, count, most) in [
             ("steps", "steps", self.steps.as_ref().map_or(0, Vec::len), STEPS_MAX),
             ("setup", "steps", self.setup.len(), STEPS_MAX),
@@ -348,43 +345,43 @@ impl File {
             ("load", "loads", self.load.len(), LOADS_MAX),
         ] {
             if most < count {
-                return Err(format!("{field}: a scenario has at most {most} {what}, not {count}"));
+                return Err(format!("{field}: a scenario has at most {most} {what}, not {count}").into());
             }
         }
         if self.cluster.is_some() && self.servers.or(self.nodes).is_some() {
-            return Err("with `cluster`, `servers` and `nodes` belong into it".to_owned());
+            return Err("with `cluster`, `servers` and `nodes` belong into it".into());
         }
         Ok(())
     }
 }
 
 /// Refuses a step that names a pick or a role which does not exist.
-fn check_names(steps: &[Step], picks: &Picks, loads: &[Load]) -> Result<(), String> {
+fn check_names(steps: &[Step], picks: &Picks, loads: &[Load]) -> Result<(), Error> {
     picks.check_named(steps)?;
     let of_loads = loads.iter().filter(|load| load.model.is_some()).map(|load| &load.name);
     let roles: Vec<&String> = picks.roles().map(|(name, _)| name).chain(of_loads).collect();
     for step in steps {
         if step.awaits_write() && loads.iter().all(|load| load.model.is_none()) {
-            return Err(format!("{}: when: `{WRITES}` needs a load with a model", step.place));
+            return Err(format!("{}: when: `{WRITES}` needs a load with a model", step.place).into());
         }
         for event in step.events() {
             if let Event::Moves(role) = event
                 && roles.iter().filter(|name| **name == role).count() != 1
             {
                 let expected = "either a pick of a pod without `except`, or a load with a model";
-                return Err(format!("{}: when: moves: {role:?} must name {expected}", step.place));
+                return Err(format!("{}: when: moves: {role:?} must name {expected}", step.place).into());
             }
         }
     }
     Ok(())
 }
 
-fn read_seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
+fn read_seeds(text: &str) -> Result<RangeInclusive<u64>, Error> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let range = first.parse().ok().zip(last.parse().ok()).map(|(first, last)| first..=last);
     range
         .filter(|range| !range.is_empty())
-        .ok_or_else(|| format!("repeat: seeds: expected FIRST-LAST, such as 1-20, not {text:?}"))
+        .ok_or_else(|| format!("repeat: seeds: expected FIRST-LAST, such as 1-20, not {text:?}").into())
 }
 
 #[cfg(test)]
@@ -396,6 +393,18 @@ mod tests {
     use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
     use super::*;
+
+    #[test]
+    fn an_error_keeps_its_places_and_its_source() {
+        let mut error = Scenario::from_text("steps: [{do: fault explode}]").unwrap_err();
+        let mut places = Vec::new();
+        while let Error::At { place, source } = error {
+            places.push(place);
+            error = *source;
+        }
+        assert_eq!(places, ["line 1: steps[0]", "do"]);
+        assert!(matches!(error, Error::CommandLine(clap) if clap.kind() == clap::error::ErrorKind::InvalidSubcommand));
+    }
 
     #[test]
     fn a_scenario_is_command_lines_with_times() {
@@ -418,7 +427,7 @@ rest: 3s
     }
 
     #[test]
-    fn a_scenario_that_makes_no_sense_is_refused_with_line_and_reason() {
+    fn rejects_invalid_scenario_with_line_and_reason() {
         let many = format!("steps: [{}]", "{at: 0s, do: fault clear},".repeat(STEPS_MAX + 1));
         let long = format!("steps: []\n#{}", "x".repeat(1024 * 1024));
         let table = [
@@ -490,14 +499,14 @@ rest: 3s
             (long.as_str(), "at most 1024 KiB"),
         ];
         for (text, word) in table {
-            let error = Scenario::from_text(text).unwrap_err();
+            let error = Scenario::from_text(text).unwrap_err().to_string();
             assert!(error.contains(word), "{error}");
             assert!(error.lines().count() == 1, "{error}");
         }
     }
 
     #[test]
-    fn a_wrong_shape_of_any_field_is_named_with_its_path_and_an_example() {
+    fn type_error_has_path_and_example() {
         let places = examples::tests::check_every_field::<File>(examples::SCENARIO);
         assert!(places > 130, "only {places} places were found");
     }
@@ -528,7 +537,7 @@ rest: 3s
             ("cluster: {stand-in: x}", "cluster: stand-in: expected true or false"),
             ("cluster: {network: wide}", "cluster: network: invalid value 'wide': expected one of auto, pods, host"),
         ] {
-            let error = Scenario::from_text(text).unwrap_err();
+            let error = Scenario::from_text(text).unwrap_err().to_string();
             assert!(error.starts_with(expected), "{text}: {error}");
         }
     }
@@ -560,14 +569,14 @@ rest: 3s
         for place in places {
             for value in ["~", "0", "-1", "300", "1.5", "x", "true", "[x]", "{x: z}", "!!binary /w=="] {
                 let text = place.replace('@', value);
-                let error = Scenario::from_text(&text).err().unwrap_or_default();
+                let error = Scenario::from_text(&text).err().map(|error| error.to_string()).unwrap_or_default();
                 assert!(!names.iter().any(|name| error.contains(name)), "{text}: {error}");
             }
         }
     }
 
     #[test]
-    fn a_pick_follows_those_that_it_excepts() {
+    fn pick_is_resolved_after_its_exceptions() {
         let text = "{steps: [], pick: {a: {pod: {except: [b, c]}}, b: {pod: {except: [c]}}, c: {pod: {}}}}";
         let picks = Scenario::from_text(text).unwrap().picks;
         assert_eq!(picks.names().collect::<Vec<_>>(), ["c", "b", "a"]);
@@ -595,7 +604,7 @@ rest: 3s
             assert!(step(line).is_ok(), "{line}");
         }
         for line in ["up", "experiment page", "sim", "bench commit --clients 2", "image list"] {
-            let error = step(line).unwrap_err();
+            let error = step(line).unwrap_err().to_string();
             assert!(error.contains("cannot be a step"), "{line}: {error}");
         }
     }
@@ -641,7 +650,7 @@ rest: 3s
             let file = serde_json::json!({
                 "servers": servers, "nodes": nodes, "rest": format!("{rest_ms}ms"), "steps": lines, "sets": {"web": nodes},
             });
-            let read = Scenario::from_text(&file.to_string()).map_err(TestCaseError::fail)?;
+            let read = Scenario::from_text(&file.to_string())?;
             prop_assert_eq!((read.servers, read.nodes, read.rest_ms), (servers, nodes, rest_ms));
             prop_assert_eq!(read.sets, BTreeMap::from([("web".to_owned(), u32::try_from(nodes).unwrap())]));
             let read: Vec<_> = read
@@ -671,7 +680,7 @@ rest: 3s
         let ((), took) = time_limit::processor_time(|| {
             runner(500)
                 .run(&texts, |text| {
-                    if let Err(error) = Scenario::from_text(&text) {
+                    if let Err(error) = Scenario::from_text(&text).map_err(|error| error.to_string()) {
                         prop_assert!(!error.is_empty() && error.chars().count() <= ERROR_CHARS_MAX + 1);
                     }
                     Ok(())

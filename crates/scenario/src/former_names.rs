@@ -58,7 +58,7 @@ mod tests {
             ("get pods --past=a-1", "get pods --run=a-1"),
         ] {
             assert_eq!(converted(former), present);
-            assert_eq!(Scenario::from_text(&format!("steps: [{{do: '{former}'}}]")).err(), None, "{former}");
+            Scenario::from_text(&format!("steps: [{{do: '{former}'}}]")).expect(former);
         }
     }
 

@@ -10,6 +10,7 @@ use super::expectation::RESERVED;
 use super::file::Reader;
 use super::model_load::ModelLoad;
 use super::words::Words;
+use crate::{At as _, Error};
 
 pub(crate) const LOADS_MAX: usize = 16;
 pub(crate) const CLIENTS_MAX: u32 = 64;
@@ -131,15 +132,14 @@ impl FileLoad {
     }
 
     /// `dir` is the directory of the scenario.
-    pub(crate) fn read(self, place: &str, reader: &Reader, former: &[Load], dir: &Path) -> Result<Load, String> {
-        api::name::check_set_name(&self.name).map_err(|error| format!("name: {error}"))?;
+    pub(crate) fn read(self, place: &str, reader: &Reader, former: &[Load], dir: &Path) -> Result<Load, Error> {
+        api::name::check_set_name(&self.name).map_err(|error| error.to_string()).at("name")?;
         if RESERVED.contains(&self.name.as_str()) || former.iter().any(|load| load.name == self.name) {
-            return Err(format!("name: {:?} is taken", self.name));
+            return Err(format!("name: {:?} is taken", self.name).into());
         }
-        let program =
-            self.run.as_ref().map(|text| reader.words(text)).transpose().map_err(|error| format!("run: {error}"))?;
+        let program = self.run.as_ref().map(|text| reader.words(text)).transpose().at("run")?;
         if program.as_ref().is_some_and(Vec::is_empty) {
-            return Err("run: expected a program".to_owned());
+            return Err("run: expected a program".into());
         }
         let model = ModelLoad::read(&self, program.as_ref(), reader, dir)?;
         let is_append = model.as_ref().is_some_and(|load| load.model == consistency::Model::Append);
@@ -152,13 +152,9 @@ impl FileLoad {
         let every_ms = reader.time("every", self.every.as_ref())?.unwrap_or(default_ms);
         let least_ms = if model.is_some() { MODEL_EVERY_MS_MIN } else { EVERY_MS_MIN };
         if !(least_ms..=EVERY_MS_MAX).contains(&every_ms) {
-            return Err("every: expected 10ms to 1h, or from 1ms for a load with a model".to_owned());
+            return Err("every: expected 10ms to 1h, or from 1ms for a load with a model".into());
         }
-        let at = self
-            .at
-            .map(|text| Selector::parse(&reader.fill(&text), "default"))
-            .transpose()
-            .map_err(|error| format!("at: {error}"))?;
+        let at = self.at.map(|text| Selector::parse(&reader.fill(&text), "default")).transpose().at("at")?;
         let sort = at.as_ref().map(|at| match at {
             Selector::Leader => Some(Sort::Server),
             Selector::NodeOf(_) => Some(Sort::Node),
@@ -166,9 +162,9 @@ impl FileLoad {
             _ => at.names().first().and_then(|name| name.process()).map(Sort::of),
         });
         match sort {
-            Some(None) => return Err("at: expected one server or one node".to_owned()),
+            Some(None) => return Err("at: expected one server or one node".into()),
             Some(Some(Sort::Node)) if program.is_none() => {
-                return Err("at: the built-in load can be at a server, and only a program at a node".to_owned());
+                return Err("at: the built-in load can be at a server, and only a program at a node".into());
             }
             _ => {}
         }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use timeline::source::Source;
 
 use super::Scenario;
-use super::own_options::OwnOptions;
+use super::cluster_options::ClusterOptions;
 
 pub const EXAMPLE: &str = "example:";
 
@@ -65,7 +65,7 @@ pub fn read(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>, CliEr
 /// The sets of `sets`, for a cluster that is made for the run.
 fn of_sets(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>, CliError> {
     let name = format!("{}: sets", source.path.display());
-    let pulls = scenario.own_cluster.as_ref().is_some_and(OwnOptions::pulls);
+    let pulls = scenario.own_cluster.as_ref().is_some_and(ClusterOptions::pulls);
     let texts = scenario.sets.iter().map(|(set, replicas)| {
         let mut set = idle_set(set, *replicas, false, true);
         if pulls {

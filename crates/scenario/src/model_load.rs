@@ -1,5 +1,5 @@
-//! Loads with a model: Holdfast chooses operations, a user's commands or a ready-made client carry them out in pods, and their
-//! history is recorded.
+//! A load with a consistency model. Holdfast generates operations, runs them in pods through the user's commands or a built-in
+//! client, and records their history.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -14,6 +14,7 @@ use super::load::{CLIENTS_MAX, FileLoad};
 use super::pods::Pods;
 use super::recipe::RecipeUse;
 use super::words::Words;
+use crate::{At as _, Error};
 
 /// The label of the pods that are created for the clients of a load. Its value is the name of the load.
 pub const CLIENTS_LABEL: &str = "holdfast.dev/load";
@@ -35,7 +36,7 @@ pub struct ModelLoad {
     pub pods: Pods,
     /// The image of pods that are made for the clients.
     pub image: Option<String>,
-    pub way: Way,
+    pub way: ClientKind,
     /// The further variables of its commands. A run adds those of a recipe.
     pub variables: Vec<(&'static str, String)>,
     pub functions: Vec<Function>,
@@ -56,7 +57,7 @@ pub struct ModelLoad {
 
 /// How an operation is carried out.
 #[derive(Clone, Debug)]
-pub enum Way {
+pub enum ClientKind {
     /// One command for each operation. An exit code in `fails_with` means that the operation has certainly not happened.
     Commands { lines: BTreeMap<Function, Words>, fails_with: Vec<u8> },
     /// A long-running program that responds to lines of JSON.
@@ -74,7 +75,7 @@ impl ModelLoad {
         program: Option<&Vec<String>>,
         reader: &Reader,
         dir: &Path,
-    ) -> Result<Option<Self>, String> {
+    ) -> Result<Option<Self>, Error> {
         let lines = [
             (Function::Add, &given.add),
             (Function::Read, &given.read),
@@ -90,36 +91,36 @@ impl ModelLoad {
             let has_place = given.within.is_some() || given.image.is_some() || given.client.is_some();
             let has_others = given.keys.is_some() || given.fails_with.is_some() || given.operations.is_some();
             if given.entrance.is_some() || given.then.is_some() || given.size.is_some() {
-                return Err("`entrance`, `then` and `size` need `model`".to_owned());
+                return Err("`entrance`, `then` and `size` need `model`".into());
             }
             if has_place || has_others || given.settle.is_some() || given.readers.is_some() || !lines.is_empty() {
                 return Err(
                     "`in`, `image`, `client`, `keys`, `readers`, `settle` and the fields for operations need `model`"
-                        .to_owned(),
+                        .into(),
                 );
             }
             return Ok(None);
         };
-        let model: Model = reader.fill(model).parse().map_err(|error| format!("model: {error}"))?;
+        let model: Model = reader.fill(model).parse().at("model")?;
         if given.at.is_some() {
-            return Err("at: a load with a model runs in pods, which `in` or `image` names".to_owned());
+            return Err("at: a load with a model runs in pods, which `in` or `image` names".into());
         }
         let has_own_way = !lines.is_empty() || program.is_some() || given.client.is_some();
         let (way, functions) = match &given.recipe {
-            Some(_) if model != Model::Set => return Err("recipe: a recipe has the model `set`".to_owned()),
+            Some(_) if model != Model::Set => return Err("recipe: a recipe has the model `set`".into()),
             Some(_)
                 if has_own_way || given.fails_with.is_some() || given.operations.is_some() || given.image.is_some() =>
             {
-                return Err("recipe: it takes the place of all commands and of `client`, and needs `in`".to_owned());
+                return Err("recipe: it takes the place of all commands and of `client`, and needs `in`".into());
             }
             Some(named) => (
-                Way::Recipe(Box::new(RecipeUse::read(named, given, reader, dir)?)),
+                ClientKind::Recipe(Box::new(RecipeUse::read(named, given, reader, dir)?)),
                 vec![Function::Add, Function::Read],
             ),
             None => read_way(model, given, program, lines, reader)?,
         };
         let keys = match (&given.keys, model) {
-            (Some(_), Model::Set) => return Err("keys: a set has none".to_owned()),
+            (Some(_), Model::Set) => return Err("keys: a set has none".into()),
             (Some(text), _) => reader.fill(text).parse().ok(),
             (None, Model::Append) => Some(LISTS_DEFAULT),
             (None, _) => Some(KEYS_DEFAULT),
@@ -130,27 +131,27 @@ impl ModelLoad {
         let readers =
             readers.filter(|count| *count <= CLIENTS_MAX).ok_or(format!("readers: expected 0 to {CLIENTS_MAX}"))?;
         let pods = match (&given.within, &given.image) {
-            (Some(text), None) => Pods::parse(reader.words(text).map_err(|error| format!("in: {error}"))?)?,
+            (Some(text), None) => Pods::parse(reader.words(text).at("in")?)?,
             (None, Some(_)) => Pods {
                 namespace: CLIENTS_NAMESPACE.to_owned(),
                 selector: format!("{CLIENTS_LABEL}={}", given.name),
                 container: None,
             },
-            _ => return Err("a load with a model needs one of `in` and `image`".to_owned()),
+            _ => return Err("a load with a model needs one of `in` and `image`".into()),
         };
         if (given.entrance.is_some() || given.then.is_some()) && (model != Model::Set || given.within.is_none()) {
-            return Err("`entrance` and `then` need `model: set` and `in`".to_owned());
+            return Err("`entrance` and `then` need `model: set` and `in`".into());
         }
         let entrance = given.entrance.as_ref().map(|entrance| Address::read_all(entrance, &way, reader));
-        let entrance = entrance.transpose().map_err(|error| format!("entrance: {error}"))?.unwrap_or_default();
+        let entrance = entrance.transpose().at("entrance")?.unwrap_or_default();
         let then = match given.successor() {
             Some((step, next)) => {
-                let next = Self::read(&next, program, reader, dir).map_err(|error| format!("then: {error}"))?;
+                let next = Self::read(&next, program, reader, dir).at("then")?;
                 let next = next.expect("invariant: it has the same model");
-                if let (Way::Client(old), Way::Client(new)) = (&way, &next.way)
+                if let (ClientKind::Client(old), ClientKind::Client(new)) = (&way, &next.way)
                     && old.target.protocol() != new.target.protocol()
                 {
-                    return Err("then: client: expected the same protocol".to_owned());
+                    return Err("then: client: expected the same protocol".into());
                 }
                 Some((step, Box::new(next)))
             }
@@ -196,14 +197,14 @@ impl ModelLoad {
 
     pub fn password(&self) -> Option<&SecretKey> {
         match &self.way {
-            Way::Client(database) => database.password.as_ref(),
-            Way::Recipe(named) => named.password.as_ref(),
-            Way::Commands { .. } | Way::Program(_) => None,
+            ClientKind::Client(database) => database.password.as_ref(),
+            ClientKind::Recipe(named) => named.password.as_ref(),
+            ClientKind::Commands { .. } | ClientKind::Program(_) => None,
         }
     }
 
     pub fn recipe(&self) -> Option<&RecipeUse> {
-        if let Way::Recipe(named) = &self.way { Some(named) } else { None }
+        if let ClientKind::Recipe(named) = &self.way { Some(named) } else { None }
     }
 
     /// The model, and where its clients run.
@@ -226,10 +227,10 @@ impl ModelLoad {
     /// The command line or the statements of each operation. Empty for a long-running program.
     pub fn commands(&self) -> Vec<(&'static str, String)> {
         let (lines, fails_with) = match &self.way {
-            Way::Commands { lines, fails_with } => (lines, fails_with),
-            Way::Program(_) => return Vec::new(),
-            Way::Client(database) => return database.statements(),
-            Way::Recipe(named) => return named.describe(),
+            ClientKind::Commands { lines, fails_with } => (lines, fails_with),
+            ClientKind::Program(_) => return Vec::new(),
+            ClientKind::Client(database) => return database.statements(),
+            ClientKind::Recipe(named) => return named.describe(),
         };
         let mut commands: Vec<_> =
             lines.iter().map(|(function, line)| (function.as_str(), line.texts().join(" "))).collect();
@@ -240,7 +241,7 @@ impl ModelLoad {
     }
 }
 
-impl Way {
+impl ClientKind {
     fn writes_padding(&self) -> bool {
         match self {
             Self::Commands { lines, .. } => {
@@ -252,39 +253,40 @@ impl Way {
     }
 }
 
-fn read_size(text: &str, model: Model, way: &Way) -> Result<RangeInclusive<u64>, String> {
-    if model != Model::Set || !(way.writes_padding() || matches!(way, Way::Program(_))) {
+fn read_size(text: &str, model: Model, way: &ClientKind) -> Result<RangeInclusive<u64>, Error> {
+    if model != Model::Set || !(way.writes_padding() || matches!(way, ClientKind::Program(_))) {
         return Err(format!(
             "size: it needs `model: set`, with `client`, `run`, or an `add` that writes ${PADDING_VARIABLE}"
-        ));
+        )
+        .into());
     }
     let (least, most) = text.split_once('-').unwrap_or((text, text));
     let size = least.parse().ok().zip(most.parse().ok()).map(|(least, most)| least..=most);
     size.filter(|size| !size.is_empty() && *size.end() <= SIZE_MAX)
-        .ok_or_else(|| format!("size: expected up to {SIZE_MAX} bytes, or a range such as 100-9000"))
+        .ok_or_else(|| format!("size: expected up to {SIZE_MAX} bytes, or a range such as 100-9000").into())
 }
 
-fn check_database_fields(given: &FileLoad) -> Result<(), String> {
+fn check_database_fields(given: &FileLoad) -> Result<(), Error> {
     if given.application.is_some() && given.within.is_none() {
-        return Err("`application` needs `in` and `entrance`".to_owned());
+        return Err("`application` needs `in` and `entrance`".into());
     }
     if given.recipe.is_none() && (given.user.is_some() || given.port.is_some()) {
-        return Err("`user` and `port` need `recipe`".to_owned());
+        return Err("`user` and `port` need `recipe`".into());
     }
     if given.client.is_none() && given.certificate.is_some() {
-        return Err("`certificate` needs `client`".to_owned());
+        return Err("`certificate` needs `client`".into());
     }
     let has_lone_password = given.password.is_some() && given.recipe.is_none();
     if given.client.is_none() && (has_lone_password || given.isolation.is_some() || given.before.is_some()) {
-        return Err("`password`, `isolation` and `before` need `client`".to_owned());
+        return Err("`password`, `isolation` and `before` need `client`".into());
     }
     Ok(())
 }
 
 /// Refuses the high exit codes, which shells use for signals and for commands that could not start.
-pub(crate) fn check_exit_codes(fails_with: &[u8]) -> Result<(), String> {
+pub(crate) fn check_exit_codes(fails_with: &[u8]) -> Result<(), Error> {
     if fails_with.iter().any(|code| !(1..126).contains(code)) {
-        return Err("failsWith: expected exit codes from 1 to 125".to_owned());
+        return Err("failsWith: expected exit codes from 1 to 125".into());
     }
     Ok(())
 }
@@ -295,7 +297,7 @@ fn read_way(
     program: Option<&Vec<String>>,
     lines: BTreeMap<Function, Words>,
     reader: &Reader,
-) -> Result<(Way, Vec<Function>), String> {
+) -> Result<(ClientKind, Vec<Function>), Error> {
     let (all, expected) = match model {
         Model::Set => (&[Function::Add, Function::Read][..], "a set needs `add` and `read`"),
         Model::Register => (
@@ -310,30 +312,30 @@ fn read_way(
     let named = given.operations.clone().unwrap_or_else(|| all.to_vec());
     let (way, functions): (_, Vec<Function>) = match (program, &given.client) {
         (_, Some(_)) if has_commands || program.is_some() => {
-            return Err("client: it takes the place of the commands, of `failsWith` and of `run`".to_owned());
+            return Err("client: it takes the place of the commands, of `failsWith` and of `run`".into());
         }
-        (_, Some(url)) => (Way::Client(Box::new(Database::read(url, model, given, reader)?)), named),
+        (_, Some(url)) => (ClientKind::Client(Box::new(Database::read(url, model, given, reader)?)), named),
         (Some(_), None) if has_commands => {
             return Err(
-                "run: the program carries out all operations, so it takes no commands and no `failsWith`".to_owned()
+                "run: the program carries out all operations, so it takes no commands and no `failsWith`".into()
             );
         }
-        (Some(words), None) => (Way::Program(Words::List(words.clone())), named),
-        (None, None) if given.operations.is_some() => return Err("`operations` needs `run` or `client`".to_owned()),
+        (Some(words), None) => (ClientKind::Program(Words::List(words.clone())), named),
+        (None, None) if given.operations.is_some() => return Err("`operations` needs `run` or `client`".into()),
         (None, None) => {
             let fails_with = given.fails_with.clone().unwrap_or_default();
             check_exit_codes(&fails_with)?;
             if lines.contains_key(&Function::Cas) && fails_with.is_empty() {
-                return Err("cas: it needs `failsWith`, with the exit code for a value that differs".to_owned());
+                return Err("cas: it needs `failsWith`, with the exit code for a value that differs".into());
             }
             let functions = lines.keys().copied().collect();
-            (Way::Commands { lines, fails_with }, functions)
+            (ClientKind::Commands { lines, fails_with }, functions)
         }
     };
     if all.iter().any(|one| *one != Function::Cas && !functions.contains(one))
         || functions.iter().any(|one| !all.contains(one))
     {
-        return Err(expected.to_owned());
+        return Err(expected.into());
     }
     Ok((way, functions))
 }
@@ -392,7 +394,8 @@ mod tests {
             ("model: register, in: pods, run: p, operations: [write]", "needs `read` and `write`"),
             ("model: register, in: pods, read: r, write: w, operations: [read]", "`operations` needs `run`"),
         ] {
-            let error = Scenario::from_text(&format!("{{steps: [], load: [{{name: a, {fields}}}]}}")).unwrap_err();
+            let error =
+                Scenario::from_text(&format!("{{steps: [], load: [{{name: a, {fields}}}]}}")).unwrap_err().to_string();
             assert!(error.starts_with("line 1: load[0]: ") && error.contains(reason), "{fields}: {error}");
         }
     }

@@ -1,5 +1,4 @@
-//! The servers, nodes, sets and pods that the steps of a scenario name. Those that cannot exist when their step begins are
-//! refused before the first step.
+//! Checks before the run that each server, node, set and pod in a step will exist when that step begins.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -20,6 +19,7 @@ use super::Scenario;
 use super::action::Action;
 use super::expectation::Claim;
 use super::pods::UNKNOWN_POD;
+use crate::{At as _, Error};
 
 /// The namespace and the name of an object.
 pub type ObjectName = (String, String);
@@ -46,49 +46,49 @@ impl Inventory {
     ///
     /// # Errors
     /// The first step with a name that does not exist.
-    pub fn check(mut self, scenario: &Scenario) -> Result<(), String> {
+    pub fn check(mut self, scenario: &Scenario) -> Result<(), Error> {
         for step in scenario.setup.iter().chain(&scenario.steps) {
             if !step.may_fail {
-                self.check_step(&step.action).map_err(|reason| format!("{}: do: {reason}", step.place))?;
+                self.check_step(&step.action).at(format_args!("{}: do", step.place))?;
             }
             for asked in step.conditions().filter(|_| !step.may_fail) {
-                self.check_step(&asked.action).map_err(|reason| format!("{}: when: {reason}", step.place))?;
+                self.check_step(&asked.action).at(format_args!("{}: when", step.place))?;
             }
             if !step.may_fail
                 && !self.is_open
                 && let Some((_, name)) = step.pods_of_events().find(|pod| !self.has_pod(pod))
             {
-                return Err(format!("{}: when: there is no pod {name:?}", step.place));
+                return Err(format!("{}: when: there is no pod {name:?}", step.place).into());
             }
             self.note_changes(&step.action);
         }
         // An object that does not exist never meets a condition, so a typo in its name would go unnoticed.
         for expectation in &scenario.expectations {
             if let Claim::State(asked) = &expectation.claim {
-                self.check_step(&asked.action).map_err(|reason| format!("{}: {reason}", expectation.place))?;
+                self.check_step(&asked.action).at(&expectation.place)?;
             }
         }
         Ok(())
     }
 
-    fn check_step(&self, command: &Action) -> Result<(), String> {
+    fn check_step(&self, command: &Action) -> Result<(), Error> {
         for name in processes(command)? {
             if !self.has_process(name) {
-                return Err(self.no_process(&name.to_string(), matches!(name, ProcessName::Server(_))));
+                return Err(self.no_process(&name.to_string(), matches!(name, ProcessName::Server(_))).into());
             }
         }
         for (resource, (namespace, name)) in objects(command) {
             let key = (namespace, name);
             match resource {
-                Resource::Node if !self.has_node(&key.1) => return Err(self.no_process(&key.1, false)),
+                Resource::Node if !self.has_node(&key.1) => return Err(self.no_process(&key.1, false).into()),
                 Resource::StatefulSet if !self.is_open && !self.sets.contains_key(&key) => {
-                    return Err(format!("there is no statefulset {:?}{}", key.1, self.known_sets(&key.0)));
+                    return Err(format!("there is no statefulset {:?}{}", key.1, self.known_sets(&key.0)).into());
                 }
                 Resource::Pod if !self.is_open && !self.has_pod(&key) => {
                     let set = set_of(&key).map(|(set, _)| set).filter(|set| self.sets.contains_key(set));
                     let reason =
                         set.map(|(_, set)| format!(": statefulset {set:?} has no pod with this number by then"));
-                    return Err(format!("there is no pod {:?}{}", key.1, reason.unwrap_or_default()));
+                    return Err(format!("there is no pod {:?}{}", key.1, reason.unwrap_or_default()).into());
                 }
                 _ => {}
             }
@@ -195,9 +195,9 @@ pub fn set_of((namespace, pod): &ObjectName) -> Option<(ObjectName, u32)> {
 }
 
 /// The servers and nodes that a command works on as processes.
-fn processes(command: &Action) -> Result<Vec<ProcessName>, String> {
+fn processes(command: &Action) -> Result<Vec<ProcessName>, Error> {
     if let Some(fault) = command.injection() {
-        let selectors = fault.selectors("default").map_err(|error| error.to_string())?;
+        let selectors = fault.selectors("default")?;
         return Ok(selectors.iter().flat_map(Selector::names).filter_map(|name| name.process()).collect());
     }
     let Some(verb) = command.cluster_verb() else { return Ok(Vec::new()) };
@@ -278,13 +278,13 @@ mod tests {
         }
     }
 
-    fn check_all(steps: &[&str], may_fail: bool) -> Result<(), String> {
+    fn check_all(steps: &[&str], may_fail: bool) -> Result<(), Error> {
         let line = |step: &&str| format!("- {}\n", serde_json::json!({"at": "0s", "do": step, "mayFail": may_fail}));
         let lines: String = steps.iter().map(line).collect();
         inventory().check(&Scenario::from_text(&format!("steps:\n{lines}")).unwrap())
     }
 
-    fn check(steps: &[&str]) -> Result<(), String> {
+    fn check(steps: &[&str]) -> Result<(), Error> {
         check_all(steps, false)
     }
 
@@ -306,17 +306,20 @@ mod tests {
             ("exec nothing -- true", r#"there is no pod "nothing""#),
         ];
         for (step, expected) in table {
-            let error = check(&["fault clear", step]).unwrap_err();
+            let error = check(&["fault clear", step]).unwrap_err().to_string();
             assert!(error.starts_with("line 3: steps[1]: do: "), "{error}");
             assert!(error.contains(expected), "{error}");
-            assert_eq!(check_all(&[step], true), Ok(()));
+            check_all(&[step], true).unwrap();
         }
     }
 
     #[test]
     fn the_pod_of_an_event_must_exist() {
         let scenario = Scenario::from_text("steps: [{when: [starts web-1, starts web-2], do: get pods}]").unwrap();
-        assert_eq!(inventory().check(&scenario).unwrap_err(), r#"line 1: steps[0]: when: there is no pod "web-2""#);
+        assert_eq!(
+            inventory().check(&scenario).unwrap_err().to_string(),
+            r#"line 1: steps[0]: when: there is no pod "web-2""#
+        );
     }
 
     #[test]
@@ -331,7 +334,7 @@ mod tests {
             &["wait --for=condition=Ready pod --all", "get pods", "fault heal 7"],
         ];
         for steps in table {
-            assert_eq!(check(steps), Ok(()), "{steps:?}");
+            check(steps).unwrap();
         }
         assert!(check(&["scale sts/web --replicas=4", "delete pod web-4"]).is_err());
         assert!(check(&["member add", "fault kill n3"]).is_err());
@@ -347,8 +350,8 @@ mod tests {
   spec: {containers: [{name: main, image: busybox}]}}}\n";
         std::fs::write(&file, set).unwrap();
         let apply = format!("apply -f {}", file.display());
-        assert_eq!(check(&[&apply, "delete pod shop-1"]), Ok(()));
-        assert!(check(&[&apply, "delete pod shop-2"]).unwrap_err().contains("no pod with this number"));
+        check(&[&apply, "delete pod shop-1"]).unwrap();
+        assert!(check(&[&apply, "delete pod shop-2"]).unwrap_err().to_string().contains("no pod with this number"));
         assert!(check(&[&apply, "delete pod other-0"]).is_err());
     }
 }

@@ -1,9 +1,11 @@
-//! The expectation `object`: how an object ends, and how often it was created.
+//! The expectation `object`, which checks the final state of an object and how often it was created.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 use serde_json::Value;
+
+use crate::Error;
 
 /// A longer value is replaced by its length and its checksum.
 const VALUE_BYTES_MAX: usize = 200;
@@ -27,13 +29,13 @@ pub struct ObjectClaim {
 }
 
 impl ObjectClaim {
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), Error> {
         let parts: Vec<&str> = self.object.split('/').collect();
         if !(2..=3).contains(&parts.len()) || parts.contains(&"") || self.object.trim_end_matches('*').contains('*') {
-            return Err(format!("object: expected KIND/NAME or KIND/NAMESPACE/NAME, not {:?}", self.object));
+            return Err(format!("object: expected KIND/NAME or KIND/NAMESPACE/NAME, not {:?}", self.object).into());
         }
         if self.is_empty() {
-            return Err("`object` needs `count`, `minCreations`, `maxCreations` or `fields`".to_owned());
+            return Err("`object` needs `count`, `minCreations`, `maxCreations` or `fields`".into());
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! The objects that a condition names, of any kind, in a snapshot.
+//! Looks up the objects that a condition refers to in a snapshot.
 
 use std::fmt;
 
@@ -7,6 +7,8 @@ use cli::targets::{Selection, Targets, is_csi_attachment};
 use client::Resource;
 use serde_json::Value;
 use timeline::{Key, ObjectKind, Snapshot};
+
+use crate::Error;
 
 /// The kinds that the simulator has.
 const SIMULATED: [Resource; 5] =
@@ -75,16 +77,16 @@ impl Target {
         }
     }
 
-    pub fn of_set(key: &Key) -> Self {
+    pub fn stateful_set(key: &Key) -> Self {
         Self { kind: Kind::Typed(Resource::StatefulSet), key: key.clone(), uid: None }
     }
 }
 
 impl Objects {
-    pub fn parse(words: &[String], selection: &Selection, namespace: &str) -> Result<Self, String> {
+    pub fn parse(words: &[String], selection: &Selection, namespace: &str) -> Result<Self, Error> {
         let kind = |word: String| Resource::of_word(&word).map_or(Kind::Named(word), Kind::Typed);
-        let targets = match Targets::parse_words(words).map_err(|error| error.to_string())? {
-            Targets::Kinds(_) if !selection.is_given() => return Err("expected names, --all or -l".to_owned()),
+        let targets = match Targets::parse_words(words)? {
+            Targets::Kinds(_) if !selection.is_given() => return Err("expected names, --all or -l".into()),
             Targets::Kinds(kinds) => Targets::Kinds(kinds.into_iter().map(kind).collect()),
             Targets::Objects(named) => {
                 let object = |(word, name): (String, String)| match kind(word) {
@@ -99,7 +101,7 @@ impl Objects {
         let selector = Selector::parse(&selection.selector)?;
         let objects = Self { targets, selector, namespace: namespace.to_owned() };
         if objects.kinds().contains(&&Kind::Typed(Resource::Event)) {
-            return Err("conditions are about objects, and events are none".to_owned());
+            return Err("conditions are about objects, and events are none".into());
         }
         Ok(objects)
     }
@@ -112,10 +114,12 @@ impl Objects {
     }
 
     /// Refuses the kinds that the simulator lacks.
-    pub fn check_simulated(&self) -> Result<(), String> {
+    pub fn check_simulated(&self) -> Result<(), Error> {
         let is_simulated = |kind: &&Kind| matches!(kind, Kind::Typed(resource) if SIMULATED.contains(resource));
         match self.kinds().into_iter().find(|kind| !is_simulated(kind)) {
-            Some(kind) => Err(format!("the simulator has only sets, pods, claims, volumes and nodes, and no {kind}")),
+            Some(kind) => {
+                Err(format!("the simulator has only sets, pods, claims, volumes and nodes, and no {kind}").into())
+            }
             None => Ok(()),
         }
     }

@@ -8,6 +8,7 @@ use serde::Deserialize;
 
 use super::file::Reader;
 use super::words::Words;
+use crate::{At as _, Error};
 
 pub const QUIET_MS_DEFAULT: u64 = 5_000;
 /// The longest wait for a retry, unless `backoff_ms` is set. kopf retries a failed handler after 60 s.
@@ -42,11 +43,11 @@ pub struct Operator {
 }
 
 impl FileOperator {
-    pub(crate) fn read(self, reader: &Reader) -> Result<Operator, String> {
+    pub(crate) fn read(self, reader: &Reader) -> Result<Operator, Error> {
         let ignored: Result<_, String> = self.ignore.iter().map(|text| reader.fill(text).parse()).collect();
         if self.command.as_ref().is_some_and(|words| words.texts().first().is_none_or(|first| first.trim().is_empty()))
         {
-            return Err("command: expected a line for the shell, or a program with its arguments".to_owned());
+            return Err("command: expected a line for the shell, or a program with its arguments".into());
         }
         Ok(Operator {
             command: self.command.map(|words| words.argv(&[]).iter().map(|word| reader.fill(word)).collect()),
@@ -54,7 +55,7 @@ impl FileOperator {
             account: parse_account(&reader.fill(&self.account), "default")?,
             quiet_ms: reader.time("quiet", self.quiet.as_ref())?,
             within_ms: reader.time("within", self.within.as_ref())?,
-            ignored: ignored.map_err(|error| format!("ignore: {error}"))?,
+            ignored: ignored.at("ignore")?,
         })
     }
 }

@@ -1,17 +1,19 @@
-//! The parameters of a scenario that are resolved before the first step, and again at each step that asks for it.
+//! Picks: scenario parameters whose values are looked up in the cluster, such as the current leader. They are resolved before the
+//! first step, and again in each step that asks for it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use faults::{ClusterView, Selector, Sort};
 use serde::de::value::MapAccessDeserializer;
-use serde::de::{Error, MapAccess, Visitor};
+use serde::de::{Error as DeError, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 use super::pod_pick::{FilePodPick, PodPick};
 use super::pods::UNKNOWN_POD;
 use super::source::Values;
 use super::{Load, Step};
+use crate::{At as _, Error};
 
 #[derive(Debug, Default)]
 pub struct Picks {
@@ -41,7 +43,7 @@ impl<'de> Visitor<'de> for PickVisitor {
         f.write_str("a selector, or {pod: {selector: LABELS, where: COMMAND}}")
     }
 
-    fn visit_str<E: Error>(self, text: &str) -> Result<FilePick, E> {
+    fn visit_str<E: DeError>(self, text: &str) -> Result<FilePick, E> {
         Ok(FilePick::Selector(text.to_owned()))
     }
 
@@ -60,7 +62,7 @@ impl Picks {
         given: BTreeMap<String, FilePick>,
         picked: &BTreeMap<String, String>,
         values: &mut Values,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, Error> {
         let (mut picks, parameters) = (Self::default(), values.clone());
         // Pods come first, so that a selector can name one.
         let (pods, selectors): (Vec<_>, _) =
@@ -69,29 +71,27 @@ impl Picks {
             let example = match pick {
                 FilePick::Selector(text) => {
                     let selector = Selector::parse(&values.fill(&text), "default");
-                    let selector = selector.map_err(|error| format!("pick: {name}: {error}"))?;
+                    let selector = selector.at(format_args!("pick: {name}"))?;
                     let example = example_of(&selector);
                     picks.selectors.push((name.clone(), selector));
                     example
                 }
                 FilePick::Pod { pod } => {
                     let pod = PodPick::read(pod, |text| parameters.fill(text));
-                    picks.pods.push((name.clone(), pod.map_err(|error| format!("pick: {name}: {error}"))?));
+                    picks.pods.push((name.clone(), pod.at(format_args!("pick: {name}"))?));
                     UNKNOWN_POD.to_owned()
                 }
             };
             let value = picked.get(&name).cloned().unwrap_or(example);
-            values.add(name, value).map_err(|error| format!("pick: {error}"))?;
+            values.add(name, value).at("pick")?;
         }
         picks.pods = in_order(picks.pods)?;
         Ok(picks)
     }
 
     /// Gives each pick of a primary or a replica its load.
-    pub(crate) fn link(&mut self, loads: &[Load]) -> Result<(), String> {
-        self.pods
-            .iter_mut()
-            .try_for_each(|(name, pick)| pick.link(loads).map_err(|error| format!("pick: {name}: {error}")))
+    pub(crate) fn link(&mut self, loads: &[Load]) -> Result<(), Error> {
+        self.pods.iter_mut().try_for_each(|(name, pick)| pick.link(loads).at(format_args!("pick: {name}")))
     }
 
     /// The picks that are watched as roles. A load watches its primary itself.
@@ -109,10 +109,10 @@ impl Picks {
     }
 
     /// Refuses a step that names a pick which does not exist.
-    pub(crate) fn check_named(&self, steps: &[Step]) -> Result<(), String> {
+    pub(crate) fn check_named(&self, steps: &[Step]) -> Result<(), Error> {
         for step in steps {
             if let Some(name) = step.picks.iter().find(|name| self.names().all(|known| known != *name)) {
-                return Err(format!("{}: pick: the scenario has no pick {name:?}", step.place));
+                return Err(format!("{}: pick: the scenario has no pick {name:?}", step.place).into());
             }
         }
         Ok(())
@@ -129,9 +129,9 @@ impl Picks {
     }
 
     /// Resolves the picks that are selectors. Several results are joined with commas.
-    pub fn resolve(&self, view: &mut ClusterView) -> Result<BTreeMap<String, String>, String> {
+    pub fn resolve(&self, view: &mut ClusterView) -> Result<BTreeMap<String, String>, Error> {
         let resolve = |(name, selector): &(String, Selector)| {
-            let found = view.resolve(selector).map_err(|error| format!("pick: {name}: {error}"))?;
+            let found = view.resolve(selector).at(format_args!("pick: {name}"))?;
             Ok((name.clone(), found.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")))
         };
         self.selectors.iter().map(resolve).collect()
@@ -139,11 +139,13 @@ impl Picks {
 }
 
 /// Puts each pick after those of its `except`.
-fn in_order(mut left: Vec<(String, PodPick)>) -> Result<Vec<(String, PodPick)>, String> {
+fn in_order(mut left: Vec<(String, PodPick)>) -> Result<Vec<(String, PodPick)>, Error> {
     for (name, pick) in &left {
         for excepted in &pick.except {
             if !left.iter().any(|(known, other)| known == excepted && other.pods.namespace == pick.pods.namespace) {
-                return Err(format!("pick: {name}: except: {excepted:?} is no pick of a pod in the same namespace"));
+                return Err(
+                    format!("pick: {name}: except: {excepted:?} is no pick of a pod in the same namespace").into()
+                );
             }
         }
     }

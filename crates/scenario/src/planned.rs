@@ -1,4 +1,4 @@
-//! Steps that a program makes or changes. `writing.rs` turns them into text.
+//! Steps that `check` or a search generates or edits. `writing.rs` serializes them.
 
 use console::duration;
 use faults::{FaultLine, Injection, join_words};
@@ -25,7 +25,7 @@ pub enum PlannedAction {
 pub struct Time(pub(crate) Yaml);
 
 impl Time {
-    pub fn of_ms(ms: u64) -> Self {
+    pub fn from_ms(ms: u64) -> Self {
         Self(duration::to_text(ms).into())
     }
 
@@ -80,10 +80,10 @@ impl PlannedStep {
 
     /// A step from a command line, which is split at spaces.
     pub fn command(line: &str) -> Self {
-        Self::of_words(line.split(' '))
+        Self::from_words(line.split(' '))
     }
 
-    pub fn of_words<'a>(words: impl IntoIterator<Item = &'a str>) -> Self {
+    pub fn from_words<'a>(words: impl IntoIterator<Item = &'a str>) -> Self {
         Self::new(PlannedAction::Other(words.into_iter().map(str::to_owned).collect()))
     }
 
@@ -124,7 +124,7 @@ impl PlannedStep {
     }
 
     pub fn at_ms(self, ms: u64) -> Self {
-        Self { at: Some(Time::of_ms(ms)), ..self }
+        Self { at: Some(Time::from_ms(ms)), ..self }
     }
 
     /// Turns an entry of `actions` into a step with a timeout. The step resolves again those of `picks` that it names.
@@ -135,12 +135,12 @@ impl PlannedStep {
         if !named.is_empty() {
             step.pick.get_or_insert(Yaml::List(named));
         }
-        step.checks.entry("timeout".to_owned()).or_insert_with(|| Time::of_ms(timeout_ms).0);
+        step.checks.entry("timeout".to_owned()).or_insert_with(|| Time::from_ms(timeout_ms).0);
         step
     }
 
     pub fn retry_for(mut self, ms: u64) -> Self {
-        self.checks.insert("retry".to_owned(), Time::of_ms(ms).0);
+        self.checks.insert("retry".to_owned(), Time::from_ms(ms).0);
         self
     }
 

@@ -1,13 +1,14 @@
-//! A pod that is picked by its labels, and by a command that succeeds for it.
+//! A pick that selects a pod by its labels and by a test command.
 
 use std::fmt;
 
 use serde::Deserialize;
 
 use super::Load;
-use super::model_load::Way;
+use super::model_load::ClientKind;
 use super::pods::Pods;
 use super::words::Words;
+use crate::Error;
 
 #[derive(Clone, Debug)]
 pub struct PodPick {
@@ -54,24 +55,22 @@ pub(crate) struct FilePodPick {
 
 impl PodPick {
     /// `fill` fills in the parameters of a text.
-    pub(crate) fn read(given: FilePodPick, fill: impl Fn(&str) -> String) -> Result<Self, String> {
+    pub(crate) fn read(given: FilePodPick, fill: impl Fn(&str) -> String) -> Result<Self, Error> {
         let names_pods = !given.selector.is_empty() || given.namespace.is_some() || given.container.is_some();
         let role = match (given.primary_of, given.replica_of) {
             (None, None) => None,
-            (Some(_), Some(_)) => return Err("expected `primaryOf` or `replicaOf`, not both".to_owned()),
+            (Some(_), Some(_)) => return Err("expected `primaryOf` or `replicaOf`, not both".into()),
             _ if names_pods || given.command.is_some() => {
-                return Err(
-                    "`primaryOf` and `replicaOf` take the pods of their load, and go only with `except`".to_owned()
-                );
+                return Err("`primaryOf` and `replicaOf` take the pods of their load, and go only with `except`".into());
             }
             (Some(load_name), None) => Some(LoadRole { load_name, is_primary: true, load: None }),
             (None, Some(load_name)) => Some(LoadRole { load_name, is_primary: false, load: None }),
         };
         let command = match given.command {
-            None if given.askers.is_some() => return Err("`in` needs `where`".to_owned()),
+            None if given.askers.is_some() => return Err("`in` needs `where`".into()),
             None => None,
             Some(Words::Text(line)) => Some(Words::Text(fill(&line))),
-            Some(Words::List(words)) if words.is_empty() => return Err("where: expected a command".to_owned()),
+            Some(Words::List(words)) if words.is_empty() => return Err("where: expected a command".into()),
             Some(Words::List(words)) => Some(Words::List(words.iter().map(|word| fill(word)).collect())),
         };
         let pods = Pods {
@@ -85,13 +84,13 @@ impl PodPick {
         Ok(Self { pods, command, askers, except, role })
     }
 
-    pub(crate) fn link(&mut self, loads: &[Load]) -> Result<(), String> {
+    pub(crate) fn link(&mut self, loads: &[Load]) -> Result<(), Error> {
         let Some(role) = &mut self.role else { return Ok(()) };
         let load = loads.iter().find(|load| load.name == role.load_name);
         let model = load.and_then(|load| load.model.as_ref()).filter(|model| match &model.way {
-            Way::Client(database) => database.target.is_localhost(),
-            Way::Recipe(_) => true,
-            Way::Commands { .. } | Way::Program(_) => false,
+            ClientKind::Client(database) => database.target.is_localhost(),
+            ClientKind::Recipe(_) => true,
+            ClientKind::Commands { .. } | ClientKind::Program(_) => false,
         });
         let expected = "a load with a `recipe`, or with a `client` that connects to its own pod";
         let model = model.ok_or_else(|| format!("{}Of: {:?} must name {expected}", role.name(), role.load_name))?;

@@ -1,8 +1,10 @@
-//! Pods that a scenario describes by their labels.
+//! A group of pods that a scenario selects by labels.
 
 use std::fmt;
 
 use clap::Parser;
+
+use crate::Error;
 
 /// The placeholder for a picked pod until the pick is resolved.
 pub(crate) const UNKNOWN_POD: &str = "picked-pod";
@@ -31,16 +33,16 @@ struct In {
 
 impl Pods {
     /// Parses the words of a field `in`.
-    pub(crate) fn parse(words: Vec<String>) -> Result<Self, String> {
+    pub(crate) fn parse(words: Vec<String>) -> Result<Self, Error> {
         let is_of_pods = words.first().is_some_and(|kind| ["pods", "pod", "po"].contains(&kind.as_str()));
         match In::try_parse_from(words) {
             Ok(In { selector, namespace, container }) if is_of_pods => Ok(Self { namespace, selector, container }),
-            _ => Err("in: expected `pods -l LABELS`, which may have `-n NAMESPACE` and `-c CONTAINER`".to_owned()),
+            _ => Err("in: expected `pods -l LABELS`, which may have `-n NAMESPACE` and `-c CONTAINER`".into()),
         }
     }
 
     /// Parses the words of a step's field `hits`.
-    pub(crate) fn parse_hits(words: Vec<String>) -> Result<Self, String> {
+    pub(crate) fn parse_hits(words: Vec<String>) -> Result<Self, Error> {
         let pods = Self::parse(words).ok().filter(|pods| pods.container.is_none());
         let pods = pods.ok_or("expected `pods -l LABELS`, which may have `-n NAMESPACE`")?;
         api::selector::Selector::parse(&pods.selector).map_err(|error| error.to_string())?;

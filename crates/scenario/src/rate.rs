@@ -1,4 +1,4 @@
-//! How often a scenario fails, and how many passes show that it is mended.
+//! The failure rate of a scenario, and the number of passing runs needed to show that it is fixed.
 
 use std::fmt;
 use std::str::FromStr;
@@ -112,7 +112,7 @@ mod tests {
 
     /// Each finding is measured as a search does it, and then its scenario runs with the same program.
     #[test]
-    fn a_program_that_is_not_mended_rarely_passes() {
+    fn unfixed_program_rarely_passes() {
         const FINDINGS: u32 = 20_000;
         let mut rng = fastrand::Rng::with_seed(1);
         // A failure in six of seven runs may look certain, and then needs only one passing run.

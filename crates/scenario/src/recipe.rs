@@ -15,6 +15,7 @@ use super::database::SecretKey;
 use super::file::Reader;
 use super::load::FileLoad;
 use super::words::Words;
+use crate::{At as _, Error};
 
 const FILE_MIB_MAX: u64 = 1;
 const SETTINGS_MAX: usize = 16;
@@ -110,33 +111,33 @@ impl<'de> Deserialize<'de> for Pattern {
 
 impl Recipe {
     /// Reads the built-in recipe with this name, or else a file.
-    pub fn open(path: &Path) -> Result<Self, String> {
+    pub fn open(path: &Path) -> Result<Self, Error> {
         let text = match built_in(path) {
             Some(text) => Ok(text.to_owned()),
             None => std::fs::File::open(path).and_then(|file| settings::read_text(file, FILE_MIB_MAX)),
         };
-        let names = BUILT_IN.map(|(name, _)| name).join(", ");
-        let text = text.map_err(|error| format!("{}: {error}; the built-in recipes are {names}", path.display()))?;
-        Self::parse(&text).map_err(|error| format!("{}: {error}", path.display()))
+        text.map_err(Error::ReadRecipe).and_then(|text| Self::parse(&text)).at(path.display())
     }
 
-    fn parse(text: &str) -> Result<Self, String> {
+    fn parse(text: &str) -> Result<Self, Error> {
         let recipe: Self = settings::parse_with_examples(text, EXAMPLES)?;
         match (&recipe.add, &recipe.read, &recipe.run) {
             (Some(_), Some(_), None) => {}
             (None, None, Some(_)) if recipe.fails_with.is_empty() => {}
-            _ => return Err("expected `add` and `read`, with an optional `failsWith`, or else `run`".to_owned()),
+            _ => return Err("expected `add` and `read`, with an optional `failsWith`, or else `run`".into()),
         }
         let commands = [&recipe.add, &recipe.read, &recipe.run, &recipe.primary, &recipe.idle];
         let reads = recipe.settings.iter().map(|setting| &setting.read);
         if commands.into_iter().flatten().chain(reads).any(|command| command.texts().is_empty()) {
-            return Err("a command is an empty list".to_owned());
+            return Err("a command is an empty list".into());
         }
         if recipe.settings.len() > SETTINGS_MAX || recipe.settings.iter().any(|setting| setting.name.is_empty()) {
-            return Err(format!("{}: expected at most {SETTINGS_MAX}, each with a name", place_of("settings", text)));
+            return Err(
+                format!("{}: expected at most {SETTINGS_MAX}, each with a name", place_of("settings", text)).into()
+            );
         }
         if recipe.primary.is_none() && recipe.primary_prints.is_some() {
-            return Err("`primaryPrints` needs `primary`".to_owned());
+            return Err("`primaryPrints` needs `primary`".into());
         }
         super::model_load::check_exit_codes(&recipe.fails_with)?;
         recipe.check_variables().map_err(|(field, reason)| format!("{}: {reason}", place_of(field, text)))?;
@@ -152,7 +153,7 @@ impl Recipe {
     /// Checks the variables of the commands. The error is the field and the reason.
     fn check_variables(&self) -> Result<(), (&'static str, String)> {
         if let Some(add) = &self.add {
-            expansion::check_expands(add, VALUE).map_err(|reason| ("add", reason))?;
+            expansion::check_expands(add, VALUE).map_err(|reason| ("add", reason.to_string()))?;
         }
         for (field, command) in [("read", &self.read), ("run", &self.run), ("primary", &self.primary)] {
             if command.as_ref().is_some_and(|command| expansion::needs(command, VALUE)) {
@@ -203,7 +204,7 @@ pub struct RecipeUse {
 }
 
 impl RecipeUse {
-    pub(crate) fn read(named: &str, given: &FileLoad, reader: &Reader, dir: &Path) -> Result<Self, String> {
+    pub(crate) fn read(named: &str, given: &FileLoad, reader: &Reader, dir: &Path) -> Result<Self, Error> {
         let named = reader.fill(named);
         let port = given.port.as_ref().map(|text| reader.fill(text).parse()).transpose();
         Ok(Self {
@@ -234,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_shape_of_any_field_is_named_with_its_path_and_an_example() {
+    fn type_error_has_path_and_example() {
         use crate::examples::tests::check_every_field;
         assert!(check_every_field::<Recipe>(EXAMPLES) > 15);
     }
@@ -256,7 +257,7 @@ mod tests {
             ("run: p, env: {'A_*': null}", "env: invalid name"),
             ("run: p, env: {HOLDFAST_A: b}", "env: invalid name"),
         ] {
-            let error = Recipe::parse(&format!("{{port: 1, {fields}}}")).unwrap_err();
+            let error = Recipe::parse(&format!("{{port: 1, {fields}}}")).unwrap_err().to_string();
             assert!(error.contains(reason), "{fields}: {error}");
         }
     }
@@ -271,7 +272,7 @@ mod tests {
             ("add: put $VALUE\nread: get $VALUE", "line 3: read: only `add` gets $VALUE"),
             ("run: [client, $(VALUE)]", "line 2: run: only `add` gets $VALUE"),
         ] {
-            let error = Recipe::parse(&format!("port: 1\n{fields}")).unwrap_err();
+            let error = Recipe::parse(&format!("port: 1\n{fields}")).unwrap_err().to_string();
             assert!(error.starts_with(expected), "{fields}: {error}");
         }
         assert!(Recipe::parse("port: 1\nrun: while read VALUE; do put $VALUE; done").is_ok());

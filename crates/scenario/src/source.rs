@@ -11,6 +11,7 @@ use serde_json::Value;
 use timeline::source::Source;
 
 use super::built_in;
+use crate::{At as _, Error};
 
 /// A longer file is refused.
 pub(crate) const FILE_BYTES_MAX: u64 = 1024 * 1024;
@@ -54,14 +55,14 @@ pub fn open_source(path: &Path, parameters: &Parameters) -> Result<Source, CliEr
 }
 
 /// Fails if YAML aliases and the longest possible parameters could make an untrusted scenario too large.
-pub(crate) fn check_expansion(text: &str) -> Result<(), String> {
+pub(crate) fn check_expansion(text: &str) -> Result<(), Error> {
     check_expanded(&settings::parse_as(text)?, &|_| VALUE_BYTES_MAX, UNTRUSTED_MIB_MAX)
 }
 
 /// `value_bytes` gives the length of a parameter's value.
-fn check_expanded(file: &Value, value_bytes: &dyn Fn(&str) -> usize, mib_max: usize) -> Result<(), String> {
+fn check_expanded(file: &Value, value_bytes: &dyn Fn(&str) -> usize, mib_max: usize) -> Result<(), Error> {
     if expanded_bytes(file, value_bytes) > mib_max << 20 {
-        return Err(format!("its aliases and parameters can expand to more than {mib_max} MiB"));
+        return Err(format!("its aliases and parameters can expand to more than {mib_max} MiB").into());
     }
     Ok(())
 }
@@ -87,10 +88,7 @@ fn is_name(text: &str) -> bool {
 pub(crate) struct Values(Arc<BTreeMap<String, String>>);
 
 impl Values {
-    pub(crate) fn new(
-        mut declared: BTreeMap<String, String>,
-        given: &BTreeMap<String, String>,
-    ) -> Result<Self, String> {
+    pub(crate) fn new(mut declared: BTreeMap<String, String>, given: &BTreeMap<String, String>) -> Result<Self, Error> {
         for (name, value) in given {
             let names = declared.keys().cloned().collect::<Vec<_>>().join(", ");
             let known = if names.is_empty() { "it has none".to_owned() } else { format!("it has {names}") };
@@ -100,26 +98,26 @@ impl Values {
         }
         let mut values = Self::default();
         for (name, value) in declared {
-            values.add(name, value).map_err(|error| format!("with: {error}"))?;
+            values.add(name, value).at("with")?;
         }
         Ok(values)
     }
 
-    pub(crate) fn add(&mut self, name: String, value: String) -> Result<(), String> {
+    pub(crate) fn add(&mut self, name: String, value: String) -> Result<(), Error> {
         if !is_name(&name) {
-            return Err(format!("invalid parameter {name:?}: expected letters, digits, - and _"));
+            return Err(format!("invalid parameter {name:?}: expected letters, digits, - and _").into());
         }
         if VALUE_BYTES_MAX < value.len() {
-            return Err(format!("the value of the parameter {name} has more than {VALUE_BYTES_MAX} bytes"));
+            return Err(format!("the value of the parameter {name} has more than {VALUE_BYTES_MAX} bytes").into());
         }
         match Arc::make_mut(&mut self.0).insert(name.clone(), value) {
-            Some(_) => Err(format!("{name} is both in `with` and in `pick`")),
+            Some(_) => Err(format!("{name} is both in `with` and in `pick`").into()),
             None => Ok(()),
         }
     }
 
     /// Fails if the texts of a scenario, with these values filled in, are so large that reading them would exhaust the memory.
-    pub(crate) fn check_expansion(&self, file: &Value) -> Result<(), String> {
+    pub(crate) fn check_expansion(&self, file: &Value) -> Result<(), Error> {
         check_expanded(file, &|name| self.0.get(name).map_or(0, String::len), EXPANDED_MIB_MAX)
     }
 
@@ -166,7 +164,7 @@ mod tests {
         };
         let values = Values::new(pairs(&[("cut", "5s"), ("odd", "{cut}")]), &pairs(&[("cut", "2m")])).unwrap();
         assert_eq!(values.fill("{cut} {{cut}} {odd} {.status} {cut"), "2m {2m} {cut} {.status} {cut");
-        let error = Values::new(pairs(&[("cut", "5s")]), &pairs(&[("cot", "1")])).unwrap_err();
+        let error = Values::new(pairs(&[("cut", "5s")]), &pairs(&[("cot", "1")])).unwrap_err().to_string();
         assert_eq!(error, "--with cot: the scenario has no such parameter: it has cut");
     }
 }

@@ -13,13 +13,14 @@ use serde_saphyr::Spanned;
 use timeline::source::Source;
 
 use super::action::Action;
-use super::condition::Asked;
+use super::condition::ConditionLine;
 use super::file::Reader;
 use super::names::ObjectName;
 use super::pods::{Pods, UNKNOWN_POD};
 use super::source::Values;
 use super::when::{EVENT_POD_IN_BRACES, Event, Trigger, When};
 use super::words::Words;
+use crate::{At as _, Error};
 
 /// The field with the steps that come before the load.
 pub const SETUP: &str = "setup";
@@ -67,7 +68,7 @@ pub struct Step {
 }
 
 impl Step {
-    pub fn conditions(&self) -> impl Iterator<Item = &Asked> {
+    pub fn conditions(&self) -> impl Iterator<Item = &ConditionLine> {
         self.when.iter().filter_map(When::condition)
     }
 
@@ -89,13 +90,13 @@ impl Step {
     }
 
     /// Parses the step again, with new values of the picks.
-    pub fn refill(self, picked: &BTreeMap<String, String>) -> Result<Self, String> {
+    pub fn refill(self, picked: &BTreeMap<String, String>) -> Result<Self, Error> {
         let step = self.given.read(self.place, &mut Reader::new(self.values, picked))?;
         Ok(Self { stale_at: self.stale_at, may_fail: self.may_fail, ..step })
     }
 
     /// Like [`Self::refill`], but only for the command. It is faster, because it does not compile the patterns of `when` again.
-    pub fn refill_command(mut self, picked: &BTreeMap<String, String>) -> Result<Self, String> {
+    pub fn refill_command(mut self, picked: &BTreeMap<String, String>) -> Result<Self, Error> {
         let when = std::mem::take(&mut self.when);
         self.given.when = Some(Words::List(Vec::new()));
         Ok(Self { when, ..self.refill(picked)? })
@@ -177,22 +178,22 @@ pub(crate) fn read_steps(
     field: &'static str,
     steps: Vec<Spanned<FileStep>>,
     reader: &mut Reader,
-) -> Result<Vec<Step>, String> {
+) -> Result<Vec<Step>, Error> {
     let (mut read, mut latest_ms) = (Vec::<Step>::new(), 0);
     for (index, step) in steps.into_iter().enumerate() {
         let place = Place { field, index, line: step.referenced.line() };
         let at = step.value.at.clone().unwrap_or_default();
         let mut next = step.value.read(place, reader)?;
         if next.at_ms.is_some_and(|at_ms| at_ms < std::mem::replace(&mut latest_ms, at_ms)) {
-            return Err(format!("{place}: at: {at} is earlier than the previous step"));
+            return Err(format!("{place}: at: {at} is earlier than the previous step").into());
         }
         if let Some(name) = next.name.as_ref().filter(|_| read.iter().any(|former| former.name == next.name)) {
-            return Err(format!("{place}: name: another step is called {name:?}"));
+            return Err(format!("{place}: name: another step is called {name:?}").into());
         }
         if let Some(Injection::Stale { at, .. }) = next.action.injection() {
             next.stale_at = read.iter().position(|former| former.name.as_ref() == Some(at));
             if next.stale_at.is_none() && !is_moment(at) {
-                return Err(format!("{place}: do: --at: no earlier step is called {at:?}, and it is no moment"));
+                return Err(format!("{place}: do: --at: no earlier step is called {at:?}, and it is no moment").into());
             }
         }
         read.push(next);
@@ -201,29 +202,29 @@ pub(crate) fn read_steps(
 }
 
 impl FileStep {
-    pub(crate) fn read(self, place: Place, reader: &mut Reader) -> Result<Step, String> {
-        self.read_fields(place, reader).map_err(|error| format!("{place}: {error}"))
+    pub(crate) fn read(self, place: Place, reader: &mut Reader) -> Result<Step, Error> {
+        self.read_fields(place, reader).at(place)
     }
 
-    fn check_action(&self) -> Result<(), String> {
+    fn check_action(&self) -> Result<(), Error> {
         if self.name.is_none() {
-            return Err("missing field `name`".to_owned());
+            return Err("missing field `name`".into());
         }
         if self.at.is_some() || self.after.is_some() || self.when.is_some() || self.within.is_some() || self.may_fail {
-            return Err("an action has only `name`, `do`, `pick`, `prints`, `retry` and `timeout`".to_owned());
+            return Err("an action has only `name`, `do`, `pick`, `prints`, `retry` and `timeout`".into());
         }
         Ok(())
     }
 
-    fn read_fields(self, place: Place, reader: &mut Reader) -> Result<Step, String> {
+    fn read_fields(self, place: Place, reader: &mut Reader) -> Result<Step, Error> {
         if place.field == ACTIONS {
             self.check_action()?;
         }
         if place.field != STEPS && self.hits.is_some() {
-            return Err("`hits` belongs into `steps`".to_owned());
+            return Err("`hits` belongs into `steps`".into());
         }
         let hits = self.hits.as_ref().map(|text| reader.words(text).and_then(Pods::parse_hits)).transpose();
-        let hits = hits.map_err(|error| format!("hits: {error}"))?;
+        let hits = hits.at("hits")?;
         let given = Box::new(self.clone());
         let at_ms = reader.time("at", self.at.as_ref())?;
         let after_ms = reader.time("after", self.after.as_ref())?.unwrap_or(0);
@@ -232,52 +233,54 @@ impl FileStep {
         let template = texts.map(String::as_str).collect();
         let when = match self.when {
             None if self.within.is_some() && self.pick.is_none() => {
-                return Err("`within` needs `when` or `pick`".to_owned());
+                return Err("`within` needs `when` or `pick`".into());
             }
             None => Vec::new(),
             Some(Words::Text(line)) => vec![line],
             Some(Words::List(lines)) => lines,
         };
         let when = when.iter().map(|line| When::read(line, reader)).collect::<Result<Vec<_>, _>>();
-        let when = when.map_err(|error| format!("when: {error}"))?;
+        let when = when.at("when")?;
         let mut words: Vec<String> = match self.words {
-            Words::Text(text) => reader.words(&text).map_err(|error| format!("do: {error}"))?,
+            Words::Text(text) => reader.words(&text).at("do")?,
             Words::List(words) => words.iter().map(|word| reader.fill(word)).collect(),
         };
         for word in words.iter_mut().filter(|word| word.contains(EVENT_POD_IN_BRACES)) {
             if when.iter().all(|when| when.event().is_none()) {
-                return Err(format!("do: {EVENT_POD_IN_BRACES} needs an event in `when`"));
+                return Err(format!("do: {EVENT_POD_IN_BRACES} needs an event in `when`").into());
             }
             *word = word.replace(EVENT_POD_IN_BRACES, UNKNOWN_POD);
         }
-        let action = Action::parse_words(&words).map_err(|error| format!("do: {error}"))?;
+        let action = Action::parse_words(&words).at("do")?;
         if !action.can_be_step() {
-            return Err(format!("do: {:?} cannot be a step: it does not work on a running cluster", words.join(" ")));
+            return Err(
+                format!("do: {:?} cannot be a step: it does not work on a running cluster", words.join(" ")).into()
+            );
         }
         if action
             .injection()
             .is_some_and(|fault| fault.repetition().every.is_some() && fault.repetition().times.is_none())
         {
-            return Err("do: in a scenario, --every needs --times".to_owned());
+            return Err("do: in a scenario, --every needs --times".into());
         }
         let (prints, retry_ms) =
             (self.prints.map(|text| reader.fill(&text)), reader.time("retry", self.retry.as_ref())?);
         let timeout_ms = reader.time("timeout", self.timeout.as_ref())?;
         if action.injection().is_some() && (prints.is_some() || retry_ms.or(timeout_ms).is_some()) {
-            return Err("`prints`, `retry` and `timeout` are not for faults".to_owned());
+            return Err("`prints`, `retry` and `timeout` are not for faults".into());
         }
         if place.field == SETUP && (action.injection().is_some() || at_ms.is_some()) {
-            return Err("faults and `at` belong into `steps`".to_owned());
+            return Err("faults and `at` belong into `steps`".into());
         }
         if place.field == SETUP && self.pick.is_some() {
-            return Err("`pick` belongs into `steps`".to_owned());
+            return Err("`pick` belongs into `steps`".into());
         }
         let is_settling = |when: &When| matches!(when.trigger, Trigger::Settled);
         if place.field != SETUP && when.iter().any(is_settling) {
-            return Err("when: `settles` belongs into `setup`; a step waits with `recovers`".to_owned());
+            return Err("when: `settles` belongs into `setup`; a step waits with `recovers`".into());
         }
         if place.field == SETUP && when.iter().any(|when| when.condition().is_none() && !is_settling(when)) {
-            return Err("when: events and `recovers` belong into `steps`".to_owned());
+            return Err("when: events and `recovers` belong into `steps`".into());
         }
         Ok(Step {
             picks: self.pick.iter().flat_map(Words::texts).cloned().collect(),

@@ -1,4 +1,4 @@
-//! Helpers for the tests of this crate and of those above it.
+//! Test helpers, also used by the crates that depend on this one.
 
 use crate::planned::PlannedStep;
 use crate::source::Values;

@@ -1,4 +1,4 @@
-//! Decides a condition in the snapshots of a simulated cluster or of the past. It sees the same objects as `wait` does.
+//! Evaluates a `wait` condition against the snapshots of a simulated or recorded cluster.
 
 use cli::commands::wait::WaitFor;
 use timeline::{Key, Snapshot};
@@ -50,7 +50,7 @@ impl<'a> Waiting<'a> {
             Condition::Gone(objects) => {
                 objects.find(snapshot).into_iter().filter(|target| target.uid.is_some()).collect()
             }
-            Condition::RolledOut(set) => vec![Target::of_set(set)],
+            Condition::RolledOut(set) => vec![Target::stateful_set(set)],
         };
         Ok(Self { condition, left, takes_stale: false })
     }

@@ -4,8 +4,9 @@ use api::selector::Selector;
 use clap::Parser;
 use regex_lite::Regex;
 
-use super::condition::Asked;
+use super::condition::ConditionLine;
 use super::file::Reader;
+use crate::Error;
 
 pub const SETTLES: &str = "settles";
 pub const WRITES: &str = "writes";
@@ -21,7 +22,7 @@ pub struct When {
 
 #[derive(Debug)]
 pub enum Trigger {
-    Condition(Box<Asked>),
+    Condition(Box<ConditionLine>),
     Event(Event),
     /// The faults with `--for` have ended, the pods are back, and writes succeed.
     Recovery,
@@ -53,10 +54,10 @@ pub struct EventPods {
 }
 
 impl When {
-    pub(crate) fn read(line: &str, reader: &mut Reader) -> Result<Self, String> {
+    pub(crate) fn read(line: &str, reader: &mut Reader) -> Result<Self, Error> {
         let text = reader.fill(line);
         if text.contains(EVENT_POD_IN_BRACES) {
-            return Err(format!("{EVENT_POD_IN_BRACES} is known only in `do`"));
+            return Err(format!("{EVENT_POD_IN_BRACES} is known only in `do`").into());
         }
         let words = reader.words(line)?;
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
@@ -64,20 +65,20 @@ impl When {
             ["logs", pods @ .., "matches", pattern] => {
                 Trigger::Event(Event::Logs(EventPods::read(pods)?, compile(pattern)?))
             }
-            ["logs", ..] => return Err("expected `logs PODS matches REGEX`, with REGEX in quotes".to_owned()),
+            ["logs", ..] => return Err("expected `logs PODS matches REGEX`, with REGEX in quotes".into()),
             ["starts", pods @ ..] => Trigger::Event(Event::Starts(EventPods::read(pods)?)),
             ["moves", role] => Trigger::Event(Event::Moves((*role).to_owned())),
-            ["moves", ..] => return Err("expected `moves ROLE`".to_owned()),
+            ["moves", ..] => return Err("expected `moves ROLE`".into()),
             [SETTLES] => Trigger::Settled,
             [WRITES] => Trigger::Write,
             ["recovers"] => Trigger::Recovery,
-            ["recovers", ..] => return Err("`recovers` takes no arguments".to_owned()),
+            ["recovers", ..] => return Err("`recovers` takes no arguments".into()),
             _ => Trigger::Condition(Box::new(reader.condition(line)?)),
         };
         Ok(Self { text, trigger })
     }
 
-    pub fn condition(&self) -> Option<&Asked> {
+    pub fn condition(&self) -> Option<&ConditionLine> {
         if let Trigger::Condition(asked) = &self.trigger { Some(asked.as_ref()) } else { None }
     }
 
@@ -96,7 +97,7 @@ impl Event {
 }
 
 impl EventPods {
-    fn read(words: &[&str]) -> Result<Self, String> {
+    fn read(words: &[&str]) -> Result<Self, Error> {
         const EXPECTED: &str = "expected the pods as NAME, pod/NAME or `-l LABELS`, which may have `-n NAMESPACE`";
         let mut pods = Self::try_parse_from(words.iter().copied()).map_err(|_| EXPECTED)?;
         pods.name = pods.name.as_deref().map(|name| name.strip_prefix("pod/").unwrap_or(name).to_owned());
@@ -105,14 +106,14 @@ impl EventPods {
             (None, Some(labels)) => {
                 Selector::parse(labels)?;
             }
-            _ => return Err(EXPECTED.to_owned()),
+            _ => return Err(EXPECTED.into()),
         }
         Ok(pods)
     }
 }
 
-fn compile(pattern: &str) -> Result<Regex, String> {
-    Regex::new(pattern).map_err(|error| format!("invalid regular expression {pattern:?}: {error}"))
+fn compile(pattern: &str) -> Result<Regex, Error> {
+    Regex::new(pattern).map_err(|error| format!("invalid regular expression {pattern:?}: {error}").into())
 }
 
 #[cfg(test)]
@@ -136,8 +137,9 @@ mod tests {
             ("recovers soon", "no arguments"),
         ] {
             let picks = "pick: {one: {pod: {}}, other: {pod: {except: [one]}}}";
-            let error =
-                Scenario::from_text(&format!("steps: [{{when: '{when}', do: get pods}}]\n{picks}")).unwrap_err();
+            let error = Scenario::from_text(&format!("steps: [{{when: '{when}', do: get pods}}]\n{picks}"))
+                .unwrap_err()
+                .to_string();
             assert!(error.starts_with("line 1: steps[0]: when: ") && error.contains(reason), "{when}: {error}");
             assert_eq!(error.lines().count(), 1, "{error}");
         }

@@ -1,4 +1,4 @@
-//! Writes scenario files: one line for each step, as people write them.
+//! Serializes scenarios as YAML, with one line for each step.
 
 use std::fs::{File, Permissions};
 use std::io::Write as _;

@@ -1,9 +1,12 @@
-//! YAML values that keep their spelling. Whether `0644` or `no` is a text depends on its field, so it must be written as it was typed.
+//! YAML values that keep their original quoting. The type of a scalar such as `0644` or `no` depends on its field, so it must be
+//! written back exactly as it was typed.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, Tag};
+
+use crate::Error;
 
 const MERGE_KEY: &str = "<<";
 
@@ -21,7 +24,7 @@ pub enum Yaml {
 impl Yaml {
     /// Parses a scenario, or a part of one. It does not limit YAML aliases, so the parser of scenarios must have accepted the
     /// text.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, Error> {
         let mut anchors = BTreeMap::<usize, Self>::new();
         // The lists and maps that have begun, each with its anchor and its values so far.
         let mut open: Vec<(usize, Vec<Self>)> = Vec::new();
@@ -52,7 +55,7 @@ impl Yaml {
             let Some((_, values)) = open.last_mut() else { return Ok(value) };
             values.push(value);
         }
-        Err("expected a value".to_owned())
+        Err("expected a value".into())
     }
 
     fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Self {
@@ -69,7 +72,7 @@ impl Yaml {
     }
 
     /// Builds a map from alternating keys and values.
-    fn map(values: Vec<Self>) -> Result<Self, String> {
+    fn map(values: Vec<Self>) -> Result<Self, Error> {
         let mut fields = Fields::new();
         let mut merged = Vec::new();
         let mut values = values.into_iter();
@@ -78,7 +81,7 @@ impl Yaml {
             if key == Self::Bare(MERGE_KEY.to_owned()) {
                 merged.extend(if let Self::List(maps) = value { maps } else { vec![value] });
             } else if fields.insert(name.to_owned(), value).is_some() {
-                return Err(format!("duplicate field {name:?}"));
+                return Err(format!("duplicate field {name:?}").into());
             }
         }
         for (name, value) in merged.into_iter().flat_map(Self::into_fields) {

@@ -1,4 +1,4 @@
-//! The fields in which two versions of an object differ.
+//! Computes the field-by-field difference between two versions of an object.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,5 +1,5 @@
-//! The directory of a run. Its report can be given to anybody. `data/` has the log, and with it all secrets, so only its owner
-//! can read it.
+//! Reads and writes the directory of a kept run. The report is safe to share. `data/` contains the event log, including all
+//! Secrets, so only its owner can read it.
 
 use std::fs::{self, DirBuilder};
 use std::io::{self, Write as _};

@@ -160,7 +160,7 @@ impl ObjectStore for ObjectList {
     fn is_pod_stopping(&self, key: &Key) -> bool {
         let Some((uid, Object::Pod(pod))) = self.find(ObjectKind::Pod, key) else { return false };
         let pod = Pod::new(*uid, v1::Pod::clone(pod));
-        pod.is_terminating() && !matches!(pod.status.phase.as_str(), "Succeeded" | "Failed")
+        pod.is_terminating() && !pod.has_terminal_phase()
     }
 
     fn is_derived(&self, _: ObjectKind, _: &Key) -> bool {

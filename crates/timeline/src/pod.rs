@@ -1,9 +1,11 @@
-//! A pod, with the questions that runs and verdicts ask of it.
+//! A pod, with helpers for its state, its owners and its containers.
+
+use std::collections::BTreeSet;
 
 use api::v1;
 
-use crate::Key;
 use crate::spans::short;
+use crate::{Key, ObjectKind};
 
 /// Every pod of a StatefulSet has this label.
 pub const SET_POD_LABEL: &str = "statefulset.kubernetes.io/pod-name";
@@ -50,7 +52,64 @@ impl Pod {
 
     /// Whether the pod runs to completion, and has succeeded or failed.
     pub fn has_finished(&self) -> bool {
-        !self.is_long_running() && matches!(self.status.phase.as_str(), "Succeeded" | "Failed")
+        !self.is_long_running() && self.has_terminal_phase()
+    }
+
+    /// Whether the phase is `Succeeded` or `Failed`. A long-running pod gets such a phase when it is stopped or evicted.
+    pub fn has_terminal_phase(&self) -> bool {
+        matches!(self.status.phase.as_str(), "Succeeded" | "Failed")
+    }
+
+    pub fn name(&self) -> &str {
+        &self.metadata.name
+    }
+
+    pub fn namespace(&self) -> &str {
+        &self.metadata.namespace
+    }
+
+    pub fn grace_ms(&self) -> u64 {
+        self.spec.termination_grace_period_seconds.map_or(GRACE_S_DEFAULT, i64::unsigned_abs).saturating_mul(1_000)
+    }
+
+    pub fn service_account(&self) -> String {
+        let named = self.kept_text("serviceAccountName").or_else(|| self.kept_text("serviceAccount"));
+        named.unwrap_or_else(|| "default".to_owned())
+    }
+
+    /// The field `subdomain` of a pod that does not belong to a StatefulSet.
+    pub fn subdomain(&self) -> Option<String> {
+        self.kept_text("subdomain")
+    }
+
+    /// A text field of the spec that [`v1::PodSpec`] has no field for.
+    fn kept_text(&self, field: &str) -> Option<String> {
+        serde_json::from_str(self.spec.kept_fields.get(field)?).ok().filter(|text: &String| !text.is_empty())
+    }
+
+    /// The ConfigMaps and the Secrets that the pod mounts or reads variables from, each as its kind and its name.
+    pub fn config_sources(&self) -> BTreeSet<(ObjectKind, &str)> {
+        let (mut maps, mut secrets) = (Vec::new(), Vec::new());
+        for volume in &self.spec.volumes {
+            maps.extend(volume.config_map.as_ref().map(|source| &source.name));
+            secrets.extend(volume.secret.as_ref().map(|source| &source.secret_name));
+            for source in volume.projected.iter().flat_map(|projected| &projected.sources) {
+                maps.extend(source.config_map.as_ref().map(|source| &source.name));
+                secrets.extend(source.secret.as_ref().map(|source| &source.name));
+            }
+        }
+        for container in self.containers() {
+            for source in &container.env_from {
+                maps.extend(source.config_map_ref.as_ref().map(|source| &source.name));
+                secrets.extend(source.secret_ref.as_ref().map(|source| &source.name));
+            }
+            for source in container.env.iter().filter_map(|variable| variable.value_from.as_ref()) {
+                maps.extend(source.config_map_key_ref.as_ref().map(|source| &source.name));
+                secrets.extend(source.secret_key_ref.as_ref().map(|source| &source.name));
+            }
+        }
+        let maps = maps.into_iter().map(|name| (ObjectKind::ConfigMap, name.as_str()));
+        maps.chain(secrets.into_iter().map(|name| (ObjectKind::Secret, name.as_str()))).collect()
     }
 
     pub fn has_claims(&self) -> bool {

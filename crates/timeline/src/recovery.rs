@@ -1,4 +1,4 @@
-//! The state of the programs when a run stopped waiting for their recovery.
+//! The state of the pods and loads at the moment when a run stopped waiting for them to recover.
 
 use serde::{Deserialize, Serialize};
 

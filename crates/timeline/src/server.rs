@@ -1,4 +1,4 @@
-//! The settings of a load's server, as it told them before the faults.
+//! The durability settings that a database reported before the faults.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The periods that experiments are about: holds, silences of nodes, and two copies of a pod at the same time.
+//! Time spans in a run: while a pod was held, while a node was silent, and while two copies of a pod ran.
 
 use std::collections::BTreeMap;
 

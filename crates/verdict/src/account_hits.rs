@@ -1,4 +1,4 @@
-//! The moments at which the faults of accounts have reached their programs.
+//! Finds the time at which each service account fault first affected a request.
 
 use fault_hooks::AccountFault;
 use faults::{Fault, FaultKind};

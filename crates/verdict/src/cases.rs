@@ -100,7 +100,7 @@ impl Case {
     }
 
     /// The case of a program that was started on a crash state. `SCOPE:KIND` accepts its failure.
-    pub fn of_crash_state(name: &str, failure: Option<(&str, FailureKind)>, message: &str) -> Self {
+    pub fn from_crash_state(name: &str, failure: Option<(&str, FailureKind)>, message: &str) -> Self {
         Self {
             kinds: failure.iter().map(|(_, kind)| *kind).collect(),
             failures: failure.iter().map(|(scope, kind)| vec![format!("{scope}:{kind}")]).collect(),
@@ -155,7 +155,7 @@ impl Cases {
     }
 
     /// An empty list for a search, which tolerates undecided cases. The search calls [`Self::add_doubt`] if there are too many.
-    pub fn of_search(accepted: BTreeSet<String>) -> Self {
+    pub fn for_search(accepted: BTreeSet<String>) -> Self {
         Self { tolerates_undecided: true, ..Self::new(accepted) }
     }
 
@@ -321,8 +321,8 @@ mod tests {
     }
 
     #[test]
-    fn a_list_keeps_its_gaps_as_a_case() {
-        let mut cases = Cases::of_search([].into());
+    fn coverage_gaps_become_a_case() {
+        let mut cases = Cases::for_search([].into());
         cases.add(case("crash", &[MET]));
         cases.add_gaps(vec!["drain".to_owned()]);
         assert_eq!(cases.to_case("search").details, ["not covered: drain"]);
@@ -344,14 +344,14 @@ mod tests {
     }
 
     #[test]
-    fn a_list_passes_only_without_a_failure_or_a_doubt() {
+    fn list_passes_only_if_all_cases_pass() {
         for (expectations, has_doubt, code_of_check, code_of_search) in [
             (&[MET, MET][..], false, 0, 0),
             (&[MET, WITHOUT_PERIOD], false, 3, 0),
             (&[MET], true, 3, 3),
             (&[WITHOUT_PERIOD, REFUTED], true, 1, 1),
         ] {
-            for (mut cases, code) in [(Cases::default(), code_of_check), (Cases::of_search([].into()), code_of_search)]
+            for (mut cases, code) in [(Cases::default(), code_of_check), (Cases::for_search([].into()), code_of_search)]
             {
                 for expectation in expectations {
                     cases.add(case("crash", &[expectation]));
@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_run_that_lacks_nothing_but_its_hit_is_not_tried() {
+    fn run_is_not_tried_if_only_its_fault_missed() {
         for (expectation, is_miss) in [(MET, true), (REFUTED, false), (WITHOUT_PERIOD, false)] {
             let judgement = judged("do: drain n1, hits: pods -l app=db", &[expectation], |_| {});
             assert_eq!(Case::from_miss("drain", &judgement, "").is_some(), is_miss, "{expectation}");

@@ -1,4 +1,4 @@
-//! Every object that a run has had: how often it was created, and its fields in the end.
+//! For each object in a run: how often it was created, and its final field values.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,7 +51,7 @@ impl Object {
 }
 
 impl EndState {
-    pub fn of(timeline: &Timeline) -> Self {
+    pub fn from_timeline(timeline: &Timeline) -> Self {
         Self::until(timeline, u64::MAX)
     }
 

@@ -1,4 +1,4 @@
-//! Decides the expectations of a scenario on the trace of a run, which is over by then.
+//! Evaluates the expectations of a scenario against the timeline of a finished run.
 
 mod cause;
 mod coverage;
@@ -278,7 +278,7 @@ impl Evaluator<'_> {
     fn judge(&self, load: &str, level: Level) -> Option<Judged> {
         let recorded = self.timeline.facts.histories.iter().find(|history| history.load == load)?;
         let origin_ns = self.timeline.facts.began_ms.saturating_sub(recorded.began_ms) * 1_000_000;
-        let evidence = Evidence::of(recorded, self.scenario, self.timeline);
+        let evidence = Evidence::collect(recorded, self.scenario, self.timeline);
         let mut is_total_loss = false;
         let verdict = match History::of(recorded.model, &recorded.entries) {
             Ok(history) => {
@@ -683,7 +683,7 @@ mod tests {
     }
 
     #[test]
-    fn no_expectation_is_met_by_an_empty_observation_and_a_partial_one_says_so() {
+    fn empty_or_partial_observation_is_reported() {
         let change: fn(&mut Facts) = |_| {};
         for (expectation, change, mark, words) in [
             ("never: wait --for=condition=Held pod/web-7", change, '?', "no such object existed"),
@@ -719,7 +719,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_broke_off_misses_only_the_expectations_that_it_has_refuted() {
+    fn aborted_run_fails_only_refuted_expectations() {
         let mut timeline = timeline();
         // The step fails at +5s.
         timeline.facts.steps[0].took_ms = 3_000;

@@ -1,4 +1,4 @@
-//! Tells the processes that a fault has killed from those that have ended by themselves.
+//! Decides whether a process was killed by a fault or exited by itself.
 
 use fault_hooks::AccountFault;
 use faults::{Endpoint, Fault, FaultKind};
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_crash_explains_the_end_of_the_process_that_it_has_met_even_if_that_is_recorded_late() {
+    fn late_recorded_exit_is_attributed_to_the_crash() {
         let kind = FaultKind::Crash { target: Endpoint::of_pod("default/a"), container: None, no_backoff: false };
         let process = |(since_ms, until_ms): (u64, Option<u64>)| {
             from_value(json!({"pod": "default/a", "uid": 1, "node": "n1", "container": "c", "sinceMs": since_ms, "untilMs": until_ms})).unwrap()

@@ -1,4 +1,4 @@
-//! The notes that limit the conclusion of a run.
+//! Caveats that are printed with the conclusion of a run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,7 +61,7 @@ pub(crate) fn first_own_end(timeline: &Timeline) -> Option<String> {
 /// The notes of a run: faults without an effect, containers that exited by themselves, and pods that were not ready at the start
 /// or at the end.
 pub(crate) fn of_run(timeline: &Timeline, scenario: &Scenario) -> Vec<String> {
-    let refused = faults::of(scenario, timeline)
+    let refused = faults::collect(scenario, timeline)
         .into_iter()
         .filter(|fault| matches!(fault.effect, Effect::Refused | Effect::NoOperation));
     let mut notes: Vec<String> = refused.map(|fault| fault.sentence()).chain(restarts(timeline)).collect();

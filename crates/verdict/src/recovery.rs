@@ -1,4 +1,4 @@
-//! Decides the expectation `recovers`. A run also asks it whether further waiting can change the answer.
+//! Evaluates the expectation `recovers`. The runner also uses it to decide when to stop waiting.
 
 use consistency::{Conclusion, Verdict};
 use console::print::some_names;
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_program_that_keeps_ending_or_stands_still_is_accused() {
+    fn only_crashing_or_stuck_program_fails_recovery() {
         let pod =
             |absence, quiet_ms| AbsentPod { pod: "default/db-0".into(), absence, quiet_ms, ..AbsentPod::default() };
         let failing = |failed_starts, failing_ms| AbsentPod {

@@ -1,4 +1,4 @@
-//! Judgements of runs in which nothing has happened, for the tests of this crate and of those above it.
+//! Test helpers that judge an empty run. The crates that depend on this one use them, too.
 
 use scenario::Scenario;
 use timeline::Timeline;

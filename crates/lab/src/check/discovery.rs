@@ -6,25 +6,22 @@
 //! installation.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use console::duration;
 use console::error::CliError;
 use console::print::{self, some_names};
-use domain::State;
 use futures_util::future::join_all;
 use report::output;
 use report::secrets::{credentials_among, values_in_objects};
 use runner::installed::{Installed, Probe};
-use runner::objects::{Objects, POD, name, namespace, workload_name};
+use runner::objects::{Objects, Workload};
 use scenario::entrance::ApplicationPod;
 use scenario::planned::PlannedStep;
 use scenario::words::Words;
 use scenario::writing;
 use serde::Serialize;
-use serde_json::Value;
-use timeline::Snapshot;
+use timeline::{ObjectKind, Snapshot};
 use tokio::time::Instant;
 
 use super::entrance::{self, Entrance};
@@ -193,13 +190,12 @@ impl Discovery<'_> {
             return Err(CliError::refused(format!("the installation fails: {failure}")));
         }
         let snapshot = self.snapshot()?;
-        let state = state_behind(&snapshot)?;
-        let objects = Objects::new(&snapshot);
+        let objects = Objects::new(&snapshot)?;
         let mut target = Target {
             adopts_fix: self.job.adopts_fix,
-            has_volumes: !state.volumes.is_empty(),
+            has_volumes: !snapshot.keys(ObjectKind::PersistentVolume).is_empty(),
             has_networks: self.installed.cluster().has_pod_networks(),
-            disk_faults: DiskFaults::from_state(&state),
+            disk_faults: DiskFaults::from_volumes(&snapshot),
             ..Target::default()
         };
         target.pods = pods::find(&objects, &args.database, protocols, *namespace, &mut target.found)?;
@@ -244,7 +240,7 @@ impl Discovery<'_> {
         };
         if self.first.is_none() {
             target.lasting_pods = untried::lasting_pods(&snapshot);
-            target.untried.extend(untried::of_installation(&state, &snapshot));
+            target.untried.extend(untried::of_installation(&objects, &snapshot));
             target.untried.extend(self.release.objections().map(Untried::doubt));
             let is_sql =
                 target.pods.protocol.as_ref().is_some_and(|(one, _)| ["mysql", "postgresql"].contains(&&*one.name));
@@ -253,7 +249,7 @@ impl Discovery<'_> {
                 target.untried.push(Untried::note(format!("a directory lost+found in new volumes: {why}")));
             }
             target.values = Values::of(&objects, self.release.manifests())?;
-            target.liveness_deadline = Box::pin(liveness::deadline(self.installed, &state, &target)).await;
+            target.liveness_deadline = Box::pin(liveness::deadline(self.installed, &objects, &target)).await;
             let latest_ms = duration::now_ms() + liveness::WAIT_MS_MAX;
             if target.liveness_deadline.is_some_and(|deadline| deadline.at_ms > latest_ms) {
                 let limit = duration::format_ms(liveness::WAIT_MS_MAX);
@@ -293,12 +289,13 @@ impl Discovery<'_> {
             return vec![once_settled(PlannedStep::idle(), self.job.args.timeout_ms)];
         }
         let timeout = writing::time(self.ready_ms());
-        let rollout =
-            |workload: &Value| (format!("rollout status {}", workload_name(workload)), namespace(workload).to_owned());
-        let mut waits: Vec<_> = objects.workloads().map(rollout).collect();
-        for pod in pods.names.iter().filter_map(|name| objects.find(POD, &pods.namespace, name)) {
+        let rollout = |workload: &Workload| {
+            (format!("rollout status {}", workload.reference()), workload.metadata.namespace.clone())
+        };
+        let mut waits: Vec<_> = objects.workloads.iter().map(rollout).collect();
+        for pod in pods.names.iter().filter_map(|name| objects.pod(&pods.namespace, name)) {
             if objects.workload_of(pod).is_none() {
-                waits.push((format!("wait --for=condition=Ready pod/{}", name(pod)), pods.namespace.clone()));
+                waits.push((format!("wait --for=condition=Ready pod/{}", pod.name()), pods.namespace.clone()));
             }
         }
         let step = |(line, namespace): (String, String)| {
@@ -347,9 +344,4 @@ impl Discovery<'_> {
             tokio::time::sleep(LOOK_EVERY).await;
         }
     }
-}
-
-/// The state of Holdfast behind a snapshot. The discovery reads network policies, probes and the features of nodes from it.
-pub(super) fn state_behind(snapshot: &Snapshot) -> Result<Arc<State>, CliError> {
-    trace::objects::state_of(snapshot).ok_or_else(|| CliError::refused("the discovery needs a cluster of Holdfast"))
 }

@@ -12,12 +12,8 @@ use std::time::Duration;
 
 use console::error::CliError;
 use console::print::some_names;
-use domain::State;
-use domain::id::{Key, Name};
-use domain::spec::{TargetPort, Template};
-use domain::workload::WorkloadKind;
 use runner::installed::{Application, Probe, Refusal, TRIAL_VALUES};
-use runner::objects::Objects;
+use runner::objects::{CronJob, Objects, TargetPort};
 use scenario::Load;
 use scenario::entrance::Address;
 use tokio::time::Instant;
@@ -90,8 +86,8 @@ pub(super) async fn find(
     let mut candidates = ranked.clone();
     let recipe = target.pods.protocol.as_ref().and_then(|(protocol, _)| protocol.recipe.as_ref());
     let ignores_address = recipe.is_some_and(|recipe| !recipe.takes_address());
-    let (state, data) = (super::discovery::state_behind(&discovery.snapshot()?)?, target.pods.clone());
-    let policies = Policies::of(&state, &data, target.has_networks);
+    let data = target.pods.clone();
+    let policies = Policies::new(objects, discovery.snapshot()?, &data, target.has_networks);
     let trial = Trial { discovery, load, probe, policies: &policies, next_value: TRIAL_VALUES.start };
     let chosen = match &discovery.job.args.database.entrance {
         Some(NamedEntrance::None) => Err("--entrance is none".to_owned()),
@@ -129,7 +125,7 @@ pub(super) async fn find(
             target.found.push(Found::new(SUBJECT, entrance.words(), source));
             target.entrance = Some(entrance);
             for other in ranked.iter().filter(|one| one.is_declared) {
-                let Some(cron_job) = cron_job_behind(&state, &target.pods.namespace, other) else { continue };
+                let Some(cron_job) = cron_job_behind(objects, &target.pods.namespace, other) else { continue };
                 let sentence = format!("the Service {} also selects the pods of CronJob {cron_job}", other.service);
                 if other.service == candidate.service {
                     doubt(target, &sentence);
@@ -154,24 +150,19 @@ pub(super) async fn find(
 }
 
 /// A CronJob whose pods get a share of the connections to a candidate. It has none most of the time, so no trial meets them.
-fn cron_job_behind<'a>(state: &'a State, namespace: &str, candidate: &Candidate) -> Option<&'a Name> {
-    let service = &state.services.get(&Key::new(namespace, candidate.service.as_str()))?.spec;
-    let port = service.ports.iter().find(|port| port.port == u32::from(candidate.port))?;
+fn cron_job_behind<'a>(objects: &'a Objects, namespace: &str, candidate: &Candidate) -> Option<&'a str> {
     // A client tries all pods of a headless Service.
-    if !service.has_address {
-        return None;
-    }
-    let is_behind = |template: &Template| {
-        let mut ports = template.every_container().flat_map(|container| &container.ports);
-        let has_port = match &port.target {
-            Some(TargetPort::Named(name)) => ports.any(|port| port.name == *name),
-            Some(TargetPort::Number(_)) | None => true,
+    let service = objects.service(namespace, &candidate.service).filter(|service| !service.is_headless())?;
+    let port = service.spec.ports.iter().find(|port| port.port == candidate.port)?;
+    let is_behind = |cron_job: &&CronJob| {
+        let template = &cron_job.spec.job_template.spec.template;
+        let has_port = match port.target() {
+            TargetPort::Name(name) => template.has_port_named(&name),
+            TargetPort::Number(_) => true,
         };
-        has_port && domain::names::selects(&service.selector, &template.labels)
+        cron_job.metadata.namespace == namespace && has_port && service.matches(&template.metadata.labels)
     };
-    let mut cron_jobs = state.workloads[WorkloadKind::CronJob].iter();
-    let (key, _) = cron_jobs.find(|(key, one)| key.namespace.as_str() == namespace && is_behind(&one.spec.template))?;
-    Some(&key.name)
+    Some(&objects.cron_jobs.iter().find(is_behind)?.metadata.name)
 }
 
 /// Makes the check undecided.

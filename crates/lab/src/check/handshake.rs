@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use console::error::CliError;
 use report::output;
 use runner::installed::{Probe, Refusal};
-use runner::objects::{Objects, POD};
+use runner::objects::Objects;
 use scenario::{Load, Scenario};
 use serde_json::Value;
 use timeline::SecretValue;
@@ -96,7 +96,7 @@ fn logins_of_pods<'a>(
 ) -> Result<Vec<(Login, &'a str, &'a str)>, CliError> {
     let mut all: Vec<(Login, &str, &str)> = Vec::new();
     for (name, container) in pods.names.iter().zip(&pods.containers) {
-        let pod = objects.find(POD, &pods.namespace, name).expect("invariant: it was found there");
+        let pod = objects.pod(&pods.namespace, name).expect("invariant: it was found there");
         for login in logins::candidates(objects, pod, container, &protocol.logins, &discovery.job.args.database)? {
             if all.iter().all(|(known, ..)| known.values() != login.values()) {
                 all.push((login, name, container));
@@ -120,7 +120,8 @@ fn is_rejected(attempts: &[Vec<Attempt<'_>>]) -> bool {
 /// The load of the scenario itself, and its client.
 fn client(discovery: &Discovery<'_>, target: &Target) -> Result<(Load, Probe), CliError> {
     let source = ScenarioBuilder { job: discovery.job, release: discovery.release, target, next: None }.of_stage()?;
-    let load = Scenario::parse(&source, &BTreeMap::new()).map_err(CliError::usage)?.loads.remove(0);
+    let load =
+        Scenario::parse(&source, &BTreeMap::new()).map_err(|error| CliError::usage(error.to_string()))?.loads.remove(0);
     let probe = Probe::new(&load, target.login.password.as_ref().map(|password| password.value.clone()))?;
     Ok((load, probe.with_certificate(target.certificate.clone().map(|(_, certificate)| certificate))))
 }

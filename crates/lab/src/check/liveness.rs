@@ -6,9 +6,9 @@
 
 use std::time::Duration;
 
-use domain::State;
-use domain::spec::{Container, Probe, ProbeAction};
+use api::v1::{Container, HttpGetAction, Probe};
 use runner::installed::Installed;
+use runner::objects::Objects;
 use scenario::words::Words;
 
 use super::discovery::Target;
@@ -32,30 +32,29 @@ impl Deadline {
     }
 }
 
-pub(super) async fn deadline(installed: &Installed<'_>, state: &State, target: &Target) -> Option<Deadline> {
+pub(super) async fn deadline(installed: &Installed<'_>, objects: &Objects, target: &Target) -> Option<Deadline> {
     let mut latest: Option<Deadline> = None;
-    for (key, pod) in state.pods.iter().filter(|(_, pod)| pod.is_ready()) {
-        let has_data = key.namespace.as_str() == target.pods.namespace
-            && target.pods.names.iter().any(|name| name == key.name.as_str());
-        let open_port = target.pods.protocol.as_ref().filter(|_| has_data).map(|(_, port)| u32::from(*port));
-        let lasting =
-            pod.template.containers.iter().chain(pod.template.init_containers.iter().filter(|one| one.is_sidecar));
-        for container in lasting {
-            let Some(probe) = container.liveness.as_ref().filter(|probe| !is_proven(probe, container, open_port))
+    for pod in objects.pods.iter().filter(|pod| pod.is_ready()) {
+        let has_data =
+            pod.namespace() == target.pods.namespace && target.pods.names.iter().any(|name| name == pod.name());
+        let open_port = target.pods.protocol.as_ref().filter(|_| has_data).map(|(_, port)| *port);
+        let sidecars = pod.spec.init_containers.iter().filter(|one| one.restart_policy == "Always");
+        for container in pod.spec.containers.iter().chain(sidecars) {
+            let Some(probe) = container.liveness_probe.as_ref().filter(|probe| !is_proven(probe, container, open_port))
             else {
                 continue;
             };
-            let (pod, name) = (key.to_string(), container.name.as_str());
-            if let ProbeAction::Exec(words) = &probe.action {
-                let command = Words::List(words.clone());
-                let within = Duration::from_millis(probe.timeout_ms);
+            let (pod, name) = (pod.key.to_string(), container.name.as_str());
+            if let Some(exec) = &probe.exec {
+                let command = Words::List(exec.command.clone());
+                let within = Duration::from_millis(to_ms(probe.timeout_seconds));
                 if matches!(tokio::time::timeout(within, installed.succeeds(&command, &pod, name)).await, Ok(Ok(true)))
                 {
                     continue;
                 }
             }
             // Liveness probes wait for a startup probe.
-            let started_ms = installed.started_ms(&pod, name).ok().filter(|_| container.startup.is_none());
+            let started_ms = installed.started_ms(&pod, name).ok().filter(|_| container.startup_probe.is_none());
             let began_ms = started_ms.unwrap_or_else(console::duration::now_ms);
             let (latest, after_ms) = (latest.get_or_insert_default(), fatal_after_ms(probe));
             latest.at_ms = latest.at_ms.max(began_ms.saturating_add(after_ms));
@@ -66,16 +65,30 @@ pub(super) async fn deadline(installed: &Installed<'_>, state: &State, target: &
 }
 
 /// Whether a ready container has already done what the probe asks. `open_port` has taken a login.
-fn is_proven(probe: &Probe, container: &Container, open_port: Option<u32>) -> bool {
-    let mut others = container.readiness.iter().chain(&container.startup);
-    others.any(|other| other.action == probe.action && other.http == probe.http && other.timeout_ms <= probe.timeout_ms)
-        || open_port.is_some_and(|port| probe.action == ProbeAction::TcpSocket { port })
+fn is_proven(probe: &Probe, container: &Container, open_port: Option<u16>) -> bool {
+    let number = |port: &str| {
+        let named = container.ports.iter().find(|one| one.name == port);
+        named.map_or_else(|| port.to_owned(), |one| one.container_port.to_string())
+    };
+    let tcp_port = |probe: &Probe| probe.tcp_socket.as_ref().map(|tcp| number(&tcp.port));
+    let action = |probe: &Probe| {
+        let http = probe.http_get.clone().map(|get| HttpGetAction { port: number(&get.port), ..get });
+        (probe.exec.clone(), probe.grpc.clone(), http, tcp_port(probe))
+    };
+    let mut others = container.readiness_probe.iter().chain(&container.startup_probe);
+    others.any(|other| action(other) == action(probe) && other.timeout_seconds <= probe.timeout_seconds)
+        || open_port.is_some_and(|port| tcp_port(probe) == Some(port.to_string()))
 }
 
-/// The first check may come a whole period after the delay.
+/// How long a failing probe needs to end its container. The first check may come a whole period after the delay.
 fn fatal_after_ms(probe: &Probe) -> u64 {
-    let checks_ms = probe.period_ms.max(probe.timeout_ms).saturating_mul(probe.failure_threshold.max(1).into());
-    probe.initial_delay_ms.saturating_add(checks_ms).saturating_add(probe.timeout_ms) + 2_000
+    let failures = probe.failure_threshold.max(1).unsigned_abs().into();
+    let checks_ms = to_ms(probe.period_seconds.max(probe.timeout_seconds)).saturating_mul(failures);
+    checks_ms.saturating_add(to_ms(probe.initial_delay_seconds) + to_ms(probe.timeout_seconds) + 2_000)
+}
+
+fn to_ms(seconds: i32) -> u64 {
+    u64::from(seconds.unsigned_abs()) * 1_000
 }
 
 #[cfg(test)]

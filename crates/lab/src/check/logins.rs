@@ -6,12 +6,13 @@ mod requirepass;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use api::v1;
 use console::error::CliError;
-use runner::objects::{CONFIG_MAP, Objects, SECRET, items, name, namespace, pairs, text};
+use runner::objects::{Config, Objects};
 use scenario::database::SecretKey;
 use scenario::recipe::LoginRule;
 use scenario::words::Words;
-use serde_json::Value;
+use timeline::{ObjectKind, Pod};
 
 use super::flags::DatabaseFlags;
 
@@ -102,23 +103,23 @@ struct Environment<'a> {
 /// The logins in the order in which they are tried: those of the rules, those of the owner, `requirepass`, other passwords, and no password.
 pub(super) fn candidates(
     objects: &Objects,
-    pod: &Value,
+    pod: &Pod,
     container: &str,
     rules: &[LoginRule],
     flags: &DatabaseFlags,
 ) -> Result<Vec<Login>, CliError> {
-    let own = items(&pod["spec"]["containers"]).iter().filter(|one| one["name"] == container);
+    let own = pod.spec.containers.iter().filter(|one| one.name == container);
     // An init container often writes the password into the configuration of the server.
-    let containers = own.chain(items(&pod["spec"]["initContainers"]));
-    let environments: Vec<_> = containers.map(|container| Environment::of(objects, pod, container)).collect();
+    let containers = own.chain(&pod.spec.init_containers);
+    let environments: Vec<_> = containers.map(|container| Environment::new(objects, pod, container)).collect();
     let given = |value: &Option<String>, flag| value.as_deref().map(|value| Setting::plain(value, flag));
     let given_password = match &flags.password_secret {
         Some(SecretKey { secret, key }) => {
             let missing = || CliError {
-                details: secret_keys(objects, namespace(pod)),
+                details: secret_keys(objects, pod.namespace()),
                 ..CliError::usage(format!("--password-secret: there is no key {key:?} in a Secret {secret:?}"))
             };
-            let value = objects.data(SECRET, namespace(pod), secret).remove(key).ok_or_else(missing)?;
+            let value = objects.texts(ObjectKind::Secret, pod.namespace(), secret).remove(key).ok_or_else(missing)?;
             Some(Setting::of_secret(secret, key, value).through("--password-secret"))
         }
         None => given(&flags.password, "--password"),
@@ -170,16 +171,16 @@ pub(super) fn candidates(
 }
 
 /// Those in the Secrets that belong to the same custom object as the pod.
-fn owned_logins<'a>(objects: &'a Objects, pod: &'a Value) -> impl Iterator<Item = Login> {
-    let owner = objects.top_owner(pod).map(|owner| &owner["metadata"]["uid"]);
-    let is_owned = move |secret: &&Value| {
+fn owned_logins<'a>(objects: &'a Objects, pod: &'a Pod) -> impl Iterator<Item = Login> {
+    let owner = objects.top_owner(pod).map(|owner| &owner.metadata.uid);
+    let is_owned = move |secret: &&Config| {
         owner.is_some()
-            && namespace(secret) == namespace(pod)
-            && objects.top_owner(secret).map(|own| &own["metadata"]["uid"]) == owner
+            && secret.metadata.namespace == pod.namespace()
+            && objects.top_owner_of(&secret.metadata).map(|own| &own.metadata.uid) == owner
     };
-    objects.all(SECRET).filter(is_owned).flat_map(|secret| {
-        let data = objects.data(SECRET, namespace(secret), name(secret));
-        let setting = |key: &str| Some(Setting::of_secret(name(secret), key, data.get(key)?.clone()));
+    objects.secrets().filter(is_owned).flat_map(|secret| {
+        let data = secret.texts();
+        let setting = |key: &str| Some(Setting::of_secret(&secret.metadata.name, key, data.get(key)?.clone()));
         let login = |key: &String| Login {
             user: setting("username").or_else(|| setting("user")),
             password: setting(key),
@@ -202,76 +203,78 @@ fn unique(logins: impl Iterator<Item = Login>) -> Vec<Login> {
 
 /// A line for each Secret of a namespace, with its keys.
 pub(super) fn secret_keys(objects: &Objects, in_namespace: &str) -> Vec<String> {
-    let secrets =
-        objects.all(SECRET).filter(|secret| namespace(secret) == in_namespace && secret["type"] != HELM_RELEASE);
-    let line = |secret: &Value| {
-        format!(
-            "the Secret {} has the keys {}",
-            name(secret),
-            Vec::from_iter(pairs(&secret["data"]).into_keys()).join(", ")
-        )
+    let secrets = objects.secrets().filter(|one| one.metadata.namespace == in_namespace && one.r#type != HELM_RELEASE);
+    let line = |secret: &Config| {
+        format!("the Secret {} has the keys {}", secret.metadata.name, Vec::from_iter(secret.keys()).join(", "))
     };
     let lines: Vec<String> = secrets.map(line).collect();
     if lines.is_empty() { vec![format!("the namespace {in_namespace} has no Secret")] } else { lines }
 }
 
 impl<'a> Environment<'a> {
-    fn of(objects: &'a Objects, pod: &'a Value, container: &'a Value) -> Self {
-        let words = items(&container["command"]).iter().chain(items(&container["args"])).map(text).collect();
+    fn new(objects: &'a Objects, pod: &'a Pod, container: &'a v1::Container) -> Self {
+        let words = container.command.iter().chain(&container.args).map(String::as_str).collect();
         let mut environment =
-            Self { objects, namespace: namespace(pod), variables: BTreeMap::new(), words, files: BTreeMap::new() };
-        for source in items(&container["envFrom"]) {
-            let of_secret = environment.settings(SECRET, text(&source["secretRef"]["name"]));
-            let of_map = environment.settings(CONFIG_MAP, text(&source["configMapRef"]["name"]));
-            for (key, setting) in of_secret.into_iter().chain(of_map) {
-                let variable = format!("{}{key}", text(&source["prefix"]));
-                environment.variables.insert(variable.clone(), setting.through(&variable));
+            Self { objects, namespace: pod.namespace(), variables: BTreeMap::new(), words, files: BTreeMap::new() };
+        for source in &container.env_from {
+            let secret = source.secret_ref.iter().map(|secret| (ObjectKind::Secret, &secret.name));
+            for (kind, name) in secret.chain(source.config_map_ref.iter().map(|map| (ObjectKind::ConfigMap, &map.name)))
+            {
+                for (key, setting) in environment.settings(kind, name) {
+                    let variable = format!("{}{key}", source.prefix);
+                    environment.variables.insert(variable.clone(), setting.through(&variable));
+                }
             }
         }
-        for variable in items(&container["env"]) {
-            let variable_name = text(&variable["name"]);
-            let referenced =
-                [(SECRET, "secretKeyRef"), (CONFIG_MAP, "configMapKeyRef")].into_iter().find_map(|(kind, field)| {
-                    let reference = &variable["valueFrom"][field];
-                    environment.settings(kind, text(&reference["name"])).remove(text(&reference["key"]))
-                });
-            let value = text(&variable["value"]);
+        for v1::EnvVar { name, value, value_from } in &container.env {
+            let referenced = value_from.as_ref().and_then(|source| environment.referenced(source));
             let aliased =
                 value.strip_prefix("$(").and_then(|rest| environment.variables.get(rest.strip_suffix(')')?)).cloned();
             let setting = match referenced.or(aliased) {
-                Some(setting) => setting.through(variable_name),
-                None => Setting::plain(value, variable_name),
+                Some(setting) => setting.through(name),
+                None => Setting::plain(value, name),
             };
-            environment.variables.insert(variable_name.to_owned(), setting);
+            environment.variables.insert(name.clone(), setting);
         }
-        for mount in items(&container["volumeMounts"]) {
-            let volumes = items(&pod["spec"]["volumes"]).iter().filter(|volume| volume["name"] == mount["name"]);
+        for mount in &container.volume_mounts {
+            let volumes = pod.spec.volumes.iter().filter(|volume| volume.name == mount.name);
             volumes.for_each(|volume| environment.mount(volume, mount));
         }
         environment
     }
 
     /// The values of a Secret or a ConfigMap, by their keys.
-    fn settings(&self, kind: &str, object: &str) -> BTreeMap<String, Setting> {
+    fn settings(&self, kind: ObjectKind, object: &str) -> BTreeMap<String, Setting> {
         let setting = |(key, value): (String, String)| match kind {
-            SECRET => (key.clone(), Setting::of_secret(object, &key, value)),
+            ObjectKind::Secret => (key.clone(), Setting::of_secret(object, &key, value)),
             _ => (key, Setting::plain(&value, format!("the ConfigMap {object}"))),
         };
-        self.objects.data(kind, self.namespace, object).into_iter().map(setting).collect()
+        self.objects.texts(kind, self.namespace, object).into_iter().map(setting).collect()
     }
 
-    fn mount(&mut self, volume: &Value, mount: &Value) {
-        let mut sources = vec![(SECRET, &volume["secret"], "secretName"), (CONFIG_MAP, &volume["configMap"], "name")];
-        for source in items(&volume["projected"]["sources"]) {
-            sources.extend([(SECRET, &source["secret"], "name"), (CONFIG_MAP, &source["configMap"], "name")]);
+    /// The value that the field `valueFrom` of a variable refers to.
+    fn referenced(&self, source: &v1::EnvVarSource) -> Option<Setting> {
+        match (&source.secret_key_ref, &source.config_map_key_ref) {
+            (Some(secret), _) => self.settings(ObjectKind::Secret, &secret.name).remove(&secret.key),
+            (None, Some(map)) => self.settings(ObjectKind::ConfigMap, &map.name).remove(&map.key),
+            (None, None) => None,
         }
-        for (kind, source, name_field) in sources {
-            for (key, setting) in self.settings(kind, text(&source[name_field])) {
-                let chosen = items(&source["items"]);
-                let renamed = chosen.iter().find(|item| item["key"] == key).map(|item| text(&item["path"]));
-                let Some(path) = renamed.or(chosen.is_empty().then_some(key.as_str())) else { continue };
-                if let Ok(below) = Path::new(path).strip_prefix(text(&mount["subPath"])) {
-                    self.files.insert(Path::new(text(&mount["mountPath"])).join(below), setting);
+    }
+
+    fn mount(&mut self, volume: &v1::Volume, mount: &v1::VolumeMount) {
+        let mut sources = Vec::new();
+        sources.extend(volume.secret.iter().map(|one| (ObjectKind::Secret, &one.secret_name, &one.items)));
+        sources.extend(volume.config_map.iter().map(|one| (ObjectKind::ConfigMap, &one.name, &one.items)));
+        for source in volume.projected.iter().flat_map(|projected| &projected.sources) {
+            sources.extend(source.secret.iter().map(|one| (ObjectKind::Secret, &one.name, &one.items)));
+            sources.extend(source.config_map.iter().map(|one| (ObjectKind::ConfigMap, &one.name, &one.items)));
+        }
+        for (kind, name, items) in sources {
+            for (key, setting) in self.settings(kind, name) {
+                let renamed = items.iter().find(|item| item.key == key).map(|item| &item.path);
+                let Some(path) = renamed.or(items.is_empty().then_some(&key)) else { continue };
+                if let Ok(below) = Path::new(path).strip_prefix(&mount.sub_path) {
+                    self.files.insert(Path::new(&mount.mount_path).join(below), setting);
                 }
             }
         }
@@ -337,8 +340,6 @@ fn without_line_end(setting: Setting) -> Setting {
 
 #[cfg(test)]
 mod tests {
-    use runner::objects::POD;
-
     use super::*;
     use crate::check::protocols;
 
@@ -348,7 +349,7 @@ mod tests {
     }
 
     fn logins_with_init(container: &str, init: &str, flags: &DatabaseFlags) -> Result<Vec<String>, CliError> {
-        let objects = Objects::of_yaml(&format!(
+        let objects = Objects::from_yaml(&format!(
             "
 - {{kind: Secret, metadata: {{namespace: a, name: s}}, data: {{password: b25l, PGPASSWORD: dHdv, line: dGhyZWUK}}}}
 - {{kind: ConfigMap, metadata: {{namespace: a, name: m}}, data: {{DB: shop}}}}
@@ -364,7 +365,7 @@ mod tests {
     - {{name: part, projected: {{sources: [{{secret: {{name: s, items: [{{key: line, path: x/y}}]}}}}]}}}}"
         ));
         let rules = &protocols::candidates(flags)?[0].logins;
-        let all = candidates(&objects, objects.all(POD).next().unwrap(), "db", rules, flags)?;
+        let all = candidates(&objects, &objects.pods[0], "db", rules, flags)?;
         for login in &all {
             assert!(
                 ["one", "two", "three", "four"].iter().all(|password| !login.describe().contains(password)),
@@ -453,7 +454,7 @@ mod tests {
 
     #[test]
     fn a_secret_of_the_owner_has_a_whole_login() {
-        let objects = Objects::of_yaml(
+        let objects = Objects::from_yaml(
             "
 - {apiVersion: a.b/v1, kind: Store, metadata: {uid: s}}
 - {kind: Secret, metadata: {name: other}, data: {password: dHdv}}
@@ -462,7 +463,7 @@ mod tests {
         );
         let flags = of("postgresql");
         let rules = &protocols::candidates(&flags).unwrap()[0].logins;
-        let all = candidates(&objects, objects.all(POD).next().unwrap(), "db", rules, &flags).unwrap();
+        let all = candidates(&objects, &objects.pods[0], "db", rules, &flags).unwrap();
         let passwords: Vec<_> = all.iter().map(Login::values).filter(|[_, password, _]| password.is_some()).collect();
         assert_eq!(passwords, [[Some("app"), Some("one"), Some("shop")]]);
     }

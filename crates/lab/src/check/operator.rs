@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use console::error::CliError;
 use fault_hooks::ApiRequest;
 use runner::installed::Installed;
-use runner::objects::{JOB, Objects, POD, condition, items, name, namespace, pairs, text, workload_name};
+use runner::objects::{self, Job, Objects};
 use serde_json::Value;
-use timeline::Timeline;
 use timeline::facts::ContainerLog;
+use timeline::{Pod, Timeline};
 
 use super::discovery::Found;
 use super::pods::DataPods;
@@ -55,11 +55,14 @@ impl Operator {
         pods: &DataPods,
     ) -> Result<Option<Self>, CliError> {
         let Some(mut operator) = Self::among(objects, pods, &installed.cluster().requests()?) else { return Ok(None) };
-        if let Some(owner) = objects.find(POD, &pods.namespace, &pods.names[0]).and_then(|pod| objects.top_owner(pod)) {
+        if let Some(owner) = objects.pod(&pods.namespace, &pods.names[0]).and_then(|pod| objects.top_owner(pod)) {
             let (kind, replicas_pointer) = Box::pin(installed.cluster().custom_kind(owner)).await?;
-            let replicas = replicas_pointer.and_then(|pointer| owner.pointer(&pointer)?.as_u64());
-            let namespace = Some(namespace(owner)).filter(|own| !own.is_empty()).unwrap_or("default").to_owned();
-            operator.object = Some(CustomObject { namespace, name: format!("{kind}/{}", name(owner)), replicas });
+            let replicas =
+                replicas_pointer.and_then(|pointer| owner.spec.pointer(pointer.strip_prefix("/spec")?)?.as_u64());
+            let namespace =
+                Some(owner.metadata.namespace.as_str()).filter(|own| !own.is_empty()).unwrap_or("default").to_owned();
+            operator.object =
+                Some(CustomObject { namespace, name: format!("{kind}/{}", owner.metadata.name), replicas });
         }
         Ok(Some(operator))
     }
@@ -74,14 +77,13 @@ impl Operator {
                 || WORKLOADS.contains(&one.resource.as_str()) && pods.workloads.keys().any(is_named)
         };
         let (request, workload) = changes().filter(makes_data).find_map(|one| {
-            let has_account = |pod: &&Value| {
-                let account = pod["spec"]["serviceAccountName"].as_str().unwrap_or("default");
-                one.account.split_once('/') == Some((namespace(pod), account))
-                    && one.pod.as_ref().is_none_or(|caller| *caller == format!("{}/{}", namespace(pod), name(pod)))
+            let has_account = |pod: &&Pod| {
+                one.account.split_once('/') == Some((pod.namespace(), &pod.service_account()))
+                    && one.pod.as_ref().is_none_or(|caller| *caller == format!("{}/{}", pod.namespace(), pod.name()))
             };
             let has_data =
-                |pod: &&Value| namespace(pod) == pods.namespace && pods.names.iter().any(|own| own == name(pod));
-            let pod = objects.lasting_pods().filter(|pod| !has_data(pod)).find(has_account)?;
+                |pod: &&Pod| pod.namespace() == pods.namespace && pods.names.iter().any(|own| own == pod.name());
+            let pod = objects.long_running_pods().filter(|pod| !has_data(pod)).find(has_account)?;
             Some((one, objects.workload_of(pod)?))
         })?;
         let updates = || {
@@ -92,14 +94,14 @@ impl Operator {
             .find(|one| is_of_data(one) && one.subresource.is_empty())
             .or_else(|| updates().find(|one| ["services", "endpoints"].contains(&one.resource.as_str())))
             .or_else(|| updates().find(|one| one.subresource == "status"));
-        let labels = pairs(&workload["spec"]["selector"]["matchLabels"]);
+        let labels = &workload.spec.selector.match_labels;
         Some(Self {
             account: request.account.clone(),
             workload: Workload {
-                namespace: namespace(workload).to_owned(),
-                name: workload_name(workload),
-                labels: Vec::from_iter(labels.into_iter().map(|(key, value)| format!("{key}={value}"))).join(","),
-                replicas: workload["spec"]["replicas"].as_u64().unwrap_or(1),
+                namespace: workload.metadata.namespace.clone(),
+                name: workload.reference(),
+                labels: Vec::from_iter(labels.iter().map(|(key, value)| format!("{key}={value}"))).join(","),
+                replicas: workload.desired_replicas(),
             },
             object: None,
             failover_write: match write {
@@ -118,43 +120,43 @@ impl Operator {
 
 /// A line for each custom object of an installation that has failed.
 pub(super) fn statuses(objects: &Objects) -> Vec<String> {
-    let line = |object: &Value| {
-        let status = &object["status"];
+    let line = |object: &objects::CustomObject| {
+        let status = &object.status;
         let is_simple = |(_, value): &(&String, &Value)| !value.is_object() && !value.is_array();
         let fields = status.as_object().into_iter().flatten().filter(is_simple);
         let (mut phase, others): (Vec<_>, Vec<_>) = fields.partition(|(field, _)| field.starts_with("phase"));
         phase.extend(others);
-        let conditions = items(&status["conditions"]).iter().map(|one| {
-            let words = format!("{}={} {}", text(&one["type"]), text(&one["status"]), text(&one["message"]));
-            words.trim_end().to_owned()
+        let conditions = status["conditions"].as_array().into_iter().flatten().map(|one| {
+            let [kind, status, message] =
+                ["type", "status", "message"].map(|field| one[field].as_str().unwrap_or_default());
+            format!("{kind}={status} {message}").trim_end().to_owned()
         });
         let parts: Vec<String> =
             conditions.chain(phase.into_iter().map(|(field, value)| format!("{field}: {value}"))).collect();
         let words =
             if parts.is_empty() { "has no status".to_owned() } else { format!("has the status {}", parts.join("; ")) };
-        consistency::shorten(
-            &format!("{}/{} {words}", text(&object["kind"]).to_lowercase(), name(object)),
-            STATUS_CHARS_MAX,
-        )
+        consistency::shorten(&format!("{} {words}", object.reference()), STATUS_CHARS_MAX)
     };
-    objects.custom().take(STATUSES_MAX).map(line).collect()
+    objects.custom.iter().take(STATUSES_MAX).map(line).collect()
 }
 
 /// The logs of the Jobs that have failed, or else those of the operators.
 pub(super) fn telling_logs(objects: &Objects, timeline: &Timeline) -> Vec<ContainerLog> {
-    let has_failed =
-        |job: &&Value| condition(job, "Failed") == Some(true) || job["status"]["failed"].as_u64() > Some(0);
-    let jobs: Vec<String> =
-        objects.all(JOB).filter(has_failed).map(|job| format!("{}/{}-", namespace(job), name(job))).collect();
-    let groups: BTreeSet<&str> =
-        objects.custom().filter_map(|one| text(&one["apiVersion"]).split('/').next()).collect();
+    let has_failed = |job: &&Job| job.has_failed() || job.status.failed > 0;
+    let jobs: Vec<String> = objects
+        .jobs
+        .iter()
+        .filter(has_failed)
+        .map(|job| format!("{}/{}-", job.metadata.namespace, job.metadata.name))
+        .collect();
+    let groups: BTreeSet<&str> = objects.custom.iter().filter_map(|one| one.api_version.split('/').next()).collect();
     let is_custom = |one: &&ApiRequest| one.resource.split_once('.').is_some_and(|(_, group)| groups.contains(group));
     let callers: BTreeSet<&String> =
         timeline.facts.requests.iter().filter(is_custom).filter_map(|one| one.pod.as_ref()).collect();
     // The pods of a database may watch their own object.
-    let unowned = objects.lasting_pods().filter(|pod| objects.top_owner(pod).is_none());
+    let unowned = objects.long_running_pods().filter(|pod| objects.top_owner(pod).is_none());
     let operators: Vec<String> =
-        unowned.map(|pod| format!("{}/{}", namespace(pod), name(pod))).filter(|pod| callers.contains(pod)).collect();
+        unowned.map(|pod| format!("{}/{}", pod.namespace(), pod.name())).filter(|pod| callers.contains(pod)).collect();
     let is_telling = |log: &&ContainerLog| match jobs.as_slice() {
         [] => operators.contains(&log.pod),
         jobs => jobs.iter().any(|prefix| log.pod.starts_with(prefix)),
@@ -190,7 +192,7 @@ mod tests {
             }
             let (names, workloads) = (vec!["db-0".to_owned()], [("sts/db".to_owned(), false)].into());
             let pods = DataPods { namespace: "default".into(), names, workloads, ..DataPods::default() };
-            let found = Operator::among(&Objects::of_yaml(OBJECTS), &pods, &requests);
+            let found = Operator::among(&Objects::from_yaml(OBJECTS), &pods, &requests);
             assert_eq!(found.as_ref().map(|one| one.failover_write.as_str()), expected, "{caller}: {text}");
             assert!(found.is_none_or(|one| one.workload.name == "deployment/manager"));
         }
@@ -198,7 +200,7 @@ mod tests {
 
     #[test]
     fn a_status_begins_with_its_conditions_and_its_phase() {
-        let objects = Objects::of_yaml(
+        let objects = Objects::from_yaml(
             "[{apiVersion: a.b/v1, kind: Store, metadata: {name: a}, status: {count: 1, phase: Stuck, deep: {a: 1},
                conditions: [{type: Ready, status: 'False', message: no room}]}}, {apiVersion: a.b/v1, kind: Store, metadata: {name: b}}]",
         );

@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use api::manifest::Object;
+use api::selector::Selector;
 use domain::affinity::{LabelSelector, Operator};
-use domain::id::{Key, Name};
+use domain::id::Name;
 use domain::network_policy::{Identity, NAMESPACE_LABEL, Peer, Policy, Rule};
-use domain::object::Pod;
 use domain::spec::Labels;
-use domain::{Names, ObjectKind, State, StoredKind};
+use runner::objects::Objects;
 use scenario::entrance::ApplicationPod;
+use timeline::{Key, ObjectKind, Pod, Snapshot, StoredKind};
 
 use super::pods::DataPods;
 use super::services::Candidate;
@@ -26,20 +28,22 @@ pub(super) enum Closed {
 }
 
 pub(super) struct Policies<'a> {
-    state: &'a State,
+    objects: &'a Objects,
+    snapshot: Snapshot,
     data: &'a DataPods,
     namespace: Name,
     /// Those of the namespace that isolate their pods for ingress.
     all: Vec<Policy>,
-    names: Names,
 }
 
 impl<'a> Policies<'a> {
-    pub(super) fn of(state: &'a State, data: &'a DataPods, are_enforced: bool) -> Self {
+    pub(super) fn new(objects: &'a Objects, snapshot: Snapshot, data: &'a DataPods, are_enforced: bool) -> Self {
         let namespace = Name::new(&data.namespace);
         let applies = |policy: &Policy| are_enforced && policy.key.namespace == namespace && policy.ingress.is_some();
-        let all = state.network_policies().filter(applies).collect();
-        Self { state, data, namespace, all, names: Names::of(state) }
+        let all = objects.network_policies.iter();
+        let all = all.map(|one| Policy::parse(&Key::new(&one.metadata.namespace, &one.metadata.name), &one.spec));
+        let all = all.filter(applies).collect();
+        Self { objects, snapshot, data, namespace, all }
     }
 
     /// The pod that reaches the best candidates. Among equals, the plainest wins.
@@ -51,7 +55,7 @@ impl<'a> Policies<'a> {
         // The quota of the namespace may have no room for it.
         let has_limits = [StoredKind::ResourceQuota, StoredKind::LimitRange]
             .into_iter()
-            .any(|kind| self.state.keys(ObjectKind::Stored(kind), Some(&self.namespace)).next().is_some());
+            .any(|kind| self.snapshot.keys(ObjectKind::Stored(kind)).iter().any(|key| key.namespace == self.namespace));
         let misses = |pod: &ApplicationPod| {
             let closed: Vec<bool> = candidates.iter().map(|candidate| self.closed(candidate, pod).is_some()).collect();
             (closed, has_limits && pod.namespace.is_none())
@@ -70,11 +74,12 @@ impl<'a> Policies<'a> {
             labels: &to_labels(&application.labels),
         };
         self.backends(candidate).into_iter().find_map(|(pod, port)| {
-            let policies: Vec<&Policy> = self.all.iter().filter(|policy| policy.selects(&pod.meta.labels)).collect();
+            let labels = to_labels(&pod.metadata.labels);
+            let policies: Vec<&Policy> = self.all.iter().filter(|policy| policy.selects(&labels)).collect();
             let rules = policies.iter().flat_map(|policy| policy.ingress.iter().flatten());
-            let rules: Vec<&Rule> = rules.filter(|rule| rule.has_port_of(&pod.template, port)).collect();
+            let rules: Vec<&Rule> = rules.filter(|rule| covers(rule, pod, port)).collect();
             if policies.is_empty()
-                || pod.template.has_node_network
+                || pod.spec.host_network
                 || rules.iter().any(|rule| rule.has_peer(&self.namespace, identity))
             {
                 return None;
@@ -86,41 +91,44 @@ impl<'a> Policies<'a> {
     }
 
     /// The pods behind a candidate, each with its port.
-    fn backends(&self, candidate: &Candidate) -> Vec<(&'a Pod, u32)> {
-        let key = Key::new(&self.data.namespace, &candidate.service);
-        let Some(service) = self.names.service(&key) else { return Vec::new() };
-        let index = service
-            .ports
-            .iter()
-            .position(|port| port.port == u32::from(candidate.port))
-            .filter(|_| service.address != 0);
-        let backend = |(name, endpoint): (&Name, domain::names::Endpoint)| {
-            let pod = self.state.pods.get(&Key::new(&self.data.namespace, name.as_str()))?;
-            Some((&**pod, index.map_or(Some(candidate.port.into()), |index| endpoint.ports.get(index).copied())?))
+    fn backends(&self, candidate: &Candidate) -> Vec<(&'a Pod, i32)> {
+        let (objects, namespace) = (self.objects, &self.data.namespace);
+        let endpoints =
+            self.snapshot.typed(ObjectKind::Stored(StoredKind::Endpoints), &Key::new(namespace, &candidate.service));
+        let (Some(service), Some(Object::Endpoints(endpoints))) =
+            (objects.service(namespace, &candidate.service), endpoints)
+        else {
+            return Vec::new();
         };
-        self.names.endpoints(&key).filter_map(backend).collect()
+        let outer = service.spec.ports.iter().find(|port| port.port == candidate.port && !service.is_headless());
+        let mut backends = Vec::new();
+        for subset in &endpoints.subsets {
+            let inner = match outer {
+                Some(outer) => subset.ports.iter().find(|port| port.name == outer.name).map(|port| port.port),
+                None => Some(candidate.port.into()),
+            };
+            let pods = subset.addresses.iter().filter_map(|one| objects.pod(namespace, &one.target_ref.as_ref()?.name));
+            backends.extend(pods.filter_map(|pod| Some((pod, inner?))));
+        }
+        backends
     }
 
     /// Whether a peer means the pods with data themselves, and a client with its labels would count among them.
     fn is_database(&self, peer: &Peer) -> bool {
         let Peer::Pods { namespaces: None, pods } = peer else { return false };
-        let selected = self
-            .state
-            .pods
-            .iter()
-            .filter(|(key, pod)| key.namespace == self.namespace && pods.selects(&pod.meta.labels));
-        let mut selected = selected.map(|(key, _)| key.name.as_str()).peekable();
+        let is_selected =
+            |pod: &&Pod| pod.namespace() == self.data.namespace && pods.selects(&to_labels(&pod.metadata.labels));
+        let mut selected = self.objects.pods.iter().filter(is_selected).map(Pod::name).peekable();
         selected.peek().is_some()
             && selected.all(|name| self.data.names.iter().any(|own| own == name))
-            && self.would_join(&to_labels(&satisfy(pods)))
+            && self.would_join(&satisfy(pods))
     }
 
     /// Whether a pod with these labels would be a part of the release.
-    fn would_join(&self, labels: &Labels) -> bool {
-        let has_service = self.names.services_of(&self.namespace).any(|(_, service)| {
-            !service.selector.is_empty() && service.selector.iter().all(|(key, value)| labels.get(key) == Some(value))
-        });
-        has_service || api::selector::Selector::parse(&self.data.labels).is_ok_and(|selector| selector.selects(labels))
+    fn would_join(&self, labels: &BTreeMap<String, String>) -> bool {
+        let mut services = self.objects.services.iter().filter(|one| one.metadata.namespace == self.data.namespace);
+        services.any(|service| service.matches(labels))
+            || Selector::parse(&self.data.labels).is_ok_and(|selector| selector.selects_pairs(labels))
     }
 
     /// `None` for addresses, and for labels that would make the application a part of the release.
@@ -136,12 +144,14 @@ impl<'a> Policies<'a> {
         if application.namespace.as_ref().is_some_and(|other| *other != self.data.namespace) {
             return Some(application);
         }
-        (application.namespace.is_none() && !self.would_join(&to_labels(&application.labels))).then_some(application)
+        (application.namespace.is_none() && !self.would_join(&application.labels)).then_some(application)
     }
 
     fn namespace_labels(&self, namespace: &Name) -> Labels {
-        let known = self.state.namespaces.get(namespace).map(|known| known.meta.labels.clone());
-        known.unwrap_or_else(|| Labels::from([(NAMESPACE_LABEL.into(), namespace.clone())]))
+        let known = self.snapshot.json(ObjectKind::Namespace, &Key::new("", namespace.as_str())).unwrap_or_default();
+        let labels = known["metadata"]["labels"].as_object().into_iter().flatten();
+        let labels = labels.filter_map(|(key, value)| Some((Name::new(key), Name::new(value.as_str()?))));
+        labels.chain([(NAMESPACE_LABEL.into(), namespace.clone())]).collect()
     }
 }
 
@@ -156,6 +166,14 @@ impl Closed {
             ),
         }
     }
+}
+
+/// Whether a rule covers a TCP port of a pod, by its number or by its name.
+fn covers(rule: &Rule, pod: &Pod, number: i32) -> bool {
+    let ports = pod.containers().flat_map(|container| &container.ports);
+    let own = ports.filter(|port| port.container_port == number && port.protocol != "UDP");
+    let names: Vec<&str> = own.map(|port| port.name.as_str()).collect();
+    rule.has_port("TCP", number.unsigned_abs(), |name| names.contains(&name))
 }
 
 /// The fewest labels that a selector asks for.

@@ -5,10 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::selector::Selector;
 use console::error::CliError;
 use console::print::some_names;
-use runner::objects::{Objects, POD, SERVICE, SET, items, name, namespace, pairs, text, workload_name};
-use serde_json::Value;
-use timeline::pod::{GRACE_S_DEFAULT, SET_POD_LABEL};
-use timeline::{ObjectKind, Timeline};
+use runner::objects::{Objects, Service, ServicePort, Workload};
+use timeline::pod::SET_POD_LABEL;
+use timeline::{ObjectKind, Pod, Timeline};
 
 use super::discovery::Found;
 use super::flags::DatabaseFlags;
@@ -68,8 +67,8 @@ pub(super) struct Companion {
 }
 
 impl SetMember {
-    fn of(set: &Value) -> Self {
-        Self { set: workload_name(set), replicas: set["spec"]["replicas"].as_u64().unwrap_or(1) }
+    fn new(set: &Workload) -> Self {
+        Self { set: set.reference(), replicas: set.desired_replicas() }
     }
 }
 
@@ -114,32 +113,30 @@ pub(super) fn find(
 ) -> Result<DataPods, CliError> {
     let finder = Finder { objects, flags, protocols };
     let (pods, source) = finder.choose(in_namespace)?;
-    let names: Vec<String> = pods.iter().map(|pod| name(pod).to_owned()).collect();
+    let names: Vec<String> = pods.iter().map(|pod| pod.name().to_owned()).collect();
     found.push(Found::new("pods", some_names(&names), source));
     let servers: Vec<_> = pods.iter().filter_map(|pod| finder.server_in(pod)).collect();
     let kinds: BTreeSet<_> = servers.iter().map(|(protocol, port)| (&protocol.name, port.number)).collect();
     if kinds.len() > 1 || !servers.is_empty() && servers.len() < pods.len() {
         return Err(finder.refusal("these pods do not all have the same database", &pods));
     }
-    let first_container = |pod: &Value| text(&pod["spec"]["containers"][0]["name"]).to_owned();
-    let container = |pod: &&Value| match (&flags.container, finder.server_in(pod)) {
+    let container = |pod: &&Pod| match (&flags.container, finder.server_in(pod)) {
         (Some(named), _) => named.clone(),
         (None, Some((_, port))) => port.container.to_owned(),
-        (None, None) => first_container(pod),
+        (None, None) => first_container(pod).to_owned(),
     };
-    let grace_s = |pod: &&Value| pod["spec"]["terminationGracePeriodSeconds"].as_u64().unwrap_or(GRACE_S_DEFAULT);
     let data_pods = DataPods {
-        namespace: namespace(pods[0]).to_owned(),
+        namespace: pods[0].namespace().to_owned(),
         labels: flags.selector.clone().map_or_else(|| finder.labels_of(&pods), Ok)?,
         containers: pods.iter().map(container).collect(),
         workloads: pods
             .iter()
             .filter_map(|pod| objects.workload_of(pod))
-            .map(|one| (workload_name(one), is_rolling(one)))
+            .map(|one| (one.reference(), one.is_rolling()))
             .collect(),
-        are_bare: pods.iter().any(|pod| items(&pod["metadata"]["ownerReferences"]).is_empty()),
-        grace_ms: pods.iter().map(grace_s).max().unwrap_or(0).saturating_mul(1_000),
-        grace_ms_of_all: objects.lasting_pods().map(|pod| grace_s(&pod)).max().unwrap_or(0).saturating_mul(1_000),
+        are_bare: pods.iter().any(|pod| pod.metadata.owner_references.is_empty()),
+        grace_ms: pods.iter().map(|pod| pod.grace_ms()).max().unwrap_or(0),
+        grace_ms_of_all: objects.long_running_pods().map(Pod::grace_ms).max().unwrap_or(0),
         protocol: servers.first().map(|(protocol, port)| ((*protocol).clone(), port.number)),
         left_out: others_with_data(objects, &pods),
         other_servers: pods
@@ -150,20 +147,23 @@ pub(super) fn find(
         of_sets: pods
             .iter()
             .filter_map(|pod| {
-                Some((name(pod).to_owned(), SetMember::of(objects.workload_of(pod).filter(|one| one["kind"] == SET)?)))
+                Some((
+                    pod.name().to_owned(),
+                    SetMember::new(objects.workload_of(pod).filter(|one| one.is_stateful_set())?),
+                ))
             })
             .collect(),
-        claim_prefixes: pods.iter().map(|pod| (name(pod).to_owned(), claim_prefixes(objects, pod))).collect(),
+        claim_prefixes: pods.iter().map(|pod| (pod.name().to_owned(), claim_prefixes(objects, pod))).collect(),
         has_service: pods.iter().any(|pod| services_of(objects, pod).next().is_some()),
         names,
     };
     for (pod, container) in pods.iter().zip(&data_pods.containers) {
-        let all = items(&pod["spec"]["containers"]);
-        if all.iter().all(|one| one["name"] != **container) {
-            let names = some_names(all.iter().map(|one| text(&one["name"])));
+        let all = &pod.spec.containers;
+        if all.iter().all(|one| one.name != *container) {
+            let names = some_names(all.iter().map(|one| &one.name));
             return Err(CliError::usage(format!(
                 "--container: {} has no container {container:?}, only {names}",
-                name(pod)
+                pod.name()
             )));
         }
         if data_pods.container().is_none() && *container != first_container(pod) {
@@ -176,10 +176,10 @@ pub(super) fn find(
 
 impl<'a> Finder<'a> {
     /// The pods, and the reason for them.
-    fn choose(&self, in_namespace: Option<&str>) -> Result<(Vec<&'a Value>, &'static str), CliError> {
-        let all: Vec<&Value> = self.objects.lasting_pods().collect();
+    fn choose(&self, in_namespace: Option<&str>) -> Result<(Vec<&'a Pod>, &'static str), CliError> {
+        let all: Vec<&Pod> = self.objects.long_running_pods().collect();
         let mut pods = all.clone();
-        pods.retain(|pod| in_namespace.is_none_or(|wanted| namespace(pod) == wanted));
+        pods.retain(|pod| in_namespace.is_none_or(|wanted| pod.namespace() == wanted));
         let mut source = "--selector";
         if let Some(labels) = &self.flags.selector {
             let selector = Selector::parse(labels).map_err(CliError::usage)?;
@@ -196,7 +196,7 @@ impl<'a> Finder<'a> {
                 (false, false) => return Err(self.refusal("no pod has a claim, a StatefulSet or a known port", &all)),
             };
         }
-        match pods.iter().map(|pod| namespace(pod)).collect::<BTreeSet<_>>().len() {
+        match pods.iter().map(|pod| pod.namespace()).collect::<BTreeSet<_>>().len() {
             0 => Err(self.refusal("no pod has these labels", &all)),
             1 => Ok((pods, source)),
             _ => Err(self.refusal("the pods with data are in several namespaces", &pods)),
@@ -204,30 +204,25 @@ impl<'a> Finder<'a> {
     }
 
     /// The ports that its containers declare, and then those of its services.
-    fn ports_of(&self, pod: &'a Value) -> Vec<Port<'a>> {
-        let number = |value: &Value| u16::try_from(value.as_u64()?).ok();
-        let mut containers = items(&pod["spec"]["containers"]);
-        if let Some(index) = containers.iter().position(|one| one["name"].as_str() == self.flags.container.as_deref()) {
+    fn ports_of(&self, pod: &'a Pod) -> Vec<Port<'a>> {
+        let mut containers = pod.spec.containers.as_slice();
+        if let Some(index) = containers.iter().position(|one| Some(&one.name) == self.flags.container.as_ref()) {
             containers = &containers[index..=index];
         }
         let mut ports = Vec::new();
         for container in containers {
-            let port = |port: &'a Value| {
+            ports.extend(container.ports.iter().filter_map(|port| {
                 Some(Port {
-                    container: text(&container["name"]),
-                    name: text(&port["name"]),
-                    number: number(&port["containerPort"])?,
+                    container: &container.name,
+                    name: &port.name,
+                    number: port.container_port.try_into().ok()?,
                 })
-            };
-            ports.extend(items(&container["ports"]).iter().filter_map(port));
+            }));
         }
-        for service in services_of(self.objects, pod) {
-            let port = |port: &'a Value| {
-                let number = number(port.get("targetPort").unwrap_or(&port["port"]))?;
-                Some(Port { container: text(&containers.first()?["name"]), name: text(&port["name"]), number })
-            };
-            ports.extend(items(&service["spec"]["ports"]).iter().filter_map(port));
-        }
+        let target = |port: &'a ServicePort| {
+            Some(Port { container: &containers.first()?.name, name: &port.name, number: port.target().number()? })
+        };
+        ports.extend(services_of(self.objects, pod).flat_map(|service| &service.spec.ports).filter_map(target));
         ports
     }
 
@@ -236,7 +231,7 @@ impl<'a> Finder<'a> {
     }
 
     /// The database that the ports of a pod show.
-    fn declared_server_in(&self, pod: &'a Value) -> Option<(&'a Protocol, Port<'a>)> {
+    fn declared_server_in(&self, pod: &'a Pod) -> Option<(&'a Protocol, Port<'a>)> {
         let mut ports = self.ports_of(pod);
         ports.retain(|port| self.flags.port.is_none_or(|wanted| port.number == wanted));
         let first = |fits: &dyn Fn(&Protocol, &Port<'_>) -> bool| {
@@ -248,29 +243,26 @@ impl<'a> Finder<'a> {
     }
 
     /// A protocol that the user has named needs no declared port.
-    fn server_in(&self, pod: &'a Value) -> Option<(&'a Protocol, Port<'a>)> {
+    fn server_in(&self, pod: &'a Pod) -> Option<(&'a Protocol, Port<'a>)> {
         self.declared_server_in(pod).or_else(|| {
             let protocol = self.protocols.first().filter(|_| self.is_protocol_named())?;
-            let container =
-                self.flags.container.as_deref().unwrap_or_else(|| text(&pod["spec"]["containers"][0]["name"]));
+            let container = self.flags.container.as_deref().unwrap_or_else(|| first_container(pod));
             Some((protocol, Port { container, name: "", number: self.flags.port.unwrap_or(protocol.port) }))
         })
     }
 
     /// The labels that all their workloads select. For other pods, the common labels that name their owner, or else all that last.
-    fn labels_of(&self, pods: &[&Value]) -> Result<String, CliError> {
-        let stable = |pod: &&'_ Value| -> BTreeSet<String> {
-            let labels = match self.objects.workload_of(pod) {
-                Some(workload) => pairs(&workload["spec"]["selector"]["matchLabels"]),
-                None => pairs(&pod["metadata"]["labels"])
-                    .into_iter()
-                    .filter(|(key, _)| CHANGING_LABELS.iter().all(|word| !key.to_lowercase().contains(word)))
-                    .collect(),
-            };
-            labels.into_iter().map(|(key, value)| format!("{key}={value}")).collect()
+    fn labels_of(&self, pods: &[&Pod]) -> Result<String, CliError> {
+        let stable = |pod: &&Pod| -> BTreeSet<String> {
+            let is_stable = |key: &String| CHANGING_LABELS.iter().all(|word| !key.to_lowercase().contains(word));
+            let workload = self.objects.workload_of(pod);
+            let labels = workload.map_or(&pod.metadata.labels, |one| &one.spec.selector.match_labels).iter();
+            let labels = labels.filter(|(key, _)| workload.is_some() || is_stable(key));
+            labels.map(|(key, value)| format!("{key}={value}")).collect()
         };
         let common = pods.iter().map(stable).reduce(|one, other| &one & &other).unwrap_or_default();
-        let owner = self.objects.top_owner(pods[0]).filter(|_| self.objects.workload_of(pods[0]).is_none()).map(name);
+        let owner = self.objects.top_owner(pods[0]).filter(|_| self.objects.workload_of(pods[0]).is_none());
+        let owner = owner.map(|owner| owner.metadata.name.as_str());
         let of_owner = common.iter().filter(|label| label.split_once('=').map(|(_, value)| value) == owner).cloned();
         // An operator gives the pods of its Jobs the same labels.
         let selector = |mut labels: Vec<String>| {
@@ -279,21 +271,21 @@ impl<'a> Finder<'a> {
         };
         let by_labels = [selector(of_owner.collect()), selector(Vec::from_iter(common))];
         let by_names =
-            format!("{SET_POD_LABEL} in ({})", pods.iter().map(|pod| name(pod)).collect::<Vec<_>>().join(","));
-        let are_of_sets = pods.iter().all(|pod| self.objects.workload_of(pod).is_some_and(|one| one["kind"] == SET));
+            format!("{SET_POD_LABEL} in ({})", pods.iter().map(|pod| pod.name()).collect::<Vec<_>>().join(","));
+        let are_of_sets = pods.iter().all(|pod| self.objects.workload_of(pod).is_some_and(|one| one.is_stateful_set()));
         let is_exact = |labels: &String| {
             let Ok(selector) = Selector::parse(labels) else { return false };
             let selected = self
                 .objects
-                .lasting_pods()
-                .filter(|pod| namespace(pod) == namespace(pods[0]) && selects(&selector, pod));
+                .long_running_pods()
+                .filter(|pod| pod.namespace() == pods[0].namespace() && selects(&selector, pod));
             !labels.is_empty() && selected.count() == pods.len()
         };
         let exact = by_labels.into_iter().chain(are_of_sets.then_some(by_names)).find(is_exact);
         exact.ok_or_else(|| self.refusal("no labels select the pods with data alone", pods))
     }
 
-    fn describe(&self, server: Option<(&Protocol, Port<'_>)>, pods: &[&'a Value]) -> Found {
+    fn describe(&self, server: Option<(&Protocol, Port<'_>)>, pods: &[&'a Pod]) -> Found {
         let flag = if self.flags.recipe.is_some() { "--recipe" } else { "--protocol" };
         match server {
             Some((protocol, port)) => {
@@ -313,7 +305,7 @@ impl<'a> Finder<'a> {
         }
     }
 
-    fn ports_in_words(&self, pod: &'a Value) -> String {
+    fn ports_in_words(&self, pod: &'a Pod) -> String {
         let numbers: BTreeSet<u16> = self.ports_of(pod).iter().map(|port| port.number).collect();
         if numbers.is_empty() {
             "no ports".to_owned()
@@ -322,14 +314,12 @@ impl<'a> Finder<'a> {
         }
     }
 
-    fn refusal(&self, reason: &str, pods: &[&'a Value]) -> CliError {
-        let line = |pod: &&'a Value| {
-            let labels = self
-                .objects
-                .workload_of(pod)
-                .map_or(&pod["metadata"]["labels"], |one| &one["spec"]["selector"]["matchLabels"]);
-            let labels: Vec<String> = pairs(labels).into_iter().map(|(key, value)| format!("{key}={value}")).collect();
-            format!("{}/{}: {}; labels {}", namespace(pod), name(pod), self.ports_in_words(pod), labels.join(","))
+    fn refusal(&self, reason: &str, pods: &[&'a Pod]) -> CliError {
+        let line = |pod: &&'a Pod| {
+            let labels =
+                self.objects.workload_of(pod).map_or(&pod.metadata.labels, |one| &one.spec.selector.match_labels);
+            let labels: Vec<String> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+            format!("{}/{}: {}; labels {}", pod.namespace(), pod.name(), self.ports_in_words(pod), labels.join(","))
         };
         CliError { details: pods.iter().map(line).collect(), ..CliError::usage(reason).hint(NAMING) }
     }
@@ -337,9 +327,10 @@ impl<'a> Finder<'a> {
 
 /// Refuses workloads that each have a primary, such as a cache and a queue. A load over both would see a split brain.
 pub(super) fn check_is_one_database(objects: &Objects, pods: &DataPods, primaries: &[String]) -> Result<(), CliError> {
-    let primaries: Vec<&Value> = primaries.iter().filter_map(|name| objects.find(POD, &pods.namespace, name)).collect();
-    let controller = |pod: &&Value| {
-        objects.workload_of(pod).or_else(|| objects.top_owner(pod)).map(|one| one["metadata"]["name"].to_string())
+    let primaries: Vec<&Pod> = primaries.iter().filter_map(|name| objects.pod(&pods.namespace, name)).collect();
+    let controller = |pod: &&Pod| {
+        let workload = objects.workload_of(pod).map(|one| &one.metadata.name);
+        workload.or_else(|| Some(&objects.top_owner(pod)?.metadata.name))
     };
     if primaries.iter().filter_map(controller).collect::<BTreeSet<_>>().len() > 1 {
         let finder = Finder { objects, flags: &DatabaseFlags::default(), protocols: &[] };
@@ -379,70 +370,63 @@ pub(super) fn evicted_pod(timeline: &Timeline) -> Option<String> {
 }
 
 /// Those of the claims that its set or its operator would make again.
-fn claim_prefixes(objects: &Objects, pod: &Value) -> Vec<String> {
+fn claim_prefixes(objects: &Objects, pod: &Pod) -> Vec<String> {
     if let Some(workload) = objects.workload_of(pod) {
-        let templates = items(&workload["spec"]["volumeClaimTemplates"]).iter();
-        return templates.map(|template| format!("{}-", name(template))).collect();
+        let templates = workload.spec.volume_claim_templates.iter();
+        return templates.map(|template| format!("{}-", template.metadata.name)).collect();
     }
-    let volumes = items(&pod["spec"]["volumes"]).iter().filter(|_| objects.top_owner(pod).is_some());
-    let claims = volumes.filter_map(|volume| volume["persistentVolumeClaim"]["claimName"].as_str());
-    claims.map(|claim| claim.strip_suffix(name(pod)).map(str::to_owned)).collect::<Option<_>>().unwrap_or_default()
+    let volumes = pod.spec.volumes.iter().filter(|_| objects.top_owner(pod).is_some());
+    let claims = volumes.filter_map(|volume| Some(&volume.persistent_volume_claim.as_ref()?.claim_name));
+    claims.map(|claim| claim.strip_suffix(pod.name()).map(str::to_owned)).collect::<Option<_>>().unwrap_or_default()
 }
 
-fn services_of<'a>(objects: &'a Objects, pod: &'a Value) -> impl Iterator<Item = &'a Value> {
-    objects.all(SERVICE).filter(move |service| is_behind(service, pod))
+fn services_of<'a>(objects: &'a Objects, pod: &'a Pod) -> impl Iterator<Item = &'a Service> {
+    objects.services.iter().filter(move |service| service.selects(pod))
 }
 
-/// Whether a Service selects a pod.
-pub(super) fn is_behind(service: &Value, pod: &Value) -> bool {
-    let (selector, labels) = (pairs(&service["spec"]["selector"]), pairs(&pod["metadata"]["labels"]));
-    let fits = selector.iter().all(|(key, value)| labels.get(key) == Some(value));
-    namespace(service) == namespace(pod) && !selector.is_empty() && fits
+fn first_container(pod: &Pod) -> &str {
+    pod.spec.containers.first().map_or("", |container| &container.name)
 }
 
-fn is_stateful(pod: &Value) -> bool {
-    pod["metadata"]["labels"][SET_POD_LABEL].is_string()
-        || items(&pod["spec"]["volumes"]).iter().any(|volume| volume["persistentVolumeClaim"].is_object())
+fn is_stateful(pod: &Pod) -> bool {
+    pod.set_name().is_some() || pod.spec.volumes.iter().any(|volume| volume.persistent_volume_claim.is_some())
 }
 
 /// The workloads in the namespace of the database whose pods have state or a `hostPath`, or are among the `proxies`.
 pub(super) fn companions(objects: &Objects, data: &DataPods, proxies: &[String]) -> Vec<Companion> {
-    let is_among = |names: &[String], pod: &Value| names.iter().any(|one| one == name(pod));
-    let has_host_path =
-        |pod: &Value| items(&pod["spec"]["volumes"]).iter().any(|volume| volume["hostPath"].is_object());
-    let mut groups = BTreeMap::<String, Vec<&Value>>::new();
-    for pod in objects.lasting_pods().filter(|pod| namespace(pod) == data.namespace && !is_among(&data.names, pod)) {
+    let is_among = |names: &[String], pod: &Pod| names.iter().any(|one| one == pod.name());
+    let has_host_path = |pod: &Pod| pod.spec.volumes.iter().any(|volume| volume.host_path.is_some());
+    let mut groups = BTreeMap::<String, Vec<&Pod>>::new();
+    for pod in
+        objects.long_running_pods().filter(|pod| pod.namespace() == data.namespace && !is_among(&data.names, pod))
+    {
         if is_stateful(pod) || has_host_path(pod) || is_among(proxies, pod) {
-            let owner = pod["metadata"]["ownerReferences"][0]["name"].as_str().unwrap_or_else(|| name(pod));
+            let owner = pod.metadata.owner_references.first().map_or(pod.name(), |owner| &owner.name);
             groups.entry(owner.to_owned()).or_default().push(pod);
         }
     }
     let finder = Finder { objects, flags: &DatabaseFlags::default(), protocols: &[] };
     // The table names the pods that no labels select alone, because no event hits them.
-    let companion = |pods: &Vec<&Value>| {
+    let companion = |pods: &Vec<&Pod>| {
         Some(Companion {
             labels: finder.labels_of(pods).ok()?,
-            rolling: objects.workload_of(pods[0]).filter(|workload| is_rolling(workload)).map(workload_name),
-            has_controller: !items(&pods[0]["metadata"]["ownerReferences"]).is_empty(),
+            rolling: objects.workload_of(pods[0]).filter(|workload| workload.is_rolling()).map(Workload::reference),
+            has_controller: !pods[0].metadata.owner_references.is_empty(),
         })
     };
     groups.values().filter_map(companion).collect()
 }
 
-fn is_rolling(workload: &Value) -> bool {
-    workload["spec"]["updateStrategy"]["type"] != "OnDelete"
-}
-
 /// The names of the pods that may have data, and are not chosen.
-fn others_with_data(objects: &Objects, chosen: &[&Value]) -> Vec<String> {
+fn others_with_data(objects: &Objects, chosen: &[&Pod]) -> Vec<String> {
     let finder = Finder { objects, flags: &DatabaseFlags::default(), protocols: &protocols::built_in() };
-    let others = objects.lasting_pods().filter(|pod| !chosen.contains(pod));
+    let others = objects.long_running_pods().filter(|pod| chosen.iter().all(|one| one.key != pod.key));
     let with_data = others.filter(|pod| is_stateful(pod) || finder.declared_server_in(pod).is_some());
-    with_data.map(|pod| name(pod).to_owned()).collect()
+    with_data.map(|pod| pod.name().to_owned()).collect()
 }
 
 /// The databases that other containers of a pod declare, or its own on the usual port of another protocol.
-fn other_servers(objects: &Objects, pod: &Value, chosen: Port<'_>) -> Vec<String> {
+fn other_servers(objects: &Objects, pod: &Pod, chosen: Port<'_>) -> Vec<String> {
     let protocols = protocols::built_in();
     let finder = Finder { objects, flags: &DatabaseFlags::default(), protocols: &protocols };
     let mut numbers = BTreeSet::from([chosen.number]);
@@ -458,14 +442,14 @@ fn other_servers(objects: &Objects, pod: &Value, chosen: Port<'_>) -> Vec<String
 }
 
 /// Keeps the pods that fit, if any does. Returns whether one does.
-fn narrow<'a>(pods: &mut Vec<&'a Value>, fits: impl Fn(&'a Value) -> bool) -> bool {
+fn narrow<'a>(pods: &mut Vec<&'a Pod>, fits: impl Fn(&'a Pod) -> bool) -> bool {
     let has_any = pods.iter().any(|pod| fits(pod));
     pods.retain(|pod| !has_any || fits(pod));
     has_any
 }
 
-pub(super) fn selects(selector: &Selector, pod: &Value) -> bool {
-    selector.selects_pairs(pairs(&pod["metadata"]["labels"]))
+pub(super) fn selects(selector: &Selector, pod: &Pod) -> bool {
+    selector.selects_pairs(&pod.metadata.labels)
 }
 
 #[cfg(test)]
@@ -485,7 +469,7 @@ mod tests {
 
     fn summary(objects: &[String], flags: &DatabaseFlags) -> String {
         let protocols = protocols::candidates(flags).unwrap();
-        match find(&Objects::of_yaml(&objects.concat()), flags, &protocols, None, &mut Vec::new()) {
+        match find(&Objects::from_yaml(&objects.concat()), flags, &protocols, None, &mut Vec::new()) {
             Ok(DataPods { labels, containers, protocol, .. }) => {
                 format!(
                     "{labels} {} {:?}",
@@ -542,7 +526,7 @@ mod tests {
     #[test]
     fn a_second_database_is_named_or_refused() {
         let redis = |name| set(name, "{containerPort: 6379}");
-        let objects = Objects::of_yaml(&[redis("one"), redis("two"), set("queue", "")].concat());
+        let objects = Objects::from_yaml(&[redis("one"), redis("two"), set("queue", "")].concat());
         let pods = find(&objects, &DatabaseFlags::default(), &protocols::built_in(), None, &mut Vec::new()).unwrap();
         assert_eq!(pods.left_out, ["queue-0"]);
         assert!(pods.other_servers.is_empty());
@@ -553,7 +537,7 @@ mod tests {
     #[test]
     fn a_second_database_in_the_same_pod_is_named() {
         let objects =
-            Objects::of_yaml(&set("one", "{containerPort: 6379}, {containerPort: 26379}, {containerPort: 2379}"));
+            Objects::from_yaml(&set("one", "{containerPort: 6379}, {containerPort: 26379}, {containerPort: 2379}"));
         let pods = find(&objects, &DatabaseFlags::default(), &protocols::built_in(), None, &mut Vec::new()).unwrap();
         assert_eq!(Vec::from_iter(pods.other_servers), ["etcd on port 2379 of the container main"]);
     }

@@ -26,7 +26,7 @@ pub(super) struct Protocol {
 }
 
 impl Protocol {
-    fn of_recipe(path: &Path) -> Result<Self, String> {
+    fn of_recipe(path: &Path) -> Result<Self, scenario::Error> {
         let recipe = Recipe::open(path)?;
         let name = path.display().to_string();
         Ok(Self {

@@ -133,11 +133,11 @@ impl Row {
         details.extend(recovery().flat_map(|one| &one.details).map(|line| consistency::shorten(line, LINE_CHARS_MAX)));
         let (application_lost_writes, whose) = application::losses(judgement, run).unzip();
         let outage = application::outage(run);
-        let (hold, course) =
+        let (hold, run_state) =
             (event == Event::LOSE_NODE).then(|| application::hold(run, &target.pods)).flatten().unzip();
         details.extend(whose.flatten());
         details.extend(outage.filter(|outage| !outage.has_ended).and_then(|_| application::last_error(run)));
-        details.extend(course.into_iter().flatten());
+        details.extend(run_state.into_iter().flatten());
         details.extend(verdict::notes::probe_kills(run));
         details.extend(step_errors.iter().map(|error| format!("a step has failed: {error}")));
         details.extend(outcome.last_lines_of_failed_steps().map(|line| consistency::shorten(line, LINE_CHARS_MAX)));

@@ -483,7 +483,7 @@ fn explain(job: &Job<'_>, run: &Timeline, mut error: CliError) -> Result<CliErro
     let name = format!("installation-{}", FAILED.fetch_add(1, Ordering::Relaxed) + 1);
     let outcome = keep(job, &name, run)?;
     let lines: Vec<&str> = outcome.output_of_failed_step().lines().collect();
-    let objects = Objects::new(&run.last_objects());
+    let objects = Objects::new(&run.last_objects())?;
     // Helm prints its error, and the verbs of Holdfast return theirs.
     let is_of_helm = !lines.is_empty() && outcome.step_errors().any(|error| error.contains("ended with exit code"));
     if is_of_helm {

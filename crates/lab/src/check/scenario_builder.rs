@@ -55,7 +55,7 @@ pub(super) fn command_in(namespace: &str, line: &str) -> PlannedStep {
 pub(super) fn password_step(target: &Target, secret: &str) -> Option<PlannedStep> {
     let password = target.login.password.as_ref().filter(|password| password.secret.is_none())?;
     let literal = format!("--from-literal={OWN_KEY}={}", password.value);
-    Some(PlannedStep::of_words(["create", "secret", "generic", secret, &literal, "-n", &target.pods.namespace]))
+    Some(PlannedStep::from_words(["create", "secret", "generic", secret, &literal, "-n", &target.pods.namespace]))
 }
 
 /// The step that makes the Secret which the clients need after the upgrade, if they need one.
@@ -149,11 +149,11 @@ impl ScenarioBuilder<'_> {
         for one in tried {
             let mut own = one.steps.clone();
             if steps.is_empty() {
-                own[0].at = Some(Time::of_ms(WRITING_MS));
+                own[0].at = Some(Time::from_ms(WRITING_MS));
             } else {
-                own[0].after = Some(Time::of_ms(REST_MS));
+                own[0].after = Some(Time::from_ms(REST_MS));
                 own[0].when = Some(RECOVERS.to_owned().into());
-                own[0].within = Some(Time::of_ms(self.job.recovery_ms(self.target)));
+                own[0].within = Some(Time::from_ms(self.job.recovery_ms(self.target)));
             }
             steps.extend(own);
         }

@@ -2,12 +2,11 @@
 
 use std::cmp::Reverse;
 
-use runner::objects::{Objects, SERVICE, items, name, namespace, pairs, text};
-use serde_json::Value;
+use runner::objects::{Objects, Service, ServicePort};
+use timeline::Pod;
 use timeline::pod::SET_POD_LABEL;
 
 use super::discovery::Target;
-use super::pods::is_behind;
 use super::protocols::Protocol;
 
 const SENTINEL_PORT: u16 = 26_379;
@@ -111,65 +110,54 @@ pub(super) fn candidates(objects: &Objects, target: &Target) -> Vec<Candidate> {
     all
 }
 
-fn last_word(service: &Value) -> &str {
-    name(service).rsplit('-').next().unwrap_or_default()
+fn last_word(service: &Service) -> &str {
+    service.metadata.name.rsplit('-').next().unwrap_or_default()
 }
 
-fn is_for_writes(service: &Value) -> bool {
+fn is_for_writes(service: &Service) -> bool {
     FOR_WRITES.contains(&last_word(service))
 }
 
-fn is_for_reads(service: &Value) -> bool {
+fn is_for_reads(service: &Service) -> bool {
     let word = last_word(service);
     !is_for_writes(service) && (word == "ro" || FOR_READS.iter().any(|start| word.starts_with(start)))
 }
 
-fn number(value: &Value) -> Option<u16> {
-    u16::try_from(value.as_u64()?).ok()
-}
-
-/// The number of the port that a pod declares under this name or number.
-fn declared_port(pod: &Value, wanted: &Value) -> Option<u16> {
-    let mut ports = items(&pod["spec"]["containers"]).iter().flat_map(|container| items(&container["ports"]));
-    number(&ports.find(|port| port["name"] == *wanted || port["containerPort"] == *wanted)?["containerPort"])
-}
-
 impl Ranking<'_> {
-    fn services(&self) -> impl Iterator<Item = &Value> {
-        self.objects.all(SERVICE).filter(|service| namespace(service) == self.target.pods.namespace)
+    fn services(&self) -> impl Iterator<Item = &Service> {
+        self.objects.services.iter().filter(|service| service.metadata.namespace == self.target.pods.namespace)
     }
 
-    fn has_data(&self, pod: &Value) -> bool {
-        self.target.pods.names.iter().any(|own| own == name(pod))
+    fn has_data(&self, pod: &Pod) -> bool {
+        self.target.pods.names.iter().any(|own| own == pod.name())
     }
 
-    fn candidates_of(&self, service: &Value) -> Vec<Candidate> {
-        let implied = [serde_json::json!({"port": self.port})];
-        let is_headless = service["spec"]["clusterIP"] == "None";
-        let ports = match items(&service["spec"]["ports"]) {
+    fn candidates_of(&self, service: &Service) -> Vec<Candidate> {
+        let implied = [ServicePort { port: self.port, ..ServicePort::default() }];
+        let is_headless = service.is_headless();
+        let ports = match service.spec.ports.as_slice() {
             [] if is_headless => &implied,
             ports => ports,
         };
-        let tcp = ports.iter().filter(|port| matches!(text(&port["protocol"]), "" | "TCP"));
+        let tcp = ports.iter().filter(|port| matches!(port.protocol.as_str(), "" | "TCP"));
         tcp.filter_map(|port| self.candidate(service, port, is_headless)).collect()
     }
 
-    fn candidate(&self, service: &Value, port: &Value, is_headless: bool) -> Option<Candidate> {
-        let (outer, port_name) = (number(&port["port"])?, text(&port["name"]));
-        let wanted = port.get("targetPort").unwrap_or(&port["port"]);
-        let mut pods: Vec<&Value> = self.objects.lasting_pods().filter(|pod| is_behind(service, pod)).collect();
+    fn candidate(&self, service: &Service, port: &ServicePort, is_headless: bool) -> Option<Candidate> {
+        let (outer, port_name, wanted) = (port.port, port.name.as_str(), port.target());
+        let mut pods: Vec<&Pod> = self.objects.long_running_pods().filter(|pod| service.selects(pod)).collect();
         let selects_pods = !pods.is_empty();
-        pods.retain(|pod| wanted.is_number() || declared_port(pod, wanted).is_some());
-        let inner = number(wanted).or_else(|| declared_port(pods.first()?, wanted));
+        pods.retain(|pod| wanted.number().is_some() || wanted.declared_by(pod).is_some());
+        let inner = wanted.number().or_else(|| wanted.declared_by(pods.first()?));
         let has_number = |numbers: &[u16]| numbers.iter().any(|one| *one == outer || Some(*one) == inner);
         let is_declared = has_number(&[self.port, self.protocol.port])
             || self.protocol.port_names.iter().any(|name| name == port_name);
         let is_sentinel = self.protocol.name.starts_with("redis")
             && (has_number(&[SENTINEL_PORT]) || port_name.ends_with("sentinel"));
         let leads_to_data = pods.iter().any(|pod| self.has_data(pod));
-        let has_selector = !pairs(&service["spec"]["selector"]).is_empty();
+        let has_selector = !service.spec.selector.is_empty();
         let is_for_reads = is_for_reads(service);
-        let lacks_port = leads_to_data && pods.iter().all(|pod| declared_port(pod, wanted).is_none());
+        let lacks_port = leads_to_data && pods.iter().all(|pod| wanted.declared_by(pod).is_none());
         let is_direct = leads_to_data && inner == Some(self.port);
         let is_other = OTHER_PORTS.iter().any(|word| port_name.contains(word));
         let has_proxy_port = has_number(&PROXY_PORTS) && !is_other;
@@ -196,31 +184,32 @@ impl Ranking<'_> {
         // A ready-made client tries all addresses of a name.
         let has_pod_names = kind == Kind::Headless
             && self.protocol.recipe.is_some()
-            && pods.iter().all(|pod| pod["spec"]["subdomain"] == name(service));
-        let pod_name = |pod: &&Value| format!("{}.{}", name(pod), name(service));
+            && pods.iter().all(|pod| self.objects.subdomain_of(pod).as_ref() == Some(&service.metadata.name));
+        let pod_name = |pod: &&Pod| format!("{}.{}", pod.name(), service.metadata.name);
         Some(Candidate {
-            service: name(service).to_owned(),
+            service: service.metadata.name.clone(),
             kind,
-            hosts: if has_pod_names { pods.iter().map(pod_name).collect() } else { vec![name(service).to_owned()] },
+            hosts: if has_pod_names {
+                pods.iter().map(pod_name).collect()
+            } else {
+                vec![service.metadata.name.clone()]
+            },
             port: inner.filter(|_| is_headless).unwrap_or(outer),
-            pods: pods.iter().map(|pod| name(pod).to_owned()).collect(),
+            pods: pods.iter().map(|pod| pod.name().to_owned()).collect(),
             is_declared: is_declared || is_sentinel || has_proxy_port,
             is_for_writes: is_for_writes(service),
         })
     }
 
     /// The kind of a Service with an address, which leads to the port of the database in `pods`.
-    fn kind_of_direct(&self, service: &Value, pods: &[&Value]) -> Kind {
+    fn kind_of_direct(&self, service: &Service, pods: &[&Pod]) -> Kind {
         let Target { primaries, is_sharded, pods: data, .. } = self.target;
-        let has_own = |pod: &String| self.services().any(|other| other["spec"]["selector"][SET_POD_LABEL] == **pod);
-        if service["spec"]["selector"][SET_POD_LABEL].is_string()
-            && data.names.len() > 1
-            && data.names.iter().all(has_own)
-        {
+        let has_own = |pod: &String| self.services().any(|other| other.spec.selector.get(SET_POD_LABEL) == Some(pod));
+        if service.spec.selector.contains_key(SET_POD_LABEL) && data.names.len() > 1 && data.names.iter().all(has_own) {
             return Kind::OfOnePod;
         }
         let Some(primaries) = primaries.as_ref().filter(|_| !is_sharded) else { return Kind::Members };
-        match pods.iter().filter(|pod| primaries.iter().any(|primary| primary == name(pod))).count() {
+        match pods.iter().filter(|pod| primaries.iter().any(|primary| primary == pod.name())).count() {
             1 if pods.len() == 1 => Kind::Primary,
             // The members of etcd and ZooKeeper pass writes on to their leader.
             count if count == pods.len() || self.protocol.recipe.is_some() => Kind::Members,
@@ -241,13 +230,14 @@ mod tests {
     fn ranked(protocol: &str, services: &[&str]) -> String {
         let pod = |name: &str, labels: &str| {
             format!(
-                "- {{kind: Pod, metadata: {{namespace: a, name: {name}, labels: {{{labels}, {SET_POD_LABEL}: {name}}}}},
-                     spec: {{subdomain: all, containers: [{{ports: [{{name: data, containerPort: 6379}}]}}]}}}}\n"
+                "- {{kind: Pod, metadata: {{namespace: a, name: {name}, labels: {{{labels}, {SET_POD_LABEL}: {name}}},
+                     ownerReferences: [{{kind: StatefulSet, name: db}}]}}, spec: {{containers: [{{ports: [{{name: data, containerPort: 6379}}]}}]}}}}\n"
             )
         };
         let mut text = pod("db-0", "app: db, role: primary")
             + &pod("db-1", "app: db, role: replica")
-            + &pod("proxy", "app: proxy");
+            + &pod("proxy", "app: proxy")
+            + "- {kind: StatefulSet, metadata: {namespace: a, name: db}, spec: {serviceName: all}}\n";
         for (name, spec) in services.iter().map(|service| service.split_once(' ').unwrap()) {
             text += &format!(
                 "- {{kind: Service, metadata: {{namespace: a, name: {name}}}, spec: {{{}}}}}\n",
@@ -258,7 +248,7 @@ mod tests {
         let names = vec!["db-0".to_owned(), "db-1".to_owned()];
         let pods = DataPods { namespace: "a".into(), names, protocol: Some((protocol, 6379)), ..DataPods::default() };
         let target = Target { pods, primaries: Some(vec!["db-0".into()]), ..Target::default() };
-        let all = candidates(&Objects::of_yaml(&text), &target);
+        let all = candidates(&Objects::from_yaml(&text), &target);
         all.iter()
             .map(|candidate| format!("{:?} {}:{}", candidate.kind, candidate.hosts.join("+"), candidate.port))
             .collect::<Vec<_>>()

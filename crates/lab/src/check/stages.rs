@@ -113,7 +113,7 @@ impl Stages {
 /// Lets a step of `setup` wait for all that is installed.
 pub(super) fn once_settled(mut step: PlannedStep, timeout_ms: Option<u64>) -> PlannedStep {
     step.when = Some(SETTLES.to_owned().into());
-    step.within = Some(Time::of_ms(timeout_ms.unwrap_or(READY_MS_DEFAULT)));
+    step.within = Some(Time::from_ms(timeout_ms.unwrap_or(READY_MS_DEFAULT)));
     step
 }
 

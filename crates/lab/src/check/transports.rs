@@ -1,7 +1,7 @@
 //! The ways in which a ready-made client may have to connect: with TLS, and with a certificate of the release.
 
 use db_clients::Certificate;
-use runner::objects::{Objects, SECRET, name, namespace};
+use runner::objects::{Config, Objects};
 use scenario::database::CERTIFICATE_KEYS;
 
 use super::protocols::Protocol;
@@ -36,14 +36,13 @@ pub(super) fn candidates(objects: &Objects, in_namespace: &str, protocol: &Proto
     }
     let secure = if protocol.name == "redis" { "rediss" } else { &protocol.name };
     all.extend((secure != protocol.name).then(|| Transport { protocol: secure.to_owned(), certificate: None }));
-    let mut secrets: Vec<&str> =
-        objects.all(SECRET).filter(|secret| namespace(secret) == in_namespace).map(name).collect();
-    secrets.sort_by_key(|secret| !secret.contains("client"));
-    let transport = |secret: &str| {
-        let mut data = objects.data(SECRET, in_namespace, secret);
+    let mut secrets: Vec<&Config> = objects.secrets().filter(|one| one.metadata.namespace == in_namespace).collect();
+    secrets.sort_by_key(|secret| !secret.metadata.name.contains("client"));
+    let transport = |secret: &Config| {
+        let mut data = secret.texts();
         let certificate =
             Certificate { chain: data.remove(CERTIFICATE_KEYS[0])?, key: data.remove(CERTIFICATE_KEYS[1])? };
-        Some(Transport { protocol: secure.to_owned(), certificate: Some((secret.to_owned(), certificate)) })
+        Some(Transport { protocol: secure.to_owned(), certificate: Some((secret.metadata.name.clone(), certificate)) })
     };
     all.extend(secrets.into_iter().filter_map(transport).take(CERTIFICATES_MAX));
     all

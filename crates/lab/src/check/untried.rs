@@ -9,13 +9,14 @@ use domain::id::Key;
 use domain::images::BUILT_IN_PREFIX;
 use domain::object::Pod;
 use domain::security::CONTAINER_CAPABILITIES;
-use domain::spec::{Container, RestartPolicy};
+use domain::spec::Container;
 use domain::{ObjectKind, State, StoredKind};
+use runner::objects::Objects;
 use scenario::model_load::CLIENTS_LABEL;
 use serde::Serialize;
 use timeline::spans::is_of_user;
 use timeline::{Snapshot, Timeline};
-use trace::objects::Renderer;
+use trace::objects::{Renderer, state_of};
 use verdict::evidence::faults::touched_pods;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -36,8 +37,23 @@ impl Untried {
     }
 }
 
-/// Those of an installation, apart from the pods that no event will hit.
-pub(super) fn of_installation(state: &State, objects: &Snapshot) -> Vec<Untried> {
+/// The untried parts of an installation, apart from the pods that no event will hit.
+pub(super) fn of_installation(objects: &Objects, snapshot: &Snapshot) -> Vec<Untried> {
+    let is_awaited = |pod: &timeline::Pod| pod.is_long_running() || !pod.metadata.owner_references.is_empty();
+    let running = objects.pods.iter().filter(|pod| !is_awaited(pod) && !pod.has_finished());
+    let pods = running.map(|pod| format!("the end of pod {}: no event waits for it", pod.name()));
+    let cron_jobs = objects
+        .cron_jobs
+        .iter()
+        .map(|one| format!("the Jobs of CronJob {}: no event waits for them", one.metadata.name));
+    // A cluster other than Holdfast's is the real thing, so nothing in it is imitated.
+    let mut all = state_of(snapshot).map(|state| not_imitated(&state, snapshot)).unwrap_or_default();
+    all.extend(pods.chain(cron_jobs).map(Untried::note));
+    all
+}
+
+/// The fields, images and features that a local cluster does not treat as Kubernetes does.
+fn not_imitated(state: &State, objects: &Snapshot) -> Vec<Untried> {
     let mut all = of_objects(state);
     let mut images = BTreeMap::<_, BTreeSet<_>>::new();
     for (container, status) in own_pods(state).flat_map(|(_, pod)| pod.started_containers()) {
@@ -51,13 +67,6 @@ pub(super) fn of_installation(state: &State, objects: &Snapshot) -> Vec<Untried>
     all.extend(images.into_iter().map(|(substitute, images)| {
         Untried::note(format!("the image {}: {substitute} ran in its place", Vec::from_iter(images).join(", ")))
     }));
-    let is_awaited = |pod: &Pod| pod.template.restart == RestartPolicy::Always || !pod.meta.owners().is_empty();
-    let running = own_pods(state).filter(|(_, pod)| !is_awaited(pod) && !pod.has_finished());
-    all.extend(running.map(|(key, _)| Untried::note(format!("the end of pod {}: no event waits for it", key.name))));
-    let cron_jobs = state.keys(ObjectKind::CronJob, None);
-    all.extend(
-        cron_jobs.map(|key| Untried::note(format!("the Jobs of CronJob {}: no event waits for them", key.name))),
-    );
     let lacks = |feature: &str| !state.nodes.values().all(|node| node.has_feature(feature));
     let mut note = |is_used: &dyn Fn(&Container) -> bool, field: &str, why: &str, can_stop| {
         let users = own_pods(state).filter(|(_, pod)| pod.template.every_container().any(is_used));

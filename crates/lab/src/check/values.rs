@@ -10,7 +10,7 @@ use base64::prelude::BASE64_STANDARD;
 use cli::manifests::Manifest;
 use console::error::CliError;
 use flate2::read::GzDecoder;
-use runner::objects::{Objects, SECRET, name, namespace, text};
+use runner::objects::Objects;
 use scenario::writing;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -33,10 +33,11 @@ pub(super) struct Values {
 impl Values {
     pub(super) fn of(objects: &Objects, manifests: impl Iterator<Item = Manifest>) -> Result<Self, CliError> {
         let mut values = Self::default();
-        for secret in objects.all(SECRET).filter(|secret| secret["type"] == RELEASE_TYPE) {
-            let stored = objects.data(SECRET, namespace(secret), name(secret)).remove("release").unwrap_or_default();
-            let release = decode_release(&stored).with_context(|| format!("reading the Secret {}", name(secret)))?;
-            let name = text(&release["name"]);
+        for secret in objects.secrets().filter(|secret| secret.r#type == RELEASE_TYPE) {
+            let stored = secret.texts().remove("release").unwrap_or_default();
+            let release =
+                decode_release(&stored).with_context(|| format!("reading the Secret {}", secret.metadata.name))?;
+            let name = release["name"].as_str().unwrap_or_default();
             let prefix = if name.starts_with("stage-") { format!("{name}: ") } else { String::new() };
             values.add(&prefix, &release["chart"]["values"]);
             values.add(&prefix, &release["config"]);

@@ -108,7 +108,7 @@ pub(crate) fn run(dir: &Path) -> Result<(), CliError> {
         return Ok(());
     };
     let (scenario, checked) = check_run(&run)?;
-    let outcome = Outcome::of(&run, &scenario, &checked, "");
+    let outcome = Outcome::new(&run, &scenario, &checked, "");
     outcome.print_findings();
     outcome.print_checkers(&checked);
     outcome.judgement.error().map_or(Ok(()), Err)

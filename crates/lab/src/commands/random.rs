@@ -164,9 +164,9 @@ impl Random {
             })?;
             for (index, mut step) in round.into_iter().map(PlannedStep::fault).enumerate() {
                 if index == 0 && after_ms != 0 {
-                    step.after = Some(Time::of_ms(after_ms));
+                    step.after = Some(Time::from_ms(after_ms));
                     step.when = Some(json!(steady).into());
-                    step.within = Some(Time::of_ms(STEADY_WITHIN_MS));
+                    step.within = Some(Time::from_ms(STEADY_WITHIN_MS));
                 }
                 steps.push(step);
             }

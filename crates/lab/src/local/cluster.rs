@@ -22,11 +22,11 @@ use faults::{ClusterView, Fault, Injection, Selector};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use local_cluster::{ClusterFile, Control, Layout};
 use runner::containers::Container;
-use runner::{ClientPods, Cluster, Course, FaultRequest, PlainClient};
+use runner::objects::CustomObject;
+use runner::{ClientPods, Cluster, FaultRequest, PlainClient, RunState};
 use scenario::Load;
 use scenario::action::Action;
 use scenario::archive::Archive;
-use serde_json::Value;
 use timeline::facts::CommandExit;
 use timeline::{Snapshot, Timeline};
 use tokio::sync::Mutex;
@@ -167,19 +167,21 @@ impl Cluster for LocalCluster {
         Box::pin(async move { self.load_objects.lock().await.clients(self, load, seed).await })
     }
 
-    fn custom_kind<'a>(&'a self, object: &'a Value) -> LocalBoxFuture<'a, Result<(String, Option<String>), CliError>> {
+    fn custom_kind<'a>(
+        &'a self,
+        object: &'a CustomObject,
+    ) -> LocalBoxFuture<'a, Result<(String, Option<String>), CliError>> {
         Box::pin(async move {
             let client = &self.client;
-            let is_its_own =
-                |one: &ApiResource| object["apiVersion"] == one.api_version() && object["kind"] == one.kind();
+            let is_its_own = |one: &ApiResource| object.api_version == one.api_version() && object.kind == one.kind();
             let resource =
                 ApiResource::all(client).await?.into_iter().find(is_its_own).context("its kind is not served")?;
             Ok((resource.qualified_name(), replicas_pointer(client, &resource).await?))
         })
     }
 
-    fn record(&self, timeline: &mut Timeline, course: &Course) -> Result<(), CliError> {
-        block_in_place(|| recording::complete(&self.dir, timeline, course))?.network
+    fn record(&self, timeline: &mut Timeline, run_state: &RunState) -> Result<(), CliError> {
+        block_in_place(|| recording::complete(&self.dir, timeline, run_state))?.network
     }
 
     fn note_first_step(&self, at_ms: u64) {

@@ -48,7 +48,7 @@ pub(super) async fn execute(
 ) -> Result<u8, CliError> {
     let cluster = cluster_dir.display().to_string();
     // The commands take their arguments by value.
-    let mut own = Action::parse_for(&action.words, &cluster).map_err(CliError::refused)?;
+    let mut own = Action::parse_for(&action.words, &cluster)?;
     if let Some(archive) = archive {
         archive.prepare(&mut own)?;
     }

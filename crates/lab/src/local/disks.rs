@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
+use api::manifest::Object;
 use cli::commands::up::StorageClass;
 use console::error::CliError;
 use disk_fs::{Support, Volume};
@@ -12,6 +13,7 @@ use domain::State;
 use domain::driver::{DRIVER_FUSE, DRIVER_LOOP};
 use domain::object::Pod;
 use runner::Cluster;
+use timeline::{Key, ObjectKind, Snapshot};
 use tokio::task::block_in_place;
 use trace::logs::newest_state;
 
@@ -34,8 +36,13 @@ pub(crate) enum DiskFaults {
 }
 
 impl DiskFaults {
-    pub(crate) fn from_state(state: &State) -> Self {
-        let of_volumes = state.volumes.values().map(|volume| match volume.spec.driver.as_str() {
+    pub(crate) fn from_volumes(objects: &Snapshot) -> Self {
+        let driver = |key: &Key| match objects.typed(ObjectKind::PersistentVolume, key)? {
+            Object::PersistentVolume(volume) => Some(volume.spec?.csi?.driver),
+            _ => None,
+        };
+        let keys = objects.keys(ObjectKind::PersistentVolume);
+        let of_volumes = keys.iter().map(|key| match driver(key).unwrap_or_default().as_str() {
             DRIVER_FUSE => Self::All,
             DRIVER_LOOP => Self::PowerLoss,
             _ => Self::None,

@@ -8,21 +8,23 @@ use domain::feature::Feature;
 use faults::{Endpoint, FaultKind, Injection, PodLinks, ProcessName, Selector, Sort};
 use local_cluster::Request;
 use scenario::condition::{Awaited, Condition};
-use scenario::model_load::{ModelLoad, Way};
+use scenario::model_load::{ClientKind, ModelLoad};
 use scenario::recipe::{Recipe, expansion};
-use scenario::{Scenario, Step};
+use scenario::{At as _, Error, Scenario, Step};
 
 /// A number of pods that is enough for every shape of a partition.
 const EXAMPLE_PODS: usize = 5;
 
 /// Refuses a scenario for which something is missing.
-pub(crate) fn check(scenario: &Scenario) -> Result<(), String> {
+pub(crate) fn check(scenario: &Scenario) -> Result<(), Error> {
     super::commands::check_arguments(scenario)?;
     let missing: Vec<_> = scenario.needs.iter().filter(|(program, _)| !is_installed(program)).collect();
     if !missing.is_empty() {
         let (programs, packages): (Vec<&str>, Vec<&str>) =
             missing.into_iter().map(|(program, package)| (program.as_str(), package.as_str())).unzip();
-        return Err(format!("needs: this machine lacks {}; install: {}", programs.join(", "), packages.join(" ")));
+        return Err(
+            format!("needs: this machine lacks {}; install: {}", programs.join(", "), packages.join(" ")).into()
+        );
     }
     let is_of_disk = |step: &&Step| {
         !step.may_fail
@@ -32,20 +34,20 @@ pub(crate) fn check(scenario: &Scenario) -> Result<(), String> {
         && !rustix::process::geteuid().is_root()
         && let Err(error) = super::disks::probe_fuse()
     {
-        return Err(format!("{}: do: this fault needs root, or the storage class fuse: {error}", step.place));
+        return Err(format!("{}: do: this fault needs root, or the storage class fuse: {error}", step.place).into());
     }
     let sets_clock = |step: &&Step| {
         !step.may_fail && faults_of(step, &[]).iter().any(|kind| matches!(kind, FaultKind::PodClock { .. }))
     };
     if let Some(step) = scenario.steps.iter().find(sets_clock).filter(|_| agent::fake_clock::find_library().is_none()) {
-        return Err(format!("{}: do: this fault needs libfaketime, which this machine lacks", step.place));
+        return Err(format!("{}: do: this fault needs libfaketime, which this machine lacks", step.place).into());
     }
     for load in &scenario.loads {
         if let Some(named) = load.model.as_ref().and_then(ModelLoad::recipe) {
-            Recipe::open(&named.path).map_err(|error| format!("{}: recipe: {error}", load.place))?;
+            Recipe::open(&named.path).at(format_args!("{}: recipe", load.place))?;
         }
         if let Some(model) = &load.model {
-            check_variables(model).map_err(|error| format!("{}: {error}", load.place))?;
+            check_variables(model).at(&load.place)?;
         }
     }
     check_tools(&scenario.setup)?;
@@ -54,7 +56,7 @@ pub(crate) fn check(scenario: &Scenario) -> Result<(), String> {
 
 /// Refuses the commands of a load if one of their variables cannot expand.
 fn check_variables(load: &ModelLoad) -> Result<(), String> {
-    let Way::Commands { lines, .. } = &load.way else { return Ok(()) };
+    let ClientKind::Commands { lines, .. } = &load.way else { return Ok(()) };
     for (function, command) in lines {
         for name in ["KEY", "OLD", "VALUE"] {
             expansion::check_expands(command, name).map_err(|reason| format!("{}: {reason}", function.as_str()))?;
@@ -63,9 +65,9 @@ fn check_variables(load: &ModelLoad) -> Result<(), String> {
     Ok(())
 }
 
-pub(super) fn check_tools(steps: &[Step]) -> Result<(), String> {
+pub(super) fn check_tools(steps: &[Step]) -> Result<(), Error> {
     match steps.iter().find(|step| step.action.is_tool() && !is_installed(&step.words[0])) {
-        Some(step) => Err(format!("{}: do: {} is not in PATH", step.place, step.words[0])),
+        Some(step) => Err(format!("{}: do: {} is not in PATH", step.place, step.words[0]).into()),
         None => Ok(()),
     }
 }
@@ -76,7 +78,7 @@ pub(super) fn check_faults(
     processes: &[ProcessName],
     links: PodLinks,
     state: &State,
-) -> Result<(), String> {
+) -> Result<(), Error> {
     // A hold needs only the link between an agent and the servers.
     let is_about_traffic = scenario.loads.iter().any(|load| load.model.is_some()) && !awaits_hold(scenario);
     let bounds_memory = state.nodes.values().any(|node| {
@@ -99,7 +101,7 @@ pub(super) fn check_faults(
                 }
                 _ => continue,
             };
-            return Err(format!("{}: do: {reason}", step.place));
+            return Err(format!("{}: do: {reason}", step.place).into());
         }
     }
     Ok(())
@@ -113,7 +115,7 @@ fn awaits_hold(scenario: &Scenario) -> bool {
         }
         _ => false,
     };
-    let mut of_steps = scenario.steps.iter().filter_map(|step| Awaited::of(&step.action).ok().flatten());
+    let mut of_steps = scenario.steps.iter().filter_map(|step| Awaited::from_action(&step.action).ok().flatten());
     of_steps.any(|awaited| is_hold(&awaited)) || scenario.conditions().any(|(_, asked)| is_hold(&asked.awaited))
 }
 

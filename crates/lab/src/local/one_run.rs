@@ -10,12 +10,12 @@ use console::print;
 use local_cluster::Layout;
 use report::Outcome;
 use report::junit::Suite;
-use runner::{Course, Prepared, RunOptions, Stage, container_logs, now_ms};
+use runner::{RunOptions, RunState, Session, Stage, container_logs, now_ms};
 use scenario::Scenario;
+use scenario::cluster_options::ClusterOptions;
 use scenario::confinement::{Confinement, check_pods};
 use scenario::expectation::Expectation;
 use scenario::manifests::Applied;
-use scenario::own_options::OwnOptions;
 use timeline::Timeline;
 use timeline::facts::Facts;
 use timeline::log::Checks;
@@ -54,13 +54,13 @@ pub(super) struct Ended {
 /// A run whose setup has begun.
 pub(super) struct Started {
     pub(super) cluster: Arc<LocalCluster>,
-    pub(super) prepared: Prepared,
+    pub(super) session: Session,
     command: Option<OperatorCommand>,
 }
 
 impl Started {
     pub(super) async fn finish(self, facts: &mut Facts) -> Result<(), CliError> {
-        self.prepared.finish(facts).await?;
+        self.session.finish(facts).await?;
         if let Some(command) = self.command {
             command.finish(facts).await?;
         }
@@ -87,27 +87,27 @@ impl Experiment<'_> {
         results: &Results,
         interrupt: &mut Interrupt<'_>,
     ) -> Result<Ended, CliError> {
-        let mut course = Course::new();
-        let Some(mut started) = Box::pin(self.prepare(plan, &mut course, interrupt)).await? else {
-            return self.conclude(course, results, None).await;
+        let mut run_state = RunState::new();
+        let Some(mut started) = Box::pin(self.prepare(plan, &mut run_state, interrupt)).await? else {
+            return self.conclude(run_state, results, None).await;
         };
-        if course.abort.is_none() {
-            course.abort = Box::pin(self.execute(&mut started, &mut course, interrupt)).await.err();
+        if run_state.abort.is_none() {
+            run_state.abort = Box::pin(self.execute(&mut started, &mut run_state, interrupt)).await.err();
         }
         let cluster = Arc::clone(&started.cluster);
-        started.finish(&mut course.facts).await?;
-        if course.abort.is_some() {
-            container_logs::print_ends(&course.facts.container_logs);
+        started.finish(&mut run_state.facts).await?;
+        if run_state.abort.is_some() {
+            container_logs::print_ends(&run_state.facts.container_logs);
         }
-        self.conclude(course, results, Some(&cluster)).await
+        self.conclude(run_state, results, Some(&cluster)).await
     }
 
-    /// Starts the cluster, runs the setup, and resolves the picks. A failure is noted in `course`, and gives `None` if it came before
+    /// Starts the cluster, runs the setup, and resolves the picks. A failure is noted in `run_state`, and gives `None` if it came before
     /// the setup. An error means that the scenario is refused.
     pub(super) async fn prepare(
         &self,
         plan: &Scenario,
-        course: &mut Course,
+        run_state: &mut RunState,
         interrupt: &mut Interrupt<'_>,
     ) -> Result<Option<Started>, CliError> {
         // From here on, signals are caught. A cluster is not left half started, so they are noticed afterwards.
@@ -115,7 +115,7 @@ impl Experiment<'_> {
         if let Some(own) = self.own
             && let Err(error) = own.start(plan, self.confinement()).await
         {
-            course.abort = Some(if self.options.has_episodes { error } else { OwnOptions::in_fields(error) });
+            run_state.abort = Some(if self.options.has_episodes { error } else { ClusterOptions::in_fields(error) });
             return Ok(None);
         }
         let address = ClusterAddress::Directory(self.dir.clone());
@@ -131,18 +131,18 @@ impl Experiment<'_> {
         cluster.earlier_faults = match unless_interrupted(interrupt, async { Ok(preparation.check().await) }).await {
             Ok(checked) => checked?,
             Err(interrupted) => {
-                course.abort = Some(interrupted);
+                run_state.abort = Some(interrupted);
                 return Ok(None);
             }
         };
         let cluster = Arc::new(cluster);
-        let prepared = Prepared::new(cluster.clone(), plan, self.options.clone());
+        let session = Session::new(cluster.clone(), plan, self.options.clone());
         let preparation = Preparation { experiment: self, plan, cluster: &cluster };
         let mut command = None;
-        course.abort =
-            unless_interrupted(interrupt, preparation.run(&prepared, &mut course.picked, &mut command)).await.err();
-        course.facts.setup = prepared.take_setup();
-        Ok(Some(Started { cluster, prepared, command }))
+        run_state.abort =
+            unless_interrupted(interrupt, preparation.run(&session, &mut run_state.picked, &mut command)).await.err();
+        run_state.facts.setup = session.take_setup();
+        Ok(Some(Started { cluster, session, command }))
     }
 
     fn confinement(&self) -> Option<&Confinement> {
@@ -153,36 +153,36 @@ impl Experiment<'_> {
     async fn execute(
         &self,
         started: &mut Started,
-        course: &mut Course,
+        run_state: &mut RunState,
         interrupt: &mut Interrupt<'_>,
     ) -> Result<(), CliError> {
-        let mut stage = Stage::open(&mut started.prepared, course)?;
-        let mut outcome = unless_interrupted(interrupt, stage.run(course)).await;
+        let mut stage = Stage::open(&mut started.session, run_state)?;
+        let mut outcome = unless_interrupted(interrupt, stage.run(run_state)).await;
         if outcome.is_err() {
             outcome = stage.end_faults().await.and(outcome);
-            course.facts.loads_ended_ms.get_or_insert_with(now_ms);
+            run_state.facts.loads_ended_ms.get_or_insert_with(now_ms);
             stage.abort_loads().await;
         }
-        let load_failure = stage.close(&mut course.facts).await.err();
+        let load_failure = stage.close(&mut run_state.facts).await.err();
         let load_objects = std::mem::take(&mut *started.cluster.load_objects.lock().await);
         if self.own.is_none()
             && let Err(error) = load_objects.clean_up(&started.cluster.client).await
         {
             print::note(format!("warning: removing the load: {error}"));
         }
-        course.failure = outcome?.err().or(load_failure);
+        run_state.failure = outcome?.err().or(load_failure);
         Ok(())
     }
 
-    /// Adds the files of the cluster to a course. Without them, the run is aborted, and has no logs.
-    pub(super) fn record(&self, course: &mut Course) -> (Timeline, Option<WholeLogs>) {
+    /// Adds the files of the cluster to a run state. Without them, the run is aborted, and has no logs.
+    pub(super) fn record(&self, run_state: &mut RunState) -> (Timeline, Option<WholeLogs>) {
         let mut logs = None;
-        let timeline = course.record(&self.options, |timeline, course| {
-            let whole = logs.insert(block_in_place(|| recording::complete(&self.dir, timeline, course))?);
+        let timeline = run_state.record(&self.options, |timeline, run_state| {
+            let whole = logs.insert(block_in_place(|| recording::complete(&self.dir, timeline, run_state))?);
             if self.confinement().is_some()
                 && let Err(error) = check_pods(&whole.timeline)
             {
-                course.abort = Some(error);
+                run_state.abort = Some(error);
             }
             whole.network.clone()
         });
@@ -192,14 +192,14 @@ impl Experiment<'_> {
     /// Judges a run, and keeps it. It has no `cluster` if it has not got past the checks of that.
     async fn conclude(
         &self,
-        mut course: Course,
+        mut run_state: RunState,
         results: &Results,
         cluster: Option<&LocalCluster>,
     ) -> Result<Ended, CliError> {
         let source = &self.options.source;
         let scenario =
-            Scenario::parse(source, &course.picked).map_err(|error| CliError::in_file(&source.path, error))?;
-        let (mut run, logs) = self.record(&mut course);
+            Scenario::parse(source, &run_state.picked).map_err(|error| CliError::in_file(&source.path, error))?;
+        let (mut run, logs) = self.record(&mut run_state);
         let excused = Expectation::excused(&scenario.expectations);
         let checked = match logs {
             Some(WholeLogs { servers, began, .. }) => block_in_place(|| check_logs(&servers, &excused, began)),
@@ -207,16 +207,17 @@ impl Experiment<'_> {
         };
         run.violation = checked.as_ref().err().map(ToString::to_string);
         let flag = if self.own.is_some() { String::new() } else { cli::local::cluster_flag(&self.dir, "--cluster") };
-        let mut outcome = Outcome::of(&run, &scenario, &checked, &flag).with_config(&run, results.config);
+        let mut outcome = Outcome::new(&run, &scenario, &checked, &flag).with_config(&run, results.config);
         if let Some(archive) = &self.options.archive {
             outcome.again = archive.again(self.options.seed) + &flag;
         }
         outcome.print_findings();
         let logs = Layout::open(&self.dir).ok().map(|layout| layout.logs());
         let kept = report::keep(&run, &outcome, results.out.out.as_deref(), logs.as_deref());
-        let is_aborted = course.abort.is_some();
-        let error =
-            course.abort.or_else(|| Some(self.options.in_file(course.failure.or_else(|| outcome.judgement.error())?)));
+        let is_aborted = run_state.abort.is_some();
+        let error = run_state
+            .abort
+            .or_else(|| Some(self.options.in_file(run_state.failure.or_else(|| outcome.judgement.error())?)));
         let keeps_volumes = match results.keep_volumes.unwrap_or(KeepVolumes::Failed) {
             KeepVolumes::Failed => error.is_some(),
             KeepVolumes::Always => true,

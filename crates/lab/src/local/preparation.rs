@@ -15,7 +15,7 @@ use client::objects::ApplyOptions;
 use console::error::CliError;
 use console::{duration, print};
 use local_cluster::{ClusterFile, Control};
-use runner::Prepared;
+use runner::Session;
 use runner::installation::unless_refused;
 use scenario::Scenario;
 use scenario::operator::Operator;
@@ -61,13 +61,13 @@ impl Preparation<'_> {
     /// Applies the manifests, carries out `setup`, and resolves `pick` into `picked`. It starts `command` as soon as its account exists.
     pub(super) async fn run(
         &self,
-        prepared: &Prepared,
+        session: &Session,
         picked: &mut BTreeMap<String, String>,
         command: &mut Option<OperatorCommand>,
     ) -> Result<(), CliError> {
         self.apply().await?;
         *command = Box::pin(self.start_operator(false)).await?;
-        prepared.set_up(self.plan, picked).await?;
+        session.set_up(self.plan, picked).await?;
         if command.is_none() {
             *command = Box::pin(self.start_operator(true)).await?;
         }

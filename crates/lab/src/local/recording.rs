@@ -8,7 +8,7 @@ use console::print;
 use domain::id::Revision;
 use local_cluster::Layout;
 use report::secrets;
-use runner::Course;
+use runner::RunState;
 use sim::recording::Recording;
 use timeline::Timeline;
 use timeline::facts::Facts;
@@ -28,21 +28,21 @@ pub(super) struct WholeLogs {
     pub(super) network: Result<(), CliError>,
 }
 
-pub(super) fn complete(dir: &Path, timeline: &mut Timeline, course: &Course) -> Result<WholeLogs, CliError> {
+pub(super) fn complete(dir: &Path, timeline: &mut Timeline, run_state: &RunState) -> Result<WholeLogs, CliError> {
     timeline.inputs.directories.extend(std::fs::canonicalize(dir));
-    let known = course.first_objects.as_ref().and_then(state_of);
+    let known = run_state.first_objects.as_ref().and_then(state_of);
     let logs = read_logs(dir, known.as_ref())?;
     print::warnings(&logs.warnings);
     let mut trace = Trace::of_cluster(dir, &logs.servers)?;
     let whole = trace.clone().into_timeline();
     timeline.inputs.earlier_secrets = secrets::values_in_log(&whole).into_iter().collect();
     let mut own = timeline.facts.clone();
-    own.requests = requests_of(dir)?.into_iter().filter(|request| request.at_ms >= course.setup_ms).collect();
-    if let Some(state) = course.objects_before_steps.as_ref().and_then(state_of) {
+    own.requests = requests_of(dir)?.into_iter().filter(|request| request.at_ms >= run_state.setup_ms).collect();
+    if let Some(state) = run_state.objects_before_steps.as_ref().and_then(state_of) {
         own.lacks_first_batches = trace.log.start.revision > state.revision;
         trace = trace.with_commit_before(state.revision, own.began_ms);
     }
-    let Trace { log, facts } = trace.since(course.since_ms);
+    let Trace { log, facts } = trace.since(run_state.since_ms);
     let Facts { commits, faults, disks, leads, processes, pod_links, .. } = facts;
     let facts = &mut timeline.facts;
     *facts = Facts { commits, faults, disks, leads, processes, pod_links, ..own };

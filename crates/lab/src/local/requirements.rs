@@ -39,7 +39,7 @@ pub(super) async fn check_requirements(
     }
     let mut inventory = take_inventory(client, status, scenario).await?;
     applied.iter().for_each(|given| inventory.note_manifest(given));
-    inventory.check(scenario).map_err(|reason| CliError::refused(reason).inspect_with("holdfast status"))
+    inventory.check(scenario).map_err(|reason| CliError::from(reason).inspect_with("holdfast status"))
 }
 
 /// Refuses to wait for a set whose claims need a driver that no node has. The sets are given by namespace and name.

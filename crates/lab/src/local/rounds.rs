@@ -18,8 +18,8 @@ use report::junit::{self, Suite};
 use runner::RunOptions;
 use scenario::Scenario;
 use scenario::archive::Archive;
+use scenario::cluster_options::ClusterOptions;
 use scenario::confinement::announce_rights;
-use scenario::own_options::OwnOptions;
 use timeline::source::Source;
 use verdict::Conclusion;
 
@@ -92,7 +92,7 @@ pub(crate) fn write_junit(results: &Results, suites: &[Suite]) -> Result<(), Cli
 
 /// Refuses a scenario whose own cluster needs privileged pods, unless the user allows them.
 pub(super) fn check_privileged(source: &Source, scenario: &Scenario, is_allowed: bool) -> Result<(), CliError> {
-    if !is_allowed && scenario.own_cluster.as_ref().is_some_and(OwnOptions::needs_privileged) {
+    if !is_allowed && scenario.own_cluster.as_ref().is_some_and(ClusterOptions::needs_privileged) {
         let reason = "its pods can change this machine; if you trust it, run it as root with --allow-privileged";
         return Err(CliError::in_file(&source.path, format!("cluster: allow-privileged: {reason}")));
     }

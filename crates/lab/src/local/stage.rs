@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use console::error::CliError;
 use console::print;
 use runner::installed::Installed;
-use runner::{Course, Prepared, RunOptions, Stage};
+use runner::{RunOptions, RunState, Session, Stage};
 use scenario::Scenario;
 use timeline::Timeline;
 use timeline::facts::ContainerLog;
@@ -71,10 +71,10 @@ async fn run_in_own_cluster(
     execute: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
     closed: &mut Closed,
 ) -> Result<(), CliError> {
-    let in_file = |error: String| CliError::in_file(&source.path, error);
+    let in_file = |error: scenario::Error| CliError::in_file(&source.path, error);
     let plan = Scenario::parse(source, &BTreeMap::new()).map_err(in_file)?;
     if plan.own_cluster.is_none() {
-        return Err(in_file("missing field `cluster`".to_owned()));
+        return Err(in_file("missing field `cluster`".into()));
     }
     needs::check(&plan).and_then(|()| needs::check_tools(&plan.actions)).map_err(in_file)?;
     check_privileged(source, &plan, allows_privileged)?;
@@ -91,58 +91,58 @@ async fn run_in_own_cluster(
     let options =
         RunOptions { source: source.clone(), inputs, seed, archive: None, has_episodes: true, watches_events };
     let mut experiment = Experiment { options, dir: own.dir().to_owned(), own: Some(&own), applied: &applied };
-    let mut course = Course::new();
-    let preparing = Box::pin(experiment.prepare(&plan, &mut course, &mut interrupt));
+    let mut run_state = RunState::new();
+    let preparing = Box::pin(experiment.prepare(&plan, &mut run_state, &mut interrupt));
     let mut started = print::recording(preparing, 0, shows_setup).await.0;
-    if let (Ok(Some(Started { prepared, .. })), None) = (&mut started, &course.abort) {
+    if let (Ok(Some(Started { session, .. })), None) = (&mut started, &run_state.abort) {
         let completing = async {
-            let Some(source) = complete(&prepared.installed(&plan)).await? else { return Ok(()) };
+            let Some(source) = complete(&session.installed(&plan)).await? else { return Ok(()) };
             let plan =
                 Scenario::parse(&source, &BTreeMap::new()).map_err(|error| CliError::in_file(&source.path, error))?;
             let inputs = inputs::gather(&source, &plan, &applied, None)?;
-            course.picked = prepared.adopt(source, &plan, inputs).await?;
+            run_state.picked = session.adopt(source, &plan, inputs).await?;
             Ok(())
         };
-        course.abort = unless_interrupted(&mut interrupt, completing).await.err();
-        experiment.options = prepared.options.clone();
+        run_state.abort = unless_interrupted(&mut interrupt, completing).await.err();
+        experiment.options = session.options.clone();
     }
     let outcome = match started {
         Ok(Some(mut started)) => {
             let mut outcome = Ok(());
-            if course.abort.is_none() {
-                outcome = Box::pin(run_episodes(&mut started.prepared, &mut course, &mut interrupt, execute)).await;
+            if run_state.abort.is_none() {
+                outcome = Box::pin(run_episodes(&mut started.session, &mut run_state, &mut interrupt, execute)).await;
             }
-            outcome.and(started.finish(&mut course.facts).await)
+            outcome.and(started.finish(&mut run_state.facts).await)
         }
         other => other.map(drop),
     };
-    closed.container_logs.clone_from(&course.facts.container_logs);
-    let early_error = course.abort.clone().or_else(|| Some(experiment.options.in_file(course.failure.clone()?)));
+    closed.container_logs.clone_from(&run_state.facts.container_logs);
+    let early_error = run_state.abort.clone().or_else(|| Some(experiment.options.in_file(run_state.failure.clone()?)));
     if early_error.is_some() && !is_stopped.get() {
-        closed.not_started = Some(experiment.record(&mut course).0);
+        closed.not_started = Some(experiment.record(&mut run_state).0);
     }
     if records_interrupted && is_stopped.get() {
-        course.abort = early_error.clone().or_else(|| outcome.clone().err());
-        closed.interrupted = Some(experiment.record(&mut course).0);
+        run_state.abort = early_error.clone().or_else(|| outcome.clone().err());
+        closed.interrupted = Some(experiment.record(&mut run_state).0);
     }
     closed.left_behind = Box::pin(own.remove()).await.err();
     early_error.map_or(outcome, Err)
 }
 
-/// A failure before the first episode is noted in `course`, and not returned.
+/// A failure before the first episode is noted in `run_state`, and not returned.
 async fn run_episodes(
-    prepared: &mut Prepared,
-    course: &mut Course,
+    session: &mut Session,
+    run_state: &mut RunState,
     interrupt: &mut Interrupt<'_>,
     execute: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
 ) -> Result<(), CliError> {
-    let mut stage = Stage::open(prepared, course)?;
+    let mut stage = Stage::open(session, run_state)?;
     let mut outcome = Ok(());
-    match unless_interrupted(interrupt, stage.start(course)).await {
+    match unless_interrupted(interrupt, stage.start(run_state)).await {
         Ok(Ok(())) => outcome = unless_interrupted(interrupt, Box::pin(execute(&mut stage))).await,
-        Ok(Err(unsteady)) => course.failure = Some(unsteady),
-        Err(error) => course.abort = Some(error),
+        Ok(Err(unsteady)) => run_state.failure = Some(unsteady),
+        Err(error) => run_state.abort = Some(error),
     }
     stage.abort_loads().await;
-    outcome.and(stage.close(&mut course.facts).await)
+    outcome.and(stage.close(&mut run_state.facts).await)
 }

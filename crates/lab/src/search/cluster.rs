@@ -182,7 +182,7 @@ impl Cluster {
                 linger(stage, &targets, episode.healed_ms, longest_ms).await;
             }
             observations = targets.own_observations(stage.observations_since(episode.began_ms));
-            let secrets = Secrets::of(trial.secret_values.iter().map(|value| value.bytes.as_slice()));
+            let secrets = Secrets::new(trial.secret_values.iter().map(|value| value.bytes.as_slice()));
             if trial.conclusion() == Conclusion::Wrong {
                 episode.last_line = last_line(&episode, &trial, &observations, &targets, &secrets);
             }

@@ -34,7 +34,7 @@ pub(super) struct Draft {
 impl Draft {
     /// Refuses a scenario that could not run, or could not be saved there. `is_named`: whether the user has named a cluster.
     pub(super) fn new(given: &Source, save: Option<&Path>, is_named: bool) -> Result<Self, CliError> {
-        let refusal = |error: String| CliError::in_file(&given.path, error);
+        let refusal = |error: scenario::Error| CliError::in_file(&given.path, error);
         let scenario = Scenario::parse_draft(given, &BTreeMap::new()).map_err(refusal)?;
         if scenario.own_cluster.is_none() || is_named {
             return Err(CliError::in_file(
@@ -48,7 +48,7 @@ impl Draft {
         check_place(given, &Source { path: path.clone(), ..given.clone() }, &scenario)?;
         scenario::confinement::announce_rights(given, &scenario);
         Ok(Self {
-            document: Document::of(given, &scenario).map_err(refusal)?,
+            document: Document::new(given, &scenario).map_err(refusal)?,
             path,
             original: given.path.clone(),
             first_path: save.map_or(beside, Path::to_owned),

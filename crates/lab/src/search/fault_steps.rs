@@ -70,10 +70,10 @@ impl FaultStep {
         };
         match &self.trigger {
             Trigger::After(0) => {}
-            Trigger::After(ms) => steps[0].after = Some(Time::of_ms(*ms)),
+            Trigger::After(ms) => steps[0].after = Some(Time::from_ms(*ms)),
             Trigger::When { event, within_ms, .. } => {
                 steps[0].when = Some(condition(event, targets).into());
-                steps[0].within = Some(Time::of_ms(*within_ms));
+                steps[0].within = Some(Time::from_ms(*within_ms));
             }
         }
         steps

@@ -146,7 +146,7 @@ pub(super) mod tests {
             line(9_000, "b", "login with sword-7"),
         ]);
         assert_eq!(
-            usual.anchors(&seen, &Secrets::of([&b"sword-7"[..]])).iter().map(|(_, at_ms)| *at_ms).collect::<Vec<_>>(),
+            usual.anchors(&seen, &Secrets::new([&b"sword-7"[..]])).iter().map(|(_, at_ms)| *at_ms).collect::<Vec<_>>(),
             [4_000, 5_000, 7_000, 2_000, 0]
         );
     }

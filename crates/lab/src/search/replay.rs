@@ -36,11 +36,11 @@ pub(super) fn plan(episodes: &[Episode], targets: &Targets, document: &Document,
         let mut steps = steps_of(&fault_steps, targets);
         let Some(first) = steps.first_mut() else { continue };
         if plan.steps.is_empty() {
-            first.at = Some(Time::of_ms(WRITING_MS));
+            first.at = Some(Time::from_ms(WRITING_MS));
         } else {
-            first.after = Some(Time::of_ms(WRITING_MS));
+            first.after = Some(Time::from_ms(WRITING_MS));
             first.when = Some(RECOVERS.to_owned().into());
-            first.within = Some(Time::of_ms(targets.patience_ms * 3));
+            first.within = Some(Time::from_ms(targets.patience_ms * 3));
             let roles = episode.pod_roles.holders.keys().filter(|_| targets.roles.are_picks);
             let again: BTreeSet<&String> = namer.named.values().chain(roles).collect();
             if !namer.named.is_empty() {
@@ -195,7 +195,7 @@ steps: []";
     fn replay(role: &str, namespace: &str, episodes: Vec<Vec<FaultStep>>) -> Plan {
         let text = SCENARIO.replace("default", namespace);
         let scenario = Scenario::from_text(&text).unwrap();
-        let document = Document::of(&Source { text, ..Source::default() }, &scenario).unwrap();
+        let document = Document::new(&Source { text, ..Source::default() }, &scenario).unwrap();
         let mut targets = Targets::new(&scenario, &document, Some("app=db,tier in (a,b)"), namespace).unwrap();
         targets.have_fixed_names = true;
         targets.grace_ms = 1_000;

@@ -36,14 +36,15 @@ pub(super) struct Results<'a> {
 
 impl<'a> Results<'a> {
     pub(super) fn new(flags: &'a ResultFlags, scenario: &'a Path) -> Self {
-        let cases = Cases::of_search([].into());
+        let cases = Cases::for_search([].into());
         Self { cases, progress: String::new(), properties: Vec::new(), flags, scenario, began: Instant::now() }
     }
 
     /// Replaces the results of an earlier search, and reads the accepted failures.
     pub(super) fn begin(&mut self, validate: Validator) -> Result<(), CliError> {
         self.write_refusal()?;
-        self.cases = Cases::of_search(accepted::read(&self.flags.accept, self.flags.accept_file.as_deref(), validate)?);
+        self.cases =
+            Cases::for_search(accepted::read(&self.flags.accept, self.flags.accept_file.as_deref(), validate)?);
         Ok(())
     }
 

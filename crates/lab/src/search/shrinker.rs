@@ -177,7 +177,7 @@ impl Shrinker {
             }
             Cut::Pause(id) => {
                 let after = steps.get_mut(id)?.after.as_mut()?;
-                *after = Time::of_ms(half(after.ms()?)?);
+                *after = Time::from_ms(half(after.ms()?)?);
             }
             Cut::Earlier(id) => {
                 let before_ms = steps.range(..id).rev().find_map(|(_, step)| step.at.as_ref()?.ms());
@@ -190,7 +190,7 @@ impl Shrinker {
                 // Before the first step, the load only has to begin.
                 let by_ms = if before_ms.is_some() { gap_ms / 2_000 * 1_000 } else { gap_ms - HALVED_MS_MIN / 2 };
                 for at in steps.range_mut(id..).filter_map(|(_, step)| step.at.as_mut()) {
-                    *at = Time::of_ms(at.ms()?.saturating_sub(by_ms));
+                    *at = Time::from_ms(at.ms()?.saturating_sub(by_ms));
                 }
             }
         }
@@ -218,7 +218,7 @@ fn remove(steps: &mut Steps, id: usize) {
     let Some(after_ms) = next.after.as_ref().map_or(Some(0), Time::ms) else { return };
     for (field, of_gone) in [(&mut next.at, gone.at), (&mut next.after, gone.after)] {
         if let Some(ms) = of_gone.and_then(|time| time.ms()) {
-            *field = Some(Time::of_ms(ms.saturating_add(after_ms)));
+            *field = Some(Time::from_ms(ms.saturating_add(after_ms)));
         }
     }
 }

@@ -157,7 +157,7 @@ impl Targets {
         self.has_any_node_network = pods.iter().any(|pod| pod.template.has_node_network);
         self.have_peers = running().count() > 1;
         self.claims = pods.iter().map(|pod| pod.claims.len()).collect();
-        self.disk_faults = DiskFaults::from_state(&state);
+        self.disk_faults = DiskFaults::from_volumes(&objects);
         let annotation = agent::fake_clock::ANNOTATION.into();
         self.have_fake_clocks = agent::fake_clock::find_library().is_some()
             && pods.iter().all(|pod| pod.meta.annotations.get(&annotation).is_some_and(|on| on.as_str() == "true"));

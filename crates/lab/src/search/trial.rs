@@ -90,7 +90,7 @@ impl Trial {
     pub(super) fn of(plan: Plan, mut run: Timeline, original: &Path) -> Result<Self, CliError> {
         name_original_file(&mut run, original);
         let (scenario, checked) = check_run(&run)?;
-        let outcome = Outcome::of(&run, &scenario, &checked, "");
+        let outcome = Outcome::new(&run, &scenario, &checked, "");
         let judgement = &outcome.judgement;
         let wrong = judgement.refuted();
         Ok(Self {
@@ -114,7 +114,7 @@ impl Trial {
             step_errors: outcome.step_errors().map(|error| consistency::shorten(error, HEADLINE_CHARS_MAX)).collect(),
             secret_values: outcome.secret_values.clone(),
             output_of_failed_step: outcome.output_of_failed_step().to_owned(),
-            faults: faults::of(&scenario, &run),
+            faults: faults::collect(&scenario, &run),
             judgement: outcome.judgement,
             run,
         })

@@ -231,7 +231,7 @@ fn one(args: &Runs, source: &Source<'_>, seed: u64, out: Option<&Path>) -> Resul
         run.violation = broken.as_ref().map(ToString::to_string);
         let checked =
             broken.map(trace::checks::violation).map_or_else(|| Ok(trace::checks::simulated(&judged.counts)), Err);
-        let outcome = report::Outcome::of(&run, &plan.scenario, &checked, "");
+        let outcome = report::Outcome::new(&run, &plan.scenario, &checked, "");
         outcome.print_findings();
         conclusion = outcome.judgement.conclusion();
         report::keep(&run, &outcome, out, None);

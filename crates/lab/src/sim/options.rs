@@ -4,8 +4,8 @@ use std::path::Path;
 
 use clap::Parser;
 use console::duration;
-use scenario::Scenario;
 use scenario::action::reason;
+use scenario::{Error, Scenario};
 use sim::scenario::Setup;
 
 use super::script::TIME_MS_MAX;
@@ -24,14 +24,16 @@ struct ServerFlags {
 }
 
 /// The simulated cluster of a scenario, without its seed and its clients.
-pub(super) fn setup_of(scenario: &Scenario) -> Result<Setup, String> {
+pub(super) fn setup_of(scenario: &Scenario) -> Result<Setup, Error> {
     let mut setup = Setup { servers: scenario.servers, nodes: scenario.nodes, ..Setup::plain(0) };
     let Some(own) = &scenario.own_cluster else { return Ok(setup) };
     if let Some(name) = own.flags.iter().find(|name| !APPLIED.contains(&name.as_str())) {
-        return Err(format!("cluster: {name}: the simulator has only servers, nodes, profile and server-argument"));
+        return Err(
+            format!("cluster: {name}: the simulator has only servers, nodes, profile and server-argument").into()
+        );
     }
     let options = own.up.options(Path::new(""));
-    let refusal = |reason: &str| format!("cluster: server-argument: {reason}");
+    let refusal = |reason: &str| Error::from(format!("cluster: server-argument: {reason}"));
     let flags = ServerFlags::try_parse_from(&options.server_arguments)
         .map_err(|error| refusal(&format!("{}; the simulator has only --lease and --grace", reason(&error))))?;
     setup.profile = options.nodes.profile.unwrap_or(setup.profile);

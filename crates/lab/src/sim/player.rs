@@ -110,8 +110,8 @@ impl Player {
         let selectors = self.plan.scenario.picks.selectors();
         if !selectors.is_empty() {
             let mut view = self.look(&selectors, self.stage.scenario.setup.seed)?;
-            self.picked = self.plan.scenario.picks.resolve(&mut view).map_err(Failed::Step)?;
-            self.plan = Arc::new(Plan::new(&script.source, &self.picked).map_err(Failed::Step)?);
+            self.picked = self.plan.scenario.picks.resolve(&mut view)?;
+            self.plan = Arc::new(Plan::new(&script.source, &self.picked)?);
         }
         let plan = Arc::clone(&self.plan);
         self.wait_for(&[Mode::SteadyBefore], plan.scenario.ready_ms).map_err(|failed| match failed {
@@ -337,8 +337,7 @@ impl Player {
             return Ok(());
         }
         let words: Vec<String> = pods.iter().map(|pod| format!("pod/{pod}")).collect();
-        let condition =
-            Condition::Gone(Objects::parse(&words, &Selection::default(), NAMESPACE).map_err(Failed::Step)?);
+        let condition = Condition::Gone(Objects::parse(&words, &Selection::default(), NAMESPACE)?);
         let awaited = Awaited { condition, timeout_ms };
         let waiting = Waiting::begin(&awaited.condition, &snapshot(&state)).map_err(Failed::from)?;
         for pod in pods {
@@ -407,6 +406,12 @@ impl Player {
                 (None, None) => Err(Failed::TimedOut("timed out: no server answers".to_owned(), None)),
             };
         }
+    }
+}
+
+impl From<scenario::Error> for Failed {
+    fn from(error: scenario::Error) -> Self {
+        Self::Step(error.to_string())
     }
 }
 

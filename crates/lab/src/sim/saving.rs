@@ -27,7 +27,7 @@ pub(super) fn shrink(script: &Script, seed: u64) -> Result<(String, usize), CliE
     let failure = |script: &Script| script.play(seed).failure_key();
     let wanted =
         failure(script).ok_or_else(|| CliError::refused("the scenario does not fail, so it cannot be shrunk"))?;
-    let document = Document::of(&script.source, &script.plan.scenario)
+    let document = Document::new(&script.source, &script.plan.scenario)
         .map_err(|error| CliError::in_file(&script.source.path, error))?;
     let text_with = |steps: &[PlannedStep]| document.text_with(steps, seed, &Fields::new());
     let steps = sim::shrink_list(document.steps.clone(), |steps| {

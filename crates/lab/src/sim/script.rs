@@ -22,7 +22,7 @@ use local_cluster::{AGENTS_MAX, Request, SERVERS_MAX};
 use scenario::action::Action;
 use scenario::condition::{Awaited, Condition, Objects};
 use scenario::expectation::Claim;
-use scenario::{Inventory, Scenario, Step};
+use scenario::{At as _, Error, Inventory, Scenario, Step};
 use sim::scenario::{Operation, Setup};
 use timeline::source::Source;
 
@@ -125,72 +125,76 @@ impl Script {
 }
 
 impl Plan {
-    pub(super) fn new(source: &Source, picked: &BTreeMap<String, String>) -> Result<Self, String> {
+    pub(super) fn new(source: &Source, picked: &BTreeMap<String, String>) -> Result<Self, Error> {
         let scenario = Scenario::parse(source, picked)?;
         if let Some(load) = scenario.loads.iter().find(|load| !load.is_built_in()) {
             let field = if load.model.is_some() { "model" } else { "run" };
-            return Err(format!("{}: {field}: the simulator has no programs", load.place));
+            return Err(format!("{}: {field}: the simulator has no programs", load.place).into());
         }
         if let Some((name, _)) = scenario.picks.pods.first() {
-            return Err(format!("pick: {name}: the simulator cannot pick pods"));
+            return Err(format!("pick: {name}: the simulator cannot pick pods").into());
         }
         if scenario.operator.is_some() {
-            return Err("operator: simulated pods run no programs".to_owned());
+            return Err("operator: simulated pods run no programs".into());
         }
         if let Some(one) = scenario.expectations.iter().find(|one| matches!(one.claim, Claim::Object(_))) {
-            return Err(format!("{}: the simulator lacks most kinds and fields, so it takes no `object`", one.place));
+            return Err(
+                format!("{}: the simulator lacks most kinds and fields, so it takes no `object`", one.place).into()
+            );
         }
         if let Some(one) = scenario.expectations.iter().find(|one| matches!(one.claim, Claim::Recovers)) {
-            return Err(format!("{}: recovers: simulated pods run no programs", one.place));
+            return Err(format!("{}: recovers: simulated pods run no programs", one.place).into());
         }
         if let Some(step) = scenario.setup.first() {
-            return Err(format!("{}: the simulator has no setup", step.place));
+            return Err(format!("{}: the simulator has no setup", step.place).into());
         }
         if let Some(step) = scenario.steps.iter().find(|step| !step.picks.is_empty()) {
-            return Err(format!("{}: the simulator resolves picks only before the first step", step.place));
+            return Err(format!("{}: the simulator resolves picks only before the first step", step.place).into());
         }
         if let Some(step) =
             scenario.steps.iter().find(|step| step.prints.is_some() || step.retry_ms.or(step.timeout_ms).is_some())
         {
-            return Err(format!("{}: the simulator has no `prints`, `retry` or `timeout`", step.place));
+            return Err(format!("{}: the simulator has no `prints`, `retry` or `timeout`", step.place).into());
         }
         if let Some(step) = scenario.steps.iter().find(|step| step.hits.is_some()) {
-            return Err(format!("{}: the simulator has no `hits`", step.place));
+            return Err(format!("{}: the simulator has no `hits`", step.place).into());
         }
         if let Some(step) = scenario.steps.iter().find(|step| step.when.iter().any(|when| when.condition().is_none())) {
-            return Err(format!("{}: when: the simulator waits only for conditions", step.place));
+            return Err(format!("{}: when: the simulator waits only for conditions", step.place).into());
         }
         for (place, asked) in scenario.conditions() {
             let checked = asked.awaited.condition.objects().map_or(Ok(()), Objects::check_simulated);
-            checked.map_err(|reason| format!("{place}: {reason}"))?;
+            checked.at(place)?;
         }
         if TIME_MS_MAX < scenario.rest_ms {
-            return Err("rest: the simulator runs for 24 hours at most".to_owned());
+            return Err("rest: the simulator runs for 24 hours at most".into());
         }
         let actions = scenario.steps.iter().map(|step| {
             let action = check_flags(step).and_then(|()| action(&step.action));
-            let action = action.map_err(|reason| format!("{}: do: {reason}", step.place))?;
+            let action = action.at(format_args!("{}: do", step.place))?;
             if TIME_MS_MAX < step.at_ms.unwrap_or(0).max(step.after_ms) {
-                return Err(format!("{}: at: the simulator runs for 24 hours at most", step.place));
+                return Err(format!("{}: at: the simulator runs for 24 hours at most", step.place).into());
             }
             Ok(action)
         });
-        Ok(Self { actions: actions.collect::<Result<_, String>>()?, scenario })
+        Ok(Self { actions: actions.collect::<Result<_, Error>>()?, scenario })
     }
 }
 
 /// The operations for `sets` and `apply`.
-fn objects(file: &Scenario, manifests: &[Manifest]) -> Result<Vec<Operation>, String> {
+fn objects(file: &Scenario, manifests: &[Manifest]) -> Result<Vec<Operation>, Error> {
     let mut operations = Vec::new();
     for (set, replicas) in &file.sets {
-        check_set_name(set).map_err(|error| format!("sets: {set:?}: {error}"))?;
+        check_set_name(set).map_err(|error| error.to_string()).at(format_args!("sets: {set:?}"))?;
         if REPLICAS_MAX < *replicas {
-            return Err(format!("sets: {set}: expected at most {REPLICAS_MAX} pods, not {replicas}"));
+            return Err(format!("sets: {set}: expected at most {REPLICAS_MAX} pods, not {replicas}").into());
         }
         operations.push(Operation::Apply { set: set.clone(), replicas: *replicas, flavor: 0 });
     }
     for given in manifests.iter().filter(|given| !FOR_PROGRAMS.iter().any(|kind| given.kind() == *kind)) {
-        let refusal = |reason: &dyn std::fmt::Display| format!("apply: {} {:?}: {reason}", given.kind(), given.name());
+        let refusal = |reason: &dyn std::fmt::Display| {
+            Error::from(format!("apply: {} {:?}: {reason}", given.kind(), given.name()))
+        };
         let unsupported = || refusal(&"the simulator takes only sets and disruption budgets");
         let object = given.object().ok_or_else(unsupported)?;
         if !["", NAMESPACE].contains(&object.namespace()) {
@@ -238,22 +242,22 @@ fn missing_part(spec: &SetSpec) -> Option<&'static str> {
     parts.into_iter().find_map(|(name, is_given)| is_given.then_some(name))
 }
 
-fn check_flags(step: &Step) -> Result<(), String> {
+fn check_flags(step: &Step) -> Result<(), Error> {
     if step.words == ["why"] {
-        return Err("the simulator has no `why` without an object, whose exit code depends on the state".to_owned());
+        return Err("the simulator has no `why` without an object, whose exit code depends on the state".into());
     }
     let has = |flag: &str| step.words.iter().any(|word| word.split('=').next() == Some(flag));
     match MISSING_FLAGS.iter().find(|(verb, flag)| has(verb) && has(flag)) {
-        Some((verb, flag)) => Err(format!("the simulator has no `{verb} {flag}`")),
+        Some((verb, flag)) => Err(format!("the simulator has no `{verb} {flag}`").into()),
         None => Ok(()),
     }
 }
 
-fn action(command: &Action) -> Result<(Move, Option<Awaited>), String> {
+fn action(command: &Action) -> Result<(Move, Option<Awaited>), Error> {
     if command.globals.namespace.as_deref().is_some_and(|namespace| namespace != "default") {
-        return Err("the simulator has only the namespace \"default\"".to_owned());
+        return Err("the simulator has only the namespace \"default\"".into());
     }
-    if let Some(awaited) = Awaited::of(command)? {
+    if let Some(awaited) = Awaited::from_action(command)? {
         awaited.condition.objects().map_or(Ok(()), Objects::check_simulated)?;
         return Ok((Move::Look, Some(awaited)));
     }
@@ -261,7 +265,7 @@ fn action(command: &Action) -> Result<(Move, Option<Awaited>), String> {
     let unsupported = || {
         Err("unsupported command: the simulator has no programs, files and manifests. It knows faults, wait, scale, \
              rollout, cordon, uncordon, drain, delete, member add and remove, and commands that only read"
-            .to_owned())
+            .into())
     };
     if let Some(fault) = command.injection() {
         return check_fault(fault).map(|()| (Move::Fault(fault.clone()), None));
@@ -276,11 +280,11 @@ fn action(command: &Action) -> Result<(Move, Option<Awaited>), String> {
                 true => Operation::ScaleUnready { set, replicas },
                 false => Operation::Scale { set, replicas },
             };
-            let Targets::Objects(objects) = Targets::parse(&scale.targets).map_err(|error| error.to_string())? else {
-                return Err("the simulator scales only sets that are named".to_owned());
+            let Targets::Objects(objects) = Targets::parse(&scale.targets)? else {
+                return Err("the simulator scales only sets that are named".into());
             };
             let sets = objects.into_iter().map(|object| cli::targets::name_of_set(object).map(scaled));
-            operate(sets.collect::<Result<_, _>>().map_err(|error| error.to_string())?)
+            operate(sets.collect::<Result<_, _>>()?)
         }
         Verb::Rollout(verb) => rollout(verb),
         Verb::Cordon(args) => operate(each_node(&args.nodes, |node| Operation::Cordon { node })?),
@@ -291,9 +295,9 @@ fn action(command: &Action) -> Result<(Move, Option<Awaited>), String> {
         Verb::Member(Member::Remove { names }) => {
             let server = |name: &String| match name.parse() {
                 Ok(ProcessName::Server(server)) => Ok(Operation::RemoveNamedServer { server }),
-                Ok(ProcessName::Node(_)) | Err(_) => Err(format!("invalid server {name:?}: expected s1, s2, …")),
+                Ok(ProcessName::Node(_)) | Err(_) => Err(format!("invalid server {name:?}: expected s1, s2, …").into()),
             };
-            operate(names.iter().map(server).collect::<Result<_, _>>()?)
+            operate(names.iter().map(server).collect::<Result<_, Error>>()?)
         }
         Verb::Get(_)
         | Verb::Describe(_)
@@ -306,12 +310,12 @@ fn action(command: &Action) -> Result<(Move, Option<Awaited>), String> {
     }
 }
 
-fn rollout(verb: &Rollout) -> Result<(Move, Option<Awaited>), String> {
+fn rollout(verb: &Rollout) -> Result<(Move, Option<Awaited>), Error> {
     let set_of = |words: &[String]| Targets::parse_set(words).map_err(|error| error.to_string());
     let operation = match verb {
         Rollout::Status { .. } | Rollout::History { .. } => return Ok((Move::Look, None)),
         Rollout::Undo { target, to_revision: 0 } => Operation::Undo { set: set_of(target)? },
-        Rollout::Undo { .. } => return Err("the simulator goes back to the previous revision only".to_owned()),
+        Rollout::Undo { .. } => return Err("the simulator goes back to the previous revision only".into()),
         Rollout::Pause { target } => Operation::PauseRollout { set: set_of(target)?, is_paused: true },
         Rollout::Resume { target } => Operation::PauseRollout { set: set_of(target)?, is_paused: false },
         // The player gives each restart a mark of its own.
@@ -321,71 +325,70 @@ fn rollout(verb: &Rollout) -> Result<(Move, Option<Awaited>), String> {
 }
 
 /// Refuses a fault that the simulator does not have, or whose times are longer than it runs.
-fn check_fault(fault: &Injection) -> Result<(), String> {
+fn check_fault(fault: &Injection) -> Result<(), Error> {
     const NO_PROGRAMS: &str = "simulated pods run no programs that could be paused or read a clock";
     if let Injection::Bandwidth { .. } | Injection::Cpu { .. } | Injection::Memory { .. } = fault {
-        return Err("the simulator has no sizes of messages, no processors and no memory".to_owned());
+        return Err("the simulator has no sizes of messages, no processors and no memory".into());
     }
     if fault.is_of_account() || fault.heals_account() {
-        return Err("simulated pods send no requests, so accounts have no faults".to_owned());
+        return Err("simulated pods send no requests, so accounts have no faults".into());
     }
     if let Injection::PowerLoss { .. } = fault {
-        return Err("simulated volumes have no data to lose; `fault restart NODE --new-boot` reboots a node".to_owned());
+        return Err("simulated volumes have no data to lose; `fault restart NODE --new-boot` reboots a node".into());
     }
     if let Injection::Bridge(_) | Injection::Ring(_) = fault {
-        return Err("the simulator has no bridge and no ring; `fault partition --from` cuts single links".to_owned());
+        return Err("the simulator has no bridge and no ring; `fault partition --from` cuts single links".into());
     }
     if fault.selectors(NAMESPACE).is_ok_and(|all| all.iter().any(|one| matches!(one, Selector::Pods(_)))) {
-        return Err("the simulator takes pods only by their names".to_owned());
+        return Err("the simulator takes pods only by their names".into());
     }
     // A selector stands for a node here, which can have every fault.
     let example = |selector: &Selector| match selector {
         Selector::Named(_) | Selector::Every(None) => selector.names(),
         _ => vec![ProcessName::Node(1).into()],
     };
-    let requests = Request::of_injection(fault, NAMESPACE, &mut |selector| Ok(example(selector)))
-        .map_err(|error| error.to_string())?;
+    let requests = Request::of_injection(fault, NAMESPACE, &mut |selector| Ok(example(selector)))?;
     if requests.iter().any(|request| matches!(request, Request::ResumePod { .. })) {
-        return Err(NO_PROGRAMS.to_owned());
+        return Err(NO_PROGRAMS.into());
     }
     for (kind, for_ms) in requests.iter().filter_map(Request::fault) {
         let time_ms = match kind {
             FaultKind::Delay { delay_ms: ms, .. }
             | FaultKind::Disk { fault: fault_hooks::DiskFault::Slow { sync_ms: ms }, .. } => ms,
-            FaultKind::Crash { container: Some(_), .. } => return Err("simulated pods have one container".to_owned()),
-            FaultKind::Crash { no_backoff: true, .. } => return Err("simulated pods always back off".to_owned()),
-            FaultKind::PodPause { .. } | FaultKind::PodClock { .. } => return Err(NO_PROGRAMS.to_owned()),
+            FaultKind::Crash { container: Some(_), .. } => return Err("simulated pods have one container".into()),
+            FaultKind::Crash { no_backoff: true, .. } => return Err("simulated pods always back off".into()),
+            FaultKind::PodPause { .. } | FaultKind::PodClock { .. } => return Err(NO_PROGRAMS.into()),
             FaultKind::Volume { .. } | FaultKind::Damage { .. } => {
-                return Err("simulated volumes have no files".to_owned());
+                return Err("simulated volumes have no files".into());
             }
             kind => check_sort(&kind).map(|()| 0)?,
         };
         if TIME_MS_MAX < time_ms.max(for_ms.unwrap_or(0)) {
-            return Err("the simulator knows no time above 24 hours".to_owned());
+            return Err("the simulator knows no time above 24 hours".into());
         }
     }
     Ok(())
 }
 
 /// Refuses a fault for a server that only nodes can have.
-pub(super) fn check_sort(kind: &FaultKind) -> Result<(), String> {
+pub(super) fn check_sort(kind: &FaultKind) -> Result<(), Error> {
     match kind {
         FaultKind::Restart { target: ProcessName::Server(_), new_boot: true } => {
-            Err("--new-boot is only for nodes".to_owned())
+            Err("--new-boot is only for nodes".into())
         }
-        FaultKind::Shutdown { target: ProcessName::Server(_) } => Err("only nodes can be shut down".to_owned()),
+        FaultKind::Shutdown { target: ProcessName::Server(_) } => Err("only nodes can be shut down".into()),
         _ => Ok(()),
     }
 }
 
-fn deletions(args: &Delete) -> Result<(Move, Option<Awaited>), String> {
-    let Targets::Objects(objects) = Targets::parse(&args.targets).map_err(|error| error.to_string())? else {
-        return Err("the simulator deletes only objects that are named".to_owned());
+fn deletions(args: &Delete) -> Result<(Move, Option<Awaited>), Error> {
+    let Targets::Objects(objects) = Targets::parse(&args.targets)? else {
+        return Err("the simulator deletes only objects that are named".into());
     };
     let orphan = match args.cascade {
         Cascade::Background => false,
         Cascade::Orphan => true,
-        Cascade::Foreground => return Err("the simulator has no `delete --cascade=foreground`".to_owned()),
+        Cascade::Foreground => return Err("the simulator has no `delete --cascade=foreground`".into()),
     };
     let grace_ms = match (args.force, args.now, args.grace_period) {
         (true, ..) => Some(0),
@@ -399,22 +402,22 @@ fn deletions(args: &Delete) -> Result<(Move, Option<Awaited>), String> {
         Resource::Pod => Ok(Operation::DeleteNamedPod { pod: name, grace_ms, force: args.force }),
         Resource::Claim => Ok(Operation::DeleteNamedClaim { claim: name }),
         Resource::Node => Ok(Operation::RemoveNode { node: node(&name)? }),
-        other => Err(format!("the simulator has no {}", other.word())),
+        other => Err(format!("the simulator has no {}", other.word()).into()),
     };
-    let operations = objects.into_iter().map(operation).collect::<Result<_, _>>()?;
+    let operations = objects.into_iter().map(operation).collect::<Result<_, Error>>()?;
     let objects = Objects::parse(&args.targets, &Selection::default(), NAMESPACE)?;
     let awaited = args.wait.then_some(Awaited { condition: Condition::Gone(objects), timeout_ms: Some(args.timeout) });
     Ok((Move::Operate(operations), awaited))
 }
 
-fn each_node(names: &[String], operation: impl Fn(u64) -> Operation) -> Result<Vec<Operation>, String> {
+fn each_node(names: &[String], operation: impl Fn(u64) -> Operation) -> Result<Vec<Operation>, Error> {
     names.iter().map(|name| node(name).map(&operation)).collect()
 }
 
-fn node(name: &str) -> Result<u64, String> {
+fn node(name: &str) -> Result<u64, Error> {
     match name.strip_prefix("node/").unwrap_or(name).parse() {
         Ok(ProcessName::Node(number)) => Ok(number),
-        Ok(ProcessName::Server(_)) | Err(_) => Err(format!("invalid node {name:?}: expected n1, n2, …")),
+        Ok(ProcessName::Server(_)) | Err(_) => Err(format!("invalid node {name:?}: expected n1, n2, …").into()),
     }
 }
 

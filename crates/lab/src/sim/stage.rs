@@ -81,7 +81,7 @@ impl Stage {
     }
 
     fn begin(&mut self, kind: FaultKind, for_ms: Option<u64>) -> Result<(), String> {
-        check_sort(&kind)?;
+        check_sort(&kind).map_err(|error| error.to_string())?;
         if let Some(target) = kind.stopped() {
             let active = self.faults.list().into_iter().find(|fault| fault.kind.stopped() == Some(target));
             match (active.map(|fault| fault.kind), &kind) {

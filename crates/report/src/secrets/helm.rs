@@ -104,7 +104,7 @@ pub(super) fn parts_of_secrets(step: &Step, timeline: &Timeline, secrets: &BTree
     let is_part = |value: &str| match value.len() {
         ..DISTINCT_BYTES_MIN => is_searchable(value) && rendered.match_indices(value).any(is_word),
         _ if value.trim().contains('\n') => value.lines().all(|line| rendered.contains(line.trim())),
-        _ => Secrets::of([value.as_bytes()]).hide(&rendered) != rendered,
+        _ => Secrets::new([value.as_bytes()]).hide(&rendered) != rendered,
     };
     let parts = settings(step, timeline).into_iter().chain(defaults).filter(|(_, value)| is_part(value));
     parts.map(|(path, value)| value_of_step(step, &format!("{PART_PREFIX}{path}"), &value)).collect()

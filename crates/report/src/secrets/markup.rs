@@ -1,4 +1,4 @@
-//! Changes the texts in a page or in JSON, and leaves the syntax alone.
+//! Rewrites the text content of HTML or JSON without changing its syntax.
 
 use crate::html::escape;
 

@@ -1,5 +1,5 @@
-//! Tells the names in Secrets, such as the user `postgres`, from credentials. Hiding a name that stands openly elsewhere protects
-//! nothing, and makes a report unreadable.
+//! Distinguishes harmless Secret values, such as the user name `postgres`, from credentials. Redacting a name that is public
+//! anyway would only make the report unreadable.
 
 use std::cell::OnceCell;
 

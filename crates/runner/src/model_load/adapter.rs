@@ -1,4 +1,4 @@
-//! Carries out an operation in a container: by a command, or by a lasting program such as a ready-made client.
+//! Executes one operation in a container, either with a command or through a long-running client process.
 
 use std::io;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use consistency::{Function, Kind, Model};
 use db_clients::Settings;
-use scenario::model_load::{ModelLoad, PADDING_VARIABLE, Way};
+use scenario::model_load::{ClientKind, ModelLoad, PADDING_VARIABLE};
 use scenario::words::Words;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -96,13 +96,13 @@ impl<'a> Adapter<'a> {
         let (load, timeout) = (self.load, self.timeout);
         let performing = async {
             match &load.way {
-                Way::Commands { lines, fails_with } => {
+                ClientKind::Commands { lines, fails_with } => {
                     self.run(&lines[&request.function], fails_with, request).await.map(Response::from)
                 }
-                Way::Program(_) | Way::Client(_) => {
+                ClientKind::Program(_) | ClientKind::Client(_) => {
                     self.ask(serde_json::to_string(request)?, |value| of_value(load.model, request, value)).await
                 }
-                Way::Recipe(_) => unreachable!("invariant: a probe has replaced the recipe by its commands"),
+                ClientKind::Recipe(_) => unreachable!("invariant: a probe has replaced the recipe by its commands"),
             }
         };
         let mut response = Self::within(timeout, performing).await;
@@ -165,7 +165,9 @@ impl<'a> Adapter<'a> {
     /// Starts the long-running program of the load.
     async fn start(&self) -> anyhow::Result<Program> {
         let command = match (&self.load.way, self.settings) {
-            (Way::Program(words), _) => self.container.start(words, &self.load.variables, self.env, true).await?,
+            (ClientKind::Program(words), _) => {
+                self.container.start(words, &self.load.variables, self.env, true).await?
+            }
             (_, settings) => {
                 let settings = settings.expect("invariant: the other long-running programs are ready-made clients");
                 self.container.connect(settings).await?
@@ -362,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_not_understood_is_no_answer() {
+    fn unparsable_line_is_not_a_response() {
         for (model, line, expected) in [
             (Model::Set, r#"{"type": "ok", "value": ["1", 2]}"#, Ok(Answer::Done(json!([1, 2])))),
             (Model::Register, r#"{"type": "ok"}"#, Ok(Answer::Done(Value::Null))),

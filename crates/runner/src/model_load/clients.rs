@@ -1,4 +1,4 @@
-//! Keeps clients in each container of a load's pods, as long as it runs. So both copies of a pod that runs twice have clients.
+//! Runs clients in every running container of a load's pods. If a pod runs twice, both copies get clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -11,7 +11,7 @@ use console::{duration, print};
 use db_clients::Target;
 use futures_util::future::join_all;
 use scenario::Load;
-use scenario::model_load::{ModelLoad, READY_MS_DEFAULT, SETTLE_MS_DEFAULT, Way};
+use scenario::model_load::{ClientKind, ModelLoad, READY_MS_DEFAULT, SETTLE_MS_DEFAULT};
 use serde_json::Value;
 use timeline::facts::{APPLICATION, Change, LoadHistory, Role};
 use timeline::spans::short;
@@ -41,7 +41,7 @@ const LIST_WITHIN: Duration = Duration::from_secs(1);
 const PREPARE_WITHIN: Duration = Duration::from_secs(30);
 /// The pause before each round of final reads, in which replicas catch up.
 const LAST_READS_PAUSE: Duration = Duration::from_secs(1);
-/// The pause before the first round at the end of an episode.
+/// The pause before the first round of final reads in an episode, which is shorter than in a whole run.
 const QUICK_READS_PAUSE: Duration = Duration::from_millis(200);
 /// The least time from an operation that was not acknowledged to the next one. A server that is down refuses very quickly.
 const FAILURE_PAUSE: Duration = Duration::from_millis(10);
@@ -640,7 +640,7 @@ impl Shared {
     }
 
     fn keeps_connections(&self) -> bool {
-        matches!(self.probe().model.way, Way::Client(_) | Way::Program(_))
+        matches!(self.probe().model.way, ClientKind::Client(_) | ClientKind::Program(_))
     }
 
     /// Runs one client. A write would hide the loss of a register, so the client first reads each key, in each epoch and in a new

@@ -1,4 +1,4 @@
-//! Decides when the final reads of a load may end. A store that is only slow must not seem to have lost writes.
+//! Decides when the final reads of a load can stop. A replica that is merely slow must not appear to have lost writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};

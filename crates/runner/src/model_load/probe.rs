@@ -1,4 +1,4 @@
-//! The way of a load to its database, with the password and the recipe. It also asks single servers for a login and for their roles.
+//! Resolves the password and the recipe of a load. Also connects to single servers, to test a login or to ask for their role.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use db_clients::{Certificate, Settings};
 use scenario::Load;
 use scenario::database::{CERTIFICATE_KEYS, Database, SecretKey};
 use scenario::entrance::Address;
-use scenario::model_load::{ModelLoad, Way};
+use scenario::model_load::{ClientKind, ModelLoad};
 use scenario::pods::Pods;
 use scenario::recipe::{PASSWORD_VARIABLE, Recipe, RecipeUse};
 use serde::{Deserialize, Serialize};
@@ -82,7 +82,7 @@ impl Probe {
 
     /// Reads the certificate of its clients from its Secret, if it names one.
     pub(super) async fn with_present_certificate(self, cluster: &dyn Cluster) -> Result<Self, CliError> {
-        let Way::Client(database) = &self.model.way else { return Ok(self) };
+        let ClientKind::Client(database) = &self.model.way else { return Ok(self) };
         let Some(secret) = &database.certificate else { return Ok(self) };
         let read = async |key: &str| {
             let key = SecretKey { secret: secret.clone(), key: key.to_owned() };
@@ -107,10 +107,10 @@ impl Probe {
         let model = load.model.clone().expect("invariant: only a load with a model has a database");
         let secret = model.password().cloned();
         Ok(match &model.way {
-            Way::Client(database) => {
+            ClientKind::Client(database) => {
                 Self { settings: Some(settings(database, load, password)), recipe: None, model, secret }
             }
-            Way::Recipe(named) => {
+            ClientKind::Recipe(named) => {
                 let recipe =
                     Recipe::open(&named.path).map_err(|error| CliError::refused(format!("recipe: {error}")))?;
                 let variables = variables_of(named, &recipe, password);
@@ -121,7 +121,9 @@ impl Probe {
                     secret,
                 }
             }
-            Way::Commands { .. } | Way::Program(_) => Self { model, secret, settings: None, recipe: None },
+            ClientKind::Commands { .. } | ClientKind::Program(_) => {
+                Self { model, secret, settings: None, recipe: None }
+            }
         })
     }
 
@@ -253,13 +255,13 @@ fn variables_of(named: &RecipeUse, recipe: &Recipe, password: Option<String>) ->
     ]
 }
 
-fn way_of(recipe: &Recipe) -> Way {
+fn way_of(recipe: &Recipe) -> ClientKind {
     if let Some(program) = &recipe.run {
-        return Way::Program(program.clone());
+        return ClientKind::Program(program.clone());
     }
     let commands = [(Function::Add, &recipe.add), (Function::Read, &recipe.read)];
     let lines = commands.into_iter().filter_map(|(function, command)| Some((function, command.clone()?))).collect();
-    Way::Commands { lines, fails_with: recipe.fails_with.clone() }
+    ClientKind::Commands { lines, fails_with: recipe.fails_with.clone() }
 }
 
 /// The settings that all clients of one run share. The cluster completes them for each container.

@@ -1,4 +1,4 @@
-//! Chooses the operations of a load, and writes them down with the times of one monotonic clock.
+//! Generates the operations of a load, and records them with timestamps from one monotonic clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -503,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_is_behind_until_it_has_a_value_from_the_time_in_question() {
+    fn pod_lags_until_it_has_a_recent_value() {
         let mut recorder = recorder(Model::Set);
         (recorder.values, recorder.chosen_ms) = (3, vec![10, 20, 30]);
         let mut caller = recorder.add_caller("db-1".into(), "default/db-1");
@@ -515,7 +515,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_cannot_read_overwrites_no_value_unseen() {
+    fn client_does_not_overwrite_unread_value() {
         let mut recorder = recorder(Model::Register);
         recorder.latest = (1..=recorder.keys).map(|key| (key.to_string(), 0)).collect();
         let mut caller = recorder.add_caller("db-0".into(), "default/db-0");

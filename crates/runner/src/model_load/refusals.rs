@@ -1,4 +1,5 @@
-//! Finds a role in the error of a user's command. A server that refuses because of its role works, unlike one that is down.
+//! Recognises errors such as "read-only replica" in the output of a user's command. Such a server is healthy, unlike one that is
+//! down.
 
 /// Words that mark the refusal of a replica. Only whole words match, so a host name such as `db-replica-0` does not.
 const WORDS_OF_REPLICAS: [&str; 13] = [

@@ -1,6 +1,5 @@
-//! Closes the connections of clients to a pod that is slow to stop. PostgreSQL's smart shutdown waits for them.
-//!
-//! The clients keep their connections while a fault lasts, because an old connection shows a split brain.
+//! Closes client connections to a pod that is slow to stop, because PostgreSQL's smart shutdown waits for them. During a fault
+//! the connections stay open, since an old connection can reveal a split brain.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

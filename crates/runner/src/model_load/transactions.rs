@@ -1,5 +1,5 @@
-//! Draws transactions on lists. Few keys are in use at a time, so that transactions meet, and each for a short time, so that reads
-//! stay small.
+//! Generates list-append transactions. Only a few keys are active at a time, so that transactions conflict. Keys are retired
+//! soon, so that reads stay small.
 
 use serde_json::{Value, json};
 use sim::chance::Chance;

@@ -1,4 +1,4 @@
-//! The writes of a load while it runs. They show how a program reacts to a fault.
+//! The writes of a running load. Scripts watch them to see how the database reacts to a fault.
 
 use consistency::Function;
 

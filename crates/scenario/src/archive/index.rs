@@ -1,4 +1,4 @@
-//! The file of an archive that says how its run is repeated.
+//! The index file of an archive, which names the scenario, its parameters and its seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;

@@ -1,4 +1,4 @@
-//! Unpacks the archive of a stranger. It gets only plain files and directories, so no path in it can lead elsewhere.
+//! Unpacks an untrusted archive. Only regular files and directories are extracted, so no path can escape the target directory.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;

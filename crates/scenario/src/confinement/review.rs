@@ -1,4 +1,5 @@
-//! Finds the parts of a scenario that reach beyond its cluster. The patterns here have no `..`, so a new field needs a decision.
+//! Finds the parts of a scenario that could affect something outside its cluster. Structs are destructured without `..`, so a new
+//! field does not compile until it is reviewed here.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -10,9 +11,9 @@ use local_cluster::NetworkChoice;
 use super::verbs::{self, Rule};
 use super::{Bounds, tools};
 use crate::action::{Action, StepVerb};
-use crate::model_load::{ModelLoad, Way};
+use crate::cluster_options::ClusterOptions;
+use crate::model_load::{ClientKind, ModelLoad};
 use crate::operator::Operator;
-use crate::own_options::OwnOptions;
 use crate::when::Trigger;
 use crate::{Load, Scenario, Step};
 
@@ -115,7 +116,7 @@ impl<'a> Review<'a> {
         }
     }
 
-    fn cluster(&mut self, own: &OwnOptions) {
+    fn cluster(&mut self, own: &ClusterOptions) {
         for flag in &own.flags {
             self.note(&format!("cluster: {flag}"), verbs::option_of_up(flag));
         }
@@ -158,8 +159,8 @@ impl<'a> Review<'a> {
             return;
         };
         match way {
-            Way::Commands { lines: _, fails_with: _ } | Way::Program(_) | Way::Client(_) => {}
-            Way::Recipe(recipe) => self.file(place, recipe.named.as_ref(), FileUse::Read),
+            ClientKind::Commands { lines: _, fails_with: _ } | ClientKind::Program(_) | ClientKind::Client(_) => {}
+            ClientKind::Recipe(recipe) => self.file(place, recipe.named.as_ref(), FileUse::Read),
         }
     }
 

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::verbs::Rule;
 use super::*;
 use crate::action::Action;
-use crate::own_options::OwnOptions;
+use crate::cluster_options::ClusterOptions;
 
 /// Confines a scenario in the directory `scenario` of an archive.
 fn confine(root: &Path, text: &str) -> Result<Confinement, String> {
@@ -29,7 +29,7 @@ fn each_verb_and_each_option_is_allowed_or_refused() {
             .map(str::to_owned)
             .collect()
     };
-    let mut open = flags(&OwnOptions::command());
+    let mut open = flags(&ClusterOptions::command());
     open.retain(|flag| verbs::option_of_up(flag).is_none());
     let mut top = Action::command().disable_help_subcommand(true);
     top.build();
@@ -72,7 +72,7 @@ fn steps_within_the_cluster_and_the_archive_are_allowed() {
 }
 
 #[test]
-fn a_step_that_needs_more_is_refused_with_its_line() {
+fn rejects_unconfined_step_with_its_line() {
     for (line, reason) in [
         ("get pods --cluster other", "chooses another cluster"),
         ("rollout --token-file t restart sts/db", "a token"),
@@ -124,7 +124,7 @@ fn a_step_that_needs_more_is_refused_with_its_line() {
 }
 
 #[test]
-fn a_field_that_needs_more_is_refused() {
+fn rejects_unconfined_field() {
     for (fields, reason) in [
         ("nodes: 1", "without `cluster`"),
         ("cluster: {}", "without `pull: true`"),

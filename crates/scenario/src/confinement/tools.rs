@@ -1,5 +1,5 @@
-//! The command lines of kubectl and Helm in a confined run. Only plain forms are allowed, which those programs cannot read in
-//! another way: no joined short flags, no value that looks like a flag, and no flag but the namespace before the verb.
+//! The allowlist of kubectl and Helm command lines for a confined run. Ambiguous forms are rejected: combined short flags, values
+//! that look like flags, and any flag other than the namespace before the subcommand.
 
 use super::verbs::has;
 

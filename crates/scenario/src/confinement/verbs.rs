@@ -1,6 +1,7 @@
-//! The verbs and options of Holdfast in a confined run. One that is in no list is refused, and fails a test.
+//! The allowlist of subcommands and options for a confined run. Anything unlisted is rejected, and a test checks that the lists
+//! are complete.
 //!
-//! An allowed argument that names a file must be in `Verb::map_paths`, too. The items of a list are separated by commas.
+//! An allowed argument that names a file must also be in `Verb::map_paths`. List items are separated by commas.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rule {

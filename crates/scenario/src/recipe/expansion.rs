@@ -1,8 +1,9 @@
-//! Finds the variables that a command names, but that nothing would expand. Such a command writes the text `$VALUE` in place of
-//! a number, and the verdict would blame the database.
+//! Detects variables in a command that would not be expanded, such as `'$VALUE'` in single quotes. Such a command would write the
+//! literal text, and the database would be blamed for the lost write.
 //!
-//! This is no parser of the shell: a command is accepted if it may be right.
+//! This is a heuristic and not a shell parser: in doubt, the command is accepted.
 
+use crate::Error;
 use crate::words::Words;
 
 /// These programs expand the variables in a text that they get.
@@ -25,26 +26,26 @@ struct Uses {
 }
 
 /// Refuses a command that names this variable in a form which would not expand.
-pub fn check_expands(command: &Words, name: &str) -> Result<(), String> {
+pub fn check_expands(command: &Words, name: &str) -> Result<(), Error> {
     let text = command.texts().join(" ");
     let uses = Uses::find(&text, name);
     if let Words::List(_) = command {
         let has_shell_form = (uses.is_expanded || uses.is_quoted) && !uses.is_bare;
         if has_shell_form {
-            return Err(format!("${name} does not expand in a list, which has no shell: write $({name})"));
+            return Err(format!("${name} does not expand in a list, which has no shell: write $({name})").into());
         }
         if !uses.is_in_parentheses {
-            return Err(format!("expected $({name}) in the list"));
+            return Err(format!("expected $({name}) in the list").into());
         }
         return Ok(());
     }
     if uses.is_in_parentheses {
-        return Err(format!("a shell would run $({name}) as a command: write ${name}"));
+        return Err(format!("a shell would run $({name}) as a command: write ${name}").into());
     }
     // In a here-document, quotes are ordinary characters.
     let may_expand = uses.is_bare || text.contains("<<") || has_expander(&text);
     if uses.is_quoted && !may_expand {
-        return Err(format!("${name} does not expand in single quotes or after a backslash: use double quotes"));
+        return Err(format!("${name} does not expand in single quotes or after a backslash: use double quotes").into());
     }
     Ok(())
 }

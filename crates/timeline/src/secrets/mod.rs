@@ -1,4 +1,4 @@
-//! Recognises passwords, finds them and the values of Secrets in texts, in any spelling, and hides them.
+//! Finds passwords and Secret values in text, however they are quoted or escaped, and redacts them.
 
 pub mod config_files;
 pub mod containers;
@@ -51,7 +51,7 @@ pub struct Secrets {
 }
 
 impl Secrets {
-    pub fn of<'a>(values: impl IntoIterator<Item = &'a [u8]>) -> Self {
+    pub fn new<'a>(values: impl IntoIterator<Item = &'a [u8]>) -> Self {
         let (mut exact, mut plain) = (BTreeMap::new(), BTreeMap::new());
         let mut add = |value: &str, found: &Found| {
             if value.len() < VALUE_BYTES_MIN {
@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_spelling_of_a_value_in_an_output_shows_it() {
+    fn redacts_value_in_every_encoding() {
         let table = [
             ("sword&fish", r#"{"word":"sword\u0026fish"}"#, r#"{"word":"…"}"#),
             ("a<b>c", r#""{\"word\":\"a\\u003cb\\u003ec\"}\n""#, r#""{\"word\":\"…\"}\n""#),
@@ -207,16 +207,16 @@ mod tests {
             ("sword&fish", r"sword fish \u00 \u{ \ud83d \", r"sword fish \u00 \u{ \ud83d \"),
         ];
         for (value, output, expected) in table {
-            let secrets = Secrets::of([value.as_bytes()]);
+            let secrets = Secrets::new([value.as_bytes()]);
             assert_eq!(secrets.hide(output).replace(HIDDEN, "…"), expected, "{value}");
         }
-        let nested = Secrets::of(["sword", "sword&fish"].map(str::as_bytes));
+        let nested = Secrets::new(["sword", "sword&fish"].map(str::as_bytes));
         assert_eq!(nested.hide(r"sword\u0026fish"), HIDDEN, "one value is a part of the other");
     }
 
     #[test]
-    fn only_a_plain_word_stays_within_a_name() {
-        let secrets = Secrets::of(["postgres", "sesame7"].map(str::as_bytes));
+    fn keeps_only_plain_words_inside_names() {
+        let secrets = Secrets::new(["postgres", "sesame7"].map(str::as_bytes));
         let names = "postgresql pod/postgres-0 charts/postgres/README.md db-postgres postgres.yaml";
         assert_eq!(secrets.hide_outside_of_names(names), names);
         let hidden = secrets.hide_outside_of_names("-ppostgres u:postgres@db postgres. a-sesame7-0");
@@ -224,8 +224,8 @@ mod tests {
     }
 
     #[test]
-    fn what_a_cut_or_a_line_break_leaves_of_a_value_is_hidden() {
-        let secrets = Secrets::of(["sword&fish-soup".as_bytes()]);
+    fn redacts_truncated_and_wrapped_values() {
+        let secrets = Secrets::new(["sword&fish-soup".as_bytes()]);
         for (output, expected) in [
             (r#""db://u:sword\u0026fi…" and sword"#, r#""db://u:*…" and sword"#),
             ("…h-soup@db", "…*@db"),
@@ -237,6 +237,6 @@ mod tests {
         let token: String = (100..150).map(|number| number.to_string()).collect();
         let encoded = STANDARD.encode(format!("{token}\n"));
         let log = format!("1 {}\n2 {}\n3 {}\n", &encoded[..76], &encoded[76..152], &encoded[152..]);
-        assert_eq!(Secrets::of([token.as_bytes()]).hide(&log).replace(HIDDEN, "*"), "1 *\n2 *\n3 *\n");
+        assert_eq!(Secrets::new([token.as_bytes()]).hide(&log).replace(HIDDEN, "*"), "1 *\n2 *\n3 *\n");
     }
 }

@@ -230,7 +230,7 @@ pub fn hide_passwords(text: &str) -> String {
         hidden.extend([&text[end..start], HIDDEN]);
         end = start + password.len();
     }
-    Secrets::of(passwords_in(text).iter().map(String::as_bytes)).hide(&(hidden + &text[end..]))
+    Secrets::new(passwords_in(text).iter().map(String::as_bytes)).hide(&(hidden + &text[end..]))
 }
 
 pub fn is_searchable(text: &str) -> bool {
@@ -374,7 +374,7 @@ mod tests {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(300) })]
 
         #[test]
-        fn no_line_keeps_a_later_password_from_being_hidden(line in "(user |on |pass|requirepass |[ö\"'\\\\ >#=:,x]){0,16}") {
+        fn malformed_line_does_not_stop_redaction(line in "(user |on |pass|requirepass |[ö\"'\\\\ >#=:,x]){0,16}") {
             let hidden = hide_passwords(&format!("{line}\nuser x on >SESAME"));
             prop_assert!(!hidden.contains("SESAME"));
         }

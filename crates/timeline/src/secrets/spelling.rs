@@ -1,4 +1,5 @@
-//! The form of a text that is the same however JSON, YAML, a URL, a shell or a message has quoted it, also several times over.
+//! Normalizes a text by removing the quoting and escaping of JSON, YAML, URLs and shells, so that a secret is found in any
+//! encoding.
 
 use std::ops::Range;
 

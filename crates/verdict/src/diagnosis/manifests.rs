@@ -1,15 +1,16 @@
-//! Finds in the objects of a run where a setting comes from, and where the data of a server lies.
+//! Finds where the manifests configure a database setting, and which volume holds the database's data.
 
 use std::path::{Path, PathBuf};
 
+use api::manifest::Object;
+use api::selector::Selector;
+use api::v1;
 use serde_json::Value;
 use timeline::server::Server;
-use timeline::{Key, ObjectKind, StoredKind, Timeline};
+use timeline::{Key, ObjectKind, Pod, StoredKind, Timeline};
 
 /// The settings in which Redis, PostgreSQL and MySQL name the directory of their data.
 const DIRECTORIES: [&str; 3] = ["dir", "data_directory", "datadir"];
-/// The kinds of volumes that outlast their pod.
-const LASTING: [&str; 4] = ["persistentVolumeClaim", "hostPath", "nfs", "csi"];
 
 /// A location of data that does not outlive its pod. Each variant has a description of the location.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,21 +21,24 @@ pub(super) enum Storage {
 
 /// The objects around a server, before the faults.
 pub(super) struct Manifests {
-    pod: Value,
-    container: String,
+    pod: Pod,
+    container: v1::Container,
     /// The directories in which the container's image covers a volume.
     covered: Vec<PathBuf>,
     /// The ConfigMaps in the pod's namespace.
-    config_maps: Vec<Value>,
+    config_maps: Vec<v1::ConfigMap>,
+    /// The custom resources in that namespace. Their schemas are unknown.
     custom: Vec<Value>,
 }
 
-fn items(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
+/// Whether a volume may outlast its pod. So may a kind of volume that has no field here, such as `nfs`.
+const fn may_be_persistent(volume: &v1::Volume) -> bool {
+    volume.empty_dir.is_none()
+        && volume.ephemeral.is_none()
+        && volume.config_map.is_none()
+        && volume.secret.is_none()
+        && volume.downward_api.is_none()
+        && volume.projected.is_none()
 }
 
 /// Whether a line, other than a comment, names a setting. Flags, files and variables spell the name differently.
@@ -49,76 +53,69 @@ fn mentions(text: &str, name: &str) -> bool {
 }
 
 impl Manifests {
-    pub(super) fn of(timeline: &Timeline, server: &Server) -> Option<Self> {
+    pub(super) fn new(timeline: &Timeline, server: &Server) -> Option<Self> {
         let (pod, container) = server.place.as_ref()?;
         let (namespace, name) = pod.split_once('/')?;
         let objects = timeline.first_objects();
-        let all = |is_wanted: fn(ObjectKind) -> bool| {
-            let mut all = objects.all_json(is_wanted);
-            all.retain(|object| object["metadata"]["namespace"] == namespace);
-            all
+        let config_map = |key: &Key| match objects.typed(ObjectKind::ConfigMap, key)? {
+            Object::ConfigMap(map) => Some(*map),
+            _ => None,
         };
-        let key = Key::new(namespace, name);
+        let map_keys = objects.select(ObjectKind::ConfigMap, Some(namespace), &Selector::default());
+        let mut custom = objects.all_json(|kind| matches!(kind, ObjectKind::Stored(StoredKind::Custom(_))));
+        custom.retain(|object| object["metadata"]["namespace"] == namespace);
+        let pod = objects.pod(&Key::new(namespace, name))?;
+        let own = pod.spec.containers.iter().find(|one| one.name == *container).cloned();
         Some(Self {
-            pod: objects.json(ObjectKind::Pod, &key)?,
-            container: container.clone(),
-            covered: objects.covered_mounts(&key, container),
-            config_maps: all(|kind| kind == ObjectKind::ConfigMap),
-            custom: all(|kind| matches!(kind, ObjectKind::Stored(StoredKind::Custom(_)))),
+            container: own.unwrap_or_else(|| v1::Container { name: container.clone(), ..Default::default() }),
+            covered: objects.covered_mounts(&pod.key, container),
+            pod,
+            config_maps: map_keys.iter().filter_map(config_map).collect(),
+            custom,
         })
-    }
-
-    fn container(&self) -> &Value {
-        let mut all = items(&self.pod["spec"]["containers"]).iter();
-        all.find(|container| container["name"] == self.container).unwrap_or(&Value::Null)
     }
 
     /// Describes where a setting is made. A custom object comes first, since its operator writes all other places; then
     /// variables, arguments and files.
     pub(super) fn place_of(&self, setting: &str) -> Option<String> {
-        let name = |object: &Value| text(&object["metadata"]["name"]).to_owned();
         if let Some(object) =
             self.custom.iter().find(|object| mentions(&object["spec"].to_string().replace("\\n", "\n"), setting))
         {
-            return Some(format!("the spec of {}/{}", text(&object["kind"]).to_lowercase(), name(object)));
+            let (kind, name) = (object["kind"].as_str()?, object["metadata"]["name"].as_str()?);
+            return Some(format!("the spec of {}/{name}", kind.to_lowercase()));
         }
-        let container = self.container();
+        let container = &self.container;
         let suffix = setting.to_uppercase().replace('-', "_");
-        let sets_it = |variable: &&Value| {
-            text(&variable["name"]).ends_with(&suffix) || mentions(text(&variable["value"]), setting)
-        };
-        if let Some(variable) = items(&container["env"]).iter().find(sets_it) {
-            return Some(format!("the variable {} of container {}", text(&variable["name"]), self.container));
+        let sets_it = |name: &str, value: &str| name.ends_with(&suffix) || mentions(value, setting);
+        if let Some(variable) = container.env.iter().find(|variable| sets_it(&variable.name, &variable.value)) {
+            return Some(format!("the variable {} of container {}", variable.name, container.name));
         }
-        let mut words = items(&container["command"]).iter().chain(items(&container["args"]));
-        if words.any(|word| mentions(text(word), setting)) {
-            return Some(format!("the arguments of container {}", self.container));
+        if container.command.iter().chain(&container.args).any(|word| mentions(word, setting)) {
+            return Some(format!("the arguments of container {}", container.name));
         }
         // An init container may copy the file, so any use in the pod counts.
-        let spec = self.pod["spec"].to_string();
-        let used = self.config_maps.iter().filter(|map| spec.contains(&format!("\"name\":\"{}\"", name(map))));
-        let mut values =
-            used.flat_map(|map| map["data"].as_object().into_iter().flatten().map(move |pair| (map, pair)));
-        let (map, (key, _)) =
-            values.find(|(_, (key, value))| key.ends_with(&suffix) || mentions(text(value), setting))?;
-        Some(format!("the key {key} of the ConfigMap {}", name(map)))
+        let used = self.pod.config_sources();
+        self.config_maps.iter().find_map(|map| {
+            let name = map.metadata.as_ref()?.name.as_str();
+            let (key, _) = map.data.iter().find(|(key, value)| sets_it(key, value))?;
+            used.contains(&(ObjectKind::ConfigMap, name)).then(|| format!("the key {key} of the ConfigMap {name}"))
+        })
     }
 
     /// Where the server keeps its data, or `None` if that may be a persistent volume. A server without a sandbox sees
     /// `own_directories` in place of its mounts.
     pub(super) fn storage(&self, server: &Server, own_directories: &[PathBuf]) -> Option<Storage> {
-        let volume =
-            |mount: &Value| items(&self.pod["spec"]["volumes"]).iter().find(|volume| volume["name"] == mount["name"]);
+        let volume = |mount: &v1::VolumeMount| self.pod.spec.volumes.iter().find(|volume| volume.name == mount.name);
         let directory = DIRECTORIES.iter().find_map(|name| server.settings.get(*name)).map(Path::new);
         let directory =
             directory.filter(|dir| dir.is_absolute() && own_directories.iter().all(|own| !dir.starts_with(own)));
-        let mut mounts: Vec<&Value> = items(&self.container()["volumeMounts"]).iter().collect();
+        let mut mounts = Vec::from_iter(&self.container.volume_mounts);
         let subject = match directory {
             Some(dir) => {
-                let covering = mounts.iter().filter(|mount| dir.starts_with(text(&mount["mountPath"])));
-                mounts = Vec::from_iter(covering.max_by_key(|mount| text(&mount["mountPath"]).len()).copied());
+                let covering = mounts.iter().filter(|mount| dir.starts_with(&mount.mount_path));
+                mounts = Vec::from_iter(covering.max_by_key(|mount| mount.mount_path.len()).copied());
                 let is_innermost = |path: &&PathBuf| {
-                    dir.starts_with(path) && mounts.iter().all(|mount| path.starts_with(text(&mount["mountPath"])))
+                    dir.starts_with(path) && mounts.iter().all(|mount| path.starts_with(&mount.mount_path))
                 };
                 if let Some(path) = self.covered.iter().find(is_innermost) {
                     let (dir, path) = (dir.display(), path.display());
@@ -129,14 +126,13 @@ impl Manifests {
                 }
                 format!("the data directory {}", dir.display())
             }
-            None => format!("the data of container {}", self.container),
+            None => format!("the data of container {}", self.container.name),
         };
-        let volumes: Vec<&Value> = mounts.into_iter().filter_map(volume).collect();
-        if volumes.iter().any(|volume| LASTING.iter().any(|kind| volume[kind].is_object())) {
+        let volumes: Vec<&v1::Volume> = mounts.into_iter().filter_map(volume).collect();
+        if volumes.iter().any(|volume| may_be_persistent(volume)) {
             return None;
         }
-        let scratch =
-            volumes.iter().filter(|volume| volume["emptyDir"].is_object()).map(|volume| text(&volume["name"]));
+        let scratch = volumes.iter().filter(|volume| volume.empty_dir.is_some()).map(|volume| &volume.name);
         Some(match scratch.collect::<Vec<_>>().as_slice() {
             [] => Storage::NoVolume(format!("{subject} is in no volume")),
             [name] if directory.is_some() => Storage::EmptyDir(format!("{subject} is in the emptyDir {name}")),
@@ -152,11 +148,14 @@ mod tests {
     fn manifests(container: &str, file: &str) -> Manifests {
         let volumes =
             "[{name: data, persistentVolumeClaim: {}}, {name: tmp, emptyDir: {}}, {name: c, configMap: {name: conf}}]";
-        let parse = |text: &str| serde_saphyr::from_str::<Value>(text).unwrap();
-        let map = |name: &str, text: &str| serde_json::json!({"metadata": {"name": name}, "data": {"a.conf": text}});
+        let pod = format!("spec: {{containers: [{{name: db, {container}}}], volumes: {volumes}}}");
+        let pod = Pod::new(0, serde_saphyr::from_str(&pod).unwrap());
+        let map = |name: &str, text: &str| {
+            serde_json::from_value(serde_json::json!({"metadata": {"name": name}, "data": {"a.conf": text}})).unwrap()
+        };
         Manifests {
-            pod: parse(&format!("spec: {{containers: [{{name: db, {container}}}], volumes: {volumes}}}")),
-            container: "db".to_owned(),
+            container: pod.spec.containers[0].clone(),
+            pod,
             covered: vec!["/data/own".into()],
             config_maps: vec![map("unused", "sync_binlog=0"), map("conf", file)],
             custom: Vec::new(),

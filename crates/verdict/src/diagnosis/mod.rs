@@ -1,5 +1,5 @@
-//! Names the causes of a failure, and what usually prevents them. `symptoms.rs` reads a kept run, `rules.rs` has the table that
-//! interprets it, and `manifests.rs` finds the place of a setting or of the data.
+//! Explains why a run has failed, and suggests a fix. `symptoms.rs` collects facts from the timeline, `rules.rs` maps them to
+//! causes, and `manifests.rs` locates the setting or the volume to change.
 
 mod manifests;
 mod rules;
@@ -23,5 +23,5 @@ pub(super) fn causes(timeline: &Timeline, findings: &[Finding], failures: &BTree
     let Some(history) = timeline.facts.histories.iter().find(|history| history.load == judged.load) else {
         return Vec::new();
     };
-    rules::apply(&Symptoms::of(timeline, history, &judged.verdict, failures))
+    rules::apply(&Symptoms::collect(timeline, history, &judged.verdict, failures))
 }

@@ -1,8 +1,8 @@
-//! The causes of failures. A rule names a setting only if that can explain what the run has shown.
+//! Maps symptoms to causes. A rule blames a setting only if that setting can explain the failure.
 //!
-//! No setting of durability is named if a claim was deleted, or if a replica that kept running took over with its data. No
-//! cause is named if the load's table is gone in a pod with a new name: that run fails as `no-recovery`. Without a ready-made
-//! client the data directory is unknown, so the rules about volumes fit only a container that mounts no claim.
+//! Durability settings are not blamed if a claim was deleted, or if a running replica took over. If the load's table is missing
+//! in a pod with a new name, no cause is given, and the run fails as `no-recovery`. Without a built-in client the data directory
+//! is unknown, so the rules about volumes apply only to containers that mount no claim.
 
 use timeline::log::Killer;
 use timeline::server::Hazard;

@@ -1,4 +1,4 @@
-//! The facts of a failed run that tell its causes apart.
+//! Collects the facts of a failed run from which its cause is diagnosed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,9 +31,9 @@ pub(super) struct Symptoms {
     pub(super) has_broken_replica: bool,
     /// The most abrupt end of a server whose writes are lost, or else of an initial primary.
     pub(super) end: Option<End>,
-    /// Whether the pod of such a server was deleted, and its emptyDir volumes with it.
+    /// Whether the pod of a server that lost writes was deleted, which also deletes its emptyDir volumes.
     pub(super) is_replaced: bool,
-    /// Whether such a server was partitioned or paused.
+    /// Whether a server that lost writes was partitioned or paused.
     pub(super) is_cut_off: bool,
     pub(super) has_lost_claim: bool,
     /// Whether another server has begun to take writes.
@@ -64,7 +64,7 @@ struct Write<'a> {
 }
 
 impl Symptoms {
-    pub(super) fn of(
+    pub(super) fn collect(
         timeline: &Timeline,
         history: &LoadHistory,
         verdict: &Verdict,
@@ -123,7 +123,7 @@ impl Symptoms {
             let (container, pod) = (&process.container, short(&process.pod));
             Some((killer, format!("container {container} of {pod} {} at {}", killer.words(), timeline.time(at_ms))))
         };
-        let manifests = Manifests::of(timeline, &server);
+        let manifests = Manifests::new(timeline, &server);
         Self {
             places: server
                 .settings

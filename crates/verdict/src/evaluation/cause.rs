@@ -1,4 +1,4 @@
-//! Tells the ways apart in which one expectation can be missed, so that shrinking does not drift to another failure.
+//! Distinguishes the ways in which one expectation can fail, so that shrinking keeps reproducing the same failure.
 
 use std::cmp::Ordering;
 

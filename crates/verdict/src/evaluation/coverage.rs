@@ -1,5 +1,5 @@
-//! Asks of each finding whether an empty or a partial observation has led to it. The first makes it undecided, and the second is
-//! named in its evidence.
+//! Checks how much data each finding is based on. With no data, the finding is undecided. With partial data, its evidence says
+//! so.
 
 use scenario::condition::Condition;
 use scenario::expectation::{Claim, Expectation, Measure, Mode, Requirement};
@@ -212,7 +212,8 @@ impl Evaluator<'_> {
             }
             // The verdict on a load names each fault that has met nothing.
             Claim::Recovers if facts.histories.is_empty() => {
-                let has_effect = faults::of(self.scenario, self.timeline).iter().any(|fault| fault.effect.is_certain());
+                let has_effect =
+                    faults::collect(self.scenario, self.timeline).iter().any(|fault| fault.effect.is_certain());
                 (!has_effect).then(|| "no fault is known to have had its effect on a pod".to_owned())
             }
             Claim::Checker { name, is_excused: false } => {

@@ -1,4 +1,4 @@
-//! Decides the claims about the end of objects, about an operator, and about the faults of accounts.
+//! Evaluates the expectations about final object states, operators, and service account faults.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use crate::kills::{is_excused_for_operator, own_ends, own_exits};
 
 impl Evaluator<'_> {
     fn end_state(&self) -> &EndState {
-        self.end_state.get_or_init(|| EndState::of(self.timeline))
+        self.end_state.get_or_init(|| EndState::from_timeline(self.timeline))
     }
 
     /// `None` if there is no such kind.

@@ -1,4 +1,4 @@
-//! Decides the claims about the evidence of a run, and about changes that Kubernetes would reject.
+//! Evaluates the expectations that a run has enough evidence, and that Kubernetes would accept its changes.
 
 use std::collections::BTreeSet;
 
@@ -50,7 +50,7 @@ impl Evaluator<'_> {
             Requirement::Answered(load) => {
                 let mut histories = self.timeline.facts.histories.iter();
                 let history = histories.find(|history| history.load == *load).ok_or("the load did not begin")?;
-                let evidence = Evidence::of(history, self.scenario, self.timeline);
+                let evidence = Evidence::collect(history, self.scenario, self.timeline);
                 match evidence.silent_pods().as_slice() {
                     [] => Ok("true".to_owned()),
                     silent => Err(format!("no response came from {}", some_names(silent))),
@@ -91,10 +91,10 @@ impl Evaluator<'_> {
         // The step itself may have removed them.
         let objects = self.timeline.objects_at(done.at_ms.saturating_sub(1));
         let selected = objects.select_pods(&pods.namespace, &selector).iter().map(Pod::short_name).collect();
-        Ok(Hits::new(selected, &faults::of(self.scenario, self.timeline), self.scenario.steps[step].place.line))
+        Ok(Hits::new(selected, &faults::collect(self.scenario, self.timeline), self.scenario.steps[step].place.line))
     }
 
-    /// Holdfast lets the claim templates of a set grow, and Kubernetes allows no change of them.
+    /// Fails if a step has changed the `volumeClaimTemplates` of a StatefulSet. Holdfast allows a larger size, but Kubernetes does not.
     pub(super) fn decide_kubernetes_accepts(&self) -> (bool, String) {
         let facts = &self.timeline.facts;
         let [before, after] =

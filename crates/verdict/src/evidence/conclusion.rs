@@ -1,8 +1,10 @@
-//! Turns the verdict on a history and the evidence of its run into the conclusion. Runs, searches and shrinking all use it.
+//! Combines the verdict on a history with the run's evidence into a conclusion. Runs, searches and shrinking all use it.
 //!
-//! These gaps give a `not covered:` line, and the run may still pass: no write was acknowledged before the first fault, or none
-//! after the last; a fault met nothing, or no fault touched a pod of the load; a pod did not come back, or no final read
-//! reached it; after a restart or a deletion, a key of a register was written before it was read.
+//! Each of these gaps prints a `not covered:` line, and the run may still pass:
+//! * No write was acknowledged before the first fault, or none after the last.
+//! * A fault had no effect, or no fault affected a pod of the load.
+//! * A pod did not come back, or no final read reached it.
+//! * After a restart or a deletion, a register key was written before it was read.
 
 use consistency::{Conclusion, NO_CONTENTION, Verdict};
 use console::print::some_names;

@@ -1,4 +1,4 @@
-//! What each fault has met. Each kind has its own evidence, and the deletion of a pod counts as a fault.
+//! Determines for each fault whether it had an effect, and on which pods. The deletion of a pod counts as a fault.
 //!
 //! A cluster that was started before commit fb7d8bb3 records hits only for faults with `--port`.
 
@@ -150,7 +150,7 @@ impl FaultEvidence {
 }
 
 /// The evidence of all faults and deletions of a run, in the order of their steps. Those without a step come last.
-pub fn of(scenario: &Scenario, timeline: &Timeline) -> Vec<FaultEvidence> {
+pub fn collect(scenario: &Scenario, timeline: &Timeline) -> Vec<FaultEvidence> {
     let facts = &timeline.facts;
     let done = || facts.steps.iter().filter_map(|done| Some((scenario.steps.get(done.index)?, done)));
     let mut of_steps = BTreeMap::new();
@@ -575,7 +575,7 @@ mod tests {
         let mut facts = Facts { pod_links: PodLinks::None, ..facts(cut(N1.into(), &[])) };
         facts.steps = (0..7).map(|index| StepDone { index, at_ms: 90 * index as u64, ..StepDone::default() }).collect();
         facts.steps[0].error = Some("it does not run".into());
-        let rows = of(&Scenario::from_text(text).unwrap(), &Timeline { facts, ..Timeline::default() });
+        let rows = collect(&Scenario::from_text(text).unwrap(), &Timeline { facts, ..Timeline::default() });
         let expected = [
             ("crash", Effect::Refused),
             ("partition", Effect::NoNetwork),

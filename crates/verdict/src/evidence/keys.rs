@@ -1,4 +1,4 @@
-//! Finds the keys of a register whose loss a write may have hidden.
+//! Finds register keys that were overwritten before anybody read them after an outage. Such a write could hide a lost value.
 
 use std::collections::BTreeSet;
 
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_write_that_comes_first_after_an_outage_hides_a_value() {
+    fn blind_write_after_outage_can_hide_a_loss() {
         for (later, expected) in [
             (&[(30, Write, 1), (40, Read, 1)][..], &[1][..]),
             (&[(30, Read, 1), (40, Write, 1)], &[]),

@@ -1,5 +1,5 @@
-//! The evidence for a load with a model: what was observed before, under and after its faults. A right history passes only as far as
-//! this record supports it. `faults.rs` and `pods.rs` collect it from a trace, and `conclusion.rs` draws the conclusion.
+//! Records what a load observed before, during and after the faults. A valid history passes only if this evidence shows that the
+//! faults were really tested. `faults.rs` and `pods.rs` collect the evidence, and `conclusion.rs` judges it.
 
 mod conclusion;
 pub mod faults;
@@ -9,7 +9,7 @@ mod total_loss;
 
 use consistency::Kind;
 use scenario::Scenario;
-use scenario::model_load::Way;
+use scenario::model_load::ClientKind;
 use serde::Serialize;
 use timeline::Timeline;
 use timeline::facts::LoadHistory;
@@ -47,15 +47,15 @@ pub struct Writes {
 }
 
 impl Evidence {
-    pub fn of(history: &LoadHistory, scenario: &Scenario, timeline: &Timeline) -> Self {
-        let faults = faults::of(scenario, timeline);
+    pub fn collect(history: &LoadHistory, scenario: &Scenario, timeline: &Timeline) -> Self {
+        let faults = faults::collect(scenario, timeline);
         let periods = || faults.iter().filter_map(|fault| fault.period.clone());
         let first_ms = periods().map(|period| period.start).min().unwrap_or(u64::MAX);
         let healed_ms = periods().map(|period| period.end).max().unwrap_or(u64::MAX);
         let load = scenario.loads.iter().find(|load| load.name == history.load);
         let timeout_ms = load.map_or(0, |load| load.timeout_ms);
         let way = load.and_then(|load| load.model.as_ref()).map(|model| &model.way);
-        let is_remote = matches!(way, Some(Way::Client(database)) if !database.target.is_localhost());
+        let is_remote = matches!(way, Some(ClientKind::Client(database)) if !database.target.is_localhost());
         let mut writes = Writes::default();
         for write in timeline.facts.changes.iter().filter(|write| write.load == history.load) {
             match write.at_ms {
@@ -66,7 +66,7 @@ impl Evidence {
             }
         }
         let before_final_reads = history.entries.iter().take_while(|entry| !entry.is_final);
-        let pods = pods::of(history, timeline, &faults, first_ms, is_remote);
+        let pods = pods::collect(history, timeline, &faults, first_ms, is_remote);
         Self {
             load: history.load.clone(),
             writes,

@@ -1,4 +1,4 @@
-//! Which pods a load is about, and whether each has answered, has come back, and was read in the end.
+//! For each pod of a load: whether it responded before the faults, came back after them, and was included in the final reads.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +39,7 @@ struct Answers<'a> {
 }
 
 impl<'a> Answers<'a> {
-    fn of(history: &'a LoadHistory, known: &BTreeSet<&str>, is_remote: bool) -> Self {
+    fn collect(history: &'a LoadHistory, known: &BTreeSet<&str>, is_remote: bool) -> Self {
         let first_key = |entry: &Entry| entry.key.as_u64().or_else(|| entry.value[0][1].as_u64());
         let mut answers = Self::default();
         for entry in history.entries.iter() {
@@ -101,7 +101,7 @@ pub(crate) fn removed_servers(timeline: &Timeline) -> Vec<&str> {
 
 /// The evidence about each pod of a load. `first_ms` is the start of the first fault. `is_remote` says that the clients connect
 /// to other pods.
-pub(super) fn of(
+pub(super) fn collect(
     history: &LoadHistory,
     timeline: &Timeline,
     faults: &[FaultEvidence],
@@ -119,7 +119,7 @@ pub(super) fn of(
         && remaining.values().any(Pod::is_stateful)
         && history.entries.iter().all(|entry| entry.server.is_null());
     let is_remote = is_remote || is_of_tools;
-    let answers = Answers::of(history, &known_pods(timeline), is_remote);
+    let answers = Answers::collect(history, &known_pods(timeline), is_remote);
 
     let hit = faults.iter().flat_map(|fault| &fault.pods).map(String::as_str);
     // The server of a remote client may be any pod, and the client's own pod may be a mere tool.

@@ -1,4 +1,4 @@
-//! Recognises a program that has come back empty. A count such as "164 of 261" would hide that.
+//! Detects that a database came back empty. A count such as "164 of 261 lost" would not make that clear.
 
 use consistency::{History, Kind, Verdict};
 use timeline::facts::LoadHistory;

@@ -26,7 +26,7 @@ impl Script<'_, '_> {
 
     pub(super) async fn delete_all(&mut self) -> Result<(), CliError> {
         let pods = &self.target.pods;
-        let delete = |labels: &String| PlannedStep::of_words(["delete", "pods", "-l", labels, "-n", &pods.namespace]);
+        let delete = |labels: &String| PlannedStep::from_words(["delete", "pods", "-l", labels, "-n", &pods.namespace]);
         let others = self.target.companions.iter().filter(|one| one.has_controller).map(|one| &one.labels);
         self.hit(Vec::new(), [&pods.labels].into_iter().chain(others).map(delete).collect()).await
     }

@@ -11,10 +11,10 @@ use console::error::CliError;
 use console::print::some_names;
 use runner::model_load::writes::WriteOutcome;
 use runner::now_ms;
-use runner::objects::{Objects, name, namespace, text};
+use runner::objects::Objects;
 use runner::settling::RESTARTED_AT;
 use scenario::planned::{PlannedStep, REMOVAL_MS};
-use serde_json::Value;
+use timeline::Pod;
 
 use super::script::{LOOK_EVERY, Script, for_replay, picked_pod};
 use crate::check::operator::{Operator, Workload};
@@ -29,9 +29,9 @@ const RESTART_BEGINS_MS: u64 = 20_000;
 const LEASE_MS: u64 = 20_000;
 
 /// The pods with these labels, also those that are terminating.
-pub(super) fn selected<'a>(objects: &'a Objects, in_namespace: &str, labels: &str) -> Result<Vec<&'a Value>, CliError> {
+pub(super) fn selected<'a>(objects: &'a Objects, in_namespace: &str, labels: &str) -> Result<Vec<&'a Pod>, CliError> {
     let selector = api::selector::Selector::parse(labels).map_err(CliError::usage)?;
-    Ok(objects.lasting_pods().filter(|pod| namespace(pod) == in_namespace && selects(&selector, pod)).collect())
+    Ok(objects.long_running_pods().filter(|pod| pod.namespace() == in_namespace && selects(&selector, pod)).collect())
 }
 
 impl Script<'_, '_> {
@@ -39,8 +39,8 @@ impl Script<'_, '_> {
     fn staying_pods(&self) -> Result<BTreeSet<String>, CliError> {
         let (objects, pods) = (self.stage.objects()?, &self.target.pods);
         let all = selected(&objects, &pods.namespace, &pods.labels)?.into_iter();
-        let staying = all.filter(|pod| pod["metadata"]["deletionTimestamp"].is_null());
-        Ok(staying.map(|pod| text(&pod["metadata"]["uid"]).to_owned()).collect())
+        let staying = all.filter(|pod| !pod.is_terminating());
+        Ok(staying.map(|pod| pod.metadata.uid.clone()).collect())
     }
 
     /// Asks the operator for a restart. If it replaces no pod, they are deleted in turn.
@@ -61,7 +61,8 @@ impl Script<'_, '_> {
             }
         }
         let (objects, pods) = (self.stage.objects()?, &self.target.pods);
-        let mut names: Vec<&str> = selected(&objects, &pods.namespace, &pods.labels)?.into_iter().map(name).collect();
+        let mut names: Vec<&str> =
+            selected(&objects, &pods.namespace, &pods.labels)?.into_iter().map(Pod::name).collect();
         self.order_for_restart(&pods.namespace, &mut names);
         self.notes.push(format!(
             "the operator did not restart the pods, so they were deleted in turn: {}",
@@ -136,7 +137,7 @@ impl Script<'_, '_> {
         let cordon = self.picking(self.for_all_nodes("cordon"), &[main_pick(self.target)]);
         self.require(cordon).await?;
         let words = ["fault", "crash", &format!("account/{}", operator.account), "--after", &operator.failover_write];
-        self.require(PlannedStep::of_words(words)).await?;
+        self.require(PlannedStep::from_words(words)).await?;
         let armed_ms = now_ms();
         self.remove_main(" --now").await?;
         let (began_ms, limit_ms) = (now_ms(), self.limit_ms() + LEASE_MS);

@@ -97,7 +97,7 @@ impl Script<'_, '_> {
 
     /// Lets a saved scenario wait so long before the last step.
     pub(super) fn was_after(&mut self, ms: u64) {
-        self.last_step().after = Some(Time::of_ms(ms));
+        self.last_step().after = Some(Time::from_ms(ms));
     }
 
     /// The step resolves these picks again.

@@ -7,7 +7,7 @@ use clap::Parser;
 use console::print;
 use fake_cluster::{FakeCluster, Flaw, Release};
 use runner::objects::Objects;
-use runner::{Cluster as _, Course, Prepared, RunOptions, Stage};
+use runner::{Cluster as _, RunOptions, RunState, Session, Stage};
 use scenario::Scenario;
 use verdict::{FailureKind, Status};
 
@@ -36,7 +36,7 @@ async fn try_event(release: Release, event: Event) -> Option<Row> {
     let args = CommandLine::parse_from(line).check;
     let job = Job::new(&args, None).unwrap();
     let cluster = FakeCluster::start(release).await.unwrap();
-    let objects = Objects::new(&cluster.objects().unwrap());
+    let objects = Objects::new(&cluster.objects().unwrap()).unwrap();
     let pods = pods::find(&objects, &args.database, &job.protocols, None, &mut Vec::new()).unwrap();
     let target = Target {
         operator: Operator::among(&objects, &pods, &cluster.requests().unwrap()),
@@ -55,11 +55,11 @@ async fn try_event(release: Release, event: Event) -> Option<Row> {
     let source = builder.of_stage().unwrap();
     let plan = Scenario::parse(&source, &BTreeMap::new()).unwrap();
     let options = RunOptions { source, has_episodes: true, ..RunOptions::default() };
-    let (mut prepared, mut course) = (Prepared::new(Arc::new(cluster), &plan, options), Course::new());
+    let (mut session, mut run_state) = (Session::new(Arc::new(cluster), &plan, options), RunState::new());
     let playing = async {
-        prepared.set_up(&plan, &mut course.picked).await?;
-        let mut stage = Stage::open(&mut prepared, &mut course)?;
-        stage.start(&mut course).await??;
+        session.set_up(&plan, &mut run_state.picked).await?;
+        let mut stage = Stage::open(&mut session, &mut run_state)?;
+        stage.start(&mut run_state).await??;
         episode(&mut stage, &builder, event, None).await
     };
     Some(print::recording(Box::pin(playing), 0, false).await.0.unwrap_or_else(|error| panic!("{event}: {error}")).0)

@@ -6,7 +6,7 @@ use console::error::CliError;
 use faults::arguments::{Links, Timing};
 use faults::{Injection, Targets};
 use runner::now_ms;
-use runner::objects::{Objects, POD, is_ready, text};
+use runner::objects::Objects;
 use scenario::expectation::RECOVERS;
 use scenario::planned::{PlannedStep, REMOVAL_MS, Time};
 use scenario::writing;
@@ -96,7 +96,7 @@ impl Script<'_, '_> {
         self.wait_for_takeover(limit_ms).await;
         let pod = self.stage.picked(main).unwrap_or_default().to_owned();
         while now_ms() < began_ms + limit_ms
-            && !self.stage.objects()?.find(POD, &self.target.pods.namespace, &pod).is_some_and(is_ready)
+            && !self.stage.objects()?.pod(&self.target.pods.namespace, &pod).is_some_and(timeline::Pod::is_ready)
         {
             tokio::time::sleep(LOOK_EVERY).await;
         }
@@ -135,7 +135,7 @@ impl Script<'_, '_> {
 
     /// Lets a saved scenario wait for the recovery before the last step.
     pub(super) fn was_after_recovery(&mut self) {
-        let within = Time::of_ms(self.job.recovery_ms(self.target));
+        let within = Time::from_ms(self.job.recovery_ms(self.target));
         let step = self.last_step();
         (step.when, step.within) = (Some(RECOVERS.to_owned().into()), Some(within));
     }
@@ -146,8 +146,8 @@ impl Script<'_, '_> {
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
             let objects = self.stage.objects()?;
-            let new = objects.all(POD).filter(|pod| before.with_uid(text(&pod["metadata"]["uid"])).is_none());
-            let have_nodes: Vec<bool> = new.map(|pod| !text(&pod["spec"]["nodeName"]).is_empty()).collect();
+            let new = objects.pods.iter().filter(|pod| !before.has_pod_with_uid(&pod.metadata.uid));
+            let have_nodes: Vec<bool> = new.map(|pod| !pod.spec.node_name.is_empty()).collect();
             let lacks_node = have_nodes.contains(&false);
             if now_ms() >= until_ms || !lacks_node && !have_nodes.is_empty() {
                 return Ok(lacks_node);

@@ -10,10 +10,10 @@ use std::collections::BTreeSet;
 
 use console::error::CliError;
 use console::print::some_names;
-use runner::objects::{CONFIG_MAP, Objects, SECRET, SET, has_old_revision, name, namespace, text, workload_name};
+use runner::objects::Objects;
 use scenario::planned::optional;
 use scenario::writing;
-use serde_json::Value;
+use timeline::Pod;
 
 use super::operator::selected;
 use super::script::Script;
@@ -45,9 +45,10 @@ impl Script<'_, '_> {
         // It replaces the pods in its own time, and the recovery waits for that.
         if let Some(Operator { workload, .. }) = &next.operator {
             let template = |objects: &Objects| {
-                let is_its_own =
-                    |one: &&Value| namespace(one) == workload.namespace && workload_name(one) == workload.name;
-                objects.workloads().find(is_its_own).map(|one| one["spec"]["template"].clone())
+                let mut all = objects.workloads.iter();
+                let own =
+                    all.find(|one| one.metadata.namespace == workload.namespace && one.reference() == workload.name);
+                own.map(|one| one.spec.template.clone())
             };
             let (old, new) = (template(&before), template(&self.stage.objects()?));
             if old.is_some() && old != new {
@@ -74,16 +75,14 @@ impl Script<'_, '_> {
         }
         for pod in reached {
             let has_old_settings = has_old_settings(pod, before, &after);
-            let owner = &pod["metadata"]["ownerReferences"][0];
-            if owner["kind"] == "DaemonSet" && has_old_settings {
-                restarted.insert(format!("daemonset/{}", text(&owner["name"])));
+            if let Some(owner) = pod.controller().filter(|owner| owner.kind == "DaemonSet" && has_old_settings) {
+                restarted.insert(format!("daemonset/{}", owner.name));
             }
             let Some(workload) = after.workload_of(pod) else { continue };
-            let is_on_delete = workload["kind"] == SET && workload["spec"]["updateStrategy"]["type"] == "OnDelete";
-            if is_on_delete && (has_old_revision(pod, workload) || has_old_settings) {
-                deleted.insert(name(pod));
+            if !workload.is_rolling() && (workload.is_newer_than(pod) || has_old_settings) {
+                deleted.insert(pod.name());
             } else if has_old_settings {
-                restarted.insert(workload_name(workload));
+                restarted.insert(workload.reference());
             }
         }
         for workload in &restarted {
@@ -113,33 +112,10 @@ impl Script<'_, '_> {
 }
 
 /// Whether a pod has outlasted the upgrade, and uses a ConfigMap or a Secret that this has changed.
-fn has_old_settings(pod: &Value, before: &Objects, after: &Objects) -> bool {
-    let mut sources = BTreeSet::new();
-    add_sources(&pod["spec"], &mut sources);
-    let has_changed = |(kind, source): (&str, &str)| {
-        before.data(kind, namespace(pod), source) != after.data(kind, namespace(pod), source)
-    };
-    before.with_uid(text(&pod["metadata"]["uid"])).is_some() && sources.into_iter().any(has_changed)
-}
-
-/// Adds the kind and the name of each ConfigMap and Secret that volumes and variables name.
-fn add_sources<'a>(value: &'a Value, sources: &mut BTreeSet<(&'static str, &'a str)>) {
-    match value {
-        Value::Array(items) => items.iter().for_each(|item| add_sources(item, sources)),
-        Value::Object(fields) => {
-            for (field, inner) in fields {
-                let source = inner["name"].as_str().or_else(|| inner["secretName"].as_str());
-                match field.as_str() {
-                    "configMap" | "configMapRef" | "configMapKeyRef" => {
-                        sources.extend(source.map(|name| (CONFIG_MAP, name)))
-                    }
-                    "secret" | "secretRef" | "secretKeyRef" => sources.extend(source.map(|name| (SECRET, name))),
-                    _ => add_sources(inner, sources),
-                }
-            }
-        }
-        _ => {}
-    }
+fn has_old_settings(pod: &Pod, before: &Objects, after: &Objects) -> bool {
+    let has_changed =
+        |(kind, name)| before.texts(kind, pod.namespace(), name) != after.texts(kind, pod.namespace(), name);
+    before.has_pod_with_uid(&pod.metadata.uid) && pod.config_sources().into_iter().any(has_changed)
 }
 
 #[cfg(test)]
@@ -149,7 +125,7 @@ mod tests {
     #[test]
     fn a_pod_has_old_settings_if_it_has_outlasted_a_change_of_a_source() {
         let objects = |uid: &str, spec: &str, value: &str| {
-            Objects::of_yaml(&format!(
+            Objects::from_yaml(&format!(
                 "[{{kind: Pod, metadata: {{name: db, uid: {uid}}}, spec: {spec}}}, {{kind: ConfigMap, metadata: {{name: a}}, data: {{key: {value}}}}}]"
             ))
         };
@@ -161,7 +137,11 @@ mod tests {
             ("{volumes: [{secret: {secretName: a}}]}", "old", "new", false),
         ] {
             let (before, after) = (objects("old", spec, "old"), objects(uid, spec, value));
-            assert_eq!(has_old_settings(after.lasting_pods().next().unwrap(), &before, &after), expected, "{spec}");
+            assert_eq!(
+                has_old_settings(after.long_running_pods().next().unwrap(), &before, &after),
+                expected,
+                "{spec}"
+            );
         }
     }
 }

@@ -82,7 +82,7 @@ pub(crate) fn run(args: &Share, past: Option<&Path>) -> Result<(), CliError> {
         let bytes = fs::read(&path).with_context(|| format!("reading {}", path.display()))?;
         files.push(redaction.file(&log.file(index), Document::Text(&String::from_utf8_lossy(&bytes))));
     }
-    let maps = config_maps::mounted(&run, &secrets::Secrets::of(values.iter().map(|value| value.bytes.as_slice())));
+    let maps = config_maps::mounted(&run, &secrets::Secrets::new(values.iter().map(|value| value.bytes.as_slice())));
     for map in &maps {
         let file = |(key, text): (&String, &String)| {
             redaction.file(&format!("{CONFIG_DIR}/{}/{key}", map.name), Document::Text(text))

@@ -23,7 +23,7 @@ impl Redaction {
             directories.iter().cloned().chain(std::env::home_dir()).filter(|dir| dir.components().count() > 2);
         let mut directories: Vec<String> = directories.map(|dir| dir.display().to_string()).collect();
         directories.sort_by_key(|dir| std::cmp::Reverse(dir.len()));
-        Self { secrets: Secrets::of(values.iter().map(|value| value.bytes.as_slice())), directories }
+        Self { secrets: Secrets::new(values.iter().map(|value| value.bytes.as_slice())), directories }
     }
 
     pub(super) fn text(&self, text: &str) -> String {

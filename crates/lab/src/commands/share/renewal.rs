@@ -47,7 +47,7 @@ impl<'a> Renewal<'a> {
     pub(super) fn new(values: &'a BTreeSet<SecretValue>) -> Self {
         Self {
             values,
-            secrets: Secrets::of(values.iter().map(|value| value.bytes.as_slice())),
+            secrets: Secrets::new(values.iter().map(|value| value.bytes.as_slice())),
             hasher: RandomState::new(),
         }
     }
@@ -119,7 +119,7 @@ impl<'a> Renewal<'a> {
         if new == old {
             return Ok(text);
         }
-        let mut scenario = Yaml::parse(&text)?;
+        let mut scenario = Yaml::parse(&text).map_err(|error| error.to_string())?;
         scenario.update(&old, &new);
         Ok(writing::to_text(&[], &scenario.into_fields()))
     }

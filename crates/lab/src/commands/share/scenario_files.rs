@@ -117,7 +117,7 @@ fn place_of(file: &NamedFiles, index: usize) -> String {
 
 /// Reads the scenario and its manifests as a run would.
 fn check(source: &Source, texts: &BTreeMap<String, String>) -> Result<(), String> {
-    let scenario = Scenario::parse(source, &BTreeMap::new())?;
+    let scenario = Scenario::parse(source, &BTreeMap::new()).map_err(|error| error.to_string())?;
     for entry in &scenario.apply {
         let named =
             entry.as_str().map(|named| without_dots(Path::new(named))).filter(|named| named.file_name().is_some());
@@ -142,7 +142,7 @@ fn doubts(run: &Timeline, values: &BTreeSet<SecretValue>) -> Vec<String> {
     };
     let mut doubts = BTreeSet::new();
     for SecretValue { secret, key, bytes } in values.iter().filter(|value| value.key != PRIVATE_KEY) {
-        let own = Secrets::of([bytes.as_slice()]);
+        let own = Secrets::new([bytes.as_slice()]);
         let mut count = 0;
         for text in files() {
             own.replace(text, |_, _| {

@@ -190,7 +190,7 @@ pub(super) fn differences(plain: &[Ending], run: &Ending) -> Vec<ObjectClaim> {
     }
     // A report hides only the Secrets of its own run, so no expectation may bring in those of another.
     let foreign =
-        Secrets::of(plain.iter().flat_map(|ending| ending.secrets.difference(&run.secrets)).map(Vec::as_slice));
+        Secrets::new(plain.iter().flat_map(|ending| ending.secrets.difference(&run.secrets)).map(Vec::as_slice));
     for claim in &mut claims {
         claim.fields.retain(|_, value| value.as_ref().is_none_or(|value| foreign.hide(value) == *value));
     }

@@ -264,7 +264,7 @@ impl<'a> Planner<'a> {
 
     /// Hides from the operator how its own objects change after an edit.
     fn lagging_effects(&self) -> Vec<FaultPlan> {
-        let end = EndState::of(&self.runs[0]);
+        let end = EndState::from_timeline(&self.runs[0]);
         let effects = self
             .effects_read_by(|request| request.verb == "watch")
             .into_iter()
@@ -322,14 +322,14 @@ impl<'a> Planner<'a> {
     }
 
     fn lags(&self) -> Vec<FaultPlan> {
-        let end = EndState::of(&self.runs[0]);
+        let end = EndState::from_timeline(&self.runs[0]);
         let spans = self.spans(|request| request.verb == "watch");
         let missable = spans.into_iter().filter(|(_, first, _)| !first.waits_for_finalizer());
         missable.map(|(resource, first, last)| self.lag(resource, first, last, &end)).collect()
     }
 
     fn downtimes(&self) -> Vec<FaultPlan> {
-        let end = EndState::of(&self.runs[0]);
+        let end = EndState::from_timeline(&self.runs[0]);
         let plan = |(resource, first, last): (&String, &Edit, &Edit)| {
             let mut plan = self.hiding(Kind::Down, "down", Injection::Down(self.lasting()), [first, last], &end);
             // The deletion could not wait during the downtime. If it never ends, later steps or the end state show that.
@@ -602,7 +602,7 @@ mod tests {
         tar::Archive::new(flate2::read::GzDecoder::new(archive)).unpack(dir.path()).unwrap();
         let run = trace::read_run(dir.path()).unwrap().unwrap();
         let scenario = Scenario::from_text(&run.source.text).unwrap();
-        let steps = scenario::document::Document::of(&run.source, &scenario).unwrap().steps;
+        let steps = scenario::document::Document::new(&run.source, &scenario).unwrap().steps;
         let operator = Operator { account: "default/store-operator".into(), ..Operator::default() };
         let runs = [run];
         let planner = Planner::new(&operator, &steps, &runs);

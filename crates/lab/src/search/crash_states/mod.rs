@@ -180,7 +180,7 @@ impl Trials<'_, '_, '_> {
             self.results.progress =
                 format!("{} has recovered, with all {count} acknowledged writes", self.server.name());
             print::sentence(&self.results.progress);
-            self.results.cases.add(Case::of_crash_state(NAME, None, &self.results.progress).lasting(began.elapsed()));
+            self.results.cases.add(Case::from_crash_state(NAME, None, &self.results.progress).lasting(began.elapsed()));
             return Ok(());
         };
         let log = failure.log.iter().map(|line| format!("log: {line}"));
@@ -222,7 +222,9 @@ impl Trials<'_, '_, '_> {
             tried += 1;
             self.results.progress = format!("{tried} of {all} states were tried");
             match failure {
-                None => self.results.cases.add(Case::of_crash_state(&format!("state {tried}"), None, "").lasting(took)),
+                None => {
+                    self.results.cases.add(Case::from_crash_state(&format!("state {tried}"), None, "").lasting(took))
+                }
                 Some(failure) if excuse.is_some() || reported.insert(failure.kind) => {
                     let lines = self.save(state, demand, &failure)?;
                     self.report(&failure, excuse, lines, took);
@@ -342,7 +344,7 @@ impl Trials<'_, '_, '_> {
         match note {
             Some(note) => self.results.cases.add_note(note),
             None => {
-                let case = Case::of_crash_state(NAME, Some((NAME, failure.kind)), "").described(sentence(""), lines);
+                let case = Case::from_crash_state(NAME, Some((NAME, failure.kind)), "").described(sentence(""), lines);
                 self.results.cases.add(case.lasting(took));
             }
         }

@@ -84,7 +84,7 @@ fn a_load_that_is_small_without_time_outs_passes() {
 
 proptest! {
     #[test]
-    fn taking_evidence_away_never_gives_a_pass_without_a_word(
+    fn missing_evidence_never_passes_silently(
         removals in prop::collection::vec(0..REMOVALS.len(), 1..8),
         of_history in prop::sample::select(vec![Right, Wrong, Undecided]),
         is_only_loss: bool,
@@ -175,7 +175,7 @@ fn observe(switch: Switch, fault: FaultEvidence, clients: Clients) -> (History, 
 }
 
 #[test]
-fn no_broken_store_passes_without_a_word_and_no_honest_one_is_wrong() {
+fn broken_stores_are_flagged_and_correct_ones_pass() {
     use Switch::{Forgets, Honest, KeepsHole, NeverStarts, ReadsStale, StartsSlowly, StaysBehind};
     let faults = [
         ("crash", Effect::EndedProcess),

@@ -1,4 +1,4 @@
-//! A run from its setup on, and what is known of it before it is recorded.
+//! The state of a run from the start of its setup until it is recorded as a timeline.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ pub struct RunOptions {
 
 /// What the runner knows of a run or an episode. The cluster adds its part in [`Cluster::record`].
 #[derive(Debug, Default)]
-pub struct Course {
+pub struct RunState {
     pub picked: BTreeMap<String, String>,
     /// The beginning of the setup.
     pub setup_ms: u64,
@@ -54,8 +54,8 @@ pub struct Course {
     pub abort: Option<CliError>,
 }
 
-impl Course {
-    /// A course that begins now.
+impl RunState {
+    /// A run that begins now.
     pub fn new() -> Self {
         let now_ms = now_ms();
         Self {
@@ -102,7 +102,7 @@ impl Course {
 
 /// The parts of a run that exist from its setup on: the interpreter of its steps, and the collector of its logs.
 #[derive(Debug)]
-pub struct Prepared {
+pub struct Session {
     pub options: RunOptions,
     pub(crate) steps: Steps,
     pub(crate) logs: Collector,
@@ -110,7 +110,7 @@ pub struct Prepared {
     pub(crate) has_events: bool,
 }
 
-impl Prepared {
+impl Session {
     /// Starts to collect the logs of containers. `plan` is the scenario before its picks are resolved.
     pub fn new(cluster: Arc<dyn Cluster>, plan: &Scenario, options: RunOptions) -> Self {
         let steps = Steps {
@@ -179,8 +179,8 @@ impl Prepared {
         self.options.in_file(error)
     }
 
-    pub(crate) fn record(&self, course: &mut Course) -> Timeline {
-        course.record(&self.options, |timeline, course| self.steps.cluster.record(timeline, course))
+    pub(crate) fn record(&self, run_state: &mut RunState) -> Timeline {
+        run_state.record(&self.options, |timeline, run_state| self.steps.cluster.record(timeline, run_state))
     }
 
     /// Notes the end of the run, and the logs of its containers.

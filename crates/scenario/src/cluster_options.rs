@@ -1,7 +1,6 @@
 //! The field `cluster` of a scenario.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::error::Error as _;
 use std::num::ParseIntError;
 use std::path::Path;
 
@@ -14,6 +13,7 @@ use regex_lite::{Captures, Regex};
 use serde_json::Value;
 
 use super::action::reason;
+use crate::Error;
 
 /// Options of `up` that a run sets itself, or has another field for.
 const RESERVED: [&str; 4] = ["data-dir", "detach", "filename", "new-cluster"];
@@ -24,7 +24,7 @@ const NO_HOST_PROGRAMS: &str = "--host-programs=false";
 /// The field `cluster` of a scenario.
 #[derive(Debug, Parser)]
 #[command(no_binary_name = true, disable_help_flag = true)]
-pub struct OwnOptions {
+pub struct ClusterOptions {
     #[command(flatten)]
     pub up: Up,
     /// The names of its fields, except for `servers` and `nodes`.
@@ -38,17 +38,17 @@ pub struct OwnOptions {
     pub catalogue: Option<String>,
 }
 
-impl OwnOptions {
+impl ClusterOptions {
     /// The fields are the flags of `up`. A file is relative to `dir`.
     pub(crate) fn read(
         given: BTreeMap<String, Value>,
         fill: impl Fn(Value) -> Value,
         dir: &Path,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, Error> {
         let mut words = Vec::new();
         for (name, value) in &given {
             if RESERVED.contains(&name.as_str()) {
-                return Err(format!("{name}: the run decides this; `apply` names its manifests"));
+                return Err(format!("{name}: the run decides this; `apply` names its manifests").into());
             }
             let value = fill(value.clone());
             for value in value.as_array().map_or(std::slice::from_ref(&value), Vec::as_slice) {
@@ -109,7 +109,7 @@ impl OwnOptions {
 /// The flags of `up` that are fields.
 fn options() -> Vec<Arg> {
     let is_field = |option: &&Arg| option.get_long().is_some_and(|name| !RESERVED.contains(&name));
-    OwnOptions::command().get_arguments().filter(is_field).cloned().collect()
+    ClusterOptions::command().get_arguments().filter(is_field).cloned().collect()
 }
 
 /// Describes an error about a flag as one about its field.
@@ -128,7 +128,7 @@ fn explain(error: &clap::Error) -> String {
         && error.get(ContextKind::PriorArg) == error.get(ContextKind::InvalidArg);
     let has_wrong_shape = is_repeated || value.starts_with(['{', '[']) || error.kind() == ErrorKind::InvalidValue;
     let placeholder = option.get_value_names().and_then(<[_]>::first).map_or("VALUE", |name| name.as_str());
-    let cause = match (option.get_action(), error.source()) {
+    let cause = match (option.get_action(), std::error::Error::source(error)) {
         (ArgAction::SetTrue, _) if error.kind() == ErrorKind::TooManyValues || is_repeated => {
             "expected true or false".to_owned()
         }
@@ -160,7 +160,8 @@ mod tests {
         for name in options().iter().filter_map(Arg::get_long) {
             for value in [json!("?"), json!(true), json!(-1), json!(["?", "?"]), json!({"a": "b"})] {
                 let given = [(name.to_owned(), value.clone())].into();
-                if let Err(error) = OwnOptions::read(given, |value| value, Path::new("")) {
+                if let Err(error) = ClusterOptions::read(given, |value| value, Path::new("")) {
+                    let error = error.to_string();
                     assert!(error.starts_with(&format!("{name}: ")) && !error.contains("--"), "{value}: {error}");
                 }
             }
@@ -170,14 +171,14 @@ mod tests {
     #[test]
     fn a_stored_scenario_with_the_network_netns_gets_pods() {
         let given = [("network".to_owned(), json!("netns"))].into();
-        let own = OwnOptions::read(given, |value| value, Path::new("")).unwrap();
+        let own = ClusterOptions::read(given, |value| value, Path::new("")).unwrap();
         assert_eq!(own.up.options(Path::new("")).network, Some(local_cluster::NetworkChoice::Pods));
     }
 
     #[test]
     fn an_error_of_the_start_names_fields_in_place_of_flags() {
         let error = CliError::refused("--ceph cannot be used; --device helps").hint("holdfast up --network=host");
-        let error = OwnOptions::in_fields(error);
+        let error = ClusterOptions::in_fields(error);
         assert_eq!(error.message, "`cluster.ceph` cannot be used; --device helps");
         assert_eq!(error.hint.as_deref(), Some("`cluster: {network: host}`"));
     }
