@@ -55,6 +55,7 @@ impl Verb {
             | Self::Uncordon(_)
             | Self::Drain(_)
             | Self::Member(_)
+            | Self::Node(_)
             | Self::Token(_)
             | Self::Kubeconfig(_) => {}
         }

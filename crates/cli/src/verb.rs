@@ -28,6 +28,7 @@ use crate::commands::kustomize::Kustomize;
 use crate::commands::label::{Label, MetadataField};
 use crate::commands::logs::Logs;
 use crate::commands::member::Member;
+use crate::commands::node::Node;
 use crate::commands::patch::Patch;
 use crate::commands::port_forward::PortForward;
 use crate::commands::recover::Recover;
@@ -144,6 +145,9 @@ pub enum Verb {
     /// List, add and remove servers, and transfer the leadership.
     #[command(subcommand)]
     Member(Member),
+    /// Add a node to the local cluster.
+    #[command(subcommand)]
+    Node(Node),
     /// Create, list and revoke tokens, and require them.
     #[command(subcommand)]
     Token(Token),
@@ -181,6 +185,7 @@ pub fn run(verb: Verb, globals: &Globals) -> LocalBoxFuture<'_, Result<u8, CliEr
             Verb::Clusters(args) => commands::clusters::run(&args),
             Verb::Status(args) => commands::status::run(&address, &args).await,
             Verb::Member(verb) => commands::member::run(&address, &verb, id).await,
+            Verb::Node(verb) => commands::node::run(&address, &verb).await,
             Verb::Backup(verb) => commands::backup::run(&address, &verb, id).await,
             Verb::Token(verb) => commands::token::run(&address, &verb, id).await,
             Verb::Kubeconfig(args) => Box::pin(commands::kubeconfig::run(&args, &address)).await,

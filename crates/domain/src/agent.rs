@@ -18,6 +18,10 @@ pub const INVALID_NODE_NAME: &str = "invalid name of a node: ";
 
 /// The default time between two heartbeats of an agent.
 pub const HEARTBEAT_MS: u64 = 1_000;
+/// How long a node counts as reachable after a heartbeat, by default.
+pub const LEASE_MS_DEFAULT: u64 = 2_000;
+/// How long after the end of its lease a silent node becomes unreachable, by default.
+pub const LEASE_GRACE_MS_DEFAULT: u64 = 500;
 /// The shortest time after which an agent gives up a silent server.
 const SILENCE_MS_MIN: u64 = 3_000;
 const SILENT_HEARTBEATS_MAX: u64 = 3;

@@ -166,6 +166,11 @@ impl State {
                 return OldWriter { is_refused: true, words };
             }
         }
+        // Only the nodes of a local cluster have this driver, and they share one machine.
+        if volume.spec.driver.as_str() == driver::DRIVER_FUSE && !volume.spec.access.is_shared() {
+            let words = "takes the file system away from a writer that was left behind, before another node has it";
+            return OldWriter { is_refused: true, words: words.to_owned() };
+        }
         if volume.spec.driver.as_str() != DRIVER_LOOP {
             return OldWriter { is_refused: false, words: info.stale_writer.to_owned() };
         }

@@ -14,6 +14,7 @@ use crate::args::Cli;
 /// The commands that start a cluster. A scenario has fields for the flags of `up`, and `OwnOptions::in_fields` names these.
 const STARTERS: &[&str] = &["up", "check"];
 const RUNNERS: &[&str] = &["experiment run", "experiment search", "experiment random", "check"];
+const SWEEPERS: &[&str] = &["experiment run", "experiment simulate"];
 const SEARCHERS: &[&str] = &["experiment search", "check"];
 /// Stands for all commands: only global flags are allowed.
 const ANY: &[&str] = &["up", "get", "check", "experiment run"];
@@ -62,6 +63,10 @@ const PRINTED_BY: &[(&str, &str, &[&str])] = &[
     ("lab/src/commands/share/repetition.rs", "", &["experiment run"]),
     ("lab/src/commands/share/secrecy.rs", "", UNCHECKED),
     ("lab/src/experiment.rs", "--history", &["experiment judge"]),
+    ("lab/src/sim/mod.rs", "choose one combination", SWEEPERS),
+    ("lab/src/sweep/", "", SWEEPERS),
+    ("report/src/sweep/", "", SWEEPERS),
+    ("scenario/src/sweep.rs", "", SWEEPERS),
     ("report/", "", RUNNERS),
     ("", "--timeout of a check", &["check"]),
     ("lab/src/local/needs.rs", "--from servers", &["fault partition"]),

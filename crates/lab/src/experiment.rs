@@ -61,6 +61,9 @@ pub enum Experiment {
     /// the run waits for faults with --for to expire, and ends its other faults. It then checks Holdfast's own
     /// invariants against the event log. The exit code is 1 if the run has failed or not started, and 3 if it is
     /// undecided.
+    ///
+    /// With --sweep, or the field `sweep` in the file, it runs each combination of values, and prints a table of
+    /// their outages and lost writes.
     Run(run::Run),
     /// Look for faults under which a scenario fails, and shrink them.
     ///
@@ -141,7 +144,7 @@ async fn run_experiment(verb: &Experiment, globals: &Globals) -> Result<(), CliE
         Experiment::Scenarios(args) => built_in::run(args),
         Experiment::Run(args) => Box::pin(run::run(&address, args, is_named)).await,
         Experiment::Search(args) => return Box::pin(search::run(args, globals.namespace(), is_named)).await,
-        Experiment::Simulate(args) => tokio::task::block_in_place(|| sim::run_scenario(args)),
+        Experiment::Simulate(args) => Box::pin(sim::run_scenario(args)).await,
         Experiment::Random(args) => Box::pin(random::run(&address, args, is_named)).await,
         Experiment::List => list::run(),
         Experiment::Judge(_) => judge::run(&dir()?),

@@ -4,6 +4,7 @@
 //! * `search/` draws the steps of scenarios, and shrinks those that fail.
 //! * `local/` is the back end of the runner for a local cluster.
 //! * `sim/` runs a scenario in the simulator.
+//! * `sweep/` runs a scenario with many values of its parameters.
 //!
 //! `experiment.rs` lists the commands, and `commands/` has the smaller ones.
 
@@ -18,6 +19,7 @@ mod pool;
 mod save;
 mod search;
 pub mod sim;
+mod sweep;
 
 // Reports hide the parts of secrets beside this mark, whichever crate has shortened the text.
 const _: () = assert!(console::print::CUT == consistency::CUT);

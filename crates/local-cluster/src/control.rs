@@ -182,6 +182,8 @@ pub enum Request {
     Clear,
     /// Starts a new server, which asks the others to add it.
     AddServer,
+    /// Starts the agent of a new node, which registers itself.
+    AddNode,
     /// Stops a server that was removed from the control plane, and forgets it.
     RemoveServer {
         /// The process.
@@ -310,9 +312,9 @@ pub enum Response {
         /// `None`: the pod has no network of its own, and is reached directly.
         forwards: Option<Vec<Forward>>,
     },
-    /// The answer to [`Request::AddServer`].
+    /// The answer to [`Request::AddServer`] and [`Request::AddNode`].
     Added {
-        /// The new server.
+        /// The new server or node.
         name: ProcessName,
         /// Its log file.
         log: PathBuf,

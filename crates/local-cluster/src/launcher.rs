@@ -47,7 +47,7 @@ use crate::pod_networks::PodNetworks;
 use crate::procfs::KILL_MS_MAX;
 use crate::record::FaultRecord;
 use crate::stable_port::StablePort;
-use crate::up::{Notice, SERVERS_MAX};
+use crate::up::{AGENTS_MAX, Notice, SERVERS_MAX, check_open_files};
 use crate::{Refused, kubeconfig, process, stop};
 use faults::{Fault, FaultKind, ProcessName};
 
@@ -86,7 +86,7 @@ pub(crate) struct Launcher {
     /// The ports of all servers, which belong to them also while they do not run.
     held_ports: BTreeMap<u64, HeldPort>,
     /// The same for the metrics of the agents.
-    _metrics_ports: Vec<HeldPort>,
+    metrics_ports: Vec<HeldPort>,
     stable_port: StablePort,
     /// A sentence for the user, if the stable port has changed.
     port_note: Option<String>,
@@ -168,7 +168,7 @@ impl Launcher {
             own,
             links,
             held_ports,
-            _metrics_ports: metrics_ports,
+            metrics_ports,
             stable_port,
             port_note,
             slots,
@@ -369,6 +369,7 @@ impl Launcher {
             Request::ResumePod { target } => self.on_resume_pod(&target)?,
             Request::Clear => self.on_clear()?,
             Request::AddServer => return self.on_add_server().await,
+            Request::AddNode => return self.on_add_node().await,
             Request::RemoveServer { target } => self.on_remove_server(target).await?,
             Request::WriteKubeconfig { credentials } => {
                 kubeconfig::update(&self.parts.layout, &self.parts.file, Some(credentials))?;
@@ -415,6 +416,36 @@ impl Launcher {
             }
         }
         // A process that is partitioned from all others is partitioned from the new server, too.
+        self.impose_faults()?;
+        self.publish_servers()?;
+        self.start(name)?;
+        Ok(Response::Added { name, log: self.parts.layout.log(name) })
+    }
+
+    async fn on_add_node(&mut self) -> anyhow::Result<Response> {
+        let mut file = self.parts.file.clone();
+        let name = ProcessName::Node(file.nodes.len() as u64 + 1);
+        let number = name.node_number().filter(|number| u64::from(*number) <= AGENTS_MAX);
+        let number = number.ok_or_else(|| Refused::new(format!("a local cluster has at most {AGENTS_MAX} nodes")))?;
+        crate::neighbours::check_vacant(&self.parts.layout.process_dir(name))?;
+        file.add_node(name)?;
+        check_open_files(&file)?;
+        if let Some(node) = file.nodes.get_mut(&name).filter(|_| !has_own_metrics(&self.parts)) {
+            let port = HeldPort::take(ANY_PORT).context("finding a free port")?;
+            node.metrics = Some(port.address());
+            self.metrics_ports.push(port);
+        }
+        if let Some(networks) = &mut self.parts.pod_networks {
+            networks.add_node(number).await?;
+        }
+        for (&id, &upstream) in &file.servers {
+            self.links
+                .insert((name, ProcessName::Server(id)), Link::listen(upstream).await.context("starting a proxy")?);
+        }
+        file.write(&self.parts.layout)?;
+        self.parts.file = file;
+        self.slots.insert(name, Slot::default());
+        // A server that is partitioned from all others is partitioned from the new node, too.
         self.impose_faults()?;
         self.publish_servers()?;
         self.start(name)?;
@@ -615,7 +646,7 @@ async fn open_stable_port(file: &mut ClusterFile) -> anyhow::Result<(StablePort,
 
 /// Gives each node an address for its metrics, unless the user passes `--metrics` to the agents.
 fn hold_metrics_ports(parts: &mut Parts) -> io::Result<Vec<HeldPort>> {
-    let is_given = parts.agent_arguments.iter().any(|argument| argument.as_encoded_bytes().starts_with(b"--metrics"));
+    let is_given = has_own_metrics(parts);
     let mut ports = Vec::new();
     for node in parts.file.nodes.values_mut() {
         let former = node.metrics.take();
@@ -626,6 +657,10 @@ fn hold_metrics_ports(parts: &mut Parts) -> io::Result<Vec<HeldPort>> {
         }
     }
     Ok(ports)
+}
+
+fn has_own_metrics(parts: &Parts) -> bool {
+    parts.agent_arguments.iter().any(|argument| argument.as_encoded_bytes().starts_with(b"--metrics"))
 }
 
 /// Whether this is a server that has lost its data.

@@ -116,6 +116,17 @@ impl PodNetworks {
         Ok(lack)
     }
 
+    /// Gives a new node its network. The daemon builds the network only at its start, so it is restarted. Pods keep their namespaces.
+    pub(crate) async fn add_node(&mut self, number: u8) -> anyhow::Result<()> {
+        let mut plan = self.directory.plan()?;
+        plan.nodes.push(number);
+        self.directory.set_plan(&plan)?;
+        if let Some(mut daemon) = self.daemon.take() {
+            daemon.kill().await.context("ending the network daemon")?;
+        }
+        self.start_daemon().await.map(drop)
+    }
+
     /// Waits until the daemon has ended, and the next one may start.
     pub(crate) async fn needs_daemon(&mut self) {
         if let Some(daemon) = &mut self.daemon {

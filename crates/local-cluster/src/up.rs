@@ -684,7 +684,7 @@ pub(crate) fn check_directory(data_dir: &Path, new_cluster: bool) -> anyhow::Res
 
 /// Refuses a cluster that needs more open files than this process may have. Its launcher would hang, because it could
 /// not accept requests.
-fn check_open_files(file: &ClusterFile) -> Result<(), Refused> {
+pub(crate) fn check_open_files(file: &ClusterFile) -> Result<(), Refused> {
     let wanted = OPEN_FILES_BASE + OPEN_FILES_OF_LINK * (file.names().len() * file.servers.len()) as u64;
     match rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
         Some(allowed) if allowed < wanted => {

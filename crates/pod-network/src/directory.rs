@@ -129,7 +129,8 @@ impl Directory {
         write_json_of_boot(&self.path("plan"), plan)
     }
 
-    pub(crate) fn plan(&self) -> io::Result<Plan> {
+    /// The network that was set last.
+    pub fn plan(&self) -> io::Result<Plan> {
         files::read_json(&self.path("plan"))?.ok_or_else(|| io::Error::other("the directory has no file `plan`"))
     }
 

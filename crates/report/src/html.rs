@@ -148,7 +148,12 @@ pub fn page(outcome: &Outcome) -> String {
     ]) + &own_side(outcome);
     let world = if outcome.simulated { "in the simulator" } else { "with real processes on one machine" };
     let origin = format!("The Holdfast experiment {}, {world}", outcome.name);
-    let body = format!("{}\n<p class=about>{}</p>\n{sections}", verdict(outcome), prose(&outcome.about));
+    let back = if outcome.is_row {
+        format!("<p><a href='../{}'>Back to the table</a></p>", super::PAGE_FILE)
+    } else {
+        String::new()
+    };
+    let body = format!("{back}{}\n<p class=about>{}</p>\n{sections}", verdict(outcome), prose(&outcome.about));
     document(&origin, &outcome.title, &body)
 }
 

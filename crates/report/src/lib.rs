@@ -18,6 +18,7 @@ pub mod requests;
 pub mod secrets;
 mod story;
 mod subject;
+pub mod sweep;
 mod time_line;
 mod title;
 mod writes;
@@ -35,7 +36,7 @@ use timeline::fields::Compared;
 use timeline::log::Checked;
 use timeline::spans::short;
 use timeline::{SecretValue, Timeline, kept};
-use verdict::{Judgement, check_run, judge};
+use verdict::{Judgement, Measures, check_run, judge};
 
 use self::changes::Change;
 use self::config_maps::{ConfigMap, ShowConfig};
@@ -65,6 +66,10 @@ pub struct Outcome {
     verdict: &'static str,
     #[serde(flatten)]
     pub judgement: Judgement,
+    measures: Option<Measures>,
+    /// Whether the report is a row of a table, whose page is in the parent directory.
+    #[serde(skip)]
+    pub is_row: bool,
     /// How many notes are about the run. The others are about the images, which are the same in all runs of a cluster.
     #[serde(skip)]
     run_note_count: usize,
@@ -203,6 +208,8 @@ impl Outcome {
             is_about_holdfast: !has_program || checked.is_err(),
             faults: faults::collect(timeline, &changes),
             changes,
+            measures: Measures::take(timeline, &judgement),
+            is_row: false,
             judgement,
             run_note_count,
             began_at: (!timeline.is_simulated).then(|| api::time::format_with_ms(facts.began_ms)),

@@ -32,6 +32,15 @@ const OUTCOMES: [(changes::Outcome, bool, &str, &str); 8] = [
     (changes::Outcome::Ok, false, "ok", "acknowledged write"),
     (changes::Outcome::Ok, true, "ok read", "read"),
 ];
+/// The kinds of bars in the lanes of pods, each with its CSS class and its label.
+const POD_BARS: [(Kind, &str, &str); 6] = [
+    (Kind::Running, "running", "runs"),
+    (Kind::Failing, "failing", "operations fail"),
+    (Kind::Paused, "paused", "paused"),
+    (Kind::NotReady, "unready", "not ready"),
+    (Kind::Held, "held", "held"),
+    (Kind::TwoAtOnce, "twice", "two at once"),
+];
 const WRITES: [(Kind, &str, &str); 4] = [
     (Kind::Create, "create", "creates"),
     (Kind::Change, "change", "changes"),
@@ -95,7 +104,7 @@ impl Axis {
     fn ticks(&self) -> impl Iterator<Item = i64> {
         let steps = (0..7).flat_map(|power| [1, 2, 5].map(|digit| digit * 100 * 10_i64.pow(power)));
         let step_ms = steps.into_iter().find(|step_ms| self.length_ms / step_ms < 8).unwrap_or(self.length_ms);
-        (0..).map(move |number| number * step_ms).take_while(|at_ms| self.percent(*at_ms) < 96.0)
+        (self.since_ms / step_ms..).map(move |number| number * step_ms).take_while(|at_ms| self.percent(*at_ms) < 96.0)
     }
 
     fn ruler(&self) -> String {
@@ -121,6 +130,12 @@ impl Axis {
             text += &format!("<h3>{}</h3>{lanes}{more}", group[0].group);
             let is_used =
                 |(kind, ..): &&(Kind, &str, &str)| group.iter().flat_map(|one| &one.bars).any(|bar| bar.kind == *kind);
+            if is_used(&&POD_BARS[0]) {
+                let swatch =
+                    |(_, class, words): &(Kind, &str, &str)| format!("<span class='swatch {class}'>{words}</span> ");
+                text +=
+                    &format!("<p class=aside>{}</p>", POD_BARS.iter().filter(is_used).map(swatch).collect::<String>());
+            }
             let key = |(_, class, words): &(Kind, &str, &str)| format!("<span class='key {class}'>{words}</span> ");
             let legend: String = WRITES.iter().filter(is_used).map(key).collect();
             if !legend.is_empty() {

@@ -87,6 +87,11 @@ pub trait Cluster: Any + Debug + Send + Sync {
     /// Completes a timeline with its log, its faults and its processes, from `run_state.since_ms` on.
     fn record(&self, timeline: &mut Timeline, run_state: &RunState) -> Result<(), CliError>;
 
+    /// Runs a program on this machine as a client of the cluster, and returns its exit code. Dropping the future kills it.
+    fn run_program<'a>(&'a self, _words: &'a [String]) -> LocalBoxFuture<'a, Result<u8, CliError>> {
+        Box::pin(async { Err(CliError::refused("this kind of cluster runs no programs")) })
+    }
+
     /// Notes that the first step of a run or of an episode is due now.
     fn note_first_step(&self, _at_ms: u64) {}
 

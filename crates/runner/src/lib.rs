@@ -18,6 +18,7 @@ pub mod objects;
 pub mod observations;
 pub mod operator;
 mod picking;
+mod policy;
 mod recovery;
 mod roles;
 mod rollouts;

@@ -32,7 +32,7 @@ use crate::recovery::{Baseline, Watcher};
 use crate::roles::RoleWatcher;
 use crate::settling::SettleTracker;
 use crate::steps::Steps;
-use crate::{Cluster, RunState, Session, ending, now_ms};
+use crate::{Cluster, RunState, Session, ending, now_ms, policy};
 
 /// An episode begins after this time even if some clients have had no answer.
 const ANSWERS_MS_MAX: u64 = 5_000;
@@ -165,11 +165,21 @@ impl<'a> Stage<'a> {
         let mut done = Box::pin(self.start(run_state)).await?;
         let Session { steps, logs, .. } = &*self.session;
         if done.is_ok() {
-            done = steps.run(steps.parse(&run_state.picked)?.steps, self.live.watcher(&*steps.cluster, logs)).await;
+            let executing = async {
+                let watcher = self.live.watcher(&*steps.cluster, logs);
+                let done = steps.run(steps.parse(&run_state.picked)?.steps, watcher).await;
+                if done.is_ok() {
+                    steps.wait_for_timed_faults().await?;
+                }
+                Ok::<_, CliError>(done)
+            };
+            done = tokio::select! {
+                done = Box::pin(executing) => done?,
+                error = Box::pin(policy::run(&self.live.scenario.policy, steps)) => Err(error),
+            };
         }
         let rest_ms = done.is_ok().then_some(self.live.scenario.rest_ms);
         if let Some(rest) = rest_ms.map(duration::format_ms) {
-            steps.wait_for_timed_faults().await?;
             // A crash that waits for a write of the operator may still be triggered.
             steps.let_operator_rest().await?;
             print::note(format!("the faults of the scenario are ended; waiting {rest} before the check"));

@@ -369,7 +369,7 @@ impl Steps {
         Err(CliError { message: error.message + &reasons, hint: error.hint.filter(|_| reasons.is_empty()), ..error })
     }
 
-    fn announce(&self, text: &str) {
+    pub(crate) fn announce(&self, text: &str) {
         print::note(format!("+{} {text}", duration::format_ms(self.elapsed_ms())));
     }
 

@@ -43,6 +43,7 @@ pub const ALL: &[(&str, &str)] = scenarios![
     "broken-connections",
     "crashing-container",
     "node-shutdown",
+    "time-to-replace",
 ];
 
 /// The scenarios that test a program in pods, and so cannot be simulated.
@@ -59,6 +60,7 @@ const WITH_PROGRAMS: &[(&str, &str)] = scenarios![
     "nats-power-loss",
     "nats-one-power-loss",
     "tickets-sold-twice",
+    "cost-of-refusing",
     "hasty-operator",
     "buggy-operator",
 ];

@@ -17,7 +17,7 @@ pub struct Document {
 }
 
 impl Document {
-    /// Prepares the file of a parsed scenario for a single run: it fills in the values of `--with`, and removes `repeat`.
+    /// Prepares the file of a parsed scenario for a single run: it fills in the values of `--with`, and removes `repeat` and `sweep`.
     pub fn new(source: &Source, scenario: &Scenario) -> Result<Self, Error> {
         let fields = Yaml::parse(&source.text)?.into_fields();
         let mut document = Self { text: source.text.clone(), fields, steps: Vec::new(), actions: Vec::new() };
@@ -30,6 +30,7 @@ impl Document {
             document.set("with", Some(Yaml::Map(with)));
         }
         document.set("repeat", None);
+        document.set("sweep", None);
         Ok(document)
     }
 

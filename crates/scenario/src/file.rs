@@ -19,9 +19,12 @@ use super::model_load::{READY_MS_DEFAULT, SETTLE_MS_DEFAULT};
 use super::operator::{FileOperator, Operator};
 use super::picks::{FilePick, Picks};
 use super::planned::PlannedStep;
-use super::source::{FILE_BYTES_MAX, Values};
+use super::policy::Policy;
+use super::source::{FILE_BYTES_MAX, Values, fill_numbers};
 use super::step::{ACTIONS, FileStep, Place, SETUP, STEPS, Step, read_steps};
+use super::sweep::{Grid, read_grids};
 use super::when::{EVENT_POD, Event, WRITES};
+use super::yaml::Yaml;
 use super::{examples, writing};
 use crate::rate::Rate;
 use crate::{At as _, Error};
@@ -61,6 +64,10 @@ pub struct Scenario {
     pub picks: Picks,
     pub loads: Vec<Load>,
     pub operator: Option<Operator>,
+    pub policy: Policy,
+    /// How long a simulated node takes to boot, if the file has the field `reboot`.
+    pub reboot_ms: Option<u64>,
+    pub(crate) sweep: Vec<Grid>,
     /// The steps, in the order of their execution.
     pub steps: Vec<Step>,
     /// The steps that a search may draw. A run ignores them.
@@ -107,6 +114,10 @@ struct File {
     #[serde(default)]
     load: Vec<Spanned<FileLoad>>,
     operator: Option<FileOperator>,
+    policy: Option<String>,
+    reboot: Option<String>,
+    /// Read separately, so that its values keep their spelling.
+    sweep: Option<serde::de::IgnoredAny>,
     #[serde(default)]
     steady: Vec<Spanned<String>>,
     steps: Option<Vec<Spanned<FileStep>>>,
@@ -248,10 +259,11 @@ impl Scenario {
         if source.text.len() as u64 > FILE_BYTES_MAX {
             return Err(format!("a scenario has at most {} KiB", FILE_BYTES_MAX / 1024).into());
         }
-        let file: File = api::manifest::settings::parse_with_examples(&source.text, examples::SCENARIO)?;
+        let text = fill_numbers(source);
+        let file: File = api::manifest::settings::parse_with_examples(&text, examples::SCENARIO)?;
         file.check_counts()?;
         let mut reader = Reader { values: Values::new(file.with, &source.with)? };
-        let whole = api::manifest::settings::parse_as_kubectl(&source.text)?;
+        let whole = api::manifest::settings::parse_as_kubectl(&text)?;
         reader.values.check_expansion(&whole)?;
         // These fields are read before the picks, and so cannot use them.
         let own_cluster =
@@ -305,6 +317,10 @@ impl Scenario {
         Expectation::add_implied(&mut expectations, operator.is_some(), &steps);
         let rate = file.repeat.failed.map(|text| reader.fill(&text).parse::<Rate>()).transpose();
         let rate = rate.at("repeat: failed")?;
+        let policy = file.policy.map(|line| Policy::parse(&reader.words(&line)?)).transpose().at("policy")?;
+        let sweep =
+            file.sweep.map(|_| Yaml::parse(&text)).transpose()?.and_then(|all| all.into_fields().remove("sweep"));
+        let sweep = sweep.as_ref().map(read_grids).transpose().at("sweep")?;
         let size = own_cluster.as_ref().map_or((file.servers, file.nodes), ClusterOptions::size);
         Ok(Self {
             about: reader.fill(file.about.trim()),
@@ -320,6 +336,9 @@ impl Scenario {
             picks,
             loads,
             operator,
+            policy: policy.unwrap_or_default(),
+            reboot_ms: reader.time("reboot", file.reboot.as_ref())?,
+            sweep: sweep.unwrap_or_default(),
             steps,
             actions,
             expectations,
@@ -404,6 +423,31 @@ mod tests {
         }
         assert_eq!(places, ["line 1: steps[0]", "do"]);
         assert!(matches!(error, Error::CommandLine(clap) if clap.kind() == clap::error::ErrorKind::InvalidSubcommand));
+    }
+
+    #[test]
+    fn unquoted_parameter_is_a_number() {
+        let text = "with: {n: 4}\nnodes: {n}\napply: [{replicas: {n}, name: '{n}', about: 'size:  {n}'}]\nsteps: []";
+        let scenario = Scenario::from_text(text).unwrap();
+        assert_eq!(scenario.nodes, 4);
+        assert_eq!(scenario.apply, [serde_json::json!({"replicas": 4, "name": "4", "about": "size:  4"})]);
+    }
+
+    #[test]
+    fn parameter_of_zero_means_no_fault() {
+        for (line, value, has_fault) in [
+            ("loss n1 {x}", "0%", false),
+            ("loss n1 {x}%", "0", false),
+            ("delay n1 {x} --for 5s", "0ms", false),
+            ("partition n1 --for={x}", "0s", false),
+            ("loss n1 {x}", "0.5%", true),
+            ("delay n1 50ms --jitter {x}", "0ms", true),
+            ("delay n1 0ms --for {x}", "5s", true),
+        ] {
+            let text = format!("with: {{x: '{value}'}}\nsteps: [{{do: 'fault {line}'}}]");
+            let steps = Scenario::from_text(&text).unwrap().steps;
+            assert_eq!(steps[0].action.injection().is_some(), has_fault, "{line}");
+        }
     }
 
     #[test]

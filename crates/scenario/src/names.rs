@@ -6,6 +6,7 @@ use std::ops::Range;
 use api::manifest::Object;
 use cli::assignments;
 use cli::commands::member::Member;
+use cli::commands::node::Node;
 use cli::commands::rollout::Rollout;
 use cli::commands::set::Set;
 use cli::manifests::Manifest;
@@ -136,6 +137,10 @@ impl Inventory {
         let Some(verb) = command.cluster_verb() else { return };
         match verb {
             Verb::Member(Member::Add { .. }) => self.has_new_servers = true,
+            Verb::Node(Node::Add { .. }) => {
+                let count = self.processes.len() - self.servers().count();
+                self.processes.insert(ProcessName::Node(count as u64 + 1));
+            }
             Verb::Scale(scale) => {
                 let replicas = u32::try_from(scale.replicas).unwrap_or(0);
                 for (_, set) in objects(command) {

@@ -1,12 +1,16 @@
 //! Reads the text of a scenario, and fills in its parameters.
 
+use std::borrow::Cow;
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use api::manifest::settings;
 use clap::Args;
 use console::error::CliError;
+use regex_lite::{Captures, Regex};
+use serde::Deserialize;
 use serde_json::Value;
 use timeline::source::Source;
 
@@ -79,6 +83,31 @@ fn expanded_bytes(value: &Value, value_bytes: &dyn Fn(&str) -> usize) -> usize {
     }
 }
 
+fn no_such_parameter(declared: &BTreeMap<String, String>) -> String {
+    let names = Vec::from_iter(declared.keys().map(String::as_str)).join(", ");
+    format!("the scenario has no such parameter: it has {}", if names.is_empty() { "none" } else { &names })
+}
+
+/// Fills in the parameters that are numbers where a field has `{NAME}` as its value, without quotes. YAML would read that as a map.
+///
+/// This must happen before the text is parsed, so that the field gets the type of a number. Inside of a string, the result is
+/// the same as that of [`Values::fill`].
+pub(crate) fn fill_numbers(source: &Source) -> Cow<'_, str> {
+    #[derive(Default, Deserialize)]
+    struct Declared {
+        with: BTreeMap<String, String>,
+    }
+    static FIELD: LazyLock<Regex> = LazyLock::new(|| Regex::new(r": +\{([\w-]+)\}").expect("invariant: it is valid"));
+    // If the file is invalid, the parser of the whole file says why.
+    let declared = LazyCell::new(|| settings::parse_as::<Declared>(&source.text).unwrap_or_default().with);
+    FIELD.replace_all(&source.text, |found: &Captures<'_>| {
+        let value = source.with.get(&found[1]).or_else(|| declared.get(&found[1]));
+        let number =
+            value.filter(|value| value.len() <= VALUE_BYTES_MAX && value.parse::<serde_json::Number>().is_ok());
+        number.map_or_else(|| found[0].to_owned(), |number| found[0].replace(&format!("{{{}}}", &found[1]), number))
+    })
+}
+
 fn is_name(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|char| char.is_ascii_alphanumeric() || "-_".contains(char))
 }
@@ -90,11 +119,8 @@ pub(crate) struct Values(Arc<BTreeMap<String, String>>);
 impl Values {
     pub(crate) fn new(mut declared: BTreeMap<String, String>, given: &BTreeMap<String, String>) -> Result<Self, Error> {
         for (name, value) in given {
-            let names = declared.keys().cloned().collect::<Vec<_>>().join(", ");
-            let known = if names.is_empty() { "it has none".to_owned() } else { format!("it has {names}") };
-            *declared
-                .get_mut(name)
-                .ok_or_else(|| format!("--with {name}: the scenario has no such parameter: {known}"))? = value.clone();
+            let unknown = no_such_parameter(&declared);
+            *declared.get_mut(name).ok_or_else(|| format!("--with {name}: {unknown}"))? = value.clone();
         }
         let mut values = Self::default();
         for (name, value) in declared {
@@ -119,6 +145,10 @@ impl Values {
     /// Fails if the texts of a scenario, with these values filled in, are so large that reading them would exhaust the memory.
     pub(crate) fn check_expansion(&self, file: &Value) -> Result<(), Error> {
         check_expanded(file, &|name| self.0.get(name).map_or(0, String::len), EXPANDED_MIB_MAX)
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Result<&str, Error> {
+        Ok(self.0.get(name).ok_or_else(|| format!("{name}: {}", no_such_parameter(&self.0)))?)
     }
 
     /// Adds or replaces a value that a run has found.

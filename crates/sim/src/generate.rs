@@ -191,6 +191,7 @@ fn setup(seed: u64) -> Setup {
             unready_permille: permille(unready),
             stubborn_permille: permille(stubborn),
             failure_permille: permille(failure),
+            ready_ms: (0, 3_000),
             write_ms: (500, 4_000),
         },
         lease_ms: None,

@@ -103,6 +103,7 @@ impl Setup {
                 unready_permille: 0,
                 stubborn_permille: 0,
                 failure_permille: 0,
+                ready_ms: (0, 3_000),
                 write_ms: (500, 2_000),
             },
             lease_ms: None,
@@ -146,6 +147,8 @@ pub struct Pods {
     pub stubborn_permille: u32,
     /// How many of a thousand attachments, starts and removals fail.
     pub failure_permille: u32,
+    /// The shortest and the longest time from the start of a container until it is ready.
+    pub ready_ms: (u64, u64),
     /// The shortest and the longest time between two lines that a pod writes.
     pub write_ms: (u64, u64),
 }

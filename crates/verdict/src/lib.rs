@@ -11,9 +11,11 @@ pub mod evaluation;
 pub mod evidence;
 mod judgement;
 pub mod kills;
+mod measures;
 pub mod notes;
 pub mod recovery;
 pub mod testing;
 
 pub use self::cases::{Case, Cases, Status};
 pub use self::judgement::{Conclusion, FailureKind, Judgement, PROMISES, check_run, judge};
+pub use self::measures::Measures;

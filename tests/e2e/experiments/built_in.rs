@@ -27,7 +27,7 @@ macro_rules! passing {
             let others: Vec<_> = names.filter(|name| ![$(stringify!($name)),*].contains(&name.replace('-', "_").as_str())).collect();
             let tests = [include_str!("long/programs.rs"), include_str!("long/findings.rs"), include_str!("operators.rs"), include_str!("long/databases.rs")].concat();
             let has_test = |name: &&str| ['"', ' '].iter().any(|end| tests.contains(&format!("has_verdict(\"{name}{end}")));
-            assert_eq!(others.into_iter().filter(|name| !has_test(name)).collect::<Vec<_>>(), ["two-writers", "careless-force"]);
+            assert_eq!(others.into_iter().filter(|name| !has_test(name)).collect::<Vec<_>>(), ["two-writers", "careless-force", "cost-of-refusing"]);
         }
     };
 }
@@ -55,6 +55,7 @@ passing![
     broken_connections,
     crashing_container,
     node_shutdown,
+    time_to_replace,
 ];
 
 #[test]

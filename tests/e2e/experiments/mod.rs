@@ -25,6 +25,7 @@ mod runs;
 mod search;
 mod secrecy;
 mod sharing;
+mod sweeps;
 mod switches;
 mod verdicts;
 mod volume_faults;

@@ -18,7 +18,7 @@ use time_limit::ChildInTime as _;
 
 use self::blocks::{Block, Step, blocks};
 pub(crate) use self::output::fits;
-use self::terminal::{Terminal, replaced};
+use self::terminal::Terminal;
 use crate::harness::{Cluster, SMALL};
 use crate::needs;
 use crate::sandbox::sandboxes;
@@ -59,9 +59,7 @@ fn follow_readme(is_chosen: impl Fn(&Step) -> bool) {
         said.last().is_some_and(|line| line.starts_with("the cluster is ready"))
     });
     assert!(is_ready, "{said:#?}");
-    let writers =
-        replaced(writers, &[("--at 41", "--at $(holdfast events --type PodHeld | tail -n 1 | cut -d ' ' -f 1)")]);
-    for step in blocks(&writers).iter().flat_map(Block::steps).filter(is_chosen) {
+    for step in blocks(writers).iter().flat_map(Block::steps).filter(is_chosen) {
         terminal.type_in(&step);
     }
     let ended = first.wait_in_time().expect("a child can be waited for");

@@ -24,19 +24,17 @@ use domain::spec::{Container, LocalSource, LocalVolume, Mount};
 use images::Image;
 use pod_network::listeners::Protocol;
 
-use crate::layout;
 use crate::network::ports;
 use crate::node_context::NodeContext;
 use crate::pods::environment::{self, PodFacts, TooLarge, Variables, mirrored};
 use crate::pods::host_path::{self, HostPath, Origin};
 use crate::pods::image::{self, Resolved};
-use crate::pods::local_volume;
 use crate::pods::privileges::Powers;
 use crate::pods::stored_images::{self, no_image};
 use crate::pods::user_dirs::{self, UserDirs};
-use crate::pods::{containers, fake_clock, nested_mounts, service_links, sysctls};
-use crate::privacy;
-use crate::volume::RUN_ROOT;
+use crate::pods::{containers, fake_clock, local_volume, nested_mounts, service_links, sysctls};
+use crate::volume::{FENCE_FILE, RUN_ROOT};
+use crate::{layout, privacy};
 
 /// The beginning of the description of a container that runs a loaded image.
 pub const IMAGE_PREFIX: &str = "sha256:";
@@ -331,7 +329,7 @@ fn sandbox(
 ) -> Result<Sandbox, Failure> {
     let is_privileged = is_privileged(context, container);
     let mut volumes = Vec::new();
-    let mut fuse_sources = BTreeSet::new();
+    let mut fuse_sources = BTreeMap::new();
     for mount in &container.mounts {
         if !is_mount_path(&mount.path) {
             return Err(bad_mount_path(mount));
@@ -361,8 +359,10 @@ fn sandbox(
             Some(Origin::Node | Origin::Kernel) => context.allows_privileged.then_some(Propagation::FromHost),
             Some(Origin::Machine) | None => None,
         };
-        if pod.volumes.iter().any(|claimed| claimed.name == mount.volume && claimed.driver.as_str() == DRIVER_FUSE) {
-            fuse_sources.insert(volume.clone());
+        if let Some(claimed) =
+            pod.volumes.iter().find(|one| one.name == mount.volume && one.driver.as_str() == DRIVER_FUSE)
+        {
+            fuse_sources.insert(volume.clone(), claimed.fence.0);
         }
         volumes.push(SandboxVolume {
             source: volume,
@@ -390,7 +390,8 @@ fn sandbox(
         shared_files: names.into(),
         volumes,
         writable,
-        fuse_volumes: fuse_sources.iter().map(|source| disk_fs::Volume::from_content(source)).collect(),
+        fuse_volumes: fuse_sources.keys().map(|source| disk_fs::Volume::from_content(source)).collect(),
+        fences: fuse_sources.iter().map(|(source, fence)| (source.with_file_name(FENCE_FILE), *fence)).collect(),
         catches_syncs: context.volumes.catches_syncs,
         is_root_read_only: container.security.has_read_only_root == Some(true),
         ..Sandbox::new(kind, hostname)

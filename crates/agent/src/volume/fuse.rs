@@ -101,18 +101,22 @@ impl VolumeDriver for FuseDriver {
         self.dirs.delete(handle)
     }
 
+    /// The daemon ends when its last node is detached. All mounts of a writer that was left behind then return errors.
     fn controller_publish(&self, handle: &VolumeHandle, fence: u64) -> Result<(), VolumeError> {
-        self.dirs.controller_publish(handle, fence)
+        let volume = self.volume(handle)?;
+        let revoke = || volume.nodes()?.iter().flatten().try_for_each(|node| volume.detach(node));
+        self.dirs.shelf.revoke_and_raise_fence(&handle.id, fence, revoke)
     }
 
     fn controller_expand(&self, _handle: &VolumeHandle, _capacity_bytes: u64) -> Result<(), VolumeError> {
         Ok(())
     }
 
-    /// All nodes share one daemon, so a program's lock on a file also excludes a writer that was left behind.
+    /// The nodes that share a volume have the same fence, and use one daemon.
     fn node_stage(&self, handle: &VolumeHandle, fence: u64, staging: &Path) -> Result<(), VolumeError> {
-        self.dirs.node_stage(handle, fence, staging)?;
+        self.dirs.data_dir(&handle.id)?;
         let _lock = self.dirs.shelf.lock(&handle.id)?;
+        self.dirs.shelf.compare(&handle.id, fence)?;
         self.mount(&self.volume(handle)?, staging).map_err(VolumeError::io(&handle.id, "mounting"))
     }
 

@@ -47,6 +47,7 @@ pub use loop_image::LoopDriver;
 pub use node_volumes::{Attached, NodeVolumes, Use, release_volumes};
 pub(crate) use node_volumes::{RUN_ROOT, Support, drivers};
 pub(crate) use ownership::{ChangedMode, GroupPolicy, LOST_AND_FOUND, give_to_group};
+pub(crate) use shelf::FENCE_FILE;
 pub(crate) use users::users_of;
 
 /// The error of a volume that cannot be used.

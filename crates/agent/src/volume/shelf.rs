@@ -11,7 +11,7 @@ use container_runtime::files;
 use super::VolumeError;
 use crate::privacy;
 
-const FENCE_FILE: &str = "fence";
+pub(crate) const FENCE_FILE: &str = "fence";
 const LOCK_FILE: &str = "lock";
 
 /// Refuses a handle that is not a plain name of a directory.
@@ -60,8 +60,21 @@ impl Shelf {
 
     /// Records `fence` durably as the highest seen, unless a higher one was seen before.
     pub(super) fn raise_fence(&self, handle: &str, fence: u64) -> Result<(), VolumeError> {
+        self.revoke_and_raise_fence(handle, fence, || Ok(()))
+    }
+
+    /// Like [`Self::raise_fence`]. If the fence is a new one, it first calls `revoke` to take the volume from its former holders.
+    pub(super) fn revoke_and_raise_fence(
+        &self,
+        handle: &str,
+        fence: u64,
+        revoke: impl FnOnce() -> io::Result<()>,
+    ) -> Result<(), VolumeError> {
         let _lock = self.lock(handle)?;
         let (is_known, volume) = (self.compare(handle, fence)? == Ordering::Equal, self.volume_dir(handle)?);
+        if !is_known {
+            revoke().map_err(VolumeError::io(handle, "revoking the former mounts of"))?;
+        }
         let path = volume.join(FENCE_FILE);
         // A fence that is there may not be durable: the agent that wrote it may have been killed before it synced the
         // directories.

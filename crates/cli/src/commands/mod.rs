@@ -30,6 +30,7 @@ pub(crate) mod logs;
 pub mod member;
 pub mod missing_images;
 pub mod network_daemon;
+pub mod node;
 pub(crate) mod patch;
 pub(crate) mod port_forward;
 pub mod pulls;

@@ -19,7 +19,8 @@ use clap::{Args, ValueEnum};
 use client::objects::{self, ApplyOptions};
 use client::{Client, ClusterAddress, Resource};
 use console::error::CliError;
-use console::{print, terminal};
+use console::{duration, print, terminal};
+use domain::agent::HEARTBEAT_MS;
 use domain::driver::{DRIVER_CEPHFS, DRIVER_DIR, DRIVER_LOOP};
 use domain::feature::Feature;
 use futures_util::future::BoxFuture;
@@ -88,6 +89,12 @@ pub struct Up {
     /// Default storage class [default: as at the last start, or standard].
     #[arg(long, value_name = "CLASS", value_enum)]
     pub storage_class: Option<StorageClass>,
+    /// Time for which a node counts as reachable after a heartbeat; at least 2s [default: 2s].
+    #[arg(long, value_name = "TIME", value_parser = parse_lease)]
+    lease: Option<u64>,
+    /// Time after the lease until a silent node is unreachable, and its pods are held [default: 500ms].
+    #[arg(long, value_name = "TIME", value_parser = duration::parse_ms)]
+    grace: Option<u64>,
     /// Disk space for the cluster's history, which `--at` reads; the servers share it [default: 1Gi].
     #[arg(long, value_name = "SIZE", value_parser = crate::output::parse_size)]
     history: Option<u64>,
@@ -113,10 +120,17 @@ pub struct Up {
     files: Vec<PathBuf>,
 }
 
+fn parse_lease(text: &str) -> Result<u64, String> {
+    let too_short = || format!("expected at least two heartbeat intervals, {}", duration::format_ms(2 * HEARTBEAT_MS));
+    Some(duration::parse_ms(text)?).filter(|ms| *ms >= 2 * HEARTBEAT_MS).ok_or_else(too_short)
+}
+
 impl Up {
     /// The options of the cluster that it starts in this directory.
     pub fn options(&self, data_dir: &Path) -> UpOptions {
         let runtime = self.runtime.map(|runtime| runtime.agent_argument().into());
+        let timers = [("lease", self.lease), ("grace", self.grace)].into_iter();
+        let timers = timers.filter_map(|(flag, ms)| Some(format!("--{flag}={}ms", ms?).into()));
         UpOptions {
             data_dir: data_dir.to_owned(),
             servers: self.servers,
@@ -126,7 +140,7 @@ impl Up {
             network: self.network.map(Into::into),
             nodes: self.node_flags.options(),
             executable: None,
-            server_arguments: self.server_arguments.clone(),
+            server_arguments: timers.chain(self.server_arguments.iter().cloned()).collect(),
             agent_arguments: runtime
                 .into_iter()
                 .chain(self.stand_in.then(|| "--stand-in".into()))
@@ -152,6 +166,8 @@ impl Up {
             ("--allow-privileged", self.privileged.allow_privileged),
             ("--network", self.network.is_some()),
             ("--storage-class", self.storage_class.is_some()),
+            ("--lease", self.lease.is_some()),
+            ("--grace", self.grace.is_some()),
             ("--history", self.history.is_some()),
             ("--server-argument", !self.server_arguments.is_empty()),
             ("--agent-argument", !self.agent_arguments.is_empty()),

@@ -101,6 +101,14 @@ pub(crate) fn build(dir: &Path, sandbox: &Sandbox, groups: &[PathBuf], cwd: &Pat
     for volume in &sandbox.fuse_volumes {
         volume.mount().doing(|| format!("mounting the file system of {}", volume.dir.display()))?;
     }
+    // Another node may have taken a volume since the agent has checked it. These mounts would then belong to its new daemon.
+    for (file, own) in &sandbox.fences {
+        let check = |highest: Option<u64>| match highest {
+            Some(highest) if highest > *own => Err(std::io::Error::other("another node has taken the volume")),
+            _ => Ok(()),
+        };
+        crate::files::read_json(file).and_then(check).doing(|| format!("checking the fence in {}", file.display()))?;
+    }
     sandbox.catch_syncs().doing(|| "catching sync and syncfs".to_owned())?;
     read_only.extend(builder.add_volumes(&host_namespace)?);
     builder.add_shared_files()?;

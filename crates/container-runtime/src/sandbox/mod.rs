@@ -144,7 +144,10 @@ pub struct Sandbox {
     /// The volumes among `volumes` that are reached through their FUSE file systems.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fuse_volumes: Vec<disk_fs::Volume>,
-    /// Whether the calls `sync` and `syncfs` are passed to those.
+    /// For each FUSE volume, the file with its highest fence, and the fence of this pod.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub fences: BTreeMap<PathBuf, u64>,
+    /// Whether the calls `sync` and `syncfs` are passed to the FUSE volumes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub catches_syncs: bool,
 }
@@ -172,6 +175,7 @@ impl Sandbox {
             covering_dirs: Vec::new(),
             sysctls: BTreeMap::new(),
             fuse_volumes: Vec::new(),
+            fences: BTreeMap::new(),
             catches_syncs: false,
         }
     }

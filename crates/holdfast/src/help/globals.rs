@@ -18,7 +18,7 @@ const USED: &[(&[&str], &[&str])] = &[
     (&[CLUSTER, TOKEN, NAMESPACE], &["logs", "exec", "attach", "cp", "port-forward", "fault"]),
     (&[CLUSTER, TOKEN, REQUEST], &["cordon", "uncordon", "member remove", "backup resume"]),
     (&[CLUSTER, TOKEN, REQUEST], &["token create", "token revoke", "token rotate", "token require"]),
-    (&[CLUSTER, TOKEN], &["status", "drain", "member", "backup", "token", "kubeconfig"]),
+    (&[CLUSTER, TOKEN], &["status", "drain", "member", "node", "backup", "token", "kubeconfig"]),
     (&[CLUSTER, TOKEN], &["experiment run", "experiment random", "bench commit", "bench schedule", "bench watch"]),
     (&[CLUSTER, TOKEN, RUN], &["experiment page"]),
     (&[CLUSTER, NAMESPACE, RUN], &["experiment requests"]),

@@ -23,6 +23,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "clusters",
             "status",
             "member",
+            "node",
             "token",
             "kubeconfig",
             "cordon",

@@ -469,7 +469,8 @@ pub(super) async fn episode(
 
 /// Writes the scenario of a run, and keeps the run with its report in the directory `name`.
 fn keep(job: &Job<'_>, name: &str, run: &Timeline) -> Result<Outcome, CliError> {
-    let outcome = Outcome::from_kept(run)?.with_config(run, job.args.config);
+    let mut outcome = Outcome::from_kept(run)?.with_config(run, job.args.config);
+    outcome.is_row = !run.never_began;
     let dir = job.dir.join(name);
     report::write(&outcome, &dir)?;
     run.write(&dir, None).with_context(|| format!("writing {}", dir.display()))?;

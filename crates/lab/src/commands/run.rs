@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use clap::Args;
+use clap::{Args, ValueEnum as _};
 use cli::privileged::PrivilegedFlag;
 use client::ClusterAddress;
 use console::error::CliError;
@@ -14,6 +14,7 @@ use timeline::source::Source;
 
 use crate::local::rounds::{Options, Results, run_source, write_junit};
 use crate::search::{self, Shrinking};
+use crate::sweep;
 
 /// The flags of `experiment run`.
 #[derive(Debug, Args)]
@@ -24,7 +25,9 @@ pub struct Run {
     file: PathBuf,
     #[command(flatten)]
     parameters: Parameters,
-    /// Run it this many times [default: as the file says, or 1].
+    #[command(flatten)]
+    sweep: sweep::Flags,
+    /// Run it, or each combination of a sweep, this many times [default: as the file says, or 1].
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     times: Option<u32>,
     /// Seed for selectors with `any` [default: the scenario's seed, or random].
@@ -64,6 +67,16 @@ pub(crate) async fn run(address: &ClusterAddress, args: &Run, is_named: bool) ->
         left_behind: args.left_behind.as_deref(),
         archive: None,
     };
+    let can_sweep = !args.shrink && !is_archive(&args.file) && args.allow_registry.is_empty();
+    if args.sweep.are_given() && !can_sweep {
+        return Err(CliError::usage("--sweep and --resume work neither with --shrink nor with an archive"));
+    }
+    let source = open_source(&args.file, &args.parameters);
+    if let Some(source) = source.as_ref().ok().filter(|_| can_sweep)
+        && let Some(plan) = args.sweep.plan(source)?
+    {
+        return Box::pin(run_sweep(args, &plan, is_named)).await;
+    }
     if !args.shrink && args.shrinking != Shrinking::default() {
         return Err(CliError::usage("--save, --shrink-for, --repeats and --jobs need --shrink"));
     }
@@ -73,7 +86,6 @@ pub(crate) async fn run(address: &ClusterAddress, args: &Run, is_named: bool) ->
     if is_archive(&args.file) && !args.shrink {
         return Box::pin(run_archive(address, args, options)).await;
     }
-    let source = open_source(&args.file, &args.parameters);
     if args.shrink {
         let out = args.results.out.out.as_deref();
         return Box::pin(search::shrink(source, &args.shrinking, args.seed, out, is_named, privileged)).await;
@@ -84,6 +96,28 @@ pub(crate) async fn run(address: &ClusterAddress, args: &Run, is_named: bool) ->
         }
         Err(error) => refuse(args, error),
     }
+}
+
+async fn run_sweep(args: &Run, plan: &sweep::Plan<'_>, is_named: bool) -> Result<(), CliError> {
+    let Results { out, junit, keep_volumes, config } = &args.results;
+    if is_named || junit.is_some() || args.shrinking.has_own_flags() {
+        let flags = "--cluster, HOLDFAST_CLUSTER, --junit, --save, --shrink-for and --repeats do not work in a sweep";
+        return Err(CliError::usage(flags).hint("--times repeats each combination, and --with chooses one"));
+    }
+    let keep_volumes = keep_volumes.and_then(|when| when.to_possible_value());
+    let passed_on = [
+        keep_volumes.map(|when| format!("--keep-volumes={}", when.get_name())),
+        config.show_config.then(|| "--show-config".to_owned()),
+        args.privileged.allow_privileged.then(|| "--allow-privileged".to_owned()),
+    ];
+    let options = sweep::real::Options {
+        times: args.times,
+        seed: args.seed,
+        jobs: args.shrinking.jobs.map(usize::from),
+        out: out.out.as_deref(),
+        passed_on: passed_on.into_iter().flatten().collect(),
+    };
+    sweep::real::run(plan, &options).await
 }
 
 async fn run_archive(address: &ClusterAddress, args: &Run, options: Options<'_>) -> Result<(), CliError> {

@@ -38,7 +38,7 @@ use trace::step_writes;
 use super::containers::Containers;
 use super::explanation::Explained;
 use super::plain_load::LoadObjects;
-use super::{client_pods, commands, recording, supervisor};
+use super::{client_pods, commands, recording, supervisor, tools};
 
 /// It acts through the servers and the launcher. It reads the objects and the containers from their files, so no fault is in the way.
 #[derive(Debug)]
@@ -182,6 +182,12 @@ impl Cluster for LocalCluster {
 
     fn record(&self, timeline: &mut Timeline, run_state: &RunState) -> Result<(), CliError> {
         block_in_place(|| recording::complete(&self.dir, timeline, run_state))?.network
+    }
+
+    fn run_program<'a>(&'a self, words: &'a [String]) -> LocalBoxFuture<'a, Result<u8, CliError>> {
+        let mut command = tokio::process::Command::new(&words[0]);
+        command.args(&words[1..]).current_dir(&self.scenario_dir).env(client::CLUSTER_VARIABLE, self.layout.root());
+        Box::pin(async move { Ok(tools::run_to_end(&mut command, &words[0]).await?) })
     }
 
     fn note_first_step(&self, at_ms: u64) {

@@ -150,7 +150,12 @@ impl ContainerRuntime for LocalContainer {
     fn program(&self) -> Option<String> {
         let path = std::fs::read_link(format!("/proc/{}/exe", self.processes.container.pid)).ok()?;
         let is_started = std::env::current_exe().is_ok_and(|own| own != path);
-        (is_started && self.is_alive()).then(|| path.display().to_string())
+        // One executable may have several names, as Redis has. The kernel remembers the first 15 bytes of the one that was used.
+        let called = std::fs::read_to_string(format!("/proc/{}/comm", self.processes.container.pid)).ok()?;
+        let root = PathBuf::from(format!("/proc/{}/root", self.processes.container.pid));
+        let link = path.with_file_name(called.trim_end());
+        let is_link = root.join(link.strip_prefix("/").ok()?).is_symlink();
+        (is_started && self.is_alive()).then(|| if is_link { link } else { path }.display().to_string())
     }
 
     fn reset_back_off(&self) -> anyhow::Result<()> {

@@ -31,7 +31,7 @@ const CLAIMS_FILE: &str = "claims.yaml";
 const BYTES_MAX: u64 = 1 << 30;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum KeepVolumes {
+pub(crate) enum KeepVolumes {
     /// If the run has not passed.
     Failed,
     Always,

@@ -18,6 +18,10 @@ const EXAMPLE_PODS: usize = 5;
 /// Refuses a scenario for which something is missing.
 pub(crate) fn check(scenario: &Scenario) -> Result<(), Error> {
     super::commands::check_arguments(scenario)?;
+    scenario.policy.check_real().at("policy")?;
+    if scenario.reboot_ms.is_some() {
+        console::print::note("warning: reboot: only the simulator follows this time; a local node boots at once");
+    }
     let missing: Vec<_> = scenario.needs.iter().filter(|(program, _)| !is_installed(program)).collect();
     if !missing.is_empty() {
         let (programs, packages): (Vec<&str>, Vec<&str>) =

@@ -35,12 +35,12 @@ pub(crate) struct Results {
     pub(crate) out: Out,
     /// Also write the results to this file, as JUnit XML.
     #[arg(long, value_name = "FILE")]
-    junit: Option<PathBuf>,
+    pub(crate) junit: Option<PathBuf>,
     /// When to keep the volumes of the run's temporary cluster, up to 1 GiB [default: failed].
     #[arg(long, value_name = "WHEN", value_enum)]
-    pub(super) keep_volumes: Option<KeepVolumes>,
+    pub(crate) keep_volumes: Option<KeepVolumes>,
     #[command(flatten)]
-    pub(super) config: ShowConfig,
+    pub(crate) config: ShowConfig,
 }
 
 pub(crate) struct Options<'a> {

@@ -8,6 +8,7 @@ use console::print;
 use runner::installed::Installed;
 use runner::{RunOptions, RunState, Session, Stage};
 use scenario::Scenario;
+use scenario::policy::Policy;
 use timeline::Timeline;
 use timeline::facts::ContainerLog;
 use timeline::source::Source;
@@ -75,6 +76,9 @@ async fn run_in_own_cluster(
     let plan = Scenario::parse(source, &BTreeMap::new()).map_err(in_file)?;
     if plan.own_cluster.is_none() {
         return Err(in_file("missing field `cluster`".into()));
+    }
+    if plan.policy != Policy::Refuse {
+        return Err(in_file("policy: a search cannot run one; take the exit in `actions`".into()));
     }
     needs::check(&plan).and_then(|()| needs::check_tools(&plan.actions)).map_err(in_file)?;
     check_privileged(source, &plan, allows_privileged)?;

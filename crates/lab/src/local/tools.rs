@@ -43,9 +43,14 @@ pub(crate) async fn run(
     }
     command.current_dir(dir);
     set_kubeconfig(&mut command, kubeconfig)?;
+    run_to_end(&mut command, &words[0]).await
+}
+
+/// Runs a program in a process group of its own, prints its output, and returns its exit code.
+pub(super) async fn run_to_end(command: &mut Command, name: &str) -> anyhow::Result<u8> {
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let group = ProcessGroup::new().context("starting /bin/sh")?;
-    let mut child = group.spawn(&mut command).with_context(|| format!("starting {}", words[0]))?;
+    let mut child = group.spawn(command).with_context(|| format!("starting {name}"))?;
     let (output, errors) = (pass_on(child.stdout.take(), print::data), pass_on(child.stderr.take(), print::error_data));
     let (status, (), ()) = tokio::try_join!(child.wait(), output, errors)?;
     status.code().and_then(|code| u8::try_from(code).ok()).with_context(|| format!("the command ended with {status}"))

@@ -146,9 +146,16 @@ pub(crate) struct Shrinking {
     /// Rerun the shortest failing scenario this many times, to see how often it fails [default: 5, and more for a rare failure].
     #[arg(long, value_name = "COUNT")]
     repeats: Option<u8>,
-    /// Number of clusters to run in parallel [default: 1].
+    /// Number of clusters to run in parallel [default: 1; in a sweep, the number of processors].
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=32))]
-    jobs: Option<u8>,
+    pub(crate) jobs: Option<u8>,
+}
+
+impl Shrinking {
+    /// Whether a flag other than `--jobs` is given.
+    pub(crate) const fn has_own_flags(&self) -> bool {
+        self.save.is_some() || self.shrink_ms.is_some() || self.repeats.is_some()
+    }
 }
 
 /// The exit code 1 is for a finding alone, so other errors get `failure`.

@@ -6,6 +6,7 @@ mod lookout;
 mod options;
 mod played;
 mod player;
+mod policy;
 mod proof;
 mod recorder;
 mod saving;
@@ -16,6 +17,7 @@ mod summary;
 use std::cell::Cell;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
@@ -24,13 +26,14 @@ use console::{duration, print};
 use local_cluster::shell_word;
 use played::{NOT_AS_EXPECTED, Played, STEP_FAILED};
 use report::Out;
+use report::sweep::RunResult;
 use scenario::{Parameters, writing};
 use script::Script;
 use sim::scenario::Scenario;
 use timeline::source;
 use verdict::Conclusion;
 
-use crate::save;
+use crate::{save, sweep};
 
 /// The default number of seeds.
 const SEEDS_DEFAULT: u64 = 200;
@@ -60,6 +63,8 @@ pub struct Simulate {
     #[command(flatten)]
     parameters: Parameters,
     #[command(flatten)]
+    sweep: sweep::Flags,
+    #[command(flatten)]
     runs: Runs,
     #[command(flatten)]
     out: Out,
@@ -68,7 +73,7 @@ pub struct Simulate {
 /// Which seeds to run, and what to show of them.
 #[derive(Debug, Args)]
 struct Runs {
-    /// Number of seeds to run; with --minutes, the maximum.
+    /// Number of seeds to run; with --minutes, the maximum; in a sweep, the number for each combination.
     #[arg(long, value_name = "COUNT")]
     seeds: Option<u64>,
     /// First seed; without --seeds and --minutes, the only one.
@@ -140,10 +145,36 @@ pub fn run(args: &Sim) -> Result<(), CliError> {
 }
 
 /// Executes `experiment simulate`.
-pub(crate) fn run_scenario(args: &Simulate) -> Result<(), CliError> {
+pub(crate) async fn run_scenario(args: &Simulate) -> Result<(), CliError> {
     silence_simulated_panics();
-    let script = Script::load(scenario::open_source(&args.scenario, &args.parameters)?)?;
-    run_seeds(&args.runs, Some(&script), args.out.out.as_deref())
+    let source = scenario::open_source(&args.scenario, &args.parameters)?;
+    let (runs, out) = (&args.runs, args.out.out.as_deref());
+    let Some(plan) = args.sweep.plan(&source)? else {
+        return tokio::task::block_in_place(|| run_seeds(runs, Some(&Script::load(source)?), out));
+    };
+    if runs.trace || runs.shrink || runs.save.is_some() || runs.minutes.is_some() {
+        return Err(CliError::usage("--trace, --shrink, --save and --minutes do not work in a sweep")
+            .hint("choose one combination with --with"));
+    }
+    let load =
+        |one: &source::Source| Script::load(one.clone()).map(Arc::new).map_err(|error| sweep::with_values(one, error));
+    let scripts = plan.sweep.combinations.iter().map(load).collect::<Result<Vec<_>, _>>()?;
+    let own = scripts[0].seeds();
+    let own_count = if runs.seed.is_some() { 1 } else { (own.end() - own.start()).saturating_add(1) };
+    let settings = sweep::Settings {
+        is_simulated: true,
+        first_seed: runs.seed.unwrap_or(*own.start()),
+        repeats: runs.seeds.unwrap_or(own_count),
+        jobs: runs.jobs(),
+        out,
+    };
+    let simulate = async |job: sweep::Job<'_>| {
+        let (script, seed) = (Arc::clone(&scripts[job.combination]), job.seed);
+        let measuring = tokio::task::spawn_blocking(move || script.play(seed).measure());
+        let (conclusion, measures, note) = measuring.await.map_err(anyhow::Error::from)?;
+        Ok(Some(RunResult { verdict: conclusion.into(), measures, note, ..RunResult::default() }))
+    };
+    sweep::run(&plan, &settings, simulate).await
 }
 
 /// A panic of a core is reported as a failure of the run, so its message is not printed as well.
@@ -182,8 +213,9 @@ fn run_seeds(args: &Runs, script: Option<&Script>, out: Option<&Path>) -> Result
         return Ok(());
     }
     let error = CliError::refused(format!("{} of {} runs failed", hunt.failures.len(), hunt.run_count));
-    let is_undecided =
-        script.is_some_and(|script| hunt.failures.iter().all(|one| script.play(one.seed).is_undecided()));
+    let is_undecided = script.is_some_and(|script| {
+        hunt.failures.iter().all(|one| script.play(one.seed).measure().0 == Conclusion::Undecided)
+    });
     Err(if is_undecided { error.undecided() } else { error })
 }
 

@@ -10,8 +10,11 @@ use sim::scenario::Setup;
 
 use super::script::TIME_MS_MAX;
 
+/// The pods of a local cluster are ready about this long after their start.
+const READY_MS: (u64, u64) = (0, 100);
 /// The last two let another program run in place of an image, and in the simulator one always does.
-const APPLIED: [&str; 6] = ["servers", "nodes", "profile", "server-argument", "stand-in", "host-programs"];
+const APPLIED: [&str; 8] =
+    ["servers", "nodes", "profile", "lease", "grace", "server-argument", "stand-in", "host-programs"];
 
 /// The flags of a server that a simulated one has.
 #[derive(Debug, Parser)]
@@ -26,11 +29,13 @@ struct ServerFlags {
 /// The simulated cluster of a scenario, without its seed and its clients.
 pub(super) fn setup_of(scenario: &Scenario) -> Result<Setup, Error> {
     let mut setup = Setup { servers: scenario.servers, nodes: scenario.nodes, ..Setup::plain(0) };
+    setup.pods.ready_ms = READY_MS;
     let Some(own) = &scenario.own_cluster else { return Ok(setup) };
     if let Some(name) = own.flags.iter().find(|name| !APPLIED.contains(&name.as_str())) {
-        return Err(
-            format!("cluster: {name}: the simulator has only servers, nodes, profile and server-argument").into()
-        );
+        return Err(format!(
+            "cluster: {name}: the simulator has only servers, nodes, profile, lease, grace and server-argument"
+        )
+        .into());
     }
     let options = own.up.options(Path::new(""));
     let refusal = |reason: &str| Error::from(format!("cluster: server-argument: {reason}"));

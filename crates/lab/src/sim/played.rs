@@ -13,7 +13,7 @@ use sim::history::{Fact, Question, Response, What};
 use sim::scenario::Scenario;
 use timeline::Timeline;
 use timeline::log::Checks;
-use verdict::{Conclusion, judge};
+use verdict::{Conclusion, Measures, judge};
 
 use super::quietly;
 use super::recorder::Recorder;
@@ -87,13 +87,14 @@ impl Played {
         (judged, run)
     }
 
-    /// Runs the scenario, and returns whether it fails without refuting anything.
-    pub(super) fn is_undecided(&self) -> bool {
+    /// Runs the scenario of a file, and returns its conclusion, its measures, and the reason if it has not passed.
+    pub(super) fn measure(&self) -> (Conclusion, Option<Measures>, Option<String>) {
         let (_, run, failure) = self.run(|_| {});
-        failure.is_some_and(|failure| !matches!(failure.key, FailureKey::Checker(_)))
-            && run.zip(self.file.as_ref()).is_some_and(|(run, (plan, _))| {
-                judge(&plan.scenario, &run, &Ok(Checks::default())).conclusion() == Conclusion::Undecided
-            })
+        let (run, (plan, _)) = run.zip(self.file.as_ref()).expect("invariant: only files are measured");
+        let judgement = judge(&plan.scenario, &run, &Ok(Checks::default()));
+        let has_broken_promise = failure.as_ref().is_some_and(|one| matches!(one.key, FailureKey::Checker(_)));
+        let conclusion = if has_broken_promise { Conclusion::Wrong } else { judgement.conclusion() };
+        (conclusion, Measures::take(&run, &judgement), failure.map(|failure| failure.violation.message))
     }
 
     /// Runs the scenario, and returns the way in which it fails.

@@ -15,8 +15,10 @@ use domain::id::Key;
 use domain::object::Pod;
 use faults::{ClusterView, Endpoint, Injection, ProcessName, Selector};
 use local_cluster::Request;
+use scenario::action::Action;
 use scenario::condition::{Awaited, Condition, Objects, TIMEOUT_MS_DEFAULT};
 use scenario::expectation::Mode;
+use scenario::policy::Controller;
 use scenario::waiting::{NoObject, Waiting};
 use scenario::{Place, Step, WARM_UP_MS};
 use sim::checker::Violation;
@@ -27,8 +29,9 @@ use trace::objects::Renderer;
 
 use super::lookout::look_out;
 use super::played::{CLIENT, Change, Failure, FailureKey, Played, STEP_FAILED, failed};
+use super::policy::held_pods;
 use super::recorder::clients_of;
-use super::script::{Move, NAMESPACE, Plan, Script, TIME_MS_MAX};
+use super::script::{self, Move, NAMESPACE, Plan, Script, TIME_MS_MAX};
 use super::stage::Stage;
 
 /// The storage class must exist before the first set, because the volumes need it.
@@ -40,6 +43,8 @@ const BEGIN_MS: u64 = 30_000;
 const PATIENCE_MS: u64 = 3_600_000;
 /// How long a selector waits for an election.
 const LEADER_WITHIN_MS: u64 = 10_000;
+/// The place of the exits that a policy takes.
+const POLICY: &str = "policy";
 
 impl Script {
     /// The scenario with this seed.
@@ -48,7 +53,7 @@ impl Script {
         let clients = clients_of(&file.loads).count() as u64 + 1;
         let setup = Setup { seed, clients, ..self.setup.clone() };
         let mut player = Player {
-            stage: Stage::new(setup, BEGIN_MS),
+            stage: Stage::new(setup, BEGIN_MS, file.reboot_ms),
             plan: Arc::clone(&self.plan),
             name: self.source.name(),
             began_ms: BEGIN_MS,
@@ -56,6 +61,7 @@ impl Script {
             changes: Vec::new(),
             done: Vec::new(),
             repetitions: BTreeMap::new(),
+            controller: self.controller.clone(),
         };
         player.stage.put(0, SimAction::Steady { client: CLIENT, server: None });
         player.stage.operate(CLASS_AT_MS, Operation::ApplyClass);
@@ -103,6 +109,8 @@ struct Player {
     done: Vec<StepDone>,
     /// The later rounds of `--every`, by their time and the index of their step.
     repetitions: BTreeMap<(u64, usize), u32>,
+    /// The policy, while it may still act.
+    controller: Option<Controller>,
 }
 
 impl Player {
@@ -136,6 +144,7 @@ impl Player {
         {
             self.advance(next_ms)?;
         }
+        self.controller = None;
         let mut left = self.stage.faults.list();
         left.sort_by_key(|fault| fault.kind.stopped().is_some());
         for fault in left {
@@ -222,13 +231,46 @@ impl Player {
         let plan = Arc::clone(&self.plan);
         while let Some(due) = self.repetitions.first_entry().filter(|due| due.key().0 <= to_ms) {
             let ((at_ms, index), round) = due.remove_entry();
-            self.stage.advance(at_ms);
+            self.advance_with_policy(at_ms)?;
             if let (step, (Move::Fault(injection), _)) = (&plan.scenario.steps[index], &plan.actions[index]) {
                 let outcome = self.inject(injection, step.place, round);
                 self.conclude(step, at_ms, outcome)?;
             }
         }
+        self.advance_with_policy(to_ms)
+    }
+
+    /// Lets time pass, and stops at each new hold and at each deadline of the policy.
+    fn advance_with_policy(&mut self, to_ms: u64) -> Result<(), Failed> {
+        // Without a fault, no pod is held.
+        while let Some(controller) = self.controller.as_mut().filter(|_| !self.stage.record.is_empty())
+            && self.stage.now_ms < to_ms
+        {
+            let until_ms =
+                controller.next_deadline_ms().map_or(to_ms, |due_ms| due_ms.min(to_ms)).max(self.stage.now_ms);
+            let mut held = None;
+            let news_ms = look_out(&self.stage.clone().until(until_ms), self.stage.now_ms, |state, _| {
+                controller.has_news(held.insert(held_pods(state)))
+            })?;
+            // As after a wait, the exit comes after all events of this time.
+            self.stage.advance(news_ms.unwrap_or(until_ms) + u64::from(news_ms.is_some() || held.is_none()));
+            let commands = held.map(|held| controller.reconcile(&held, self.stage.now_ms));
+            commands.iter().flatten().try_for_each(|words| self.take_exit(words))?;
+        }
         self.stage.advance(to_ms);
+        Ok(())
+    }
+
+    fn take_exit(&mut self, words: &[String]) -> Result<(), Failed> {
+        let place = Place { field: POLICY, index: 0, line: 0 };
+        match script::action(&Action::parse_words(words)?)?.0 {
+            Move::Fault(injection) => drop(self.inject(&injection, place, 0)?),
+            Move::Operate(operations) => {
+                self.changes.push(Change { at_ms: self.stage.now_ms, place, may_fail: true });
+                self.operate_all(&operations, place);
+            }
+            other => unreachable!("invariant: {other:?} is no exit"),
+        }
         Ok(())
     }
 
@@ -268,7 +310,10 @@ impl Player {
         let refused = |error: faults::Error| Failed::Step(error.to_string());
         let seed = Step::seed(place.index, round, self.stage.scenario.setup.seed);
         let mut view = self.look(&injection.selectors(NAMESPACE).map_err(refused)?, seed)?;
-        self.stage.faults.by = format!("{}, line {}", self.name, place.line);
+        self.stage.faults.by = match place.field {
+            POLICY => "the policy".to_owned(),
+            _ => format!("{}, line {}", self.name, place.line),
+        };
         let mut requests =
             Request::of_injection(injection, NAMESPACE, &mut |selector| view.resolve(selector)).map_err(refused)?;
         if injection.restarts_all() {
@@ -374,24 +419,24 @@ impl Player {
     ) -> Result<(), Failed> {
         let (mut waiting, mut newest) = (begun.map(Ok), Arc::<State>::default());
         loop {
-            // What happens after the next repetition of a fault is not known yet.
-            let to_ms = self
-                .repetitions
-                .keys()
-                .next()
-                .map_or(until_ms, |(at_ms, _)| until_ms.min(*at_ms))
-                .max(self.stage.now_ms);
+            // What happens after the next repetition of a fault, or after the next exit, is not known yet.
+            let repetition_ms = self.repetitions.keys().next().map(|(at_ms, _)| *at_ms);
+            let exit_ms = self.controller.as_ref().and_then(Controller::next_deadline_ms);
+            let to_ms = [repetition_ms, exit_ms].into_iter().flatten().fold(until_ms, u64::min).max(self.stage.now_ms);
+            let mut has_new_hold = false;
             let met_ms = look_out(&self.stage.clone().until(to_ms), self.stage.now_ms, |state, _| {
                 newest = Arc::clone(state);
                 waiting.take_if(|waiting| is_patient && waiting.is_err());
-                match waiting.get_or_insert_with(|| Waiting::begin(condition, &snapshot(state))) {
+                let is_over = match waiting.get_or_insert_with(|| Waiting::begin(condition, &snapshot(state))) {
                     Ok(waiting) => waiting.is_over(&snapshot(state)),
                     Err(_) => !is_patient,
-                }
+                };
+                has_new_hold = !is_over && self.controller.as_ref().is_some_and(|one| one.has_news(&held_pods(state)));
+                is_over || has_new_hold
             });
             let met_ms = met_ms?;
-            if met_ms.is_none() && to_ms < until_ms {
-                self.advance(to_ms)?;
+            if has_new_hold || met_ms.is_none() && to_ms < until_ms {
+                self.advance(met_ms.map_or(to_ms, |at_ms| at_ms + 1))?;
                 continue;
             }
             // The next step begins after all events of this time.
@@ -480,6 +525,32 @@ steps:
         assert_eq!(actions(text), expected);
         let setup = play(text).scenario.setup;
         assert_eq!((setup.seed, setup.servers, setup.nodes, setup.faults_ms), (9, 3, 2, BEGIN_MS + 23_001));
+    }
+
+    #[test]
+    fn policies_trade_outage_for_second_copies() {
+        let measure = |exit: &str, more: &str| {
+            let text = scenario::built_in::find("time-to-replace".as_ref()).unwrap().to_owned() + more;
+            let with =
+                [("exit", exit), ("delay", "2s"), ("cut", "40s")].map(|(name, value)| (name.into(), value.into()));
+            let source = timeline::source::Source { text, with: with.into(), ..Default::default() };
+            let (conclusion, measures, failure) = Script::load(source).unwrap().play(1).measure();
+            assert_eq!(conclusion, verdict::Conclusion::Passed, "{exit}: {failure:?}");
+            let measures = measures.unwrap();
+            (measures.outage_ms.unwrap() / 1_000, measures.two_copies_ms > 0)
+        };
+        for (exit, more, outage_s, runs_twice) in [
+            ("refuse", "", 40..45, false),
+            ("force-delete", "", 3..6, true),
+            ("delete-node", "", 3..6, true),
+            ("power-off", "", 3..6, false),
+            ("power-off", "reboot: 10s", 13..16, false),
+            ("swarm", "", 21..24, true),
+            ("kubernetes-statefulset", "", 40..45, false),
+        ] {
+            let found = measure(exit, more);
+            assert!(outage_s.contains(&found.0) && found.1 == runs_twice, "{exit} {more}: {found:?}");
+        }
     }
 
     #[test]

@@ -22,11 +22,12 @@ use local_cluster::{AGENTS_MAX, Request, SERVERS_MAX};
 use scenario::action::Action;
 use scenario::condition::{Awaited, Condition, Objects};
 use scenario::expectation::Claim;
+use scenario::policy::Controller;
 use scenario::{At as _, Error, Inventory, Scenario, Step};
 use sim::scenario::{Operation, Setup};
 use timeline::source::Source;
 
-use super::options;
+use super::{options, policy};
 
 /// No time in a scenario may be longer.
 pub(super) const TIME_MS_MAX: u64 = 24 * 3_600_000;
@@ -64,6 +65,7 @@ pub(super) struct Script {
     pub(super) setup: Setup,
     /// The operations that make its sets and its budgets.
     pub(super) objects: Vec<Operation>,
+    pub(super) controller: Option<Controller>,
     /// The steps before `pick` is resolved.
     pub(super) plan: Arc<Plan>,
 }
@@ -104,6 +106,8 @@ impl Script {
             }
         }
         let setup = options::setup_of(file).map_err(|reason| CliError::in_file(&source.path, reason))?;
+        let controller = policy::controller(&file.policy, &setup).at("policy");
+        let controller = controller.map_err(|reason| CliError::in_file(&source.path, reason))?;
         let manifests = scenario::manifests::read(&source, file)?;
         let objects = objects(file, &manifests).map_err(|reason| CliError::in_file(&source.path, reason))?;
         let servers = (1..=file.servers).map(ProcessName::Server);
@@ -114,7 +118,7 @@ impl Script {
         };
         manifests.iter().for_each(|given| inventory.note_manifest(given));
         inventory.check(file).map_err(|reason| CliError::in_file(&source.path, reason))?;
-        Ok(Self { source, setup, objects, plan: Arc::new(plan) })
+        Ok(Self { source, setup, objects, controller, plan: Arc::new(plan) })
     }
 
     /// The seeds of the file.
@@ -165,6 +169,9 @@ impl Plan {
         for (place, asked) in scenario.conditions() {
             let checked = asked.awaited.condition.objects().map_or(Ok(()), Objects::check_simulated);
             checked.at(place)?;
+        }
+        if Some(TIME_MS_MAX) < scenario.reboot_ms {
+            return Err("reboot: the simulator runs for 24 hours at most".into());
         }
         if TIME_MS_MAX < scenario.rest_ms {
             return Err("rest: the simulator runs for 24 hours at most".into());
@@ -253,7 +260,7 @@ fn check_flags(step: &Step) -> Result<(), Error> {
     }
 }
 
-fn action(command: &Action) -> Result<(Move, Option<Awaited>), Error> {
+pub(super) fn action(command: &Action) -> Result<(Move, Option<Awaited>), Error> {
     if command.globals.namespace.as_deref().is_some_and(|namespace| namespace != "default") {
         return Err("the simulator has only the namespace \"default\"".into());
     }

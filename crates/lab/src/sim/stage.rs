@@ -8,12 +8,17 @@ use pod_network::faults::Harm;
 use sim::scenario::{Action, Direction, Operation, Process, Scenario, Setup, Step};
 
 use super::played::CLIENT;
+use super::policy::until_unreachable_ms;
 use super::script::check_sort;
 
 /// The default grace of an agent for its pods.
 const SHUTDOWN_GRACE_MS: u64 = agent::SHUTDOWN_GRACE_MS_DEFAULT;
-/// How long after the restart of a node it is confirmed, beside a lease that the scenario sets. By then, a node that is cut off counts
-/// as unreachable; a node that is not has reported its new boot.
+/// How long `fault restart` takes on a local cluster, before it confirms the restart of a node that is cut off.
+const REBOOT_MS_DEFAULT: u64 = 300;
+/// The servers may notice the end of a lease this much later.
+const LEASE_MARGIN_MS: u64 = 200;
+/// When a restart is confirmed for the last time, on top of the lease and the grace that the scenario sets. By then, even a new leader
+/// counts a node that is cut off as unreachable, and any other node has reported its new boot.
 const CONFIRM_AFTER_MS: u64 = 5_000;
 
 #[derive(Clone, Debug)]
@@ -23,11 +28,19 @@ pub(super) struct Stage {
     /// All faults so far, each with its true end.
     pub(super) record: Vec<Fault>,
     pub(super) now_ms: u64,
+    /// How long a node takes to boot. `None` means that its agent starts at once.
+    reboot_ms: Option<u64>,
 }
 
 impl Stage {
-    pub(super) fn new(setup: Setup, now_ms: u64) -> Self {
-        Self { scenario: Scenario { setup, steps: Vec::new() }, faults: Faults::default(), record: Vec::new(), now_ms }
+    pub(super) fn new(setup: Setup, now_ms: u64, reboot_ms: Option<u64>) -> Self {
+        Self {
+            scenario: Scenario { setup, steps: Vec::new() },
+            faults: Faults::default(),
+            record: Vec::new(),
+            now_ms,
+            reboot_ms,
+        }
     }
 
     pub(super) fn put(&mut self, at_ms: u64, action: Action) {
@@ -110,11 +123,20 @@ impl Stage {
 
     fn restart(&mut self, target: ProcessName, new_boot: bool) {
         self.put(self.now_ms, Action::Restart { target: process(target), new_boot });
-        if let (ProcessName::Node(node), true) = (target, new_boot) {
-            let Setup { lease_ms, lease_grace_ms, .. } = self.scenario.setup;
-            let after_ms = CONFIRM_AFTER_MS + lease_ms.unwrap_or(0) + lease_grace_ms.unwrap_or(0);
-            self.operate(self.now_ms + after_ms, Operation::ConfirmRestart { node });
+        let (ProcessName::Node(node), true) = (target, new_boot) else { return };
+        if let Some(reboot_ms) = self.reboot_ms {
+            self.put(self.now_ms, Action::Kill { target: process(target) });
+            self.put(self.now_ms + reboot_ms, Action::Restart { target: process(target), new_boot: false });
         }
+        let cuts = self.faults.list().into_iter().filter(|fault| fault.kind.cuts_from_servers(target));
+        if let Some(cut_ms) = cuts.map(|fault| fault.since_ms).min() {
+            let unreachable_ms = cut_ms + until_unreachable_ms(&self.scenario.setup) + LEASE_MARGIN_MS;
+            let booted_ms = self.now_ms + self.reboot_ms.unwrap_or(REBOOT_MS_DEFAULT);
+            self.operate(booted_ms.max(unreachable_ms), Operation::ConfirmRestart { node });
+        }
+        let Setup { lease_ms, lease_grace_ms, .. } = self.scenario.setup;
+        let after_ms = [self.reboot_ms, lease_ms, lease_grace_ms].into_iter().flatten().sum::<u64>() + CONFIRM_AFTER_MS;
+        self.operate(self.now_ms + after_ms, Operation::ConfirmRestart { node });
     }
 
     /// Ends the fault that keeps a process from running.

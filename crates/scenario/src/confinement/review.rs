@@ -14,6 +14,7 @@ use crate::action::{Action, StepVerb};
 use crate::cluster_options::ClusterOptions;
 use crate::model_load::{ClientKind, ModelLoad};
 use crate::operator::Operator;
+use crate::policy::Policy;
 use crate::when::Trigger;
 use crate::{Load, Scenario, Step};
 
@@ -63,6 +64,7 @@ impl<'a> Review<'a> {
             setup,
             loads,
             operator,
+            policy,
             steps,
             actions,
             // The commands of picks run in pods, or wait for objects of the run's cluster.
@@ -70,6 +72,9 @@ impl<'a> Review<'a> {
             expectations: _,
             // `needs` only checks that programs are installed. It runs none.
             needs: _,
+            reboot_ms: _,
+            // An archive is always a single run.
+            sweep: _,
             about: _,
             seed: _,
             servers: _,
@@ -107,6 +112,10 @@ impl<'a> Review<'a> {
         {
             let words: Vec<String> = argv.iter().map(|word| console::shell_word(word.as_ref())).collect();
             self.outside.push(format!("operator: runs {} on this machine", words.join(" ")));
+        }
+        if let Policy::Program(argv) = policy {
+            let words: Vec<String> = argv.iter().map(|word| console::shell_word(word.as_ref())).collect();
+            self.outside.push(format!("policy: runs {} on this machine", words.join(" ")));
         }
         for load in loads {
             self.load(load);

@@ -11,7 +11,7 @@ pub(super) enum Rule {
 }
 
 /// The options of `up` that are allowed. The review also checks the values of `pull`, `runtime` and `network`.
-const ALLOWED_OF_UP: &str = "servers, nodes, pull, registry-mirror, insecure-registry, pod-addresses, zones, client-node, runtime, network, history, storage-class, profile, lost-and-found";
+const ALLOWED_OF_UP: &str = "servers, nodes, pull, registry-mirror, insecure-registry, pod-addresses, zones, client-node, runtime, network, history, storage-class, profile, lost-and-found, lease, grace";
 const REFUSED_OF_UP: &[(&str, &str)] = &[
     ("images, stand-in, host-programs", "chooses programs of this machine in place of images"),
     ("show", "shows files of this machine to pods"),
@@ -26,6 +26,7 @@ const ALLOWED_EVERYWHERE: &str = "namespace, request-id";
 const ALLOWED: &[(&str, &str)] = &[
     ("status", "output, check, fail-on-two-copies"),
     ("member list, member add, member remove, member transfer-leader", "output, timeout"),
+    ("node add", "timeout"),
     ("cordon, uncordon, kustomize, example", ""),
     (
         "drain",

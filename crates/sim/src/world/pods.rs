@@ -15,7 +15,6 @@ const ATTACH_MS: (u64, u64) = (5, 300);
 const START_MS: (u64, u64) = (5, 500);
 const CLEAN_MS: (u64, u64) = (5, 500);
 const PROBE_MS: (u64, u64) = (1, 50);
-const READY_MS: (u64, u64) = (0, 3_000);
 /// How long a pod that listens takes to end.
 const END_MS: (u64, u64) = (1, 2_000);
 /// How long a pod that is going to crash lives.
@@ -196,7 +195,8 @@ impl World<'_> {
         attempt: u32,
         volumes: Vec<(domain::id::VolumeName, Name, u64)>,
     ) -> Running {
-        let ready_ms = self.chances.pods.between(READY_MS.0..=READY_MS.1);
+        let (least, longest) = self.setup.pods.ready_ms;
+        let ready_ms = self.chances.pods.between(least..=longest);
         let never_ready = self.chances.pods.hits(self.setup.pods.unready_permille) && !self.is_calm;
         let is_stubborn = self.chances.pods.hits(self.setup.pods.stubborn_permille) && !self.is_calm;
         if never_ready {

@@ -81,6 +81,21 @@ fn kill(pid: i32) {
 }
 
 #[test]
+#[ignore = "needs root, /dev/fuse and uidmap"]
+fn only_a_timeout_on_an_unfenced_volume_loses_writes() {
+    needs::file("/dev/fuse");
+    with_machine(&[], |place| {
+        let said = command_alone(&place, "experiment run cost-of-refusing --jobs 4").output_in_time().unwrap();
+        let runs = sweeps::runs_of(&place, "cost-of-refusing");
+        let verdicts: Vec<_> = runs.iter().map(|run| run["verdict"].as_str().unwrap()).collect();
+        assert_eq!(verdicts, ["passed", "failed", "passed", "passed"], "{:#?}", Said::from(said));
+        let has = |measure| Vec::from_iter(runs.iter().map(|run| run["measures"][measure].as_u64().unwrap() > 0));
+        assert_eq!(has("lostWrites"), [false, true, false, false]);
+        assert_eq!(has("twoCopiesMs"), [false, true, false, true]);
+    });
+}
+
+#[test]
 #[ignore = "needs root, /dev/fuse, uidmap and python3"]
 fn without_a_fault_seeded_operations_have_the_results_of_a_plain_directory() {
     with_pod(&SMALL_WITHOUT_HOLDS, &["fuse", "standard"], |cluster| {

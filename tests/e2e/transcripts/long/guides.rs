@@ -105,6 +105,13 @@ fn readme_with_python() {
 }
 
 #[test]
+#[ignore = "needs bash, and python3 with holdfast-client"]
+fn sweeps() {
+    needs::success_of("python3 -c 'import holdfast_client'", "the package holdfast-client");
+    terminal(&[]).follow_guide("sweeps", &[]);
+}
+
+#[test]
 #[ignore = "needs bash"]
 fn access() {
     let mut terminal = terminal(&[]);

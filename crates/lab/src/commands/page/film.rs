@@ -19,6 +19,8 @@ struct Frames {
     /// Each as JSON.
     texts: VecDeque<String>,
     bytes: usize,
+    /// The numbers of the frames in which a fault or a hold begins or ends.
+    marks: VecDeque<u64>,
     newest: Option<Frame>,
 }
 
@@ -29,6 +31,10 @@ impl Film {
         if frames.newest.as_ref().is_some_and(|newest| newest.shown == frame.shown) {
             return;
         }
+        if frames.newest.as_ref().is_some_and(|newest| newest.shown.trouble() != frame.shown.trouble()) {
+            let number = frames.first + frames.texts.len() as u64;
+            frames.marks.push_back(number);
+        }
         let text = serde_json::to_string(&frame).expect("invariant: a frame has only texts, numbers and lists");
         (frames.bytes, frames.newest) = (frames.bytes + text.len(), Some(frame));
         frames.texts.push_back(text);
@@ -36,6 +42,8 @@ impl Film {
             let oldest = frames.texts.pop_front().unwrap_or_default();
             (frames.bytes, frames.first) = (frames.bytes - oldest.len(), frames.first + 1);
         }
+        let first = frames.first;
+        frames.marks.retain(|number| first <= *number);
     }
 
     /// The fields of a JSON object with the frame that is nearest to this number, and the numbers that there are.
@@ -44,6 +52,6 @@ impl Film {
         let (first, last) = (frames.first, frames.first + frames.texts.len().saturating_sub(1) as u64);
         let number = number.clamp(first, last);
         let frame = frames.texts.get((number - first) as usize).map_or("null", String::as_str);
-        format!(r#""first":{first},"last":{last},"number":{number},"frame":{frame}"#)
+        format!(r#""first":{first},"last":{last},"number":{number},"marks":{:?},"frame":{frame}"#, frames.marks)
     }
 }

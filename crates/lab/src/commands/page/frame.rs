@@ -16,7 +16,7 @@ use super::former::{self, FormerCopy, short_name};
 
 /// A frame has at most so many pods, first those that are held or may run twice. It has as many former copies at most.
 pub(super) const PODS_MAX: usize = 500;
-/// The same for explanations of pods, and for events.
+/// At most this many pods get an explanation, besides the held ones.
 const EXPLAINED_MAX: usize = 20;
 pub(super) const EVENTS_MAX: usize = 30;
 /// So many of the last moments of the past get a frame.
@@ -104,6 +104,7 @@ pub(super) struct ShownFault {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Event {
     revision: u64,
+    time: String,
     #[serde(rename = "type")]
     type_name: String,
     object: String,
@@ -147,7 +148,8 @@ impl Pod {
     }
 
     pub(super) fn explain(&mut self, why: &v1::WhyReply) {
-        (self.reason, self.exits) = (why.sentence.clone(), why.exits.iter().map(exit_line).collect());
+        self.reason.clone_from(&why.sentence);
+        self.exits = why.exits.iter().filter(|_| self.is_held).map(exit_line).collect();
     }
 }
 
@@ -191,7 +193,13 @@ impl Shown {
 
     /// The pods that get an explanation.
     pub(super) fn pods_to_explain(&mut self) -> impl Iterator<Item = &mut Pod> {
-        self.pods.iter_mut().filter(|pod| !pod.is_ready).take(EXPLAINED_MAX)
+        let held_count = self.pods.iter().filter(|pod| pod.is_held).count();
+        self.pods.iter_mut().filter(|pod| !pod.is_ready).take(held_count + EXPLAINED_MAX)
+    }
+
+    /// The active faults by their ids, and the number of held pods. The slider has a mark wherever these change.
+    pub(super) fn trouble(&self) -> (Vec<u64>, usize) {
+        (self.faults.iter().map(|fault| fault.id).collect(), self.pods.iter().filter(|pod| pod.is_held).count())
     }
 
     pub(super) fn has_node(&self, name: &str) -> bool {
@@ -234,6 +242,7 @@ impl Shown {
             };
             self.events.push_back(Event {
                 revision: event.revision,
+                time: api::time::format_ms(event.at_ms),
                 type_name: event.r#type,
                 object,
                 message: event.message,

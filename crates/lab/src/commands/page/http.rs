@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use clap::Parser as _;
+use clap::error::ErrorKind;
 use cli::commands::fault::{Injector, draw_seed};
 use cli::differences::{Difference, Differences};
 use cli::past::view::View;
@@ -143,7 +145,11 @@ impl Site {
 
     /// The body is a command line that begins with `fault`.
     async fn inject(&self, body: Incoming) -> Result<String, CliError> {
-        let words = String::from_utf8_lossy(&read_body(body).await?).split_whitespace().map(str::to_owned).collect();
+        let words = shlex::split(&String::from_utf8_lossy(&read_body(body).await?));
+        let words = words.ok_or_else(|| CliError::usage("a quote or a backslash is left open"))?;
+        if let Some(help) = help_for(&words) {
+            return Ok(help);
+        }
         let line = FaultLine::of_words(words)?;
         let namespace = line.namespace.as_deref().unwrap_or("default");
         if line.injection.repetition().every.is_some() {
@@ -171,6 +177,13 @@ impl Site {
             None => Ok((dir, &subject.client)),
         }
     }
+}
+
+/// The help text, if the words ask for it, as `fault help` and `fault delay --help` do.
+fn help_for(words: &[String]) -> Option<String> {
+    let error = FaultLine::try_parse_from(words).err()?;
+    matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand)
+        .then(|| error.to_string())
 }
 
 async fn read_body(body: Incoming) -> Result<Bytes, CliError> {

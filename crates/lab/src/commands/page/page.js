@@ -8,6 +8,8 @@ const byId = (id) => document.getElementById(id);
 
 // The number of the frame that the slider is at; null follows the present.
 let chosen = null;
+// Whether the right end of the slider is the present of a running cluster.
+let hasPresent = false;
 let requests = 0;
 let canInject = false;
 // The first pod of a cut between two, while the reader chooses the second.
@@ -63,14 +65,19 @@ const byName = (one, other) => one.name.localeCompare(other.name, 'en', { numeri
 // Whether a fault cuts a server or a node off from a server. Other cuts affect only pods.
 function cutsFromServers(frame, fault, name) {
   const isServer = (end) => frame.servers.includes(end);
-  return fault.isCut && (isServer(name) || fault.others.length === 0 || fault.others.some(isServer));
+  const { isCut, targets, others } = fault;
+  if (!isCut) return false;
+  // A cut between all servers and some nodes is drawn at the nodes, whichever side the command has named first.
+  const partsNodes = others.length > 0 && !others.some(isServer) && targets.every(isServer);
+  if (partsNodes) return others.includes(name);
+  return targets.includes(name) && (isServer(name) || others.length === 0 || others.some(isServer));
 }
 
 // A server, or a node with the elements of its pods.
 function card(frame, name, status, isWell, pods) {
   const faults = faultsOf(frame, name);
   const has = (kind) => hasFault(frame, name, kind);
-  const isCut = faults.some((fault) => cutsFromServers(frame, fault, name));
+  const isCut = frame.faults.some((fault) => cutsFromServers(frame, fault, name));
   const needsBoot = has('shutdown') || has('power_loss');
   const isDown = has('kill') || needsBoot;
   const made = element('section', 'column',
@@ -155,6 +162,7 @@ function podBox(frame, pod) {
     exits.length > 0 && element('details', '',
       element('summary', '', 'ways to end the hold'), ...exits.map((exit) => element('p', 'exit', exit))));
   made.dataset.name = target;
+  made.id = target;
   return made;
 }
 
@@ -200,8 +208,8 @@ function faultRow(fault) {
     by && element('span', 'faint', `by ${by}`), button('end', `heal ${id}`));
 }
 
-function eventRow({ revision, type, object, message }) {
-  const made = element('li', '', element('span', 'faint', String(revision)), element('b', '', type), element('span', '', object),
+function eventRow({ revision, time, type, object, message }) {
+  const made = element('li', '', element('span', 'faint', String(revision)), element('time', '', time.slice(11, 19)), element('b', '', type), element('span', '', object),
     element('span', 'message', message));
   Object.assign(made, { tabIndex: 0, title: 'show what changed' });
   Object.assign(made.dataset, { revision, heading: `${revision}: ${message}` });
@@ -226,7 +234,17 @@ function summary(frame) {
   ].join(' ');
 }
 
+// Links to the boxes of the held pods.
+function heldLinks(frame) {
+  const link = (pod) => Object.assign(element('a', '', shortName(pod)), { href: `#${targetOf(pod)}` });
+  const held = frame.pods.filter((pod) => pod.isHeld).sort(byName);
+  return held.length > 0 ? [element('span', '', 'Held pods:'), ...held.map(link)] : [];
+}
+
 function draw(frame) {
+  // The processes of a former copy have ended if its node is without power.
+  frame.formerCopies = frame.formerCopies.filter((copy) => !hasFault(frame, copy.node, 'power_loss'));
+  fill(byId('held'), heldLinks(frame));
   if (!canInject || !frame.pods.some((pod) => pod.node && targetOf(pod) === cutFrom)) cutFrom = '';
   const [leader, term] = frame.leader ?? [];
   byId('summary').textContent = summary(frame);
@@ -248,11 +266,15 @@ function draw(frame) {
 async function refresh() {
   const request = ++requests;
   try {
-    const { isLive, takesFaults, first, last, number, frame } = await (await fetch(`frame?${chosen ?? ''}`)).json();
+    const { isLive, takesFaults, first, last, number, marks, frame } = await (await fetch(`frame?${chosen ?? ''}`)).json();
     if (request !== requests || !frame) return;
     const isPresent = isLive && chosen === null;
     canInject = takesFaults && isPresent && !frame.absence;
     Object.assign(byId('slider'), { min: first, max: last, value: number });
+    fill(byId('marks'), marks.map((value) => Object.assign(element('option', ''), { value })));
+    hasPresent = isLive;
+    const revision = frame.events.at(-1)?.revision;
+    byId('revision').textContent = revision ? `revision ${revision}` : '';
     byId('time').textContent = isPresent ? (frame.absence ? 'not running' : 'live') : frame.time;
     byId('now').hidden = !isLive;
     byId('now').disabled = isPresent;
@@ -276,9 +298,11 @@ async function post(path, body) {
   showAnswer('faint', 'waiting for the response…');
   try {
     const response = await fetch(path, { method: 'POST', body });
-    showAnswer(response.ok ? '' : 'bad', await response.text());
-    // An error stays until the reader clicks on it.
-    if (response.ok) answerTimer = setTimeout(showAnswer, ANSWER_MS, '', '');
+    const text = await response.text();
+    const isHelp = response.ok && text.includes('\n');
+    showAnswer(isHelp ? 'help' : response.ok ? '' : 'bad', text);
+    // An error or a help text stays until the reader clicks on it.
+    if (response.ok && !isHelp) answerTimer = setTimeout(showAnswer, ANSWER_MS, '', '');
   } catch (error) {
     showAnswer('bad', `No response; is "holdfast experiment page" still running? (${error.message})`);
   }
@@ -310,7 +334,7 @@ byId('events').addEventListener('keydown', (event) => {
   showDifference(event.target.dataset);
 });
 byId('answer').addEventListener('click', () => getSelection().isCollapsed && showAnswer('', ''));
-byId('slider').addEventListener('input', ({ target }) => choose(target.valueAsNumber));
+byId('slider').addEventListener('input', ({ target }) => choose(hasPresent && target.value === target.max ? null : target.valueAsNumber));
 byId('now').addEventListener('click', () => choose(null));
 byId('form').addEventListener('submit', (event) => {
   event.preventDefault();
